@@ -334,7 +334,7 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
     await heading('Signed links');
     await page.goBack();
     await onward.waitFor();
-    expect(await page.evaluate('scrollY')).toBe(position);
+    await expect.poll(() => page.evaluate('scrollY')).toBe(position);
   });
 
   it('renders the manual without a login', async () => {

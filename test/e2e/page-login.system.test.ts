@@ -143,6 +143,37 @@ describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
     }
   });
 
+  it.each([
+    { name: 'another tab has noticed first', setUp: '', onExpiry: 'localStorage.clear()' },
+    { name: 'the browser stores nothing', setUp: 'Storage.prototype.setItem = undefined', onExpiry: '' },
+  ])('keeps an upload when the login ends, although $name', async ({ setUp, onExpiry }) => {
+    const teams = await startTeams(await testDirectory());
+    const { page } = await openPage(browser, `${teams.url}/#/files`);
+    const logIn = async () => {
+      await page.getByLabel('User name').fill('ann');
+      await page.getByLabel('Password').fill('correct horse');
+      await page.getByRole('button', { name: 'Log in' }).click();
+      await page.getByText('No files yet').waitFor();
+    };
+    try {
+      const accounts = await teams.root.client.accounts();
+      await accounts.addAccount({ name: 'ann', roles: ['admin'], password: 'correct horse' });
+      await page.evaluate(setUp);
+      await logIn();
+      await page.evaluate(onExpiry);
+      for await (const { id } of accounts.tokens('ann')) await accounts.revokeToken('ann', id);
+      const file = { name: 'a.txt', mimeType: 'text/plain', buffer: Buffer.from('a') };
+      await page.getByLabel('Upload files').setInputFiles(file);
+      await page.getByText('Your session has expired').waitFor();
+      await logIn();
+      await page.getByRole('button', { name: 'Resume' }).click();
+      await page.getByText('1 file stored').waitFor();
+    } finally {
+      await page.context().close();
+      await teams.close();
+    }
+  });
+
   it('verifies a small video before playing it, and translates what references a blob into Chinese', async () => {
     const { server, url } = await serve(new MemoryStore());
     const files = new FileClient({ addresses: [url] });

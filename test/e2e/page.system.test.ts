@@ -89,23 +89,28 @@ describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
       }
     }));
 
-  it('resumes an upload when the server is back', () =>
+  it('resumes uploads in their order when the server is back', () =>
     withDirectory(async (directory) => {
       const data = join(directory, 'data');
       const lost = await serve(undefined, { data });
       const { page } = await openPage(browser, `${lost.url}/#/files`);
       await page.getByText('No files yet').waitFor();
       await lost.server.close();
-      await page
-        .getByLabel('Upload files')
-        .setInputFiles({ name: 'a.txt', mimeType: 'text/plain', buffer: Buffer.from('a') });
+      const upload = (text: string) =>
+        page
+          .getByLabel('Upload files')
+          .setInputFiles({ name: 'a.txt', mimeType: 'text/plain', buffer: Buffer.from(text) });
+      await upload('old');
       await page.getByText('Waiting for the server').waitFor();
-      const { server } = await serve(undefined, {
+      await upload('newer');
+      await page.getByText('Waiting for the previous upload').waitFor();
+      const { server, url } = await serve(undefined, {
         data,
         listen: [{ protocol: 'all', host: '127.0.0.1', port: lost.port }],
       });
       try {
-        await page.getByText('1 file stored').waitFor();
+        await page.getByText('1 file stored').nth(1).waitFor();
+        expect(await (await fetch(`${url}/files/a.txt`)).text()).toBe('newer');
         await page.context().close();
       } finally {
         await server.close();

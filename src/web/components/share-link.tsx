@@ -20,15 +20,18 @@ export function ShareLink({ target }: { readonly target: LinkTarget | (() => Pro
   const [link, setLink] = useState<Link>();
   const [error, setError] = useState<CairnError>();
   const [chosen, setChosen] = useState(hours[0]!);
+  const lastRequest = useRef(0);
   const make = async (lifetime: number) => {
+    const request = ++lastRequest.current;
     setChosen(lifetime);
     setLink(undefined);
     setError(undefined);
     try {
       const found = typeof target === 'function' ? await target() : target;
-      setLink(await (await blobs.access()).createLink(found, 3600 * lifetime));
+      const made = await (await blobs.access()).createLink(found, 3600 * lifetime);
+      if (request === lastRequest.current) setLink(made);
     } catch (failure) {
-      setError(toFailure(failure));
+      if (request === lastRequest.current) setError(toFailure(failure));
     }
   };
   const open = () => {

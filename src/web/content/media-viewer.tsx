@@ -26,7 +26,8 @@ export function MediaViewer({ content, kind }: MediaViewerProps) {
     async (signal) => (isStreamed ? undefined : readContent(content, { start: 0, length: size, signal })),
     [path, isStreamed],
   );
-  const blobUrl = useBlobUrl(value, kind === 'image' ? imageTypeOf(name) : '');
+  // A player detects the format itself. Without a type, a tab of its own could take the content for HTML.
+  const blobUrl = useBlobUrl(value, kind === 'image' ? imageTypeOf(name) : 'application/octet-stream');
   const url = isStreamed ? streamUrl : blobUrl;
   const onError = () => setUnsupported(true);
   if (error) return <Failure error={error} onRetry={reload} />;

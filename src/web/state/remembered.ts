@@ -1,4 +1,4 @@
-// Typed access to `localStorage`. If storage is unavailable, as in some private windows, nothing is persisted.
+// Typed access to `localStorage`. If storage is unavailable, as in some private windows, values last only for this visit.
 
 import { useState } from 'preact/hooks';
 
@@ -8,10 +8,14 @@ export interface Remembered<T> {
   write(value: T | undefined): void;
 }
 
+/** The values that storage has refused. */
+const unsaved = new Map<string, unknown>();
+
 export function remembered<T>(name: string): Remembered<T> {
   const key = `cairn.${name}`;
   return {
     read() {
+      if (unsaved.has(key)) return unsaved.get(key) as T | undefined;
       try {
         const text = localStorage.getItem(key);
         return text === null ? undefined : (JSON.parse(text) as T);
@@ -23,8 +27,9 @@ export function remembered<T>(name: string): Remembered<T> {
       try {
         if (value === undefined) localStorage.removeItem(key);
         else localStorage.setItem(key, JSON.stringify(value));
+        unsaved.delete(key);
       } catch {
-        // Storage is unavailable, so the value lasts only for this visit.
+        unsaved.set(key, value);
       }
     },
   };

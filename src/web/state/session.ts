@@ -82,6 +82,8 @@ async function findSelf(token: string | undefined) {
 /** Call when the server rejects the session's credentials. */
 export function endSession(): void {
   const { value: state } = sessionState;
+  // Several requests may fail with the same credentials.
+  if (state.kind === 'closed') return;
   const login = savedLogin.read();
   // Another tab may have logged in since.
   if (state.kind === 'open' && login !== undefined && login.token !== state.session.token) void openSession();
@@ -89,7 +91,9 @@ export function endSession(): void {
 }
 
 function closeSession(): void {
-  const hasEnded = savedLogin.read() !== undefined;
+  const { value: state } = sessionState;
+  // Another tab may have removed the saved login already.
+  const hasEnded = savedLogin.read() !== undefined || (state.kind === 'open' && state.session.token !== undefined);
   savedLogin.write(undefined);
   sessionState.value = { kind: 'closed', hasEnded };
 }

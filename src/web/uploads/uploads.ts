@@ -79,7 +79,8 @@ function isRunning(upload: Upload): boolean {
 }
 
 function startNext(): void {
-  if (uploads.value.some(isRunning)) return;
+  // An upload that will resume keeps its turn, or its files could replace newer versions.
+  if (uploads.value.some((upload) => isRunning(upload) || hasLostServer(upload.progress.value))) return;
   const next = uploads.value.find((upload) => stateOf(upload) === 'waiting');
   if (next !== undefined) resumeUpload(next);
 }
