@@ -66,7 +66,7 @@ export function addFileCommand(program: Command): void {
     .option('--name <name>', 'store a single file or directory under this name (default: its base name)')
     .option('--keep-paths', 'name each file by its path instead of its base name (./a/b becomes a/b)')
     .option('--like <file>', 'send only the chunks that this stored file lacks')
-    .option('--fail-if-exists', 'fail if the name exists, instead of adding a version')
+    .option('--fail-if-exists', 'fail if the name exists, instead of adding a version; -r still skips unchanged files')
     .action((paths: string[], flags: FileFlags, command: Command) =>
       run(command, (client, context) => (flags.recursive ? putRecursively : put)(client, context, paths, flags)),
     );

@@ -55,17 +55,17 @@ it('names a tree that lacks an entry only if the caller handles problems', async
 
 it('keeps a directory that is edited while the file that replaces it is downloaded', async () => {
   const { tree } = await client.sync(await directoryOf({ x: 'a file' }));
-  const directory = await directoryOf({ 'x/deep/notes': 'synced' });
+  const directory = await directoryOf({ 'x/deep/draft': 'synced' });
   await client.sync(directory);
-  const notes = join(directory, 'x/deep/notes');
+  const draft = join(directory, 'x/deep/draft');
   const readBatch = client.readBatch.bind(client);
   const download = vi.spyOn(client, 'readBatch').mockImplementation(async (...request) => {
     const blobs = await readBatch(...request);
-    if (blobs.some((bytes) => `${Buffer.from(bytes!)}` === 'a file')) await writeFile(notes, 'edited meanwhile');
+    if (blobs.some((bytes) => `${Buffer.from(bytes!)}` === 'a file')) await writeFile(draft, 'edited meanwhile');
     return blobs;
   });
   await expect(client.checkout(tree, directory).finally(() => download.mockRestore())).rejects.toThrow('modified');
-  expect(await readFile(notes, 'utf8')).toBe('edited meanwhile');
+  expect(await readFile(draft, 'utf8')).toBe('edited meanwhile');
 });
 
 it('keeps local edits unless forced, and what the last sync excluded', async () => {

@@ -23,6 +23,8 @@ async function start(...flags: string[]) {
   return { cairn, put, url: server.url, stop: (signal?: NodeJS.Signals) => server.stop(signal) };
 }
 
+const anyWrite = { success: [{ kind: 'put', key: Buffer.from('a'), value: Buffer.from('a') }] } as const;
+
 describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) => {
   let postgres: Postgres;
   beforeAll(async () => {
@@ -57,9 +59,7 @@ describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) 
     const idle = await node('idle');
     const input = execFileSync(join(programs, 'pg_dump'), ['--schema=restored', '--clean', postgres.url]);
     const writer = await postgres.open({ schema: 'restored' });
-    const { revision } = await writer.txn({
-      success: [{ kind: 'put', key: Buffer.from('a'), value: Buffer.from('a') }],
-    });
+    const { revision } = await writer.txn(anyWrite);
     await writer.close();
     await expect.poll(() => readReachedRevision(join(directory, 'idle'))).toBeGreaterThanOrEqual(revision);
     await idle.stop('SIGKILL');
@@ -70,6 +70,21 @@ describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) 
     for (const { url } of [restarted, added]) expect((await gc(url)).stderr).toContain('--trust-metadata');
     await expect.poll(async () => (await gc(restarted.url, '--trust-metadata')).code).toBe(0);
     await expect.poll(async () => (await gc(added.url)).code).toBe(0);
+  });
+
+  it('notices a restore although other writes have overtaken the lost revisions', async () => {
+    const data = await testDirectory();
+    const node = () => start('--data', data, ...inSchema('overtaken'));
+    await (await node()).stop();
+    const input = execFileSync(join(programs, 'pg_dump'), ['--schema=overtaken', '--clean', postgres.url]);
+    const before = await node();
+    await before.put('newer');
+    await before.cairn('gc');
+    await before.stop('SIGKILL');
+    execFileSync(join(programs, 'psql'), ['--quiet', postgres.url], { input });
+    const writer = await postgres.open({ schema: 'overtaken' });
+    while ((await writer.txn(anyWrite)).revision <= readReachedRevision(data)! + 100);
+    expect((await runCairn(['gc'], { server: (await node()).url })).stderr).toContain('--trust-metadata');
   });
 
   it('refuses the id of a running node, which keeps taking writes', async () => {

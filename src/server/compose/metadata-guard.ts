@@ -15,6 +15,8 @@ export type MetadataGuard = CollectorDeps['rollbackGuard'] &
   Pick<MetadataRollbackGuard, 'verify' | 'refusal'> & {
     /** Whether another node can withdraw the trust, which `refusal` shows only after the next `verify`. */
     readonly isClusterWide: boolean;
+    /** Whether this node has noticed a rollback that another node's running scan may not know of. */
+    vetoesDeletes(): boolean;
   };
 
 export async function composeMetadataGuard(deps: Foundation): Promise<MetadataGuard> {
@@ -38,6 +40,7 @@ export async function composeMetadataGuard(deps: Foundation): Promise<MetadataGu
   await rollbackGuard.check().catch((err: unknown) => logger.warn({ err }, 'garbage collection failed'));
   return {
     isClusterWide,
+    vetoesDeletes: () => isClusterWide && own.isRolledBack,
     check: (rest) => refuseIncomplete(rest).then(() => rollbackGuard.check()),
     verify: () => refuseIncomplete(nextTurn).then(() => rollbackGuard.verify()),
     trust: () => rollbackGuard.trust(),

@@ -183,7 +183,8 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   const mayMissClaims = () => config.meta !== 'level' && (olderNodes(deps).length > 0 || !isMetadataTrusted());
   return {
     ...{ store, retaining, holds, savings, startCollector },
-    findHeld: async (blobs) => (hasChunkedBlobs() && mayMissClaims() ? [...blobs] : retaining.findHeld(blobs)),
+    findHeld: async (blobs) =>
+      guard.vetoesDeletes() || (hasChunkedBlobs() && mayMissClaims()) ? [...blobs] : retaining.findHeld(blobs),
     async beforeJoin() {
       // With other metadata than before, this store's chunks have no claims, and other nodes would collect them.
       if (isMetadataTrusted() || !hasChunkedBlobs()) return;

@@ -4,7 +4,11 @@
 //
 // Each transaction overwrites the file in place before it is acknowledged, without a sync. That survives a process
 // crash and costs microseconds. After a power loss the file may be stale or torn, which can hide a rollback but never
-// report a false one. With an external database, the server also records the revisions that other servers have reached.
+// report a false one.
+//
+// With an external database, the server also records the revisions that other servers have reached. After a restore,
+// their writes may overtake that revision before this server starts. So `metadata-written` has the revision of the one
+// row that only this server writes, its generation, which stays old until the server is back.
 
 import { closeSync, constants, fdatasyncSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,13 +17,16 @@ import { limits } from '../../base/limits.js';
 import { crc32Text } from '../../base/node/crc32.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { currentRevision } from '../../meta/current-revision.js';
-import type { KvStore } from '../../meta/kv.js';
+import { compareKeys, textKey } from '../../meta/keys.js';
+import type { KvStore, Operation } from '../../meta/kv.js';
 import { distrustMetadata } from '../../store/gc/known-metadata.js';
+import { generationsPrefix } from '../../store/replicated/placement/store-generation.js';
 import type { ServerConfig } from '../config/config.js';
 import { knownMetadataFile } from './known-metadata-file.js';
 import type { OpenedMetadata } from './open-metadata.js';
 
-const pathIn = (data: string) => join(data, 'metadata-reached');
+const reachedPath = (data: string) => join(data, 'metadata-reached');
+const writtenPath = (data: string) => join(data, 'metadata-written');
 
 /** The result has the same length for every revision. */
 function encode(revision: number): string {
@@ -29,8 +36,12 @@ function encode(revision: number): string {
 
 /** Undefined if the file is missing or torn. */
 export function readReachedRevision(data: string): number | undefined {
+  return readRevision(reachedPath(data));
+}
+
+function readRevision(path: string): number | undefined {
   try {
-    const text = readFileSync(pathIn(data), 'latin1');
+    const text = readFileSync(path, 'latin1');
     const revision = Number(text.slice(0, 16));
     return text === encode(revision) ? revision : undefined;
   } catch {
@@ -39,8 +50,9 @@ export function readReachedRevision(data: string): number | undefined {
 }
 
 /** Call this when the metadata is replaced on purpose. No server may have the directory open. */
-export function forgetReachedRevision(data: string): Promise<void> {
-  return nodeFileSystem.remove(pathIn(data));
+export async function forgetReachedRevision(data: string): Promise<void> {
+  await nodeFileSystem.remove(reachedPath(data));
+  await nodeFileSystem.remove(writtenPath(data));
 }
 
 /**
@@ -48,17 +60,24 @@ export function forgetReachedRevision(data: string): Promise<void> {
  * `onFailed` is called once if recording fails.
  */
 export async function trackProgress(
-  { config: { data, meta }, clock }: { readonly config: Pick<ServerConfig, 'data' | 'meta'>; readonly clock: Clock },
+  { config, clock }: { readonly config: Pick<ServerConfig, 'data' | 'meta' | 'nodeId'>; readonly clock: Clock },
   metadata: OpenedMetadata,
   onFailed: (error: unknown) => void,
 ): Promise<OpenedMetadata> {
   const { kv } = metadata;
+  const { data, meta, nodeId } = config;
+  const isExternal = meta === 'etcd' || meta === 'postgres';
+  const ownKey = textKey(generationsPrefix + nodeId);
   const opened = await currentRevision(kv);
+  const ownRow = isExternal ? await kv.get(ownKey) : undefined;
   const reached = readReachedRevision(data);
+  const isRowOlder = ownRow !== undefined && ownRow.revision < (readRevision(writtenPath(data)) ?? 0);
+  if (isRowOlder || opened < (reached ?? 0)) await distrustMetadata(knownMetadataFile(data));
   if (reached === undefined) await forgetReachedRevision(data);
-  else if (opened < reached) await distrustMetadata(knownMetadataFile(data));
-  const file = new ProgressFile(pathIn(data), onFailed);
+  const file = new ProgressFile(reachedPath(data), onFailed);
+  const written = new ProgressFile(writtenPath(data), onFailed);
   file.record(opened);
+  const putsOwnRow = (operation: Operation) => operation.kind === 'put' && compareKeys(operation.key, ownKey) === 0;
   const tracked: KvStore = {
     get: (...request) => kv.get(...request),
     range: (...request) => kv.range(...request),
@@ -66,6 +85,7 @@ export async function trackProgress(
     async txn(txn) {
       const result = await kv.txn(txn);
       file.record(result.revision);
+      if (isExternal && result.succeeded && txn.success?.some(putsOwnRow)) written.record(result.revision);
       return result;
     },
     watch: (range, options) => kv.watch(range, options),
@@ -74,10 +94,13 @@ export async function trackProgress(
     close: () => kv.close(),
   };
   const closing = new AbortController();
-  if (meta === 'etcd' || meta === 'postgres') void recordPeriodically(kv, file, clock, closing.signal);
+  if (isExternal) void recordPeriodically(kv, file, clock, closing.signal);
   const close = () => {
     closing.abort();
-    return metadata.close().finally(() => file.close());
+    return metadata.close().finally(() => {
+      file.close();
+      written.close();
+    });
   };
   return { ...metadata, kv: tracked, close };
 }

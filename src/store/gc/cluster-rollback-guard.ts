@@ -1,5 +1,5 @@
 // Extends one node's rollback guard to all nodes that share its database. Any node can delete the replicas of the others,
-// but one that is new, or that starts when the revision has caught up, cannot notice a restore. So a node that does
+// but one that is new, or that was down since before the backup, cannot notice a restore. So a node that does
 // notice writes a row, and all nodes distrust the metadata while that row exists.
 
 import type { CairnError } from '../../base/errors.js';
