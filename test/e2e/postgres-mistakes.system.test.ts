@@ -72,6 +72,16 @@ describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) 
     await expect.poll(async () => (await gc(added.url)).code).toBe(0);
   });
 
+  it('keeps a new node from collecting the blobs of one that was given the wrong schema', async () => {
+    const old = ['--data', await testDirectory(), '--node-id', 'old'];
+    const first = await start(...old, ...inSchema('intended'));
+    await first.put('kept');
+    await first.stop();
+    const added = await start('--data', await testDirectory(), ...inSchema('misspelled'));
+    await start(...old, ...inSchema('misspelled'));
+    expect((await runCairn(['gc'], { server: added.url })).stderr).toContain('--trust-metadata');
+  });
+
   it('notices a restore although other writes have overtaken the lost revisions', async () => {
     const data = await testDirectory();
     const node = () => start('--data', data, ...inSchema('overtaken'));

@@ -40,7 +40,7 @@ export async function composeMetadataGuard(deps: Foundation): Promise<MetadataGu
   await rollbackGuard.check().catch((err: unknown) => logger.warn({ err }, 'garbage collection failed'));
   return {
     isClusterWide,
-    vetoesDeletes: () => isClusterWide && own.isRolledBack,
+    vetoesDeletes: () => isClusterWide && own.refusal !== undefined,
     check: (rest) => refuseIncomplete(rest).then(() => rollbackGuard.check()),
     verify: () => refuseIncomplete(nextTurn).then(() => rollbackGuard.verify()),
     trust: () => rollbackGuard.trust(),

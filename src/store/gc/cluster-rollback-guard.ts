@@ -32,7 +32,7 @@ export class ClusterRollbackGuard {
     try {
       await own.check();
     } finally {
-      if (own.isRolledBack && !this.#hasWrittenRow) {
+      if (own.refusal !== undefined && !this.#hasWrittenRow) {
         await kv.txn({ success: [{ kind: 'put', key, value: textKey(nodeId) }] });
         this.#hasWrittenRow = true;
       }
@@ -54,7 +54,7 @@ export class ClusterRollbackGuard {
 
   async #checkRow(): Promise<void> {
     const row = await this.deps.kv.get(key);
-    this.#refusal = row && rollbackRefusal(`is older than the last one used by ${keyText(row.value)}`);
+    this.#refusal = row && rollbackRefusal(`was rolled back or replaced since ${keyText(row.value)} last used it`);
     if (this.#refusal !== undefined) throw this.#refusal;
   }
 }

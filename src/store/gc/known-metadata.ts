@@ -39,7 +39,6 @@ export interface RollbackGuardDeps {
 export class MetadataRollbackGuard {
   #refusal: CairnError | undefined;
   #isRefusalRecorded = false;
-  #isSameCluster = false;
   #trustCount = 0;
 
   constructor(private readonly deps: RollbackGuardDeps) {}
@@ -47,11 +46,6 @@ export class MetadataRollbackGuard {
   /** Why the metadata is distrusted, as of the last `check` or `verify`; undefined if it is trusted. */
   get refusal(): CairnError | undefined {
     return this.#refusal;
-  }
-
-  /** Whether the cause of `refusal` is an older revision, as opposed to a store that comes from another cluster. */
-  get isRolledBack(): boolean {
-    return this.#refusal !== undefined && this.#isSameCluster;
   }
 
   /** Like `verify`, but also records the outcome durably. Calls must not overlap. */
@@ -79,9 +73,10 @@ export class MetadataRollbackGuard {
     const revision = await currentRevision(this.deps.kv);
     if (trustCount !== this.#trustCount) return this.#compare();
     if (known !== undefined && (known.id !== this.deps.id || revision < known.revision)) {
-      this.#isSameCluster = known.id === this.deps.id;
       this.#refusal = rollbackRefusal(
-        this.#isSameCluster ? 'is older than the last one used with this store' : `does not belong to ${known.id}`,
+        known.id === this.deps.id
+          ? 'is older than the last one used with this store'
+          : `does not belong to ${known.id}`,
       );
       this.#isRefusalRecorded = known.revision === Number.MAX_SAFE_INTEGER;
     } else if (this.#isRefusalRecorded) {
