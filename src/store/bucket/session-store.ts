@@ -69,7 +69,7 @@ export interface SessionStoreDeps {
   readonly items: BlobItems;
   readonly commits: SessionCommits;
   readonly queue: Pick<CommitQueue, 'whenStored'>;
-  readonly fence: Pick<GenerationFence, 'isSuperseded' | 'refuseSuperseded'>;
+  readonly fence: Pick<GenerationFence, 'isSuperseded' | 'refuseSuperseded' | 'refuseSupersededNow'>;
   /** Called when an object is found missing. Never rejects. */
   readonly onLost: () => Promise<void>;
   readonly clock: Clock;
@@ -239,7 +239,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
       return new CairnError('unavailable', `${blob} may have moved; open it again`, { cause: err });
     }
     // If this metadata is superseded, the current one may have moved the blob.
-    fence.refuseSuperseded();
+    await fence.refuseSupersededNow();
     const object = rows.object(row.segment);
     if (isPresent() && !rows.catalog.find(hash)?.damaged && object !== undefined) {
       report('error', 'a blob is damaged: it counts as missing until its bytes are stored again', { blob, err });

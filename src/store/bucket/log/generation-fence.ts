@@ -165,6 +165,12 @@ export class GenerationFence {
     if (this.#isSuperseded) throw new CairnError('unavailable', supersededMessage);
   }
 
+  /** Like `refuseSuperseded`, but an unverified session first looks for a generation that has only just begun. */
+  async refuseSupersededNow(): Promise<void> {
+    if (!this.#isVerified && !this.#isSuperseded) await this.#compare();
+    this.refuseSuperseded();
+  }
+
   /** Resolves when the session is current. Fails with `unavailable` if it is superseded, or stays unverified for too long. */
   async untilCurrent(): Promise<void> {
     const { clock, signal } = this.deps;

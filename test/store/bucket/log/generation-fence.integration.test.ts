@@ -1,6 +1,7 @@
 // Metadata that was restored or copied deletes nothing in the bucket.
 
 import { expect, it } from 'vitest';
+import { deferred } from '../../../../src/base/async/deferred.js';
 import { sleep } from '../../../../src/base/clock.js';
 import type { Digest } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
@@ -11,6 +12,7 @@ import { MemoryRowDb } from '../../../../src/meta/memory-row-db.js';
 import type { BucketStore } from '../../../../src/store/bucket/bucket-store.js';
 import { beatPrefix, generationKey } from '../../../../src/store/bucket/format/commit-log-rows.js';
 import { type BucketNodes, readWhole, withTurningNodes } from '../../../support/bucket-nodes.js';
+import { MemoryObjectStore } from '../../../support/memory-object-store.js';
 import { seededRandom } from '../../../support/random.js';
 import { openMemoryKv } from '../../../support/retained.js';
 
@@ -51,6 +53,26 @@ it('keeps a copy of the metadata from deleting the objects of an idle deployment
     expect(needed.filter((name) => !nodes.objects.has(name))).toEqual([]);
     for (const digest of written) await readWhole(copy, digest);
     await writeSmall(original, 1);
+  }));
+
+it('keeps a copy from recording damage when the original has just deleted the object', () =>
+  withTurningNodes(async (nodes) => {
+    const original = await nodes.start();
+    const { digest } = await original.write(large());
+    // The copy's probe hangs, so it does not compare generations in the background.
+    const objects = new MemoryObjectStore(nodes.objects);
+    const [put, probed] = [objects.put.bind(objects), deferred()];
+    objects.put = (name, ...rest) => (name.endsWith('.probe') ? probed.promise : put(name, ...rest));
+    const copy = await nodes.start({ kv: await cloneMetadata(nodes), objects });
+    try {
+      await original.delete([digest.hash]);
+      await expect.poll(() => original.runMaintenance().then(() => blobObjects(nodes).join())).not.toContain('large/');
+      const error = await readWhole(copy, digest).catch((error: unknown) => error);
+      expect((await original.takeInventory()).isNewer).toBe(false);
+      expect(error).toMatchObject({ code: 'unavailable' });
+    } finally {
+      probed.resolve();
+    }
   }));
 
 it('probes even if a command has already ended the sessions in the copy', () =>
