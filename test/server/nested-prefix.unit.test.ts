@@ -4,7 +4,7 @@ import { refuseNestedPrefix } from '../../src/server/open/nested-prefix.js';
 import { MemoryObjectStore } from '../support/memory-object-store.js';
 
 const query = '?endpoint=http://127.0.0.1:9000/log';
-const stores = [`s3://one/cairn${query}`, `s3://two${query}`];
+const stores = [`s3://one/cairn${query}`, `s3://two${query}`, `s3://two/log/existing${query}`];
 
 async function open(url: string) {
   const objects = new MemoryObjectStore(new Map(stores.includes(url) ? [['CAIRN', Uint8Array.of(1)]] : []));
@@ -16,6 +16,7 @@ it.each(['one/cairn/saved', 'one/cairn/known/', 'one/cairn/log/daily', 'two/prom
   expect(refuseNestedPrefix(`s3://${path}${query}`, open)).rejects.toMatchObject({ code: 'failed_precondition' }),
 );
 
-it.each(['one/cairn', 'one/cairn/backup', 'one/saved', 'two', 'two/logs', 'private/saved'])('accepts %s', (path) =>
-  expect(refuseNestedPrefix(`s3://${path}${query}`, open)).resolves.toBeUndefined(),
+it.each(['one/cairn', 'one/cairn/backup', 'one/saved', 'two', 'two/logs', 'two/log/existing', 'private/saved'])(
+  'accepts %s',
+  (path) => expect(refuseNestedPrefix(`s3://${path}${query}`, open)).resolves.toBeUndefined(),
 );

@@ -73,7 +73,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   const findReferenced = async (candidates: readonly BlobHash[]) =>
     ((await keyRecords?.referencedAnywhere.find(candidates)) ?? []).map(({ blob }) => blob);
 
-  /** `rechecks` looks for a trust that another server has withdrawn. One that it has restored is always noticed. */
+  /** Another server may have suspended or resumed GC. Without `rechecks`, this notices only a resumption. */
   const distrust = async (rechecks = guard.isClusterWide) => {
     if (guard.refusal !== undefined || rechecks) await guard.verify().catch(() => {});
     return guard.refusal;

@@ -1,4 +1,4 @@
-// Keeps a store or a backup repository out of the folders in which another one expects only its own objects. The outer
+// Keeps a new store or backup repository out of the folders in which another one expects only its own objects. The outer
 // one would delete the inner one's objects, refuse writes, or refuse to start. Other nested prefixes are harmless.
 
 import { CairnError } from '../../base/errors.js';
@@ -13,16 +13,21 @@ export async function refuseNestedPrefix(
   url: string,
   open: (url: string) => Promise<Pick<ObjectStore, 'get' | 'close'>>,
 ): Promise<void> {
+  const hasStore = async (location: string) => {
+    const objects = await open(location);
+    // The credentials may be limited to the inner prefix.
+    const found = await objects.get(storeObject).catch(() => undefined);
+    await objects.close();
+    return found !== undefined;
+  };
   const [, bucket, path = '', query = ''] = /^(s3:\/\/[^/?]+)\/([^?]*)(.*)$/.exec(url) ?? [];
   const folders = path.split('/');
   for (const [depth, folder] of folders.entries()) {
     if (!exclusiveFolders.has(folder)) continue;
     const outerUrl = [bucket, ...folders.slice(0, depth)].join('/');
-    const outer = await open(outerUrl + query);
-    // The credentials may be limited to the inner prefix.
-    const found = await outer.get(storeObject).catch(() => undefined);
-    await outer.close();
-    if (found === undefined) continue;
+    if (!(await hasStore(outerUrl + query))) continue;
+    // What an earlier release has stored there must still open.
+    if (await hasStore(url)) return;
     throw new CairnError(
       'failed_precondition',
       `the folder ${folder}/ belongs to the store or backup repository at ${outerUrl}: choose another prefix`,
