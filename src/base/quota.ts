@@ -9,14 +9,15 @@ export interface Quota {
   want(hash: BlobHash): void;
   /** Whether a blob must be retained. Called once the blob is hidden from lookups, so it cannot race with `want`. */
   isWanted(hash: BlobHash): boolean;
+  /** Whether `bytes` fit beside the writes that are in flight or wait for eviction. */
   hasSpace(bytes: number): boolean;
-  /**
-   * Returns undefined if `bytes` fit, or if eviction is known not to help. Otherwise resolves after one round of
-   * eviction. Must not be awaited within a commit, because eviction waits for commits.
-   */
-  makeSpace(bytes: number): Promise<void> | undefined;
   /** Reserves space for a blob that is about to be written. Throws `no_space` if it does not fit. */
   take(bytes: number): void;
+  /**
+   * Like `take`, but waits in a queue while eviction can help. Must not be awaited within a commit, because eviction
+   * waits for commits.
+   */
+  takeAfterEviction(bytes: number): Promise<void>;
   /** Releases a reservation after the write has succeeded or failed. */
   settle(bytes: number): void;
   /** Whether dead records occupy space that is needed, so that compaction is urgent. */

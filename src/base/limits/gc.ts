@@ -47,7 +47,7 @@ export const gcLimits = {
   leaseCheckpointSecondsMax: 600,
   /** The leases of read-only callers cover at most this share of a cache's size. */
   readerLeasesDivisor: 4,
-  /** Rounds of eviction that a write waits for, and attempts of a round to make up for dead bytes. */
+  /** Rounds of eviction that a write waits for without progress, and attempts of a round to make up for dead bytes. */
   evictionTriesCountMax: 3,
   /** How long a cache reports that it is full after it has refused a write. */
   refusalReportedSecondsMax: 300,

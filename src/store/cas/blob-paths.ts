@@ -19,8 +19,8 @@ export interface BlobPathsDeps extends BlobCommitsDeps {
   readonly locator: BlobLocator;
   /** Runs a change that `close` must wait for. Throws `unavailable` if the store is closed. */
   run<T>(change: () => Promise<T>): Promise<T>;
-  /** Runs the write after a cache has tried to free that much space. */
-  checkFreeSpace<T>(bytes: number, write: () => Promise<T>): Promise<T>;
+  /** Runs the write after checking whether a full disk has free space again. */
+  checkFreeSpace<T>(write: () => Promise<T>): Promise<T>;
 }
 
 export class BlobPaths {
@@ -84,8 +84,8 @@ export class BlobPaths {
   async #expand(handle: BlobHandle): Promise<void> {
     const { commits, files, quota, checkFreeSpace } = this.deps;
     const { digest } = handle;
-    await checkFreeSpace(digest.size, async () => {
-      quota?.take(digest.size);
+    await checkFreeSpace(async () => {
+      await quota?.takeAfterEviction(digest.size);
       const spool = new Spool(files.temporary, digest, 'disk');
       let spooled: Spooled | undefined;
       try {

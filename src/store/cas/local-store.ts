@@ -96,7 +96,7 @@ export class LocalStore implements BlobStore {
       },
     };
     this.encodings = new LocalEncodings(rewriting);
-    this.paths = new BlobPaths({ ...rewriting, checkFreeSpace: (bytes, write) => this.#checkFreeSpace(bytes, write) });
+    this.paths = new BlobPaths({ ...rewriting, checkFreeSpace: (write) => this.#checkFreeSpace(write) });
     this.#committer = {
       durability: deps.durability,
       commit: (spooled, options) => this.#commits.commit(spooled, options),
@@ -194,24 +194,22 @@ export class LocalStore implements BlobStore {
         this.#commits.appear(digest, place, { large: false, collectable }),
       writeOne: ({ digest, bytes }: NamedBlob) => this.#write(bytes, { expect: digest, signal, collectable }),
     };
-    const bytes = blobs.reduce((sum, blob) => sum + blob.bytes.length, 0);
     const write = async () => {
       if (collectable) await this.deps.allow(recordsFor(collectable));
       return new BatchWriter(deps, blobs).run();
     };
-    return this.#tracked(this.#checkFreeSpace(bytes, write));
+    return this.#tracked(this.#checkFreeSpace(write));
   }
 
   #write(source: BlobSource, options: WriteOptions): Promise<WriteResult> {
     // Eviction waits for the commit, so that an upload that fails or is a duplicate evicts nothing.
-    return this.#checkFreeSpace(0, () => writeSource(this.#committer, this.deps.files.temporary, source, options));
+    return this.#checkFreeSpace(() => writeSource(this.#committer, this.deps.files.temporary, source, options));
   }
 
-  /** Before the write, checks whether a full disk has free space again, or evicts blobs to stay within the quota. */
-  #checkFreeSpace<T>(bytes: number, write: () => Promise<T>): Promise<T> {
-    const { reserve, quota } = this.deps;
-    const making = reserve.isFull ? reserve.refill() : quota?.makeSpace(bytes);
-    return making === undefined ? write() : making.then(write);
+  /** Before the write, checks whether a full disk has free space again. */
+  #checkFreeSpace<T>(write: () => Promise<T>): Promise<T> {
+    const { reserve } = this.deps;
+    return reserve.isFull ? reserve.refill().then(write) : write();
   }
 
   #whenStored(hash: BlobHash, callback: (stored: Digest) => void): () => void {

@@ -19,6 +19,7 @@ import type { Collected } from './collector.js';
 import { EvictionCounts } from './eviction-counts.js';
 import { EvictionScan, type EvictionStores } from './eviction-scan.js';
 import type { Leases } from './leases.js';
+import { Reservations } from './reservations.js';
 
 /**
  * Fractions of the size limit. Writes stop at `fullMark`, because compaction needs the rest to copy records. Eviction of
@@ -64,12 +65,7 @@ export class Evictor implements Quota {
   #started: (EvictionStores & { readonly scan: EvictionScan }) | undefined;
   /** Cached, because it is expensive to compute. */
   #deadBytes = 0;
-  /** Reserved for writes in flight. */
-  #reservedBytes = 0;
-  /** The writes that wait for the current round. */
-  readonly #waiting = new Set<{ readonly bytes: number }>();
-  /** The most that eviction could make space for, by the current round's survey. */
-  #attainableBytes = 0;
+  readonly #reservations: Reservations;
   /** No background round starts before this lease time, because the last round could not reach the low watermark. */
   #pausedUntil = 0;
   /** The last round could not make space for this many bytes, so no larger write starts a round before `until`. */
@@ -87,6 +83,7 @@ export class Evictor implements Quota {
 
   constructor(private readonly deps: EvictorDeps) {
     this.bytesMax = deps.bytesMax;
+    this.#reservations = new Reservations((fullMark - lowWatermark) * deps.bytesMax);
   }
 
   /** Until this is called, stored blobs do not count against the limit and are not evicted. */
@@ -122,7 +119,7 @@ export class Evictor implements Quota {
   get isCrowded(): boolean {
     if (this.#started === undefined) return false;
     this.#deadBytes = this.#started.store.deadBytes();
-    return this.#storedBytes + this.#wantedBytes > highWatermark * this.bytesMax;
+    return this.#storedBytes + this.#reservations.wantedBytes > highWatermark * this.bytesMax;
   }
 
   /** The stored size of the leased blobs. An estimate in a large cache. */
@@ -137,7 +134,7 @@ export class Evictor implements Quota {
     const { isCrowded } = this;
     const refused = this.#refused !== undefined && this.deps.leases.now < this.#refused.until ? this.#refused.bytes : 0;
     const obstacle = this.#obstacleTo(refused);
-    if (this.hasSpace(refused)) {
+    if (this.#fits(refused)) {
       return isCrowded && obstacle.cause === 'failure' ? { state: 'crowded', obstacle } : undefined;
     }
     // Without a refusal or a round that fell short, the next round will free the space.
@@ -157,16 +154,24 @@ export class Evictor implements Quota {
   }
 
   hasSpace(bytes: number): boolean {
-    return this.#storedBytes + this.#reservedBytes + bytes <= this.#capacityBytes;
+    return this.#fits(this.#reservations.wantedBytes + bytes);
   }
 
-  makeSpace(bytes: number): Promise<void> | undefined {
-    if (this.hasSpace(bytes) || bytes > this.#capacityBytes || this.#started === undefined) return undefined;
+  async takeAfterEviction(bytes: number): Promise<void> {
+    if (this.hasSpace(bytes) || !this.#mayEvictionHelp(bytes)) return this.take(bytes);
+    const write = this.#reservations.enqueue(bytes);
+    do {
+      await this.#joinRound();
+      if (write.isAdmitted) return this.#forgetRefusal(bytes);
+    } while (write.failedTries < limits.evictionTriesCountMax && this.#mayEvictionHelp(bytes));
+    this.#reservations.dequeue(write);
+    this.take(bytes);
+  }
+
+  #mayEvictionHelp(bytes: number): boolean {
+    if (bytes > this.#capacityBytes || this.#started === undefined || this.#isClosed) return false;
     const shortage = this.#shortage;
-    if (shortage !== undefined && bytes >= shortage.bytes && this.deps.leases.now < shortage.until) return undefined;
-    const write = { bytes };
-    this.#waiting.add(write);
-    return this.#joinRound().finally(() => this.#waiting.delete(write));
+    return shortage === undefined || bytes < shortage.bytes || this.deps.leases.now >= shortage.until;
   }
 
   take(bytes: number): void {
@@ -174,13 +179,17 @@ export class Evictor implements Quota {
       const message = `a blob of ${bytes} bytes exceeds the size of this cache, which accepts at most ${this.#capacityBytes} bytes`;
       throw new CairnError('too_large', message);
     }
-    if (!this.hasSpace(bytes)) throw this.#refuse(bytes);
-    if (this.#refused !== undefined && bytes >= this.#refused.bytes) this.#refused = undefined;
-    this.#reservedBytes += bytes;
+    if (!this.#fits(bytes)) throw this.#refuse(bytes);
+    this.#forgetRefusal(bytes);
+    this.#reservations.take(bytes);
   }
 
   settle(bytes: number): void {
-    this.#reservedBytes -= bytes;
+    this.#reservations.settle(bytes);
+  }
+
+  #forgetRefusal(acceptedBytes: number): void {
+    if (this.#refused !== undefined && acceptedBytes >= this.#refused.bytes) this.#refused = undefined;
   }
 
   get #capacityBytes(): number {
@@ -191,14 +200,9 @@ export class Evictor implements Quota {
     return this.#started === undefined ? 0 : this.#started.store.liveBytes + this.#deadBytes;
   }
 
-  /** The space that waiting writes need. Leaves out a large blob that cannot fit, which would empty the cache in vain. */
-  get #wantedBytes(): number {
-    let wanted = 0;
-    for (const { bytes } of this.#waiting) {
-      const isSmall = bytes <= (fullMark - lowWatermark) * this.bytesMax;
-      if (isSmall || wanted + bytes <= this.#attainableBytes) wanted += bytes;
-    }
-    return wanted;
+  /** Unlike `hasSpace`, ignores the waiting writes. */
+  #fits(bytes: number): boolean {
+    return this.#storedBytes + this.#reservations.reservedBytes + bytes <= this.#capacityBytes;
   }
 
   #refuse(bytes: number): CairnError {
@@ -218,6 +222,7 @@ export class Evictor implements Quota {
     if (survey.referencedBytes + survey.unclassifiedBytes + bytes > this.#capacityBytes) {
       return { cause: 'unclassified', bytes: survey.unclassifiedBytes };
     }
+    if (this.deps.leases.breaksLeases) return { cause: 'use' };
     const seconds = survey.expiryThatFrees(this.#storedBytes + bytes - this.#capacityBytes) - this.deps.leases.now;
     return seconds > 0 ? { cause: 'leases', seconds } : { cause: 'use' };
   }
@@ -234,10 +239,8 @@ export class Evictor implements Quota {
   async #runRound(): Promise<void> {
     const { leases, onEvicted, onFailed } = this.deps;
     const { blobs, bytes, recentBlobs, leasedBlobs } = this.counts;
-    // A write that joins later may come too late for this round, so its failure proves no shortage.
-    const served = [...this.#waiting].map((write) => write.bytes);
     try {
-      await this.#evict(this.#started!, served);
+      await this.#evict(this.#started!);
       this.#failure = undefined;
     } catch (error) {
       this.#failure = error as Error;
@@ -250,29 +253,47 @@ export class Evictor implements Quota {
     if (this.counts.blobs > blobs) onEvicted({ blobs: this.counts.blobs - blobs, bytes: this.counts.bytes - bytes });
   }
 
-  async #evict({ store, scan }: EvictionStores & { scan: EvictionScan }, served: readonly number[]): Promise<void> {
+  async #evict({ store, scan }: EvictionStores & { scan: EvictionScan }): Promise<void> {
     const { leases } = this.deps;
-    if (this.#waiting.size === 0 && store.liveBytes <= lowWatermark * this.bytesMax) return this.#compact(store);
-    await scan.begin();
-    const survey = await scan.survey();
-    const leasedBytes = leases.breaksLeases ? 0 : survey.leasedBytes(leases.now);
-    this.#attainableBytes = this.#capacityBytes - survey.referencedBytes - survey.unclassifiedBytes - leasedBytes;
-    await this.#evictDownTo(lowWatermark, leases.now);
-    // Leases from before a restart with a shorter lease period end later than new ones.
-    const rankMax = Math.max(leases.latestExpiry, leases.breaksLeases ? survey.rankMax : 0);
-    if (!this.hasSpace(this.#wantedBytes)) await this.#evictDownTo(reliefMark, rankMax);
+    const reservations = this.#reservations;
+    // A write that joins later may come too late for this round, so its failure proves no shortage.
+    const served = [...reservations.waiting].map((write) => write.bytes);
+    if (served.length === 0 && store.liveBytes <= lowWatermark * this.bytesMax) return this.#compact(store);
+    await this.#freeSpace(scan);
 
     const pauseSeconds = Math.min(limits.evictionPauseSeconds, leases.seconds);
     const isAboveLow = store.liveBytes > lowWatermark * this.bytesMax;
     if (isAboveLow) this.#pausedUntil = leases.now + pauseSeconds;
-    const bytes = [0, ...served].sort((a, b) => a - b).find((size) => !this.hasSpace(size));
+    const bytes = [0, ...served].sort((a, b) => a - b).find((size) => !this.#fits(size));
+    const isOnlyReserved = bytes !== undefined && this.#fits(bytes - reservations.reservedBytes);
+    reservations.admit((size) => this.#fits(size));
     if (bytes !== undefined || isAboveLow) this.#survey = await scan.survey();
     [this.#failure, this.#shortage] = [undefined, undefined];
     if (bytes === undefined) return;
     const obstacle = this.#obstacleTo(bytes);
-    // Concurrent writes may have taken the space that this round has freed, and then the next one frees more.
-    if (obstacle.cause === 'use' && this.hasSpace(bytes - this.#reservedBytes)) return;
+    // Writes in flight have the space, and the next round may free more.
+    if (obstacle.cause === 'use' && isOnlyReserved) return;
     this.#shortage = { bytes, until: leases.now + Math.min(pauseSeconds, secondsUntilRetry(obstacle)) };
+  }
+
+  /** Evicts unused blobs, and then more recent ones while the waiting writes do not fit. */
+  async #freeSpace(scan: EvictionScan): Promise<void> {
+    const { leases } = this.deps;
+    await scan.begin();
+    const survey = await scan.survey();
+    const leasedBytes = leases.breaksLeases ? 0 : survey.leasedBytes(leases.now);
+    this.#reservations.setAttainable(
+      this.#capacityBytes - survey.referencedBytes - survey.unclassifiedBytes - leasedBytes,
+    );
+    await this.#evictDownTo(lowWatermark, leases.now);
+    if (this.hasSpace(0)) return;
+    // Leases from before a restart with a shorter lease period end later than new ones.
+    const rankMax = () => Math.max(leases.latestExpiry, leases.breaksLeases ? survey.rankMax : 0);
+    await this.#evictDownTo(reliefMark, rankMax());
+    if (this.hasSpace(0) || !leases.breaksLeases) return;
+    // The blobs in flight become evictable when they are stored.
+    await this.#reservations.untilSettled();
+    await this.#evictDownTo(reliefMark, rankMax());
   }
 
   /** Evicts down to a fraction of the limit, and further if the waiting writes need that. */
@@ -281,14 +302,15 @@ export class Evictor implements Quota {
     /** The dead bytes that compaction has left. */
     let leftBytes = 0;
     const excessBytes = () => {
-      const fitting = this.#capacityBytes - this.#wantedBytes - this.#reservedBytes - leftBytes;
+      const { wantedBytes, reservedBytes } = this.#reservations;
+      const fitting = this.#capacityBytes - wantedBytes - reservedBytes - leftBytes;
       return this.#isClosed ? 0 : store.liveBytes - Math.min(mark * this.bytesMax, fitting);
     };
     for (let tries = 0; tries < limits.evictionTriesCountMax; tries++) {
       await scan.evict({ excessBytes, rankMax });
       const isExhausted = excessBytes() > 0;
       await this.#compact(store);
-      if (isExhausted || this.hasSpace(this.#wantedBytes)) return;
+      if (isExhausted || this.hasSpace(0)) return;
       leftBytes = this.#deadBytes;
     }
   }

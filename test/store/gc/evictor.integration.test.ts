@@ -4,6 +4,8 @@ import { expect, it } from 'vitest';
 import { type BlobHash, hashHex } from '../../../src/base/digest.js';
 import { errorCode } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import { capacityOf } from '../../../src/store/gc/evictor.js';
 import { streamOf } from '../../support/file-service.js';
 import { itRandom } from '../../support/it-random.js';
 import { seededRandom } from '../../support/random.js';
@@ -190,14 +192,51 @@ it('evicts blobs that were only read last, but before it refuses a write', () =>
     expect(cache.evictor.counts).toMatchObject({ leasedBlobs: 0, refusedWrites: 0 });
   }));
 
-it('evicts leased blobs oldest first if it may, and refuses none of many concurrent writes', () =>
+it('evicts leased blobs oldest first if it may', () =>
   withCache({ bytesMax: 4_000_000, breaksLeases: true }, async (cache) => {
     const hashes = await fill(cache, 45);
     const left = await present(cache, hashes);
     expect(left.length).toBeGreaterThanOrEqual(34);
     expect(left).toEqual(hashes.slice(-left.length));
     expect(cache.evictor.counts.leasedBlobs).toBe(45 - left.length);
-    await Promise.all([2, 3, 4, 5, 6, 7].map((seed) => fill(cache, 15, seed)));
+  }));
+
+it.each([
+  ['small blobs', Array(6).fill(100_000)],
+  ['blobs with their own files', Array(6).fill(300_000)],
+  ['one large blob among small ones', [1_500_000, ...Array(12).fill(30_000)]],
+  ['more than the cache holds', Array(20).fill(400_000)],
+])('refuses no concurrent writer if it may evict leased blobs: %s', (_, sizes: number[]) =>
+  withCache({ bytesMax: 4_000_000, breaksLeases: true }, async (cache) => {
+    await fill(cache, 34);
+    const writers = sizes.map(async (size, index) => {
+      const random = seededRandom(2 + index);
+      for (let count = 0; count < 8; count++, cache.pass(1)) {
+        await cache.store.write(random.bytes(size));
+        expect(cache.local.liveBytes).toBeLessThanOrEqual(capacityOf(4_000_000));
+      }
+    });
+    expect((await Promise.allSettled(writers)).filter(({ status }) => status === 'rejected')).toEqual([]);
+  }),
+);
+
+it('makes space once for a blob that many clients upload concurrently', () =>
+  withCache({ bytesMax: 4_000_000 }, async (cache) => {
+    const hashes = await fill(cache, 32);
+    cache.pass(keepSeconds + 1);
+    const blob = seededRandom(2).bytes(700_000);
+    await Promise.all(Array.from({ length: 6 }, () => cache.store.write(blob)));
+    expect(await present(cache, hashes)).toEqual(hashes.slice(2));
+  }));
+
+it('evicts nothing for a batch of blobs that it has', () =>
+  withCache({ bytesMax: 4_000_000 }, async (cache) => {
+    const hashes = await fill(cache, 32);
+    cache.pass(keepSeconds + 1);
+    const random = seededRandom(1);
+    const again = Array.from({ length: 10 }, () => random.bytes(100_000));
+    await cache.store.writeMany(again.map((bytes) => ({ bytes, digest: digestBlob(bytes) })));
+    expect(await present(cache, hashes)).toEqual(hashes);
   }));
 
 it('bounds what readers lease, and renews their budget with time', () =>

@@ -2,11 +2,11 @@
 // becomes visible when its record is durable. A damaged copy is removed only after its replacement is durable, so a
 // false damage report costs an upload, never a blob.
 
+import { NameLocks } from '../../../base/async/name-locks.js';
 import type { Collectable, WriteOptions, WriteResult } from '../../../base/blob-store.js';
-import { type BlobHash, type Digest, emptyDigest } from '../../../base/digest.js';
+import { type BlobHash, type Digest, emptyDigest, hashKey } from '../../../base/digest.js';
 import { assert, errorCode } from '../../../base/errors.js';
 import { checkExpected } from '../../../base/expected-blob.js';
-import { limits } from '../../../base/limits.js';
 import type { Quota } from '../../../base/quota.js';
 import type { DiskReserve } from '../../../lib/log/disk-reserve.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
@@ -58,29 +58,25 @@ export interface NewFile extends Omit<LargeFileRecord, 'file' | 'unsynced'> {
 
 export class BlobCommits {
   readonly queue = new CommitQueue();
+  readonly #waitingForSpace = new NameLocks();
 
   constructor(private readonly deps: BlobCommitsDeps) {}
 
   /** Takes ownership of `spooled`. */
   async commit(spooled: Spooled, { expect, collectable }: WriteOptions): Promise<WriteResult> {
     const { digest } = spooled;
-    const { catalog, files } = this.deps;
+    const { files, quota } = this.deps;
     try {
       checkExpected(expect, digest);
       if (digest.size === 0) return this.result(emptyDigest, true);
       if (collectable) await this.deps.allow(recordsFor(collectable));
       await this.deps.log.waitForSpace();
-      // Nothing may yield between the last check and the commit, which takes the space.
-      for (let tries = 0; tries < limits.evictionTriesCountMax; tries++) {
-        const evicting = this.#makeSpace(digest, collectable);
-        if (evicting === undefined) break;
-        await evicting;
-      }
-      const existed = await this.queue.run(
-        digest.hash,
-        () => (collectable ? catalog.hasIntact(digest.hash) : this.#hasStandalone(digest.hash)),
-        () => this.#commitNew(spooled, this.#staysCollectable(digest.hash) ? collectable : undefined),
-      );
+      // The fast path does not yield between this check and taking the space.
+      const mayWait =
+        quota !== undefined && (!quota.hasSpace(digest.size) || this.queue.settled(digest.hash) !== undefined);
+      const existed = await (mayWait
+        ? this.#commitAfterEviction(spooled, collectable, quota)
+        : this.#commitUnlessStored(spooled, collectable, quota));
       if (existed) await dropSpooled(files.temporary, spooled);
       return this.result(digest, existed);
     } catch (error) {
@@ -89,10 +85,35 @@ export class BlobCommits {
     }
   }
 
-  #makeSpace({ hash, size }: Digest, collectable: Collectable | undefined): Promise<void> | undefined {
-    const { quota, catalog } = this.deps;
-    if (quota === undefined || quota.hasSpace(size)) return undefined;
-    return (collectable ? catalog.hasIntact(hash) : catalog.hasStandalone(hash)) ? undefined : quota.makeSpace(size);
+  /** Writers of the same blob take turns, so that the cache makes space for it once. */
+  #commitAfterEviction(spooled: Spooled, collectable: Collectable | undefined, quota: Quota): Promise<boolean> {
+    const { catalog } = this.deps;
+    const { hash, size } = spooled.digest;
+    return this.#waitingForSpace.hold(hashKey(hash), async () => {
+      while (this.queue.settled(hash) !== undefined) await this.queue.settled(hash);
+      const isStored = collectable ? catalog.hasIntact(hash) : catalog.hasStandalone(hash);
+      if (isStored || this.#promotableRow(hash)) return this.#commitUnlessStored(spooled, collectable, quota);
+      await quota.takeAfterEviction(size);
+      try {
+        return await this.#commitUnlessStored(spooled, collectable, undefined);
+      } finally {
+        quota.settle(size);
+      }
+    });
+  }
+
+  /** Returns whether the blob was stored already. A caller that has reserved the space passes no `quota`. */
+  #commitUnlessStored(
+    spooled: Spooled,
+    collectable: Collectable | undefined,
+    quota: Quota | undefined,
+  ): Promise<boolean> {
+    const { hash } = spooled.digest;
+    return this.queue.run(
+      hash,
+      () => (collectable ? this.deps.catalog.hasIntact(hash) : this.#hasStandalone(hash)),
+      () => this.#commitNew(spooled, this.#staysCollectable(hash) ? collectable : undefined, quota),
+    );
   }
 
   #hasStandalone(hash: BlobHash): boolean {
@@ -110,12 +131,12 @@ export class BlobCommits {
     return replaced === undefined || replaced.collectable !== undefined;
   }
 
-  async #commitNew(spooled: Spooled, collectable: Collectable | undefined): Promise<void> {
-    const { syncFailure, reserve, quota } = this.deps;
-    const { size } = spooled.digest;
+  async #commitNew(spooled: Spooled, collectable: Collectable | undefined, quota: Quota | undefined): Promise<void> {
+    const { syncFailure, reserve } = this.deps;
+    const { hash, size } = spooled.digest;
     syncFailure.refuseWrites();
     reserve.refuseWhenFull();
-    if (spooled.kind === 'large' && (await this.promoteInPlace(spooled.digest.hash))) {
+    if (spooled.kind === 'large' && this.#promotableRow(hash) && (await this.promoteInPlace(hash))) {
       return dropSpooled(this.deps.files.temporary, spooled);
     }
     quota?.take(size);
@@ -164,14 +185,19 @@ export class BlobCommits {
 
   /** Within a commit: makes a collectable blob standalone without replacing its file, if its path may be known. */
   async promoteInPlace(hash: BlobHash): Promise<boolean> {
-    const row = this.deps.catalog.find(hash);
-    if (row === undefined || row.damaged || !isPathKnown(row)) return false;
+    const row = this.#promotableRow(hash);
+    if (row === undefined) return false;
     const record = await this.changedFileRecord(row, { collectable: undefined }).catch((error: unknown) => {
       // The caller's copy replaces a damaged one.
       if (errorCode(error) !== 'corrupt') throw error;
     });
     if (record !== undefined) await this.append(record, undefined);
     return record !== undefined;
+  }
+
+  #promotableRow(hash: BlobHash): BlobRow | undefined {
+    const row = this.deps.catalog.find(hash);
+    return row !== undefined && !row.damaged && isPathKnown(row) ? row : undefined;
   }
 
   /** Returns a new record for the file that a row refers to. */
