@@ -23,6 +23,8 @@ export const commandLimits = {
   /** Attempts at a file that changes while read, and rounds in which `sync` rereads files changed before upload. */
   fileReadAttemptsCountMax: 3,
   syncRoundsCountMax: 3,
+  /** The paths for which a sync remembers whether they are excluded. */
+  excludeCachePathsCountMax: 50_000,
   /** Timestamps are trusted only if a file is read this long after its last change, so that a new one shows. */
   fileTimeGranularityMilliseconds: 100,
   /** Assumed delay before the OS updates the timestamps of a modified memory-mapped file, if it does not report one. */

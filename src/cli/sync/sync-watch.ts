@@ -9,6 +9,7 @@ import { backoff } from '../../base/async/backoff.js';
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { replicationCodes } from '../../client/transport/error-codes.js';
 
 export interface KeepInSyncDeps {
   readonly clock: Clock;
@@ -32,6 +33,7 @@ const transientErrors: ReadonlySet<ErrorCode> = new Set([
   'no_space',
   'storage',
   'failed_precondition',
+  ...replicationCodes,
 ]);
 
 /** Runs until the signal is aborted or a run fails permanently. The first run must succeed. */

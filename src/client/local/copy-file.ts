@@ -12,20 +12,21 @@ export interface TemporaryFile {
 }
 
 /**
- * Makes a stable temporary copy, with the same mode, of a file that keeps changing between hashing and upload. Throws
+ * Makes a stable temporary copy, with the same mode and times, of a file that keeps changing between hashing and upload. Throws
  * `failed_precondition` if the copy fails, including for lack of space.
  */
 export async function copyFile(path: string, signal: AbortSignal): Promise<TemporaryFile> {
   const directory = await makeScratchDirectory();
   const remove = () => rm(directory, { recursive: true, force: true });
   try {
-    const { mode } = await stat(path);
+    const { mode, atimeMs, mtimeMs } = await stat(path);
     const copy = await open(join(directory, 'file'), 'wx', (mode & 0o777) | 0o400);
     try {
       for await (const piece of fileChunks(path)) {
         if (signal.aborted) throw new CairnError('canceled', 'canceled');
         await copy.appendFile(piece);
       }
+      await copy.utimes(new Date(atimeMs), new Date(mtimeMs));
     } finally {
       await copy.close();
     }

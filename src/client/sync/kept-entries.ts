@@ -14,7 +14,7 @@ export async function keptEntries(
   client: DirectoryClient,
   tree: BlobHash,
   paths: Iterable<string>,
-  signal: AbortSignal,
+  { signal, asParts }: { readonly signal: AbortSignal; readonly asParts?: boolean | undefined },
 ): Promise<TreeItem[]> {
   const items: TreeItem[] = [];
   try {
@@ -25,7 +25,7 @@ export async function keptEntries(
     if (errorCode(error) !== 'not_found') throw error;
   }
   const digests = items.flatMap((item) => (item.kind === 'file' ? [item.digest] : []));
-  const missing = new Set((await client.missing(digests, { signal })).map(digestKey));
+  const missing = new Set((await client.missing(digests, { signal, asParts })).map(digestKey));
   return items.filter((item) => item.kind !== 'file' || !missing.has(digestKey(item.digest)));
 }
 

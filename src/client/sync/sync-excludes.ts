@@ -2,6 +2,7 @@
 
 import { createRequire } from 'node:module';
 import type Ignore from 'ignore';
+import { limits } from '../../base/limits.js';
 import { arrayArgument, stringArgument } from '../arguments.js';
 
 /** Converts the library's `exclude` option. Undefined if nothing is excluded. */
@@ -11,7 +12,8 @@ export function excludesArgument(exclude: readonly string[] = []): Excludes | un
 }
 
 export class Excludes {
-  readonly #rules: Ignore.Ignore;
+  #rules: Ignore.Ignore;
+  #testedCount = 0;
   readonly #ignore: typeof Ignore;
   readonly #unmatchedPatterns: Set<string>;
   /** The unmatched patterns with negation removed, to detect when one first matches. */
@@ -26,6 +28,10 @@ export class Excludes {
   }
 
   readonly isExcluded = (path: string, isDirectory: boolean): boolean => {
+    // A matcher caches every path for ever, and a watch may see new ones without end.
+    if (++this.#testedCount % limits.excludeCachePathsCountMax === 0) {
+      [this.#rules, this.#unmatched] = [this.#ignore(options).add(this.#rules), this.#unmatchedRules()];
+    }
     const name = isDirectory ? `${path}/` : path;
     const { ignored, unignored } = this.#rules.test(name);
     if (ignored || unignored) this.#notice(name);

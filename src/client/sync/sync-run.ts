@@ -24,6 +24,7 @@ import { fileChunks, unreadable } from '../local/file-chunks.js';
 import { treeTimeOf } from '../local/file-time.js';
 import { readSmallFile } from '../local/small-file.js';
 import type { ReuseOptions } from '../transport/delta-calls.js';
+import { replicationCodes } from '../transport/error-codes.js';
 import { inRunsOf } from '../transport/wire.js';
 import { statFile } from './file-stats.js';
 import { isGone, keptEntries } from './kept-entries.js';
@@ -306,9 +307,9 @@ class SyncRun {
     if (outcome.status === 'present') this.deps.advance(digest.size);
     if (outcome.status === 'uploaded' && slot !== undefined) this.deps.onPreview?.(slot.path, digest.size);
     if (outcome.status !== 'failed') return;
-    // A failed tree node fails the sync.
-    if (slot === undefined) throw outcome.error;
     const { error } = outcome;
+    // A failed tree node fails the sync. So does a cluster's outage, which is no reason to leave a file out.
+    if (slot === undefined || replicationCodes.includes(error.code)) throw error;
     if (error.code === 'digest_mismatch') this.#refused.push(slot);
     else this.#leaveOut(slot, error);
   }
@@ -358,9 +359,9 @@ class SyncRun {
   }
 
   async #keepUnread(): Promise<void> {
-    const { client, last = this.#memory?.tree, signal, isExcluded } = this.deps;
+    const { client, last = this.#memory?.tree, isExcluded } = this.deps;
     if (this.#unread.size === 0 || last === undefined) return;
-    const kept = await keptEntries(client, last, this.#unread, signal);
+    const kept = await keptEntries(client, last, this.#unread, this.deps);
     this.#entries.insert(kept.filter(({ path, kind }) => !isExcluded?.(path, kind === 'directory')));
   }
 

@@ -13,6 +13,9 @@ export const fatalTransferCodes: readonly ErrorCode[] = [
   'no_space',
 ];
 
+/** Errors of a write for which a cluster has too few working nodes. */
+export const replicationCodes: readonly ErrorCode[] = ['no_node', 'too_few_replicas', 'replication_failed'];
+
 /** Indexed by gRPC status number. 0 (OK) has no code. */
 const codeOf: readonly (ErrorCode | undefined)[] = [
   undefined,

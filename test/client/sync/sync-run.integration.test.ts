@@ -58,6 +58,7 @@ class FailingClient extends CairnClient {
 
 let folder: string;
 let directory: string;
+let store: MemoryStore;
 let served: Served;
 let client: FailingClient;
 let reader: SyncReader;
@@ -67,7 +68,8 @@ let changed: string[];
 beforeEach(async () => {
   folder = mkdtempSync(join(tmpdir(), 'cairn-sync-run-'));
   directory = mkdtempSync(join(folder, 'tree-'));
-  served = await serve(new MemoryStore());
+  store = new MemoryStore();
+  served = await serve(store);
   client = new FailingClient(openNodeTransport(served.url));
   reader = new SyncReader();
   problems = [];
@@ -147,8 +149,12 @@ describe('syncDirectory', () => {
     writeFileSync(path, new Uint8Array(200_000), { mode: 0o755 });
     writeFileSync(join(directory, 'small'), 'small');
     let changes = 0;
-    client.beforePut = () => writeFileSync(path, new Uint8Array(200_000).fill(++changes));
-    const result = await run();
+    client.beforePut = () => {
+      writeFileSync(path, new Uint8Array(200_000).fill(++changes));
+      utimesSync(path, 0, 1.5);
+    };
+    const result = await run({ times: true });
+    expect((await itemsOf(result.tree))[0]).toMatchObject({ path: 'large', modifiedAt: 1500 });
     expect(result).toMatchObject({ files: 2, problems: 0 });
     expect(changed).toEqual(['large']);
     expect((await client.checkTree(result.tree)).complete).toBe(true);
@@ -253,6 +259,23 @@ describe('syncDirectory', () => {
     expect(rested).toMatchObject({ files: 2, bytes: 'log'.length + 'page, changed'.length, problems: 0 });
     expect(await itemsOf(rested.tree)).toMatchObject([{ modifiedAt: undefined }, { modifiedAt: undefined }]);
     expect((await run({ isResting, keepsUnread: true })).bytes).toBe('log, changed'.length + 'page, changed'.length);
+  });
+
+  it('carries over a file that a named sync has stored as collectable', async () => {
+    writeFileSync(join(directory, 'log'), 'log');
+    const { tree: last } = await run({ asParts: true });
+    appendFileSync(join(directory, 'log'), ', changed');
+    expect((await run({ asParts: true, isResting: () => true, keepsUnread: true, last })).tree).toEqual(last);
+  });
+
+  it('fails instead of leaving out a file that a cluster could not replicate', async () => {
+    writeFileSync(join(directory, 'large'), new Uint8Array(200_000));
+    const write = store.write.bind(store);
+    store.write = async (source, options) => {
+      if (options?.expect?.size !== 200_000) return write(source, options);
+      throw new CairnError('too_few_replicas', 'two nodes are down');
+    };
+    await expect(run()).rejects.toThrow('two nodes are down');
   });
 
   it('distinguishes trees with and without times, in either order', async () => {
