@@ -153,4 +153,41 @@ describeWith('the overview in Chromium', 'chromium', browserPath, (path) => {
     const authorization = `Basic ${btoa('ann:second secret')}`;
     expect(await teams.as(undefined).status('GET /api/v1/files', undefined, { authorization })).toBe(200);
   });
+
+  it('hides a revoked secret, confirms a loss of the admin role, and reports a changed password without a login', async () => {
+    const teams = await startTeams(await testDirectory());
+    onTestFinished(() => teams.close());
+    await (await teams.root.client.accounts()).addAccount({ name: 'ann', roles: ['admin'], password: 'first secret' });
+    const page = await open(`${teams.url}/#/accounts`);
+    const choose = (name: string) => page.locator('dialog').getByRole('button', { name }).click();
+    await page.getByLabel('User name').fill('ann');
+    await page.getByLabel('Password').fill('first secret');
+    await page.getByRole('button', { name: 'Log in' }).click();
+
+    await page.getByLabel('Label').fill('ci');
+    await page.getByRole('button', { name: 'Create token' }).click();
+    await page.locator('pre').waitFor();
+    await page.getByRole('button', { name: 'Revoke ci' }).click();
+    await choose('Revoke');
+    await page.locator('pre').waitFor({ state: 'detached' });
+
+    const role = page.getByLabel('Role: ann');
+    await role.selectOption('writer');
+    await choose('Cancel');
+    await expect.poll(() => role.inputValue()).toBe('admin');
+    await role.selectOption('writer');
+    await choose('Change role');
+    await page.getByRole('button', { name: 'Add account' }).waitFor({ state: 'detached' });
+    await page.getByRole('button', { name: 'Revoke browser' }).waitFor();
+
+    // Any other request would find the login revoked, and show the login form.
+    await page.route('**/*', (route) =>
+      route.request().url().endsWith('/SetPassword') ? route.continue() : route.abort(),
+    );
+    await page.getByLabel('Current password').fill('first secret');
+    await page.getByLabel('New password', { exact: true }).fill('second secret');
+    await page.getByLabel('Repeat new password').fill('second secret');
+    await page.getByRole('button', { name: 'Change password' }).click();
+    await page.getByText('log in with the new one').waitFor();
+  });
 });

@@ -9,7 +9,7 @@ import { confirmAction } from '../state/confirmations.js';
 import { useList } from '../state/list.js';
 import { attempt } from '../state/notice.js';
 import { useTexts } from '../state/preferences.js';
-import { useSession } from '../state/session.js';
+import { openSession, useSession } from '../state/session.js';
 import { NewAccountForm } from './new-account-form.js';
 import { grantsText, Tokens } from './tokens.js';
 
@@ -27,7 +27,10 @@ export function AccountList() {
   );
   const change = (work: () => Promise<unknown>) => attempt(work).then(list.reload);
   const setRole = async (name: string, role: string) => {
+    const { ownRoleTitle: title, ownRoleText: text, changeRole: action } = texts.accounts;
+    if (name === own && !(await confirmAction({ title, text, action }))) return;
     await (await blobs.accounts()).setRoles(name, [role as RoleName]);
+    if (name === own) await openSession();
   };
   const remove = async (name: string) => {
     const { removeTitle, removeText } = texts.accounts;

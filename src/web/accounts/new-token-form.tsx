@@ -15,7 +15,14 @@ const scopes = ['read', 'grants', 'all'] as const;
 type Scope = (typeof scopes)[number];
 type CreatedToken = TokenInfo & { readonly token: string };
 
-export function NewTokenForm({ account, onCreated }: { readonly account: string; readonly onCreated: () => void }) {
+interface NewTokenFormProps {
+  readonly account: string;
+  /** The ids of the tokens that the user has just revoked. */
+  readonly revoked: readonly string[];
+  readonly onCreated: () => void;
+}
+
+export function NewTokenForm({ account, revoked, onCreated }: NewTokenFormProps) {
   const { accounts: texts } = useTexts();
   const { blobs } = useSession();
   const [label, setLabel] = useState('');
@@ -60,7 +67,7 @@ export function NewTokenForm({ account, onCreated }: { readonly account: string;
         <button type="submit">{texts.makeToken}</button>
       </form>
       {outcome.error && <Failure error={outcome.error} />}
-      {outcome.created && <Secret {...outcome.created} />}
+      {outcome.created && !revoked.includes(outcome.created.id) && <Secret {...outcome.created} />}
     </>
   );
 }

@@ -10,7 +10,9 @@ import { toFailure } from '../state/loaded.js';
 import { useTexts } from '../state/preferences.js';
 import { logIn, useSession } from '../state/session.js';
 
-type Outcome = 'busy' | 'changed' | 'mismatch' | 'wrongPassword' | CairnError;
+type Outcome = 'busy' | 'passwordChanged' | 'logInAgain' | 'mismatch' | 'wrongPassword' | CairnError;
+
+const isChanged = (outcome: Outcome | undefined) => outcome === 'passwordChanged' || outcome === 'logInAgain';
 
 export function PasswordForm({ account }: { readonly account: string }) {
   const { accounts: texts } = useTexts();
@@ -28,8 +30,10 @@ export function PasswordForm({ account }: { readonly account: string }) {
       await accounts.self();
       return 'wrongPassword';
     }
-    await logIn(account, password);
-    return 'changed';
+    return logIn(account, password).then(
+      () => 'passwordChanged',
+      () => 'logInAgain',
+    );
   };
   const submit = async (event: Event) => {
     const form = event.currentTarget as HTMLFormElement;
@@ -37,7 +41,7 @@ export function PasswordForm({ account }: { readonly account: string }) {
     if (outcome === 'busy') return;
     setOutcome('busy');
     const result = await change(fields).catch(toFailure);
-    if (result === 'changed') form.reset();
+    if (isChanged(result)) form.reset();
     setOutcome(result);
   };
   return (
@@ -68,7 +72,7 @@ export function PasswordForm({ account }: { readonly account: string }) {
         </label>
         <button type="submit">{texts.changePassword}</button>
       </form>
-      <p role="status">{outcome === 'changed' && texts.passwordChanged}</p>
+      <p role="status">{isChanged(outcome) && texts[outcome]}</p>
       {(outcome === 'mismatch' || outcome === 'wrongPassword') && (
         <p class="failure" role="alert">
           {texts[outcome]}

@@ -1,5 +1,6 @@
 // The tokens of one account.
 
+import { useState } from 'preact/hooks';
 import type { GrantInfo, OperationName, TokenInfo } from '../../client/services/account-client.js';
 import { Listing } from '../components/listing.js';
 import { Time } from '../components/time.js';
@@ -20,6 +21,7 @@ export function grantsText(texts: ReturnType<typeof useTexts>, grants: readonly 
 export function Tokens({ account }: { readonly account: string }) {
   const texts = useTexts();
   const { blobs } = useSession();
+  const [revoked, setRevoked] = useState<readonly string[]>([]);
   const list = useList(
     async function* () {
       yield* (await blobs.accounts()).tokens(account);
@@ -30,6 +32,7 @@ export function Tokens({ account }: { readonly account: string }) {
     const { revokeTitle, revokeText, revoke: action } = texts.accounts;
     if (!(await confirmAction({ title: revokeTitle(label || id), text: revokeText, action }))) return;
     await (await blobs.accounts()).revokeToken(account, id);
+    setRevoked((ids) => [...ids, id]);
     list.reload();
   };
   return (
@@ -74,7 +77,7 @@ export function Tokens({ account }: { readonly account: string }) {
         )}
         empty={<p>{texts.accounts.noTokens}</p>}
       />
-      <NewTokenForm account={account} onCreated={list.reload} />
+      <NewTokenForm account={account} revoked={revoked} onCreated={list.reload} />
     </section>
   );
 }
