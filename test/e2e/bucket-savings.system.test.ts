@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
 import { cairnServer, type LocalProcess } from '../../src/cli/demo/local-process.js';
+import { connect } from '../../src/client/connect.js';
 import type { SavedSpace } from '../../src/client/services/retention-client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import type { ObjectStore, StoredObject } from '../../src/lib/object-store/object-store.js';
@@ -31,6 +32,14 @@ async function ok({ url }: LocalProcess, ...args: string[]): Promise<string> {
   const { code, stdout, stderr } = await runCairn(args, { server: url });
   expect(code, `${args.join(' ')}: ${stdout}${stderr}`).toBe(0);
   return stdout;
+}
+
+/** A server listens before it registers. */
+async function untilRegistered({ url }: LocalProcess, nodeId: string): Promise<void> {
+  const client = connect(url);
+  const cluster = await client.cluster();
+  await expect.poll(() => cluster.nodes({})).toContainEqual(expect.objectContaining({ nodeId, isOnline: true }));
+  client.close();
 }
 
 const gc = async (server: LocalProcess) =>
@@ -82,6 +91,7 @@ describeWith('servers that share a bucket', 'weed and etcd', programs, ({ etcd, 
         const server = cairnServer(program, name, { directory, flags, variables: bucket.variables, port: port! });
         servers.push(server);
         await server.start();
+        if (program === bundledCairn) await untilRegistered(server, name);
         return server;
       };
       try {

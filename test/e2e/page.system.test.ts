@@ -6,6 +6,7 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { connect } from '../../src/client/connect.js';
 import { FileClient } from '../../src/client/files/file-client.js';
+import { freePorts } from '../support/free-ports.js';
 import { withDirectory } from '../support/local-store.js';
 import { browserPath, buildPage, expectAccessible, openPage, startBrowser } from '../support/open-page.js';
 import { serve } from '../support/served.js';
@@ -92,7 +93,8 @@ describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
   it('resumes uploads in their order when the server is back', () =>
     withDirectory(async (directory) => {
       const data = join(directory, 'data');
-      const lost = await serve(undefined, { data });
+      const listen = [{ protocol: 'all' as const, host: '127.0.0.1', port: (await freePorts(1))[0]! }];
+      const lost = await serve(undefined, { data, listen });
       const { page } = await openPage(browser, `${lost.url}/#/files`);
       await page.getByText('No files yet').waitFor();
       await lost.server.close();
@@ -104,10 +106,7 @@ describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
       await page.getByText('Waiting for the server').waitFor();
       await upload('newer');
       await page.getByText('Waiting for the previous upload').waitFor();
-      const { server, url } = await serve(undefined, {
-        data,
-        listen: [{ protocol: 'all', host: '127.0.0.1', port: lost.port }],
-      });
+      const { server, url } = await serve(undefined, { data, listen });
       try {
         await page.getByText('1 file stored').nth(1).waitFor();
         expect(await (await fetch(`${url}/files/a.txt`)).text()).toBe('newer');
