@@ -23,6 +23,8 @@ export interface SavingsBackend {
   readonly forgetPath?: ((hash: BlobHash) => Promise<void>) | undefined;
   /** Why the store itself allows no conversions now, if it can have such a reason. */
   readonly obstacle?: (() => string | undefined) | undefined;
+  /** For a store that other metadata may own: resolves once this server knows that none does, and fails otherwise. */
+  readonly untilVerified?: (() => Promise<void>) | undefined;
   /** For a store that pays for each commit: how many blobs, of up to which size, a pass compresses for one. */
   readonly compressionBatch?: { readonly countMax: number; readonly blobBytesMax: number } | undefined;
   writerStatus(writer: string): WriterStatus;

@@ -2,6 +2,7 @@
 // steps of `cairn gc`, and splits and splices blobs for build tools. docs/internals/savings.md has the design.
 
 import type { BackgroundTime } from '../base/async/background-time.js';
+import { unlessCanceled } from '../base/async/interruptible.js';
 import type { BlobStore, Durability, WriteOptions, WriteResult } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import type { BlobHash } from '../base/digest.js';
@@ -112,7 +113,9 @@ export class Savings implements NodeSavings {
     return this.deps.config.chunkSharing && (await this.#obstacleTo('share')) === undefined;
   }
 
-  runStep(step: SavingStep, { forgetPaths, signal }: StepOptions): Promise<StepResult> {
+  async runStep(step: SavingStep, { forgetPaths, signal }: StepOptions): Promise<StepResult> {
+    const { untilVerified } = this.deps.backend;
+    if (untilVerified !== undefined) await unlessCanceled(untilVerified(), signal);
     return this.#pacer.hurry(signal, async (pause) => {
       if (step === 'check-claims') await this.tracker.checkAll(pause);
       if (step === 'release-claims') await this.tracker.releasePending();

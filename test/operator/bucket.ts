@@ -242,7 +242,7 @@ export const bucketActions: Actions<Bucket> = {
     await drill.start([...operator.setup.flagsOf(drill).slice(0, -1), copy.url]);
     await operator.attempt(['gc', '--trust-metadata'], { server: drill.url });
     await operator.until('the drill knows that it is a copy', async () =>
-      (await operator.problems(drill)).some(({ part }) => part === 'bucket'),
+      (await operator.problems(drill)).some(({ code }) => code === 'forgotten_objects'),
     );
     await drill.stop('SIGKILL');
     await copy.kill();

@@ -7,6 +7,7 @@ import { dropStaleLocally } from '../../names/cache-key/stale-key-records.js';
 import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { BucketStore } from '../../store/bucket/bucket-store.js';
 import type { EvictableStore } from '../../store/gc/eviction-scan.js';
+import type { KnownMetadataStorage } from '../../store/gc/known-metadata.js';
 import { diskSpaceCheck } from '../health/node-checks.js';
 import { bucketInventoryCheck, indexLoadCheck, sortedRunsCheck } from '../health/watched-bucket.js';
 import { bucketDirectory } from '../open/data-directory.js';
@@ -33,7 +34,7 @@ export function bucketBackend(
     gc: {
       twoPhaseDelete: () => store,
       listCandidates: (options) => store.list(options),
-      ...{ evictable: evictableBucket(store), knownMetadata, inventory: store },
+      ...{ evictable: evictableBucket(store), knownMetadata: fenced(knownMetadata, store), inventory: store },
     },
     healthChecks: [
       diskSpaceCheck(serving, config.data, undefined),
@@ -54,18 +55,32 @@ export function bucketBackend(
   };
 }
 
+/** A server on a copy of the metadata must not change the record, which would suspend the original's GC. */
+function fenced(storage: KnownMetadataStorage, store: BucketStore): KnownMetadataStorage {
+  return {
+    read: () => storage.read(),
+    async write(known, isUsual) {
+      if (isUsual && !store.isCurrent) return;
+      await store.untilCurrent();
+      await storage.write(known, isUsual);
+    },
+  };
+}
+
 /** Any server may convert any blob, and claims the chunks under its session. */
-export function bucketSavings({ encodings }: BucketStore): SavingsBackend {
+export function bucketSavings(store: BucketStore): SavingsBackend {
+  const { encodings } = store;
   return {
     store: encodings,
     chunks: encodings.chunks,
     obstacle: () => encodings.obstacle,
+    untilVerified: () => store.untilCurrent(),
     compressionBatch: {
       countMax: limits.bucketCompressionsCountMax,
       blobBytesMax: limits.bucketCompressedInMemoryBytesMax,
     },
     writerStatus: (writer) => (encodings.isPeer(writer) ? 'peer' : 'own'),
-    worksInBackground: () => encodings.isCoordinator,
+    worksInBackground: () => encodings.isCoordinator && store.isCurrent,
     replicas: () => undefined,
   };
 }

@@ -37,7 +37,10 @@ export async function composeMetadataGuard(deps: Foundation): Promise<MetadataGu
     inventory?.throwIfMetadataIncomplete();
   };
   // Records the current metadata before any collectable blob is written, so that a later rollback is detected.
-  await rollbackGuard.check().catch((err: unknown) => logger.warn({ err }, 'garbage collection failed'));
+  // Superseded metadata needs a rebuild, which records the rollback itself.
+  if (!inventory?.isSuperseded) {
+    await rollbackGuard.check().catch((err: unknown) => logger.warn({ err }, 'garbage collection failed'));
+  }
   return {
     isClusterWide,
     vetoesDeletes: () => isClusterWide && own.refusal !== undefined,

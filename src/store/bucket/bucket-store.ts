@@ -291,6 +291,16 @@ export class BucketStore implements BlobStore {
     return this.#current?.fence.isSuperseded === true;
   }
 
+  /** Whether the session has verified that the bucket belongs to its metadata. */
+  get isCurrent(): boolean {
+    return this.#current?.fence.isCurrent === true;
+  }
+
+  /** See `GenerationFence.untilCurrent`. */
+  untilCurrent(): Promise<void> {
+    return this.#call(({ fence }) => fence.untilCurrent());
+  }
+
   /** See `LiveSession.loadedFraction`. */
   get loadedFraction(): number | undefined {
     return this.#current?.loadedFraction;

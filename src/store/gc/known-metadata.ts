@@ -53,7 +53,7 @@ export class MetadataRollbackGuard {
     const { knownId, revision } = await this.#compare();
     if (this.#refusal === undefined) return this.deps.storage.write({ id: this.deps.id, revision }, true);
     // Make the refusal permanent: the revision of rolled-back metadata would eventually overtake the recorded one.
-    await this.deps.storage.write({ id: knownId, revision: Number.MAX_SAFE_INTEGER });
+    if (!this.#isRefusalRecorded) await this.deps.storage.write({ id: knownId, revision: Number.MAX_SAFE_INTEGER });
     this.#isRefusalRecorded = true;
     throw this.#refusal;
   }

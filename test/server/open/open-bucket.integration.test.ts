@@ -1,5 +1,6 @@
 // A server that is backed by a bucket: it serves everything without local blobs, and refuses mismatched configurations.
 
+import { cpSync } from 'node:fs';
 import { cp, mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -15,6 +16,7 @@ import { fsck } from '../../../src/server/offline/fsck/fsck.js';
 import { fsckBucket } from '../../../src/server/offline/fsck/fsck-bucket.js';
 import { rebuildBucket, rebuildIndex } from '../../../src/server/offline/rebuild.js';
 import { recordStoreId } from '../../../src/store/replicated/placement/lost-store.js';
+import { runCairn } from '../../support/cairn-process.js';
 import { withDirectory } from '../../support/local-store.js';
 import { MemoryObjectStore } from '../../support/memory-object-store.js';
 import { seededRandom } from '../../support/random.js';
@@ -57,6 +59,30 @@ it('keeps blobs and files in the bucket, even if all local data but the metadata
     expect(Buffer.compare(await filesAgain.download(fileId), film)).toBe(0);
     again.close();
     await second.server.close();
+  }));
+
+it("neither converts blobs nor records its revision if it runs on a copy of a running server's metadata", () =>
+  withDirectory(async (directory) => {
+    const objects = new Map<string, Uint8Array>();
+    const [first, second] = [join(directory, 'original'), join(directory, 'copy')];
+    const original = await inBucket(first, objects);
+    const generations = () => [...objects.keys()].filter((name) => name.startsWith('generation/')).join();
+    const atStart = generations();
+    await fetch(`${original.url}/blobs`, { method: 'POST', body: textBytes(seededRandom(2), 20_000) });
+    // The copy begins after the generation that follows the write, so it starts unverified and not superseded.
+    await expect.poll(generations).not.toBe(atStart);
+    cpSync(join(first, 'meta'), join(second, 'meta'), { recursive: true });
+    const shared = () => [...objects.keys()].filter((name) => /^(log|known)\//.test(name));
+    const before = shared();
+    const copy = await inBucket(second, objects);
+    try {
+      for (const command of [['gc'], ['gc', '--trust-metadata']]) {
+        expect((await runCairn(command, { server: copy.url })).stderr).toContain('cairn rebuild');
+      }
+      expect(shared()).toEqual(before);
+    } finally {
+      await Promise.all([copy.server.close(), original.server.close()]);
+    }
   }));
 
 it('refuses buckets, metadata and directories that do not belong together', () =>
