@@ -192,7 +192,8 @@ export class LocalStore implements BlobStore {
       packs,
       appear: (digest: Digest, place: RecordPlace) =>
         this.#commits.appear(digest, place, { large: false, collectable }),
-      writeOne: ({ digest, bytes }: NamedBlob) => this.#write(bytes, { expect: digest, signal, collectable }),
+      commitSmall: (blob: NamedBlob) => this.#commits.commit({ kind: 'packed', ...blob }, { collectable }),
+      writeLarge: ({ digest, bytes }: NamedBlob) => this.#write(bytes, { expect: digest, signal, collectable }),
     };
     const write = async () => {
       if (collectable) await this.deps.allow(recordsFor(collectable));

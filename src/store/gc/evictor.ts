@@ -266,13 +266,13 @@ export class Evictor implements Quota {
     if (isAboveLow) this.#pausedUntil = leases.now + pauseSeconds;
     const bytes = [0, ...served].sort((a, b) => a - b).find((size) => !this.#fits(size));
     const isOnlyReserved = bytes !== undefined && this.#fits(bytes - reservations.reservedBytes);
-    reservations.admit((size) => this.#fits(size));
+    const hasAdvanced = reservations.admit((size) => this.#fits(size));
     if (bytes !== undefined || isAboveLow) this.#survey = await scan.survey();
     [this.#failure, this.#shortage] = [undefined, undefined];
     if (bytes === undefined) return;
     const obstacle = this.#obstacleTo(bytes);
-    // Writes in flight have the space, and the next round may free more.
-    if (obstacle.cause === 'use' && isOnlyReserved) return;
+    // Other writes have the space, and the next round may free more.
+    if (obstacle.cause === 'use' && (isOnlyReserved || hasAdvanced)) return;
     this.#shortage = { bytes, until: leases.now + Math.min(pauseSeconds, secondsUntilRetry(obstacle)) };
   }
 

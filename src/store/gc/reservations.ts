@@ -75,8 +75,8 @@ export class Reservations {
     if (this.#waiting.delete(write)) this.#wantedBytes = undefined;
   }
 
-  /** Reserves space for the waiting writes that fit, earliest first. */
-  admit(fits: (bytes: number) => boolean): void {
+  /** Reserves space for the waiting writes that fit, earliest first. Returns whether any did. */
+  admit(fits: (bytes: number) => boolean): boolean {
     let hasAdvanced = false;
     for (const write of this.#waiting) {
       write.isAdmitted = fits(write.bytes);
@@ -86,5 +86,6 @@ export class Reservations {
       this.take(write.bytes);
       this.dequeue(write);
     }
+    return hasAdvanced;
   }
 }

@@ -205,6 +205,7 @@ it.each([
   ['small blobs', Array(6).fill(100_000)],
   ['blobs with their own files', Array(6).fill(300_000)],
   ['one large blob among small ones', [1_500_000, ...Array(12).fill(30_000)]],
+  ['large blobs that only fit one at a time', [400_000, 400_000, 2_500_000, 3_000_000]],
   ['more than the cache holds', Array(20).fill(400_000)],
 ])('refuses no concurrent writer if it may evict leased blobs: %s', (_, sizes: number[]) =>
   withCache({ bytesMax: 4_000_000, breaksLeases: true }, async (cache) => {
@@ -227,6 +228,17 @@ it('makes space once for a blob that many clients upload concurrently', () =>
     const blob = seededRandom(2).bytes(700_000);
     await Promise.all(Array.from({ length: 6 }, () => cache.store.write(blob)));
     expect(await present(cache, hashes)).toEqual(hashes.slice(2));
+  }));
+
+it('packs the blobs of a batch that waits for eviction', () =>
+  withCache({ bytesMax: 4_000_000, breaksLeases: true }, async (cache) => {
+    await fill(cache, 37);
+    const bytes = seededRandom(2).bytes(200_000);
+    const digest = digestBlob(bytes);
+    await cache.local.writeMany([{ bytes, digest }], { packs: true });
+    const handle = (await cache.local.open(digest.hash))!;
+    await handle.close();
+    expect(handle.localPath).toBeUndefined();
   }));
 
 it('evicts nothing for a batch of blobs that it has', () =>

@@ -31,8 +31,9 @@ export interface BatchWriterDeps extends WriteManyOptions {
   readonly durability: Durability;
   /** Called in log order, when a small blob's record is durable. */
   readonly appear: (digest: Digest, place: RecordPlace) => void;
-  /** Writes one blob that is large, or that another writer is committing. */
-  readonly writeOne: (blob: NamedBlob) => Promise<WriteResult>;
+  readonly writeLarge: (blob: NamedBlob) => Promise<WriteResult>;
+  /** Commits a verified small blob on the slow path, which waits for eviction and for other writers of the blob. */
+  readonly commitSmall: (blob: NamedBlob) => Promise<WriteResult>;
 }
 
 export class BatchWriter implements AppendObserver {
@@ -87,7 +88,7 @@ export class BatchWriter implements AppendObserver {
       throwIfCanceled(signal);
       syncFailure.refuseWrites();
       if (blob.bytes.length > (packs ? limits.packableBlobBytesMax : limits.packedBlobBytesMax)) {
-        this.#writeOther(index, blob);
+        this.#track(index, this.deps.writeLarge(blob));
         return;
       }
       const digest = areVerified ? blob.digest : digestBlob(blob.bytes);
@@ -103,11 +104,10 @@ export class BatchWriter implements AppendObserver {
     quota?.want(digest.hash);
     const existed =
       digest.size === 0 || (collectable ? catalog.hasIntact(digest.hash) : catalog.hasStandalone(digest.hash));
-    // A collectable write that repairs a damaged blob may have to leave it standalone; `writeOne` decides that.
+    // A collectable write that repairs a damaged blob may have to leave it standalone; `commitSmall` decides that.
     const isRepair = !existed && collectable && catalog.has(digest.hash);
-    // `writeOne` also waits for eviction.
     if (!existed && (isRepair || quota?.hasSpace(digest.size) === false || !commits.tryBegin(digest.hash))) {
-      this.#writeOther(index, blob);
+      this.#track(index, this.deps.commitSmall({ digest, bytes: blob.bytes }));
       return;
     }
     this.#results[index] = { digest, existed, durability: this.deps.durability };
@@ -147,9 +147,9 @@ export class BatchWriter implements AppendObserver {
     if (--this.#inFlight === 0) this.#onIdle?.();
   }
 
-  #writeOther(index: number, blob: NamedBlob): void {
+  #track(index: number, writing: Promise<WriteResult>): void {
     this.#others.push(
-      this.deps.writeOne(blob).then(
+      writing.then(
         (result) => {
           this.#results[index] = result;
         },
