@@ -77,7 +77,7 @@ export interface BackendGc {
   /** Records which metadata belongs to the blobs, so that the server detects a rollback of the metadata. */
   readonly knownMetadata: KnownMetadataStorage;
   /** Only a bucket has this: other servers share its `knownMetadata`, and it can hold objects that the metadata lacks. */
-  readonly inventory?: Pick<BucketStore, 'isSuperseded' | 'isMetadataIncomplete' | 'throwIfMetadataIncomplete'>;
+  readonly inventory?: Pick<BucketStore, 'isMetadataIncomplete' | 'throwIfMetadataIncomplete'>;
 }
 
 export interface Scrubbing {

@@ -7,18 +7,18 @@ import { dropStaleLocally } from '../../names/cache-key/stale-key-records.js';
 import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { BucketStore } from '../../store/bucket/bucket-store.js';
 import type { EvictableStore } from '../../store/gc/eviction-scan.js';
-import type { KnownMetadataStorage } from '../../store/gc/known-metadata.js';
 import { diskSpaceCheck } from '../health/node-checks.js';
 import { bucketInventoryCheck, indexLoadCheck, sortedRunsCheck } from '../health/watched-bucket.js';
 import { bucketDirectory } from '../open/data-directory.js';
 import type { OpenedBucket } from '../open/open-bucket.js';
 import { type Backend, type BackendDeps, keyRecordsOf, type Scrubbing } from './backend.js';
+import { fencedKnownMetadata } from './fenced-known-metadata.js';
 import { keyRecordCleaner } from './local-backend.js';
 import { sweptOutboards } from './outboards.js';
 
 export function bucketBackend(
   { config, random, serving, clock, logger }: BackendDeps,
-  { store, knownMetadata }: OpenedBucket,
+  { store, metadata, knownMetadata: storage }: OpenedBucket,
 ): Backend {
   const cleaner = keyRecordCleaner(
     { clock, logger },
@@ -34,7 +34,8 @@ export function bucketBackend(
     gc: {
       twoPhaseDelete: () => store,
       listCandidates: (options) => store.list(options),
-      ...{ evictable: evictableBucket(store), knownMetadata: fenced(knownMetadata, store), inventory: store },
+      ...{ evictable: evictableBucket(store), inventory: store },
+      knownMetadata: fencedKnownMetadata({ storage, store, kv: metadata.kv, nodeId: config.nodeId }),
     },
     healthChecks: [
       diskSpaceCheck(serving, config.data, undefined),
@@ -52,18 +53,6 @@ export function bucketBackend(
     freeBytes: async () => limits.bucketCapacityBytes,
     openOutboards: () => sweptOutboards(store, bucketDirectory(config.data), random),
     openScrubber: async () => ({ scrubber: onDemandScrubber(store), damaged: store }),
-  };
-}
-
-/** A server on a copy of the metadata must not change the record, which would suspend the original's GC. */
-function fenced(storage: KnownMetadataStorage, store: BucketStore): KnownMetadataStorage {
-  return {
-    read: () => storage.read(),
-    async write(known, isUsual) {
-      if (isUsual && !store.isCurrent) return;
-      await store.untilCurrent();
-      await storage.write(known, isUsual);
-    },
   };
 }
 

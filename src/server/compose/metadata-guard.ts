@@ -27,7 +27,7 @@ export async function composeMetadataGuard(deps: Foundation): Promise<MetadataGu
     id: await ensureClusterId(kv, deps.random),
     storage: knownMetadata,
   });
-  // Servers on a bucket share one record, and need no row.
+  // Servers on a bucket share one record already.
   const isClusterWide = (config.meta === 'etcd' || config.meta === 'postgres') && inventory === undefined;
   const rollbackGuard = isClusterWide ? new ClusterRollbackGuard({ own, kv, nodeId: config.nodeId }) : own;
   const tables = new CheckedTables({ clock: deps.clock, directories: () => metadataDirectories(config) });
@@ -37,10 +37,7 @@ export async function composeMetadataGuard(deps: Foundation): Promise<MetadataGu
     inventory?.throwIfMetadataIncomplete();
   };
   // Records the current metadata before any collectable blob is written, so that a later rollback is detected.
-  // Superseded metadata needs a rebuild, which records the rollback itself.
-  if (!inventory?.isSuperseded) {
-    await rollbackGuard.check().catch((err: unknown) => logger.warn({ err }, 'garbage collection failed'));
-  }
+  await rollbackGuard.check().catch((err: unknown) => logger.warn({ err }, 'garbage collection failed'));
   return {
     isClusterWide,
     vetoesDeletes: () => isClusterWide && own.refusal !== undefined,

@@ -7,7 +7,7 @@ import { keyText, textKey } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
 import { type MetadataRollbackGuard, rollbackRefusal } from './known-metadata.js';
 
-const key = textKey('retain/rolled-back');
+export const rolledBackKey: Uint8Array = textKey('retain/rolled-back');
 
 export interface ClusterRollbackGuardDeps {
   readonly own: MetadataRollbackGuard;
@@ -33,7 +33,7 @@ export class ClusterRollbackGuard {
       await own.check();
     } finally {
       if (own.refusal !== undefined && !this.#hasWrittenRow) {
-        await kv.txn({ success: [{ kind: 'put', key, value: textKey(nodeId) }] });
+        await kv.txn({ success: [{ kind: 'put', key: rolledBackKey, value: textKey(nodeId) }] });
         this.#hasWrittenRow = true;
       }
     }
@@ -46,14 +46,14 @@ export class ClusterRollbackGuard {
   }
 
   async trust(): Promise<void> {
-    await this.deps.kv.txn({ success: [{ kind: 'delete', range: { start: key } }] });
+    await this.deps.kv.txn({ success: [{ kind: 'delete', range: { start: rolledBackKey } }] });
     await this.deps.own.trust();
     this.#refusal = undefined;
     this.#hasWrittenRow = false;
   }
 
   async #checkRow(): Promise<void> {
-    const row = await this.deps.kv.get(key);
+    const row = await this.deps.kv.get(rolledBackKey);
     this.#refusal = row && rollbackRefusal(`was rolled back or replaced since ${keyText(row.value)} last used it`);
     if (this.#refusal !== undefined) throw this.#refusal;
   }

@@ -11,6 +11,9 @@ export interface KnownMetadata {
   readonly revision: number;
 }
 
+/** No metadata reaches this revision. */
+export const distrustedRevision: number = Number.MAX_SAFE_INTEGER;
+
 /** Durable storage for the record. Calls must not overlap. */
 export interface KnownMetadataStorage {
   read(): Promise<KnownMetadata | undefined>;
@@ -21,7 +24,7 @@ export interface KnownMetadataStorage {
 /** Suspends GC until `MetadataRollbackGuard.trust` is called. */
 export async function distrustMetadata(storage: KnownMetadataStorage): Promise<void> {
   const known = await storage.read().catch(() => undefined);
-  await storage.write({ id: known?.id ?? 'lost', revision: Number.MAX_SAFE_INTEGER });
+  await storage.write({ id: known?.id ?? 'lost', revision: distrustedRevision });
 }
 
 /** `what` continues the words "the metadata". */
@@ -53,7 +56,7 @@ export class MetadataRollbackGuard {
     const { knownId, revision } = await this.#compare();
     if (this.#refusal === undefined) return this.deps.storage.write({ id: this.deps.id, revision }, true);
     // Make the refusal permanent: the revision of rolled-back metadata would eventually overtake the recorded one.
-    if (!this.#isRefusalRecorded) await this.deps.storage.write({ id: knownId, revision: Number.MAX_SAFE_INTEGER });
+    await this.deps.storage.write({ id: knownId, revision: distrustedRevision });
     this.#isRefusalRecorded = true;
     throw this.#refusal;
   }
@@ -78,7 +81,7 @@ export class MetadataRollbackGuard {
           ? 'is older than the last one used with this store'
           : `does not belong to ${known.id}`,
       );
-      this.#isRefusalRecorded = known.revision === Number.MAX_SAFE_INTEGER;
+      this.#isRefusalRecorded = known.revision === distrustedRevision;
     } else if (this.#isRefusalRecorded) {
       // An operator has trusted the metadata on another node that shares the record.
       this.#refusal = undefined;

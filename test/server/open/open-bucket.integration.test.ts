@@ -67,6 +67,7 @@ it("neither converts blobs nor records its revision if it runs on a copy of a ru
     const [first, second] = [join(directory, 'original'), join(directory, 'copy')];
     const original = await inBucket(first, objects);
     const generations = () => [...objects.keys()].filter((name) => name.startsWith('generation/')).join();
+    await expect.poll(generations).not.toBe('');
     const atStart = generations();
     await fetch(`${original.url}/blobs`, { method: 'POST', body: textBytes(seededRandom(2), 20_000) });
     // The copy begins after the generation that follows the write, so it starts unverified and not superseded.

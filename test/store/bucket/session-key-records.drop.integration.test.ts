@@ -46,7 +46,9 @@ it('drops the keys of deleted blobs in the background, for all nodes and through
     for (const text of ['kept', 'deleted']) await stores[0].write(Buffer.from(text));
     await stores[0].keyRecords.write(['kept', '', 'deleted', 'never stored'].map(aliasOf));
     const deps = { clock, config: serverConfig({ data: 'unused' }) } as BackendDeps;
-    const cleaners = stores.map((store) => bucketBackend(deps, { store } as OpenedBucket).keyRecords!.cleaner!);
+    const cleaners = stores.map(
+      (store) => bucketBackend(deps, { store, metadata: {} } as OpenedBucket).keyRecords!.cleaner!,
+    );
     const countsAfterScan = async () => {
       await sleep(clock, 1.5 * limits.staleKeyRecordsPauseMilliseconds);
       return stores.map(({ keyRecords }) => keyRecords.count);
