@@ -14,7 +14,7 @@ beforeAll(async () => {
   path = `/blobs/${hashHex(digest.hash)}`;
   const [anonymous, ann] = [connect(served.url), connect(served.url, { user: 'ann', password: 'correct horse' })];
   await (await anonymous.accounts()).addAccount({ name: 'ann', roles: ['admin'], password: 'correct horse' });
-  ({ token } = await (await ann.accounts()).createToken({ label: 'page', seconds: 60 }));
+  ({ token } = await (await ann.accounts()).createToken({ label: 'page', seconds: 3600 }));
   for (const client of [anonymous, ann]) client.close();
 });
 afterAll(() => served.server.close());

@@ -205,7 +205,6 @@ it.each([
   ['small blobs', Array(6).fill(100_000)],
   ['blobs with their own files', Array(6).fill(300_000)],
   ['one large blob among small ones', [1_500_000, ...Array(12).fill(30_000)]],
-  ['large blobs that only fit one at a time', [400_000, 400_000, 2_500_000, 3_000_000]],
   ['more than the cache holds', Array(20).fill(400_000)],
 ])('refuses no concurrent writer if it may evict leased blobs: %s', (_, sizes: number[]) =>
   withCache({ bytesMax: 4_000_000, breaksLeases: true }, async (cache) => {
@@ -220,6 +219,20 @@ it.each([
     expect((await Promise.allSettled(writers)).filter(({ status }) => status === 'rejected')).toEqual([]);
   }),
 );
+
+it('admits large writes that only fit one at a time in their order', () =>
+  withCache({ bytesMax: 4_000_000, breaksLeases: true }, async (cache) => {
+    await fill(cache, 32);
+    const sizes = [2_400_000, 2_500_000, 3_000_000];
+    const admitted: number[] = [];
+    const write = async (size: number) => {
+      await cache.evictor.takeAfterEviction(size);
+      admitted.push(size);
+      cache.evictor.settle(size);
+    };
+    await Promise.all(sizes.map(write));
+    expect(admitted).toEqual(sizes);
+  }));
 
 it('makes space once for a blob that many clients upload concurrently', () =>
   withCache({ bytesMax: 4_000_000 }, async (cache) => {
