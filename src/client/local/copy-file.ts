@@ -19,14 +19,14 @@ export async function copyFile(path: string, signal: AbortSignal): Promise<Tempo
   const directory = await makeScratchDirectory();
   const remove = () => rm(directory, { recursive: true, force: true });
   try {
-    const { mode, atimeMs, mtimeMs } = await stat(path);
+    const { mode, atime, mtime } = await stat(path);
     const copy = await open(join(directory, 'file'), 'wx', (mode & 0o777) | 0o400);
     try {
       for await (const piece of fileChunks(path)) {
         if (signal.aborted) throw new CairnError('canceled', 'canceled');
         await copy.appendFile(piece);
       }
-      await copy.utimes(new Date(atimeMs), new Date(mtimeMs));
+      await copy.utimes(atime, mtime);
     } finally {
       await copy.close();
     }

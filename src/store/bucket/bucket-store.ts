@@ -333,7 +333,8 @@ export class BucketStore implements BlobStore {
   /** Throws `failed_precondition` while the store `isMetadataIncomplete`. */
   throwIfMetadataIncomplete(): void {
     if (!this.isMetadataIncomplete) return;
-    const message = 'the metadata is missing objects that are in the bucket: run `cairn rebuild` first';
+    const message =
+      'the metadata is missing objects that are in the bucket: run `cairn rebuild` first, unless another deployment uses the bucket';
     throw new CairnError('failed_precondition', message);
   }
 

@@ -211,7 +211,13 @@ export class Evictor implements Quota {
     this.#refused = { bytes, until: this.deps.leases.now + seconds };
     this.counts.refusedWrites++;
     const advice = obstacle.cause === 'failure' ? undefined : this.#started?.obstacle?.();
-    return new CairnError('no_space', describeObstacle(obstacle) + (advice === undefined ? '' : `; ${advice}`));
+    const refusal = new CairnError(
+      'no_space',
+      describeObstacle(obstacle) + (advice === undefined ? '' : `; ${advice}`),
+    );
+    if (obstacle.cause !== 'failure' || !refusal.message.includes('/')) return refusal;
+    // The failure may quote a path or a peer's URL, which clients must not see.
+    return Object.assign(refusal, { publicMessage: 'the cache is full, and eviction is failing: see `cairn status`' });
   }
 
   #obstacleTo(bytes: number): Obstacle {

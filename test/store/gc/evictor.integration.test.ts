@@ -1,6 +1,7 @@
 // A size-limited store on a real disk: which blobs it evicts, keeps and rejects.
 
 import { expect, it } from 'vitest';
+import { publicMessage } from '../../../src/api/common/error-map.js';
 import { type BlobHash, hashHex } from '../../../src/base/digest.js';
 import { errorCode } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
@@ -233,6 +234,18 @@ it('admits large writes that only fit one at a time in their order', () =>
     await Promise.all(sizes.map(write));
     expect(admitted).toEqual(sizes);
   }));
+
+it('reports to a client that eviction fails, but not the address in the cause', () => {
+  const needed = new Set<string>();
+  needed.has = () => {
+    throw new Error('connection to http://10.0.0.3 refused');
+  };
+  return withCache({ bytesMax: mib, needed }, async (cache) => {
+    expect(await fill(cache, 11).catch(publicMessage)).toBe(
+      'the cache is full, and eviction is failing: see `cairn status`',
+    );
+  });
+});
 
 it('makes space once for a blob that many clients upload concurrently', () =>
   withCache({ bytesMax: 4_000_000 }, async (cache) => {
