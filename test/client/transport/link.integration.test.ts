@@ -5,13 +5,16 @@ import { createServer, type Http2Server } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { connectNodeAdapter } from '@connectrpc/connect-node';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { cairnServer } from '../../../src/cli/demo/local-process.js';
 import { type CairnClient, type ConnectOptions, connect, digestBlob, FileClient } from '../../../src/client/client.js';
 import { BlobService } from '../../../src/gen/cairn/v1/blob_service_pb.js';
-import { runCairn } from '../../support/cairn-process.js';
+import { bundledCairn, runCairn } from '../../support/cairn-process.js';
 import { startCuttingProxy } from '../../support/cutting-proxy.js';
 import { FileServer } from '../../support/file-server.js';
+import { freePorts } from '../../support/free-ports.js';
 import { seededRandom } from '../../support/random.js';
 import { startSlowProxy } from '../../support/slow-proxy.js';
+import { testDirectory } from '../../support/tiers.js';
 import { compressibleBytes } from '../../support/zstd-frames.js';
 
 const mib = 2 ** 20;
@@ -113,8 +116,18 @@ it('counts the bytes that the server receives, and adds none to content that doe
 
 describe('a file', () => {
   it('is compressed on a slow link, but not on a fast one', async () => {
+    // The client subtracts the server's work from its own idle time. A server on this thread works while the client is not
+    // idle, so on a busy machine its work would cancel out the slow link.
+    const [port] = await freePorts(1);
+    const remote = cairnServer(bundledCairn, 'remote', {
+      port: port!,
+      directory: await testDirectory(),
+      flags: ['--durability', 'memory'],
+    });
+    closedLater({ close: remote.kill });
+    await remote.start();
     for (const [url, saves] of [
-      [await slowUrl(), true],
+      [closedLater(await startSlowProxy(remote.url, 4_000_000)).url, true],
       [server.url, false],
     ] as const) {
       const content = newText(8 * mib);
