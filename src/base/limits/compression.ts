@@ -42,6 +42,8 @@ export const compressionLimits = {
   linkMeasuredBytesMin: 512 * kib,
   /** A download counts as limited by the link if its reader has had to wait within this many bytes. */
   linkStarvedBytesMax: 256 * kib,
+  /** The most that a slow link delivers to a waiting reader in one piece. */
+  slowLinkBurstBytesMax: 64 * kib,
   /** Size of a file's parts during a probe. */
   linkProbePartBytes: 512 * kib,
   /** A transfer restarts to change compression only if this much remains, and it repeats no more than that. */

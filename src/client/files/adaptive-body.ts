@@ -138,13 +138,18 @@ async function* measured(
   };
   // Undefined until the reader has consumed what had arrived before it began.
   let unawaitedBytes: number | undefined;
+  let readBytes = 0;
   let idleAtRead = idleMilliseconds();
   try {
     for await (const piece of body) {
       if (idleMilliseconds() > idleAtRead) unawaitedBytes = 0;
+      // On a link that has become fast, the reader may never catch up, and would keep compression on.
+      if (meter.isSlow && readBytes > limits.linkSampleBytes) unawaitedBytes ??= readBytes;
+      readBytes += piece.length;
       if (unawaitedBytes !== undefined) {
         unawaitedBytes += piece.length;
-        if (isWaiting) meter.moved(piece.length);
+        // A fast link delivers whole frames, so that the reader only ever waits for the server.
+        if (isWaiting || (meter.isSlow && piece.length > limits.slowLinkBurstBytesMax)) meter.moved(piece.length);
       }
       setWaiting(isWaiting && unawaitedBytes !== undefined && unawaitedBytes < limits.linkStarvedBytesMax);
       yield piece;
