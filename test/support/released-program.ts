@@ -5,7 +5,7 @@ import { symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { projectRoot } from './project-root.js';
 
-const commits = { '0.1.0': '76b99b4', '0.2.0': 'b8ae4d9' } as const;
+const commits = { '0.1.0': '76b99b4', '0.2.0': 'b8ae4d9', '0.3.0': '40e76ac' } as const;
 
 type Release = keyof typeof commits;
 
