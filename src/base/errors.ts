@@ -1,5 +1,6 @@
-// The single error class. Every error that a caller can see has a code from this closed list. Codes are stable;
-// messages may change. `api/common/error-map.ts` maps codes to transport statuses, and clients map them back.
+// The single error class. Every error that a caller can see has a code from this closed list. Codes and reasons
+// are stable. Messages may change, so no code may depend on their text.
+// `api/common/error-map.ts` maps codes to transport statuses, and clients map them back.
 
 export const errorCodes = [
   /** The request is malformed, or a parameter has an invalid value. */
@@ -30,7 +31,7 @@ export const errorCodes = [
   'unimplemented',
   /** The request conflicted with a concurrent change. */
   'conflict',
-  /** Data failed its checksum or hash verification, or could not be decoded. */
+  /** Data is lost, failed its checksum or hash verification, or could not be decoded. */
   'corrupt',
   /** The disk or the object store reported an I/O error. */
   'storage',
@@ -53,29 +54,85 @@ export type ErrorCode = (typeof errorCodes)[number];
 /** The header or trailer that carries the code, since several codes map to the same transport status. */
 export const errorCodeHeader = 'cairn-error';
 
+/** Distinguishes failures that share a code, where a caller must react differently. */
+export const errorReasons = [
+  /** A file, tree or other name references content that the server does not have. */
+  'content_lost',
+  /** The server's file system failed or refused an operation. */
+  'disk_failed',
+  /** The server's object store refused a request. */
+  'bucket_refused',
+  /** The name exists, and its namespace is write-once. */
+  'write_once',
+  /** A tier cannot reach its upstream. */
+  'upstream_away',
+  /** A tier's upstream failed the request, refuses the tier, or cannot check the caller's credentials. */
+  'upstream_failed',
+  /** The server's release lacks the route, method or encoding. The client sets this reason. */
+  'old_server',
+] as const;
+
+export type ErrorReason = (typeof errorReasons)[number];
+
+/** The header or trailer that carries the reason. */
+export const errorReasonHeader = 'cairn-error-reason';
+
 /** The resource that an error refers to: the one that is missing, already exists, is invalid or is refused. */
 export interface ErrorSubject {
-  readonly kind: 'file' | 'upload' | 'chunk' | 'node' | 'parameter' | 'leader' | 'account' | 'namespace';
+  readonly kind: 'file' | 'upload' | 'chunk' | 'node' | 'parameter' | 'argument' | 'leader' | 'account' | 'namespace';
   /** The name by which the caller knows it. Empty for `leader`, where the error is that none is known. */
   readonly id: string;
   /** Set if only this version of the file is missing. */
   readonly version?: number | undefined;
 }
 
+interface ErrorDetails {
+  readonly cause?: unknown;
+  readonly subject?: ErrorSubject | undefined;
+  readonly reason?: ErrorReason | undefined;
+  readonly publicMessage?: string | undefined;
+}
+
 export class CairnError extends Error {
   override readonly name = 'CairnError';
   readonly subject: ErrorSubject | undefined;
-  /** Sent to remote callers in place of a message that would reveal backend addresses or paths. */
+  declare readonly reason?: ErrorReason;
+  /**
+   * Sent to remote callers in place of a message that may reveal backend addresses or paths. Without it, they get a
+   * fixed text for `corrupt`, `storage` and the reason `disk_failed`.
+   */
   declare readonly publicMessage?: string;
 
   constructor(
     readonly code: ErrorCode,
     message: string,
-    { subject, ...options }: { readonly cause?: unknown; readonly subject?: ErrorSubject | undefined } = {},
+    { subject, reason, publicMessage, ...options }: ErrorDetails = {},
   ) {
     super(message, options);
     this.subject = subject;
+    if (reason !== undefined) this.reason = reason;
+    // Not enumerable, so that a printed error shows one message.
+    if (publicMessage !== undefined) Object.defineProperty(this, 'publicMessage', { value: publicMessage });
   }
+}
+
+/** A `corrupt` error whose message remote callers may see, because it has no path of the server. */
+export function damagedContent(message: string, details?: ErrorDetails): CairnError {
+  return new CairnError('corrupt', message, { publicMessage: message, ...details });
+}
+
+/** The error for missing content that something references. `not_found` would say that it was never written. */
+export function lostContent(message: string, details?: ErrorDetails): CairnError {
+  return damagedContent(message, { reason: 'content_lost', ...details });
+}
+
+/** The same failure with another message. */
+export function withMessage(cause: unknown, message: string): CairnError {
+  return new CairnError(errorCode(cause), message, { cause, reason: errorReason(cause) });
+}
+
+export function errorReason(error: unknown): ErrorReason | undefined {
+  return error instanceof CairnError ? error.reason : undefined;
 }
 
 /** Returns the code of a `CairnError`, and `internal` for any other error. */

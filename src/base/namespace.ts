@@ -79,9 +79,5 @@ export function checkNamespace(text: string): void {
 }
 
 export function overwriteRefusal(what: string): CairnError {
-  return new CairnError('already_exists', `${what} exists, and its namespace is write-once`);
-}
-
-export function isOverwriteRefusal({ code, message }: CairnError): boolean {
-  return code === 'already_exists' && message.endsWith('write-once');
+  return new CairnError('already_exists', `${what} exists, and its namespace is write-once`, { reason: 'write_once' });
 }

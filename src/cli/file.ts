@@ -397,7 +397,10 @@ const isFileId = (text: string) => /^f_[0-9a-f]{12,}$/.test(text);
 async function idOf(client: FileClient, file: string): Promise<string> {
   if (isFileId(file)) return file;
   const found = await client.find(file);
-  if (found === undefined) throw new CairnError('not_found', `there is no file ${JSON.stringify(file)}`);
+  if (found === undefined)
+    throw new CairnError('not_found', `there is no file ${JSON.stringify(file)}`, {
+      subject: { kind: 'argument', id: file },
+    });
   return found.file_id;
 }
 

@@ -3,7 +3,7 @@
 import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';
 import { formatHash } from '../base/digest.js';
-import { CairnError } from '../base/errors.js';
+import { CairnError, withMessage } from '../base/errors.js';
 import type { KeepRule } from '../base/keep-rule.js';
 import type { NamedTree, NamedTreeClient } from '../client/services/named-tree-client.js';
 import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
@@ -113,8 +113,8 @@ async function open(
     client.openTree(tree, folderPrefix(folder), { overwrite, signal }),
   );
   const opened = await opening.catch((cause: unknown) => {
-    if (!(cause instanceof CairnError) || !cause.message.endsWith('other content')) throw cause;
-    throw new CairnError(cause.code, `${cause.message}: use --overwrite to add a version`, { cause });
+    if (!(cause instanceof CairnError) || cause.code !== 'already_exists' || cause.reason === 'write_once') throw cause;
+    throw withMessage(cause, `${cause.message}: use --overwrite to add a version`);
   });
   if (json) return output.line(JSON.stringify(opened));
   const { unchanged, skipped, skipped_paths: paths } = opened;

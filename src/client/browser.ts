@@ -1,7 +1,7 @@
 // The library's entry point for browsers. It uses the same names as the Node entry point, and loads no Node modules.
 
 export { type BlobHash, type Digest, formatDigest, formatHash, parseHash, toDigest } from '../base/digest.js';
-export { CairnError, type ErrorCode } from '../base/errors.js';
+export { CairnError, type ErrorCode, type ErrorReason } from '../base/errors.js';
 export type { DigestInput, HashInput } from './arguments.js';
 export type { BrowserClient as CairnClient } from './browser/browser-client.js';
 export { FileClient, type FileClientOptions } from './browser/browser-file-client.js';

@@ -1,7 +1,7 @@
 // The library's entry point for Node: `import { connect } from 'cairn'`. Browsers use browser.ts.
 
 export { type BlobHash, type Digest, formatDigest, formatHash, parseHash, toDigest } from '../base/digest.js';
-export { CairnError, type ErrorCode } from '../base/errors.js';
+export { CairnError, type ErrorCode, type ErrorReason } from '../base/errors.js';
 export type { TreeItem } from '../format/tree/tree-item.js';
 export type { DigestInput, HashInput } from './arguments.js';
 export type { PutOptions, PutResult, StoredStat, TreeCheck } from './blob-client.js';

@@ -2,7 +2,7 @@
 // or delete has a version row, sorted by key and then newest first. Each revision has change rows, in key order. Every
 // value ends with a CRC-32 of the row's key and value, because LevelDB does not verify reads by default.
 
-import { CairnError } from '../base/errors.js';
+import { type CairnError, damagedContent } from '../base/errors.js';
 import { crc32OfStart } from '../base/node/crc32.js';
 import { readUint64, writeUint64 } from '../base/node/uint64.js';
 import type { KeySpan } from './keys.js';
@@ -206,7 +206,7 @@ function decode(rowKey: Uint8Array, row: Uint8Array): Required<Fields> {
   if (end < fieldsBytes || bytes.readUInt32LE(end) !== checksum(rowKey, bytes, end)) {
     throw damaged('row');
   }
-  if (bytes[0] !== format) throw new CairnError('corrupt', `a metadata row has unknown format ${bytes[0]}`);
+  if (bytes[0] !== format) throw damagedContent(`a metadata row has unknown format ${bytes[0]}`);
   return {
     deleted: (bytes[1]! & deletedFlag) !== 0,
     a: readUint64(bytes, 2),
@@ -239,5 +239,5 @@ function asBuffer(bytes: Uint8Array): Buffer {
 }
 
 function damaged(what: string): CairnError {
-  return new CairnError('corrupt', `the metadata holds a damaged ${what}`);
+  return damagedContent(`the metadata holds a damaged ${what}`);
 }

@@ -7,7 +7,7 @@
 import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobStore } from '../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash, hashesEqual } from '../base/digest.js';
-import { CairnError, errorCode } from '../base/errors.js';
+import { CairnError, damagedContent, errorCode } from '../base/errors.js';
 import type { Manifest } from '../format/chunk/manifest-builder.js';
 import { manifestNodes } from '../format/chunk/manifest-nodes.js';
 import { createHasher } from '../lib/blake3/hasher.js';
@@ -72,7 +72,7 @@ async function refuseMissing({ backend, blobs }: CheckChunkedDeps, { root }: Man
     const chunks = 'chunks' in node ? node.chunks.map(({ digest }) => digest.hash) : [];
     const notHere = chunks.filter((chunk) => backend.store.findStored(chunk)?.isDamaged !== false);
     const absent = notHere.length === 0 ? -1 : (await blobs.stat(notHere)).indexOf(undefined);
-    if (absent >= 0) throw new CairnError('corrupt', missing(notHere[absent]!));
+    if (absent >= 0) throw damagedContent(missing(notHere[absent]!));
   }
 }
 
@@ -89,5 +89,5 @@ export async function verifyChunks(chunks: ChunkSource, digest: Digest, manifest
     throw error;
   }
   if (hashesEqual(hasher.digest().hash, digest.hash)) return;
-  throw new CairnError('corrupt', `the chunks of ${formatHash(digest.hash)} have another hash`);
+  throw damagedContent(`the chunks of ${formatHash(digest.hash)} have another hash`);
 }

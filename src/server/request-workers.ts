@@ -125,8 +125,8 @@ export class RequestWorkers {
     const ended = new Promise<number>((resolve) => thread.once('exit', resolve)).then(async (exitCode) => {
       channel.end();
       const cause = thrown ?? new Error(`a worker ended with exit code ${exitCode}`);
-      const { code, message } = toPlainError(cause);
-      const error = new CairnError(code, message, { cause });
+      const { code, message, ...details } = toPlainError(cause);
+      const error = new CairnError(code, message, { cause, ...details });
       start.reject(error);
       await shared.release().catch((err) => logger.warn({ err }, "cannot remove a dead worker's temporary files"));
       return error;

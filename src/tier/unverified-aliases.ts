@@ -6,7 +6,7 @@ import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobHandle } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import { type BlobHash, formatHash, hashesEqual, hashHex, hashKey, toHash } from '../base/digest.js';
-import { CairnError } from '../base/errors.js';
+import { damagedContent } from '../base/errors.js';
 import type { KeyRecord } from '../base/key-record-store.js';
 import { limits } from '../base/limits.js';
 import { encodeAlias } from '../names/cache-key/target.js';
@@ -43,10 +43,7 @@ export class UnverifiedAliases {
     const actual = await this.#hashing.run(hashKey(hash), () => this.#hash(handle));
     const wrong = claims.find((claim) => !hashesEqual(claim, actual));
     if (wrong === undefined) return;
-    throw new CairnError(
-      'corrupt',
-      `the upstream maps the SHA-256 ${hashHex(wrong)} to another blob, ${formatHash(hash)}`,
-    );
+    throw damagedContent(`the upstream maps the SHA-256 ${hashHex(wrong)} to another blob, ${formatHash(hash)}`);
   }
 
   async #hash(handle: BlobHandle): Promise<BlobHash> {

@@ -15,14 +15,14 @@ import { UpstreamLink } from './upstream-link.js';
 /** The upstream does not respond, so the tier may use its local copies. */
 export class UpstreamAway extends CairnError {
   constructor(cause: Error) {
-    super('unavailable', `the upstream is away: ${cause.message}`, { cause });
+    super('unavailable', `the upstream is away: ${cause.message}`, { cause, reason: 'upstream_away' });
   }
 }
 
 /** The upstream responds to probes, but has failed a call twice, as a cluster without a quorum does. */
 export class UpstreamInconclusive extends CairnError {
   constructor(cause: Error) {
-    super('unavailable', `the upstream failed: ${cause.message}`, { cause });
+    super('unavailable', `the upstream failed: ${cause.message}`, { cause, reason: 'upstream_failed' });
   }
 }
 
@@ -114,7 +114,7 @@ export class Upstream {
         if (!isRetry) continue;
         if (this.#failure !== undefined) throw this.#failure;
         if (isBrokenConnection(error)) throw new UpstreamInconclusive(error);
-        throw new CairnError('unavailable', `the upstream failed: ${error.message}`);
+        throw new CairnError('unavailable', `the upstream failed: ${error.message}`, { reason: 'upstream_failed' });
       }
     }
   }

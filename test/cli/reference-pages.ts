@@ -6,7 +6,14 @@ import { type Command, Help, type Option } from 'commander';
 import type { Call } from '../../src/api/common/call-log.js';
 import { asConnectError, httpStatus } from '../../src/api/common/error-map.js';
 import { createMetrics, type MetricsDeps } from '../../src/api/metrics/metrics.js';
-import { CairnError, type ErrorCode, errorCodeHeader, errorCodes } from '../../src/base/errors.js';
+import {
+  CairnError,
+  type ErrorCode,
+  errorCodeHeader,
+  errorCodes,
+  errorReasonHeader,
+  errorReasons,
+} from '../../src/base/errors.js';
 import { healthReport } from '../../src/base/health.js';
 import { environmentVariables } from '../../src/cli/command/environment.js';
 import { commandPath, examplesOf, FormerOption, globalOptionsHeading } from '../../src/cli/command/help.js';
@@ -168,13 +175,16 @@ const retryAdvice: Partial<Record<ErrorCode, string>> = {
 
 export async function errorsPage(): Promise<string> {
   const source = readFileSync(new URL('../../src/base/errors.ts', import.meta.url), 'utf8');
-  const rows = errorCodes.map((name) => {
+  const meaningOf = (name: string) => {
     const meaning = new RegExp(`/\\*\\* (.*) \\*/\\n +'${name}',`).exec(source)?.[1];
     if (meaning === undefined) throw new Error(`${name} needs a one-line doc comment in src/base/errors.ts`);
+    return meaning;
+  };
+  const rows = errorCodes.map((name) => {
     const error = new CairnError(name, '');
     const grpc = Code[asConnectError(error).code];
     const retry = isBrokenConnection(error) ? 'yes, with backoff' : (retryAdvice[name] ?? 'no');
-    return [code(name), meaning, httpStatus(name), code(grpc), exitCodeFor(error), retry];
+    return [code(name), meaningOf(name), httpStatus(name), code(grpc), exitCodeFor(error), retry];
   });
   return page('Errors', [
     'Every error has one of these codes. Codes are stable; messages may change between releases.',
@@ -182,5 +192,11 @@ export async function errorsPage(): Promise<string> {
     ...table(['Code', 'Meaning', 'HTTP', 'gRPC', 'Exit code', 'Retry'], rows),
     'Retry only idempotent requests after `timeout` or `unavailable`: the first attempt may have taken effect. Storing a blob is idempotent.',
     'The zako Transport service reports `out_of_range` as `InvalidArgument`. `cairn serve` exits with 1 instead of 4 on `unavailable`; `cairn fsck` and `cairn rebuild` exit with 1 instead of 3 on `not_found`.',
+    '## Reasons',
+    `Some errors also have a reason: \`CairnError.reason\`, \`error.reason\` with \`--json\`, and the \`${errorReasonHeader}\` header or trailer. Reasons are stable, and later releases may add more. The items of a batch have none.`,
+    ...table(
+      ['Reason', 'Meaning'],
+      errorReasons.map((name) => [code(name), meaningOf(name)]),
+    ),
   ]);
 }

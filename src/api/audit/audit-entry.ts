@@ -1,7 +1,6 @@
 // What the audit log records, and how a finished call becomes an entry.
 
 import { CairnError } from '../../base/errors.js';
-import { isOverwriteRefusal } from '../../base/namespace.js';
 import type { AuditMark, CallObserver } from '../common/call-log.js';
 
 export interface AuditEntry extends AuditMark {
@@ -16,7 +15,7 @@ export type RecordAudit = (entry: AuditEntry) => void;
 /** Undefined unless the error refuses the caller. */
 export function refusalMark(error: unknown, details: AuditMark['details'] = {}): AuditMark | undefined {
   if (!(error instanceof CairnError)) return undefined;
-  if (!['unauthenticated', 'permission_denied'].includes(error.code) && !isOverwriteRefusal(error)) return undefined;
+  if (!['unauthenticated', 'permission_denied'].includes(error.code) && error.reason !== 'write_once') return undefined;
   const account = error.subject?.kind === 'account' ? error.subject.id : undefined;
   return { event: 'refused', account, details: { ...details, reason: error.message } };
 }

@@ -4,7 +4,15 @@
 import { Code, ConnectError } from '@connectrpc/connect';
 import { codeToString } from '@connectrpc/connect/protocol-connect';
 import { formatTime } from '../../base/clock.js';
-import { CairnError, type ErrorCode, type ErrorSubject, errorCode, errorCodeHeader } from '../../base/errors.js';
+import {
+  CairnError,
+  type ErrorCode,
+  type ErrorSubject,
+  errorCode,
+  errorCodeHeader,
+  errorReason,
+  errorReasonHeader,
+} from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
 
@@ -114,13 +122,23 @@ export function asConnectError(error: unknown, outOfRange: ErrorContext['outOfRa
   const code = errorCode(error);
   const connect = code === 'out_of_range' ? outOfRange : errorTable[code].connect;
   const isExact = codeToString(connect) === code;
-  return new ConnectError(publicMessage(error), connect, isExact ? undefined : { [errorCodeHeader]: code });
+  const headers = reasonHeaders(error);
+  return new ConnectError(publicMessage(error), connect, isExact ? headers : { [errorCodeHeader]: code, ...headers });
 }
 
-/** Replacements for messages that may contain a file system path. Paths appear only in the log. */
-const pathlessMessages: Partial<Record<ErrorCode, string>> = {
+/** Undefined for an error without a reason. */
+export function reasonHeaders(error: unknown): Record<string, string> | undefined {
+  const reason = errorReason(error);
+  return reason && { [errorReasonHeader]: reason };
+}
+
+/** The messages of these codes usually name a file or an object. Such names appear only in the log. */
+const storageMessages: Partial<Record<ErrorCode, string>> = {
   corrupt: 'stored data is damaged',
-  storage: 'disk I/O failed on the server',
+  storage: "the server's storage failed",
+};
+
+const diskMessages: Partial<Record<ErrorCode, string>> = {
   no_space: "the server's disk is full",
   overloaded: 'the server has too many files open',
 };
@@ -128,9 +146,9 @@ const pathlessMessages: Partial<Record<ErrorCode, string>> = {
 /** The message of an error in a form that is safe to send to clients. */
 export function publicMessage(error: unknown): string {
   if (!(error instanceof CairnError) || error.code === 'internal') return internalMessage;
-  const mayHavePath = error.message.includes('/') && error.subject?.kind !== 'namespace';
-  const pathless = mayHavePath ? pathlessMessages[error.code] : undefined;
-  return error.publicMessage ?? pathless ?? shortened(error.message);
+  if (error.publicMessage !== undefined) return shortened(error.publicMessage);
+  if (error.reason === 'disk_failed') return diskMessages[error.code] ?? 'disk I/O failed on the server';
+  return storageMessages[error.code] ?? shortened(error.message);
 }
 
 /** Truncates a message, which may quote long input, and replaces unpaired surrogates, which no protocol can encode. */

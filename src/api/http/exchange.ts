@@ -12,7 +12,7 @@ import { protectionFor } from '../auth/blob-protection.js';
 import { challengeFor } from '../auth/challenge.js';
 import { anonymousPrincipal, type Permission, type Principal } from '../auth/principal.js';
 import type { AuditMark } from '../common/call-log.js';
-import { httpStatus, isServerFault, publicMessage, toLumeoError } from '../common/error-map.js';
+import { httpStatus, isServerFault, publicMessage, reasonHeaders, toLumeoError } from '../common/error-map.js';
 import { lingerOver } from '../common/linger.js';
 import type { NodeRequest, NodeResponse } from '../common/request-listener.js';
 import { callRefusal } from '../rpc/call/call-refusal.js';
@@ -188,6 +188,7 @@ export class Exchange {
     const always = {
       ...(code === 'unauthenticated' && { 'www-authenticate': challengeFor((name) => this.header(name)) }),
       'cache-control': 'no-store',
+      ...reasonHeaders(error),
     };
     const refusal = callRefusal(this.path, this.header('content-type'), error);
     if (refusal !== undefined) {

@@ -2,7 +2,7 @@
 // read. By default none may.
 
 import { cors as connectCors } from '@connectrpc/connect';
-import { errorCodeHeader } from '../../base/errors.js';
+import { errorCodeHeader, errorReasonHeader } from '../../base/errors.js';
 import type { NodeRequest } from '../common/request-listener.js';
 
 /** Adds the CORS headers. Returns true if the request was a preflight, to which it has then responded. */
@@ -43,6 +43,7 @@ const allowedHeaders = [
 const exposedHeaders = [
   ...connectCors.exposedHeaders,
   errorCodeHeader,
+  errorReasonHeader,
   'Cairn-Kept-Until',
   'Cairn-Copies',
   'ETag',

@@ -7,7 +7,7 @@
 import { concurrently } from '../../base/async/concurrently.js';
 import { TaskGroup } from '../../base/async/task-group.js';
 import { type Digest, hashKey } from '../../base/digest.js';
-import { CairnError, errorCode } from '../../base/errors.js';
+import { CairnError, damagedContent, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { buildTree, type TreeRoot } from '../../format/tree/build-tree.js';
 import { FolderPaths } from '../../format/tree/folder-paths.js';
@@ -146,8 +146,7 @@ async function explainFailure({ files }: ConversionDeps, file: FileInfo, cause: 
   if (!['corrupt', 'not_found'].includes(errorCode(cause))) throw cause;
   const name = JSON.stringify(file.name);
   if (await unlessMissing(files.info(file.fileId, file))) {
-    const publicMessage = `the file ${name} is damaged`;
-    throw Object.assign(new CairnError('corrupt', publicMessage, { cause }), { publicMessage });
+    throw damagedContent(`the file ${name} is damaged`, { cause });
   }
   throw new CairnError('conflict', `the file ${name} was deleted during the snapshot: try again`, { cause });
 }

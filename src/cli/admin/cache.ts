@@ -3,7 +3,7 @@
 import type { Command } from 'commander';
 import { formatTime } from '../../base/clock.js';
 import { formatHash } from '../../base/digest.js';
-import { CairnError, errorCode } from '../../base/errors.js';
+import { CairnError, errorReason } from '../../base/errors.js';
 import type { RetentionClient } from '../../client/services/retention-client.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { addCommand } from '../command/help.js';
@@ -18,8 +18,7 @@ function withRetention<Args extends unknown[]>(
     try {
       await work(await context.client.retention(), context, ...args);
     } catch (cause) {
-      // A tier refuses some calls with the same code, and gives its own reason.
-      if (errorCode(cause) !== 'unimplemented' || !String(cause).includes('no method')) throw cause;
+      if (errorReason(cause) !== 'old_server') throw cause;
       throw new CairnError('unimplemented', 'this server is too old for `cairn cache`: upgrade it to 0.3.0', { cause });
     }
   });

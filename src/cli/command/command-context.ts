@@ -3,7 +3,7 @@
 
 import type { Command, CommandOptions } from 'commander';
 import { type Clock, systemClock } from '../../base/clock.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorReason } from '../../base/errors.js';
 import { escapeControls } from '../../base/escape-controls.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import { connect } from '../../client/connect.js';
@@ -78,6 +78,7 @@ export async function runCommand(
   let failed = false;
   let found: Connection | undefined;
   let firstError: unknown;
+  let firstFields: { readonly name?: string } | undefined;
   const onFailure = (name: string) => (error: Error) => {
     if (stopping.signal.aborted) return;
     if (isBrokenPipe(error)) return stop(exitCodes.outputClosed);
@@ -97,7 +98,7 @@ export async function runCommand(
     report(error, fields);
     if (!failed && !stopping.signal.aborted) exitCode = exitCodeFor(error);
     failed = true;
-    firstError ??= error;
+    if (firstError === undefined) [firstError, firstFields] = [error, fields];
   };
   const stop = (code: number) => {
     if (stopping.signal.aborted) process.exit(code);
@@ -141,7 +142,8 @@ export async function runCommand(
   }
   if (!json && found !== undefined && !stopping.signal.aborted && mayBeWrongCommand(firstError)) {
     const { suggestCommands } = await import('./wrong-command.js');
-    for (const hint of await suggestCommands(command, firstError, found, stopping.signal)) writeError(`hint: ${hint}`);
+    const rejected = firstFields?.name ?? firstError.subject?.id;
+    for (const hint of await suggestCommands(command, rejected, found, stopping.signal)) writeError(`hint: ${hint}`);
   }
   process.exit(exitCode);
 }
@@ -162,5 +164,5 @@ function adviceOn(error: unknown, credentialsAdvice: string | undefined): string
 
 function errorJson(error: unknown, fields: object): string {
   const code = error instanceof CairnError ? error.code : 'internal';
-  return JSON.stringify({ ...fields, error: { code, message: messageOf(error) } });
+  return JSON.stringify({ ...fields, error: { code, reason: errorReason(error), message: messageOf(error) } });
 }

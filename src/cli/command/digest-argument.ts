@@ -77,11 +77,17 @@ function parse(text: string): BlobHash | string {
     .trim()
     .toLowerCase()
     .replace(/^blake3:/, '');
-  if (!/^[0-9a-f]{1,63}$/.test(digits)) return parseDigest(text);
+  const subject = { kind: 'argument', id: text } as const;
+  try {
+    if (!/^[0-9a-f]{1,63}$/.test(digits)) return parseDigest(text);
+  } catch (cause) {
+    throw new CairnError('invalid_argument', (cause as Error).message, { cause, subject });
+  }
   if (digits.length >= digitsMin) return digits;
   throw new CairnError(
     'invalid_argument',
     `${JSON.stringify(text)} is too short: a digest prefix needs at least ${digitsMin} digits`,
+    { subject },
   );
 }
 

@@ -3,7 +3,6 @@
 
 import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
-import type { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { commandName } from '../../base/node/command-name.js';
 import { treeSource } from '../../client/blobs/tree-source.js';
@@ -43,21 +42,25 @@ const nouns: Readonly<Record<Kind, string>> = {
   blob: 'a blob',
 };
 
-/** Best effort: lookups are not retried, and one that fails or times out yields no suggestion. */
+function expectedKind(path: string): Kind {
+  if (path.startsWith('cairn file')) return path.endsWith('-r') ? 'folder' : 'file';
+  return /^cairn (get|stat|rm)$/.test(path) ? 'blob' : 'tree';
+}
+
+/**
+ * `rejected` selects among several arguments. Best effort: lookups are not retried, and one that fails or times out
+ * yields no suggestion.
+ */
 export async function suggestCommands(
   command: Command,
-  error: CairnError,
+  rejected: string | undefined,
   { urls, options }: Connection,
   canceled: AbortSignal,
 ): Promise<string[]> {
   const path = commandPath(command) + (command.opts().recursive && ['get', 'rm'].includes(command.name()) ? ' -r' : '');
   const candidates = Object.entries(equivalents[path] ?? {}) as [Kind, string][];
   const given: string[] = [command.processedArgs[0] ?? []].flat();
-  const isRejected = (text: string) =>
-    given.length > 1
-      ? error.message.includes(JSON.stringify(text))
-      : error.code === 'invalid_argument' || error.message.includes(text);
-  const argument = given.find(isRejected);
+  const argument = given.length === 1 ? given[0] : given.find((text) => text === rejected);
   if (argument === undefined || candidates.length === 0) return [];
 
   const client = connect(urls, { ...options, retryCount: 0 });
@@ -77,7 +80,12 @@ export async function suggestCommands(
   };
   const aborted = new Promise<undefined>((resolve) => signal.addEventListener('abort', () => resolve(undefined)));
   try {
-    const found = await Promise.all(candidates.map(([kind]) => Promise.race([find[kind]().catch(() => {}), aborted])));
+    const kinds = [expectedKind(path), ...candidates.map(([kind]) => kind)];
+    const [expected, ...found] = await Promise.all(
+      kinds.map((kind) => Promise.race([find[kind]().catch(() => {}), aborted])),
+    );
+    // The command suits the argument, so the error is about something else, such as a path or a version.
+    if (expected !== undefined) return [];
     const quoted = /^[\w@%+=:,./-]+$/.test(argument) ? argument : `'${argument.replaceAll("'", "'\\''")}'`;
     return candidates
       .filter((_, index) => found[index] !== undefined)

@@ -2,7 +2,7 @@
 
 import { TaskGroup } from '../../base/async/task-group.js';
 import { formatHash, toHash } from '../../base/digest.js';
-import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
+import { type ErrorCode, errorCode, withMessage } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { FileClient } from '../../client/files/file-client.js';
 import type { FileEntry } from '../../client/files/file-shapes.js';
@@ -122,7 +122,7 @@ export class FolderTransfer {
     if (fatalCodes.includes(code)) throw error;
     this.#counts.failed += 1;
     const { message } = error as Error;
-    this.context.fail(message.includes(path) ? error : new CairnError(code, `${formatPath(path)}: ${message}`), {
+    this.context.fail(message.includes(path) ? error : withMessage(error, `${formatPath(path)}: ${message}`), {
       path,
     });
   }

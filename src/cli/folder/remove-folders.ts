@@ -2,7 +2,7 @@
 
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { TaskGroup } from '../../base/async/task-group.js';
-import { CairnError, errorCode } from '../../base/errors.js';
+import { CairnError, errorCode, withMessage } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { FileClient } from '../../client/files/file-client.js';
 import type { FileEntry } from '../../client/files/file-shapes.js';
@@ -48,7 +48,10 @@ async function checkedPrefixes(client: FileClient, folders: readonly string[]): 
     throw new CairnError('invalid_argument', 'the top folder cannot be deleted: name a folder other than "" or /');
   for (const folder of folders) {
     const { done } = await client.listPages({ prefix: folderPrefix(folder), pageSize: 1 }).next();
-    if (done) throw new CairnError('not_found', `there is no folder ${JSON.stringify(folder)}`);
+    if (done)
+      throw new CairnError('not_found', `there is no folder ${JSON.stringify(folder)}`, {
+        subject: { kind: 'argument', id: folder },
+      });
   }
   return prefixes.filter((prefix) => !prefixes.some((other) => other !== prefix && prefix.startsWith(other)));
 }
@@ -78,7 +81,7 @@ async function deleteFiles(
     } catch (cause) {
       // Another client may have just deleted or moved the file.
       if (errorCode(cause) === 'not_found') return;
-      throw new CairnError(errorCode(cause), `${formatPath(file.file_name)}: ${(cause as Error).message}`, { cause });
+      throw withMessage(cause, `${formatPath(file.file_name)}: ${(cause as Error).message}`);
     }
   };
   try {

@@ -57,9 +57,9 @@ function ofReadiness(
 /** Errors that mean that the server is up but blocked on a dependency. */
 const silent = new Set<CairnError['code']>(['unavailable', 'timeout', 'canceled']);
 
-function ofError({ code, message }: CairnError, credentialsAdvice: string | undefined): Condition {
+function ofError({ code, reason, message }: CairnError, credentialsAdvice: string | undefined): Condition {
   const unknown = { part: 'server', state: 'unknown', code, message } as const;
-  if (code === 'unavailable' && /\bupstream\b/.test(message)) {
+  if (reason === 'upstream_away' || reason === 'upstream_failed') {
     return { ...unknown, part: 'upstream', advice: "check the upstream, and read this tier's log" };
   }
   if (silent.has(code)) {

@@ -10,6 +10,7 @@ import type { HashEngine } from '../../lib/blake3/hash-engine.js';
 import type { Call, UploadOptions } from '../transport/blob-connection.js';
 import { codeOfStatus, isBrokenConnection, toCairnError } from '../transport/error-codes.js';
 import { decodeBatchResults, withCopiesMin } from '../transport/message.js';
+import { remoteError } from '../transport/remote-error.js';
 import { encodeDigest } from '../transport/wire.js';
 import type { BlobPack } from './blob-pack.js';
 
@@ -44,7 +45,7 @@ function outcomesIn(message: Uint8Array, count: number): (boolean | CairnError)[
     const code = status === 0 ? undefined : codeOfStatus(status);
     if (code === undefined || code === 'already_exists') return existed || code !== undefined;
     // The digest is well-formed, so `invalid_argument` means that the content did not match it.
-    return new CairnError(code === 'invalid_argument' ? 'digest_mismatch' : code, message);
+    return remoteError(code === 'invalid_argument' ? 'digest_mismatch' : code, message);
   });
 }
 
@@ -98,7 +99,7 @@ async function readOnce(
       if (code === undefined) return verified(engine, digests[i]!, data);
       if (code === 'not_found') return undefined;
       if (code === codeOfStatus(8)) return deferred;
-      throw new CairnError(code, status?.message ?? '');
+      throw remoteError(code, status?.message ?? '');
     });
   } catch (error) {
     throw toCairnError(error, signal);

@@ -2,7 +2,7 @@
 // reports neither the cause of a failure nor upload progress.
 
 import type { Clock } from '../../base/clock.js';
-import { CairnError, errorCodeHeader } from '../../base/errors.js';
+import { CairnError } from '../../base/errors.js';
 import { failedToConnect } from '../../base/failed-to-connect.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
@@ -113,7 +113,7 @@ export class FetchCaller implements FileCalls {
     const { status, headers: responseHeaders, ok } = response;
     if (ok) return { status, headers: responseHeaders, address, body: pieces, giveUp: () => over.abort() };
     const text = await textOf(pieces).catch(() => '');
-    throw responseError(status, text, address, responseHeaders.get(errorCodeHeader));
+    throw responseError(status, text, address, (name) => responseHeaders.get(name));
   }
 }
 

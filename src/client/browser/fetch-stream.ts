@@ -2,12 +2,13 @@
 
 import { concatBytes } from '../../base/bytes.js';
 import { envelopeHeadBytes } from '../../base/envelope.js';
-import { CairnError, errorCodeHeader } from '../../base/errors.js';
+import { CairnError, errorCodeHeader, errorReasonHeader } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { StreamedCall } from '../grpc/grpc-connection.js';
 import { foreignResponse } from '../transport/connection-failure.js';
 import { codeOfName } from '../transport/error-codes.js';
 import { isIdempotent } from '../transport/methods.js';
+import { remoteError } from '../transport/remote-error.js';
 import type { FetchCaller } from './fetch-caller.js';
 
 const streamType = 'application/connect+proto';
@@ -74,5 +75,6 @@ function endOfEnvelope(bytes: Uint8Array): number {
 function checkEnd(message: Uint8Array): undefined {
   const { error, metadata } = JSON.parse(new TextDecoder().decode(message)) as StreamEnd;
   if (error === undefined) return undefined;
-  throw new CairnError(codeOfName(metadata?.[errorCodeHeader]?.[0] ?? error.code), error.message ?? error.code);
+  const code = codeOfName(metadata?.[errorCodeHeader]?.[0] ?? error.code);
+  throw remoteError(code, error.message ?? error.code, metadata?.[errorReasonHeader]?.[0]);
 }

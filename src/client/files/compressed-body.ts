@@ -74,7 +74,7 @@ export async function sendPart<Call extends HttpCall<StreamedBody>, Response ext
 
 /** Servers before 0.3.0 refuse zstd before they read the body. */
 function refusesEncoding(error: unknown): boolean {
-  return error instanceof CairnError && error.code === 'invalid_argument' && error.message.includes('content-encoding');
+  return error instanceof CairnError && error.code === 'invalid_argument' && error.reason === 'old_server';
 }
 
 async function* framesOfBody(body: StreamedBody): AsyncGenerator<Uint8Array> {

@@ -158,7 +158,7 @@ export class HttpCaller implements FileCalls {
     const status = response.statusCode ?? 0;
     if (status >= 300 && status !== 304 && takesAnyStatus !== true) {
       const text = await textOf(response).catch(() => '');
-      const error = responseError(status, text, address);
+      const error = responseError(status, text, address, (name) => response.headers[name]);
       // Stop sending a body that the server has rejected.
       if (!request.writableFinished) request.destroy();
       throw error;

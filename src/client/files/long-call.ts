@@ -4,11 +4,12 @@
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { codeOfName } from '../transport/error-codes.js';
+import { remoteError } from '../transport/remote-error.js';
 import type { FileCalls, HttpCall } from './http-call.js';
 import { bodyFailure } from './read-body.js';
 
 interface LateFailure {
-  readonly failure?: { readonly code: string; readonly message: string };
+  readonly failure?: { readonly code: string; readonly reason?: string; readonly message: string };
 }
 
 /** Like `FileCalls.data`. */
@@ -17,15 +18,16 @@ export async function longCall<T>(calls: Pick<FileCalls, 'data'>, call: HttpCall
   const data = await calls.data<T & LateFailure>({ ...call, path }).catch((error: unknown) => {
     return explainUnknownRoute(error instanceof CairnError ? error : bodyFailure(error, call.signal));
   });
-  if (data.failure !== undefined) throw new CairnError(codeOfName(data.failure.code), data.failure.message);
+  const { failure } = data;
+  if (failure !== undefined) throw remoteError(codeOfName(failure.code), failure.message, failure.reason);
   return data;
 }
 
 /** Rethrows the error, as `unimplemented` if the server lacks the route. Its `not_found` would suggest a missing file. */
 export function explainUnknownRoute(cause: unknown): never {
-  if (!(cause instanceof CairnError) || cause.code !== 'not_found' || cause.message !== unknownRoute) throw cause;
-  throw new CairnError('unimplemented', 'the server does not support this: upgrade it to 0.3.0 or later', { cause });
+  if (!(cause instanceof CairnError) || cause.code !== 'not_found' || cause.reason !== 'old_server') throw cause;
+  throw new CairnError('unimplemented', 'the server does not support this: upgrade it to 0.3.0 or later', {
+    cause,
+    reason: 'old_server',
+  });
 }
-
-/** The message of releases 0.1.0 and 0.2.0. */
-const unknownRoute = 'there is nothing here';

@@ -1,9 +1,16 @@
 // Maps file API errors to `CairnError`s by HTTP status, and by error number where several codes share a status.
 
-import { CairnError, type ErrorCode, type ErrorSubject } from '../../base/errors.js';
+import {
+  type CairnError,
+  type ErrorCode,
+  type ErrorSubject,
+  errorCodeHeader,
+  errorReasonHeader,
+} from '../../base/errors.js';
 import type { Address } from '../transport/address.js';
 import { foreignResponse } from '../transport/connection-failure.js';
 import { codeOfName } from '../transport/error-codes.js';
+import { remoteError } from '../transport/remote-error.js';
 
 export interface ErrorBody {
   readonly code: number;
@@ -55,15 +62,23 @@ const codesOfItems: Readonly<Record<number, ErrorCode>> = {
 };
 
 export function errorOfItem({ code, message, details }: ErrorBody): CairnError {
-  return new CairnError(codesOfItems[code] ?? 'internal', message, { subject: subjectOf(details) });
+  return remoteError(codesOfItems[code] ?? 'internal', message, undefined, subjectOf(details));
 }
 
-/** Builds the error for a response. `named` is the code from a header, which can be more specific than the body. */
-export function responseError(status: number, text: string, address: Address, named?: string | null): CairnError {
+/** Builds the error for a response. The code in its headers can be more specific than the body. */
+export function responseError(
+  status: number,
+  text: string,
+  address: Address,
+  header?: (name: string) => unknown,
+): CairnError {
   const body = parse(text);
-  if (typeof body?.code === 'string') return new CairnError(codeOfName(named ?? body.code), body.message);
+  const reason = header?.(errorReasonHeader);
+  if (typeof body?.code === 'string') {
+    return remoteError(codeOfName(String(header?.(errorCodeHeader) ?? body.code)), body.message, reason);
+  }
   const code = codesByNumber[`${status} ${body?.code}`] ?? codes[status] ?? 'internal';
-  return new CairnError(code, body?.message ?? foreignResponse(status, address), { subject: subjectOf(body?.details) });
+  return remoteError(code, body?.message ?? foreignResponse(status, address), reason, subjectOf(body?.details));
 }
 
 /** Outside the file API, error codes are strings. */

@@ -1,10 +1,11 @@
 // Determines the outcome of a gRPC call from its headers and trailers, or from its connection's failure.
 
 import type { IncomingHttpHeaders } from 'node:http2';
-import { CairnError, errorCodeHeader } from '../../base/errors.js';
+import { CairnError, errorCodeHeader, errorReasonHeader } from '../../base/errors.js';
 import type { Address } from '../transport/address.js';
 import { connectionFailure, foreignResponse } from '../transport/connection-failure.js';
 import { codeOfCall, codeOfHttpStatus } from '../transport/error-codes.js';
+import { remoteError } from '../transport/remote-error.js';
 
 export interface CallEnd {
   /** Headers and trailers, merged. Empty if the connection closed before any arrived. */
@@ -19,7 +20,7 @@ export function checkStatus({ headers, failure, address }: CallEnd): void {
   if (status === '0') return;
   if (status !== undefined) {
     const code = codeOfCall(Number(status), headers[errorCodeHeader]);
-    throw new CairnError(code, messageText(String(headers['grpc-message'] ?? '')));
+    throw remoteError(code, messageText(String(headers['grpc-message'] ?? '')), headers[errorReasonHeader]);
   }
   const httpStatus = headers[':status'] as number | undefined;
   if (httpStatus !== undefined && isForeign(headers)) {

@@ -1,10 +1,10 @@
 // Converts a system error from a write to a `CairnError`.
 
-import { CairnError } from '../../base/errors.js';
+import { CairnError, withMessage } from '../../base/errors.js';
 
 /** The code is `no_space` for a full disk or quota, or a file size limit. */
 export function unwritable(path: string, error: unknown): CairnError {
-  if (error instanceof CairnError) return new CairnError(error.code, `${path}: ${error.message}`, { cause: error });
+  if (error instanceof CairnError) return withMessage(error, `${path}: ${error.message}`);
   const code = error instanceof Error && 'code' in error ? error.code : undefined;
   if (code === 'ENOSPC' || code === 'EDQUOT') {
     return new CairnError('no_space', `no space left on the disk for ${path}`, { cause: error });

@@ -81,6 +81,10 @@ export function isPermanent(failure: CairnError): boolean {
   return reasonOf(failure.cause)?.isPermanent === true;
 }
 
+export function hasUnknownAuthority(failure: Error): boolean {
+  return reasonOf(failure.cause) === unknownAuthority;
+}
+
 /** Describes a response that came from a proxy or another program instead of Cairn. */
 export function foreignResponse(status: number, { host }: Address): string {
   if (status === 413) return `a proxy at ${host} rejected the request body as too large (HTTP 413): raise its limit`;

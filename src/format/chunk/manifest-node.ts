@@ -4,7 +4,7 @@
 // `ManifestReader` checks each child against its parent.
 
 import { type BlobHash, hashLength, toDigest, toHash } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
+import { type CairnError, damagedContent } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { smallBytes } from '../../base/small-bytes.js';
 import type { Chunk } from './chunk.js';
@@ -172,6 +172,6 @@ class NodeReader {
   }
 
   failure(reason: string): CairnError {
-    return new CairnError('corrupt', `invalid manifest node: ${reason}`);
+    return damagedContent(`invalid manifest node: ${reason}`);
   }
 }

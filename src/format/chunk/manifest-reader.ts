@@ -4,7 +4,7 @@
 import { yieldTurn } from '../../base/async/interruptible.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, formatHash } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
+import { damagedContent, lostContent } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { ByteRange } from '../../base/range.js';
 import type { Chunk } from './chunk.js';
@@ -57,10 +57,10 @@ export class ManifestReader {
   ): AsyncGenerator<PlacedChunk> {
     const node = await loadManifestNode(this.store, root);
     if (node.bytes !== bytes || node.chunkCount !== chunkCount || (level ?? node.level) !== node.level) {
-      throw new CairnError('corrupt', `manifest node ${formatHash(root)} does not match its parent`);
+      throw damagedContent(`manifest node ${formatHash(root)} does not match its parent`);
     }
     if (level === undefined && 'children' in node && node.children.length < 2) {
-      throw new CairnError('corrupt', `manifest root ${formatHash(root)} has only one child`);
+      throw damagedContent(`manifest root ${formatHash(root)} has only one child`);
     }
     let { index, offset } = position;
     if ('chunks' in node) {
@@ -91,11 +91,11 @@ async function* none(): AsyncGenerator<PlacedChunk> {}
 /** Throws `corrupt` if the blob is missing, damaged or not a manifest node. */
 export async function loadManifestNode(store: Pick<BlobStore, 'open'>, hash: BlobHash): Promise<ManifestNode> {
   const handle = await store.open(hash);
-  if (handle === undefined) throw new CairnError('corrupt', `manifest node ${formatHash(hash)} is missing`);
+  if (handle === undefined) throw lostContent(`manifest node ${formatHash(hash)} is missing`);
   try {
     const { size } = handle.digest;
     if (size > limits.manifestNodeBytesMax) {
-      throw new CairnError('corrupt', `${formatHash(hash)} is too large for a manifest node: ${size} bytes`);
+      throw damagedContent(`${formatHash(hash)} is too large for a manifest node: ${size} bytes`);
     }
     return decodeManifestNode(await handle.read({ start: 0, end: size }));
   } finally {

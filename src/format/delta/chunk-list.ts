@@ -4,7 +4,7 @@
 
 import { yieldTurn } from '../../base/async/interruptible.js';
 import { concatBytes } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
+import { damagedContent } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { hashBytes } from '../../lib/blake3/hasher.js';
 import { StreamCutter } from '../chunk/cutter.js';
@@ -21,13 +21,13 @@ export class ChunkList {
 
   /** Throws `corrupt` for an incomplete row or an impossible length. */
   constructor(readonly rows: Uint8Array) {
-    if (rows.length % rowBytes !== 0) throw new CairnError('corrupt', 'a chunk list ends inside a row');
+    if (rows.length % rowBytes !== 0) throw damagedContent('a chunk list ends inside a row');
     this.count = rows.length / rowBytes;
     this.#view = new DataView(rows.buffer, rows.byteOffset, rows.length);
     const { max } = fastCdcSizes(limits.cdcAverageBytesMax);
     for (let index = 0; index < this.count; index++) {
       const length = this.lengthOf(index);
-      if (length === 0 || length > max) throw new CairnError('corrupt', `a chunk list has a chunk of ${length} bytes`);
+      if (length === 0 || length > max) throw damagedContent(`a chunk list has a chunk of ${length} bytes`);
       this.bytes += length;
     }
   }

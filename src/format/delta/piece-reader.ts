@@ -1,6 +1,6 @@
 // Splits a byte stream into runs of given lengths, as the steps of a delta need them. Calls must not overlap.
 
-import { CairnError } from '../../base/errors.js';
+import { damagedContent } from '../../base/errors.js';
 
 export class PieceReader {
   readonly #pieces: AsyncGenerator<Uint8Array>;
@@ -16,7 +16,7 @@ export class PieceReader {
     for (let left = length; left > 0; ) {
       if (this.#rest.length === 0) {
         const { done, value } = await this.#pieces.next();
-        if (done) throw new CairnError('corrupt', `the data ended ${left} bytes early`);
+        if (done) throw damagedContent(`the data ended ${left} bytes early`);
         this.#rest = value;
       }
       const piece = this.#rest.subarray(0, left);

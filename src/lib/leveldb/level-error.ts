@@ -3,7 +3,7 @@
 
 import fs from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { CairnError, type ErrorCode } from '../../base/errors.js';
+import { CairnError, type ErrorCode, type ErrorReason } from '../../base/errors.js';
 import { errorCodeOf, systemCode } from '../../base/node/system-error.js';
 
 const closed: ReadonlySet<unknown> = new Set([
@@ -22,12 +22,13 @@ export function levelError(error: unknown, what: string): CairnError {
   if (error instanceof CairnError) return error;
   const cause = rootCause(error);
   const { code, message } = cause;
-  const failed = (as: ErrorCode, words: string) => new CairnError(as, `${what} ${words}: ${message}`, { cause: error });
+  const failed = (as: ErrorCode, words: string, reason?: ErrorReason) =>
+    new CairnError(as, `${what} ${words}: ${message}`, { cause: error, reason });
   if (code === 'LEVEL_LOCKED') return failed('unavailable', 'is in use by another process');
   if (closed.has(code)) return failed('unavailable', 'is closed');
   const trouble = troubleOf(cause);
   if (trouble === 'corrupt') return failed(trouble, 'is damaged');
-  return failed(trouble, trouble === 'no_space' ? 'has no space left' : 'cannot be used');
+  return failed(trouble, trouble === 'no_space' ? 'has no space left' : 'cannot be used', 'disk_failed');
 }
 
 interface Cause {

@@ -26,7 +26,9 @@ export async function requireSpaceToOpen(directory: string): Promise<void> {
   const needed = sizes.reduce((sum, size) => sum + size, limits.levelOpeningBytes);
   const { totalBytes, freeBytes } = await diskSpaceOf(directory);
   if (totalBytes > 0 && freeBytes < needed) {
-    throw new CairnError('no_space', `opening ${directory} takes up to ${needed} bytes, and ${freeBytes} are free`);
+    throw new CairnError('no_space', `opening ${directory} takes up to ${needed} bytes, and ${freeBytes} are free`, {
+      reason: 'disk_failed',
+    });
   }
 }
 

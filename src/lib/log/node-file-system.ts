@@ -26,7 +26,10 @@ function call<T>(
 }
 
 function storageError(error: Failure, doing: string, path: string): CairnError {
-  return new CairnError(errorCodeOf(error.code), `${doing} ${path}: ${error.message}`, { cause: error });
+  return new CairnError(errorCodeOf(error.code), `${doing} ${path}: ${error.message}`, {
+    cause: error,
+    reason: 'disk_failed',
+  });
 }
 
 function failedWith(error: unknown, ...codes: string[]): boolean {
@@ -75,7 +78,8 @@ class NodeFile implements OpenFile {
     let at = position;
     while (left.length > 0) {
       const written = await call<number>('writing', this.path, (done) => fs.writev(this.fd, left, at, done));
-      if (written === 0) throw new CairnError('storage', `writing ${this.path}: nothing was written`);
+      if (written === 0)
+        throw new CairnError('storage', `writing ${this.path}: nothing was written`, { reason: 'disk_failed' });
       at += written;
       left = dropBytes(left, written);
     }

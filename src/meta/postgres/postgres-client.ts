@@ -187,8 +187,7 @@ function postgresError(error: unknown, address: string): CairnError {
   const known = codes[code] ?? 'unavailable';
   if (known === 'out_of_range') return new CairnError(known, message);
   const publicMessage = known === 'no_space' ? 'the metadata database is full' : 'the metadata database is unavailable';
-  const failure = new CairnError(known, `PostgreSQL at ${address}: ${message || code}`, { cause: code });
-  return Object.assign(failure, { publicMessage });
+  return new CairnError(known, `PostgreSQL at ${address}: ${message || code}`, { cause: code, publicMessage });
 }
 
 /** A network error, a server that is starting or has no free connection, or a concurrent creation of the schema. */

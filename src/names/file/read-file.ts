@@ -5,7 +5,7 @@ import type { ByteBudget } from '../../base/async/byte-budget.js';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import type { BlobHandle, BlobStore, Prefetch } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
-import { CairnError } from '../../base/errors.js';
+import { lostContent } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { BufferPair } from '../../base/node/buffer-pair.js';
 import { PieceSize } from '../../base/piece-size.js';
@@ -156,5 +156,5 @@ async function openChunk(store: Pick<BlobStore, 'open'>, { digest }: PlacedChunk
   if (handle !== undefined && handle.digest.size === digest.size) return handle;
   await handle?.close();
   const id = formatChunkId(digest);
-  throw new CairnError('corrupt', `chunk ${id} is missing`, { subject: { kind: 'chunk', id } });
+  throw lostContent(`chunk ${id} is missing`, { subject: { kind: 'chunk', id } });
 }

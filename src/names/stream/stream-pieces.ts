@@ -4,7 +4,7 @@
 import type { BlobHandle, BlobStore } from '../../base/blob-store.js';
 import { concatBytes } from '../../base/bytes.js';
 import { type BlobHash, formatHash, hashesEqual } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
+import { damagedContent, lostContent } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { nextKey, prefixRange } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
@@ -51,7 +51,7 @@ export class StreamPieces {
       const piece = item && decodePiece(item.key, item.value);
       if (piece !== undefined && piece.start <= offset) return piece;
     }
-    throw new CairnError('corrupt', `the stream has no piece at offset ${offset}`);
+    throw damagedContent(`the stream has no piece at offset ${offset}`);
   }
 
   /** Lists the pieces between two piece boundaries. Reads one page, which is enough for a merge. */
@@ -124,8 +124,7 @@ export class PieceSource {
       }
       // The piece may have been merged into a larger one since it was looked up.
       const now = await this.pieces.stored(this.id, offset);
-      if (hashesEqual(now.blob, blob))
-        throw new CairnError('corrupt', `blob ${formatHash(blob)} of a stream is missing`);
+      if (hashesEqual(now.blob, blob)) throw lostContent(`blob ${formatHash(blob)} of a stream is missing`);
       ({ blob, blobStart } = now);
     }
     return { handle: this.#opened!.handle, blobStart };

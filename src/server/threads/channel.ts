@@ -9,7 +9,7 @@
 
 import type { MessagePort } from 'node:worker_threads';
 import { type Deferred, deferred } from '../../base/async/deferred.js';
-import { CairnError, type ErrorCode, type ErrorSubject, errorCode } from '../../base/errors.js';
+import { CairnError, type ErrorCode, type ErrorReason, type ErrorSubject } from '../../base/errors.js';
 import { TransientMap } from '../../base/transient-map.js';
 
 /** A service as its caller sees it: every method is asynchronous. */
@@ -30,6 +30,8 @@ export interface PlainError {
   readonly code: ErrorCode;
   readonly message: string;
   readonly subject: ErrorSubject | undefined;
+  readonly reason?: ErrorReason | undefined;
+  readonly publicMessage?: string | undefined;
 }
 
 interface Invocation {
@@ -171,12 +173,15 @@ export class Channel<Local, Peer> {
 }
 
 export function toPlainError(error: unknown): PlainError {
-  const subject = error instanceof CairnError ? error.subject : undefined;
-  return { code: errorCode(error), message: error instanceof Error ? error.message : String(error), subject };
+  if (!(error instanceof CairnError)) {
+    return { code: 'internal', message: error instanceof Error ? error.message : String(error), subject: undefined };
+  }
+  const { code, message, subject, reason, publicMessage } = error;
+  return { code, message, subject, reason, publicMessage };
 }
 
-export function fromPlainError({ code, message, subject }: PlainError): CairnError {
-  return new CairnError(code, message, { subject });
+export function fromPlainError({ code, message, ...details }: PlainError): CairnError {
+  return new CairnError(code, message, details);
 }
 
 /** An object that has every method but `then`, so that it is not mistaken for a promise. It cannot be spread. */

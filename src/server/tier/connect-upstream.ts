@@ -7,6 +7,7 @@ import { CairnError } from '../../base/errors.js';
 import { isLoopback } from '../../base/loopback.js';
 import type { UpstreamInfo } from '../../client/services/tier-client.js';
 import { addressOf } from '../../client/transport/address.js';
+import { hasUnknownAuthority } from '../../client/transport/connection-failure.js';
 import { Upstream, UpstreamAway, UpstreamUnusable } from '../../tier/upstream.js';
 import type { ServerConfig, UpstreamConfig } from '../config/config.js';
 import type { TierState } from './tier-file.js';
@@ -32,8 +33,11 @@ export async function connectUpstream({ config, id, clock, saved }: ConnectUpstr
     isSameAddress && saved?.refusal === undefined ? saved?.contact : undefined,
   ).catch((error: unknown) => {
     if (!(error instanceof UpstreamAway)) throw error;
+    const failure = error.cause as Error;
     // The client's advice names the flags of other commands.
-    const cause = (error.cause as Error).message.replace(/--ca, .*/, '--upstream-ca');
+    const cause = hasUnknownAuthority(failure)
+      ? `the certificate of ${urls.join(' or ')} is signed by an unknown CA: pass the CA bundle with --upstream-ca`
+      : failure.message;
     const message =
       isSameAddress && saved?.refusal !== undefined
         ? `at the last contact, ${saved.refusal}, so the tier must reach its upstream to start: ${cause}`

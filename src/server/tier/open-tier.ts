@@ -113,7 +113,9 @@ function authorizerOf(upstream: Upstream, authenticator: UpstreamCallers, { cloc
     admit(caller, need) {
       const refusal = refusalOf(upstream);
       if (need !== 'public' && refusal !== undefined) {
-        throw new CairnError('unavailable', `this tier refuses all requests: ${refusal}`);
+        throw new CairnError('unavailable', `this tier refuses all requests: ${refusal}`, {
+          reason: 'upstream_failed',
+        });
       }
       if (exceedsTier(upstream, operationOf(need))) {
         throw new CairnError(

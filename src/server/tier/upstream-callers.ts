@@ -157,6 +157,7 @@ export class UpstreamCallers {
     return new CairnError(
       'unavailable',
       'the upstream is away, and this tier cannot check these credentials without it',
+      { reason: 'upstream_failed' },
     );
   }
 }

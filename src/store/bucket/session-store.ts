@@ -21,7 +21,7 @@ import {
 } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, emptyDigest, formatHash, toDigest, toHash } from '../../base/digest.js';
-import { assert, CairnError, errorCode } from '../../base/errors.js';
+import { assert, CairnError, damagedContent, errorCode } from '../../base/errors.js';
 import { checkExpected } from '../../base/expected-blob.js';
 import { limits } from '../../base/limits.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
@@ -202,7 +202,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   async #openAt<T>(hash: BlobHash, row: BlobRow, opener: RecordOpener<T>): Promise<T> {
     const { cache, rows, reads } = this.deps;
     const object = rows.object(row.segment);
-    if (object === undefined) throw new CairnError('corrupt', "the blob's object is no longer registered");
+    if (object === undefined) throw damagedContent("the blob's object is no longer registered");
     const release = reads.begin();
     try {
       const damaged = (error: unknown) => this.damaged(hash, row, error);
@@ -250,7 +250,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
         );
       if (errorCode(err) === 'not_found') await onLost();
     }
-    return new CairnError('corrupt', `${blob} is damaged`, { cause: err });
+    return damagedContent(`${blob} is damaged`, { cause: err });
   }
 
   write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {

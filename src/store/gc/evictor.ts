@@ -210,14 +210,16 @@ export class Evictor implements Quota {
     const seconds = Math.min(limits.refusalReportedSecondsMax, secondsUntilRetry(obstacle));
     this.#refused = { bytes, until: this.deps.leases.now + seconds };
     this.counts.refusedWrites++;
-    const advice = obstacle.cause === 'failure' ? undefined : this.#started?.obstacle?.();
-    const refusal = new CairnError(
-      'no_space',
-      describeObstacle(obstacle) + (advice === undefined ? '' : `; ${advice}`),
-    );
-    if (obstacle.cause !== 'failure' || !refusal.message.includes('/')) return refusal;
-    // The failure may quote a path or a peer's URL, which clients must not see.
-    return Object.assign(refusal, { publicMessage: 'the cache is full, and eviction is failing: see `cairn status`' });
+    if (obstacle.cause === 'failure') {
+      const { error } = obstacle;
+      // Other failures may quote a path or a peer's URL, which clients must not see.
+      const isRefusal = error instanceof CairnError && error.code === 'failed_precondition';
+      const cause = isRefusal ? (error.publicMessage ?? error.message) : 'see `cairn status`';
+      const publicMessage = `the cache is full, and eviction is failing: ${cause}`;
+      return new CairnError('no_space', describeObstacle(obstacle), { publicMessage });
+    }
+    const advice = this.#started?.obstacle?.();
+    return new CairnError('no_space', describeObstacle(obstacle) + (advice === undefined ? '' : `; ${advice}`));
   }
 
   #obstacleTo(bytes: number): Obstacle {

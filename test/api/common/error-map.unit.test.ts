@@ -7,7 +7,10 @@ import {
   toConnectError,
   toLumeoError,
 } from '../../../src/api/common/error-map.js';
-import { CairnError, type ErrorCode } from '../../../src/base/errors.js';
+import { CairnError, type ErrorCode, lostContent } from '../../../src/base/errors.js';
+import { remoteError } from '../../../src/client/transport/remote-error.js';
+import { RefusedCall } from '../../../src/lib/object-store/s3/refusal.js';
+import { fromPlainError, toPlainError } from '../../../src/server/threads/channel.js';
 
 function contextWithLog(outOfRange: ErrorContext['outOfRange'] = Code.OutOfRange) {
   const logged: object[] = [];
@@ -77,6 +80,21 @@ describe('toConnectError', () => {
   ])('$code is sent in a header if the status is less specific', ({ code, want }) => {
     const { context } = contextWithLog();
     expect(toConnectError(new CairnError(code, ''), context).metadata.get('cairn-error')).toBe(want);
+  });
+
+  const denied = { status: 403, reason: 'AccessDenied', message: '', region: undefined };
+  it.each([
+    { error: new RefusedCall(denied, 's3://a/b'), want: "the server's bucket refused a request: 403 AccessDenied" },
+    { error: new CairnError('no_space', 'writing log', { reason: 'disk_failed' }), want: "the server's disk is full" },
+    { error: new CairnError('no_space', 'team/ci has 100 tokens'), want: 'team/ci has 100 tokens' },
+    { error: new CairnError('corrupt', '/srv/a is damaged'), want: 'stored data is damaged' },
+    { error: lostContent('a/b is lost'), want: 'a/b is lost' },
+    { error: remoteError('storage', 'refused upstream', 'bucket_refused'), want: 'refused upstream' },
+  ])('sends "$want" with its reason, also from another thread', ({ error, want }) => {
+    for (const each of [error, fromPlainError(structuredClone(toPlainError(error)))]) {
+      const { rawMessage, metadata } = toConnectError(each, contextWithLog().context);
+      expect([rawMessage, metadata.get('cairn-error-reason')]).toEqual([want, error.reason ?? null]);
+    }
   });
 
   it('passes transport errors through', () => {

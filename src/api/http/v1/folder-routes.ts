@@ -2,7 +2,7 @@
 
 import { Type } from '@sinclair/typebox';
 import { type BlobHash, formatHash, isHashText, parseHash } from '../../../base/digest.js';
-import { CairnError, errorCode } from '../../../base/errors.js';
+import { CairnError, errorCode, errorReason } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { count as countOf } from '../../../base/quantities.js';
 import { parseTreeReference } from '../../../names/tree/tree-reference.js';
@@ -138,5 +138,5 @@ async function findTree({ treeNames }: ConversionDeps, principal: Principal, ref
 function partialFailure(cause: unknown, activity: string, doneCount: number): unknown {
   if (doneCount === 0) return cause;
   const message = `stopped after ${activity} ${countOf(doneCount, 'file', 'files')} (repeat it for the rest): ${publicMessage(cause)}`;
-  return Object.assign(new CairnError(errorCode(cause), message, { cause }), { publicMessage: message });
+  return new CairnError(errorCode(cause), message, { cause, reason: errorReason(cause), publicMessage: message });
 }

@@ -3,7 +3,7 @@
 // only the body shows a failure.
 
 import { Type } from '@sinclair/typebox';
-import { errorCode } from '../../../base/errors.js';
+import { errorCode, errorReason } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { publicMessage, toLumeoError } from '../../common/error-map.js';
 import type { Exchange } from '../exchange.js';
@@ -59,6 +59,6 @@ export async function keepAlive(
 /** Without its status, an error number stands for several codes, so `data` has the code. */
 function failureBody(exchange: Exchange, error: unknown): object {
   exchange.recordFailure(error);
-  const failure = { code: errorCode(error), message: publicMessage(error) };
+  const failure = { code: errorCode(error), reason: errorReason(error), message: publicMessage(error) };
   return { ...toLumeoError(error, exchange.clock.now()), data: { failure } };
 }

@@ -8,6 +8,7 @@ import type {
   MessageStreamRequest,
   MessageStreamResponseSchema,
 } from '../../../gen/cairn/v1/event_service_pb.js';
+import { publicMessage } from '../../common/error-map.js';
 import { mergeStreams } from '../call/merge-streams.js';
 import { untilAborted } from '../call/until-aborted.js';
 import { isOfKind, kindsIn } from './event-messages.js';
@@ -97,6 +98,6 @@ class Subscription {
 function failure(error: unknown): Payload {
   return {
     case: 'error',
-    value: { code: errorCode(error), message: error instanceof CairnError ? error.message : '' },
+    value: { code: errorCode(error), message: error instanceof CairnError ? publicMessage(error) : '' },
   };
 }

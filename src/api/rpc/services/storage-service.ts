@@ -8,7 +8,7 @@ import { blobPieces } from '../../../base/blob-pieces.js';
 import type { BlobStore } from '../../../base/blob-store.js';
 import { concatBytes } from '../../../base/bytes.js';
 import { formatHash } from '../../../base/digest.js';
-import { CairnError } from '../../../base/errors.js';
+import { CairnError, lostContent } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { crc32 } from '../../../base/node/crc32.js';
 import type {
@@ -79,7 +79,7 @@ async function readBlock(store: BlobStore, { index, block }: BlockSlot): Promise
   if (block === undefined) return { index: BigInt(index) };
   const handle = await store.open(block.blob);
   if (handle === undefined) {
-    throw new CairnError('corrupt', `block ${index} (${formatHash(block.blob)}) is missing`);
+    throw lostContent(`block ${index} (${formatHash(block.blob)}) is missing`);
   }
   try {
     const pieces: Uint8Array[] = [];

@@ -2,7 +2,7 @@
 // sequentially, buffering at most `readBytesMax`.
 
 import { type Digest, formatHash, hashesEqual, hashLength } from '../../../base/digest.js';
-import { CairnError } from '../../../base/errors.js';
+import { damagedContent } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { ByteRange } from '../../../base/range.js';
 import { groupBytes, leftBytes } from './slice-walk.js';
@@ -56,5 +56,5 @@ export async function computeParents(hasher: SubtreeHasher, job: ParentsJob, byt
 
   const hash = await hashOf({ start: 0, end: digest.size }, 0);
   if (hashesEqual(hash, digest.hash)) return;
-  throw new CairnError('corrupt', `the stored bytes of ${formatHash(digest.hash)} do not match its digest`);
+  throw damagedContent(`the stored bytes of ${formatHash(digest.hash)} do not match its digest`);
 }

@@ -2,7 +2,7 @@
 // is verified. Buffers at most one incomplete group. docs/reference/formats.md describes slices.
 
 import { type BlobHash, formatHash, toDigest } from '../../../base/digest.js';
-import { CairnError } from '../../../base/errors.js';
+import { type CairnError, damagedContent } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { groupBytes, SliceWalk, sliceHeadBytes } from './slice-walk.js';
 import { parentBytes, type SubtreeHasher } from './subtree-hasher.js';
@@ -119,7 +119,7 @@ export class SliceDecoder {
   }
 
   #damage(what: string): CairnError {
-    return new CairnError('corrupt', `the slice of ${formatHash(this.#hash)} ${what}`);
+    return damagedContent(`the slice of ${formatHash(this.#hash)} ${what}`);
   }
 }
 

@@ -4,7 +4,7 @@
 // a range that starts past the end gets the last group.
 
 import { type Digest, formatHash, hashesEqual, hashLength } from '../../../base/digest.js';
-import { CairnError } from '../../../base/errors.js';
+import { type CairnError, damagedContent } from '../../../base/errors.js';
 import type { ByteRange } from '../../../base/range.js';
 import { parentBytes, type SubtreeHasher, subtreeBytesMax } from './subtree-hasher.js';
 
@@ -90,7 +90,7 @@ export class SliceWalk {
   }
 
   #damage(what: string, { start, end }: ByteRange): CairnError {
-    return new CairnError('corrupt', `${what} from ${start} to ${end} do not match ${formatHash(this.#digest.hash)}`);
+    return damagedContent(`${what} from ${start} to ${end} do not match ${formatHash(this.#digest.hash)}`);
   }
 }
 

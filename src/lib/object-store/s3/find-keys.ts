@@ -59,6 +59,7 @@ export async function findKeys(address: BucketAddress, deps: FindKeysDeps): Prom
     throw new CairnError(
       code,
       `no credentials for the bucket ${address.bucket} from ${name}: ${withoutSecrets(error)}${advice}`,
+      { publicMessage: 'the server has no credentials for its bucket' },
     );
   } finally {
     stopTimer();

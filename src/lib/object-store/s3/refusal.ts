@@ -17,14 +17,14 @@ export interface Refusal {
 
 /** A permanent error, which a retry will not fix. */
 export class RefusedCall extends CairnError {
-  override readonly publicMessage: string;
-
   constructor(
     readonly refusal: Refusal,
     message: string,
   ) {
-    super(codes[refusal.status] ?? 'storage', message);
-    this.publicMessage = `the server's bucket refused a request: ${describeRefusal({ ...refusal, message: '' })}`;
+    super(codes[refusal.status] ?? 'storage', message, {
+      reason: 'bucket_refused',
+      publicMessage: `the server's bucket refused a request: ${describeRefusal({ ...refusal, message: '' })}`,
+    });
   }
 }
 

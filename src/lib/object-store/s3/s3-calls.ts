@@ -81,7 +81,9 @@ export class S3Calls {
     throwIfCanceled(signal);
     if (this.#isClosed) throw this.#closed();
     if (this.#inFlight.size >= limits.objectCallsCountMax) {
-      throw new CairnError('overloaded', `${this.#place}: too many requests are in flight`);
+      throw new CairnError('overloaded', `${this.#place}: too many requests are in flight`, {
+        publicMessage: "too many requests to the server's bucket are in flight",
+      });
     }
     const ending = new AbortController();
     const cancel = () => ending.abort(new CairnError('canceled', 'canceled', { cause: signal?.reason }));

@@ -5,7 +5,7 @@ import { allDone } from '../../../base/async/all-done.js';
 import type { BlobHandle } from '../../../base/blob-store.js';
 import { concatBytes } from '../../../base/bytes.js';
 import { type Digest, formatHash } from '../../../base/digest.js';
-import { CairnError, errorCode } from '../../../base/errors.js';
+import { errorCode, lostContent } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { ByteRange } from '../../../base/range.js';
 import type { Manifest } from '../../../format/chunk/manifest-builder.js';
@@ -61,7 +61,7 @@ export class ChunkedBlob {
     const readPart = async ({ digest: { hash, size }, offset }: PlacedChunk) => {
       const chunk = await this.deps.chunks.open(hash);
       try {
-        if (chunk?.digest.size !== size) throw new CairnError('corrupt', `the chunk ${formatHash(hash)} is missing`);
+        if (chunk?.digest.size !== size) throw lostContent(`the chunk ${formatHash(hash)} is missing`);
         return await read(chunk, { start: Math.max(0, range.start - offset), end: Math.min(size, range.end - offset) });
       } finally {
         await chunk?.close();
@@ -72,7 +72,7 @@ export class ChunkedBlob {
     } catch (cause) {
       // A replica reports this if it has lost the chunk since it was opened.
       if (errorCode(cause) !== 'not_found') throw cause;
-      throw new CairnError('corrupt', `a chunk of ${formatHash(this.digest.hash)} is missing`, { cause });
+      throw lostContent(`a chunk of ${formatHash(this.digest.hash)} is missing`, { cause });
     }
   }
 

@@ -4,7 +4,7 @@
 
 import type { BlobHandle } from '../../../base/blob-store.js';
 import { type BlobHash, emptyDigest, formatHash, hashesEqual } from '../../../base/digest.js';
-import { CairnError, errorCode } from '../../../base/errors.js';
+import { CairnError, damagedContent, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
 import type { Log } from '../../../lib/log/log.js';
@@ -59,7 +59,7 @@ export async function openBlob(locator: BlobLocator, hash: BlobHash): Promise<Bl
     const damaged = async (error: unknown) => {
       await locator.damaged(hash, row, error);
       // The message must not reveal file paths to clients; the cause has them for the operator.
-      return new CairnError('corrupt', `${formatHash(hash)} is damaged`, { cause: error });
+      return damagedContent(`${formatHash(hash)} is damaged`, { cause: error });
     };
     const open = row.large ? locator.openFiles.find(hash, row, damaged) : undefined;
     if (open !== undefined) return open;
@@ -114,7 +114,7 @@ async function openAt(
   try {
     const blob = decodeBlobRecord(record);
     if (blob === undefined || !('digest' in blob) || !hashesEqual(blob.digest.hash, hash)) {
-      throw new CairnError('corrupt', `segment ${row.segment} holds another record at ${row.offset}`);
+      throw damagedContent(`segment ${row.segment} holds another record at ${row.offset}`);
     }
     const { digest } = blob;
     if (blob.kind === 'packed') {
