@@ -6,6 +6,7 @@ import type { Clock } from '../base/clock.js';
 import type { BlobHash, Digest } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
+import type { TreeOmissions } from '../base/tree-omissions.js';
 import { nodesOf } from '../format/tree/node-source.js';
 import { treeBlobs } from '../format/tree/tree-blobs.js';
 import { decodeFileRow, decodeVersionRow, fileKeys } from '../names/file/file-rows.js';
@@ -17,6 +18,7 @@ import type { BackupSnapshot } from './snapshot.js';
 export interface BackedUpTree {
   readonly name: string;
   readonly tree: BlobHash;
+  readonly omissions: TreeOmissions | undefined;
   /** Yields the tree's nodes and file contents. */
   blobs(): AsyncGenerator<Digest>;
 }
@@ -38,9 +40,11 @@ export async function findTree(
   if (name === undefined || before !== undefined) return undefined;
   const row = await rows.get(version === undefined ? treeNameKeys.name(name) : treeNameKeys.version(name, version));
   if (row === undefined) return undefined;
-  const { tree } = version === undefined ? decodeTreeName(row.value).latest : decodeVersion(row.value);
+  const { tree, omissions } = version === undefined ? decodeTreeName(row.value).latest : decodeVersion(row.value);
   return {
-    ...{ name, tree },
+    name,
+    tree,
+    omissions,
     async *blobs() {
       for await (const { nodes, files } of treeBlobs(nodesOf(store), tree)) yield* [...nodes, ...files];
     },

@@ -9,7 +9,7 @@ import type { NamedTree, NamedTreeClient } from '../client/services/named-tree-c
 import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { addCommand } from './command/help.js';
 import { addKeepOptions, type KeepFlags, keepRuleOf, pruneHelp } from './command/keep-options.js';
-import { treeHelp, treeOf } from './command/tree-argument.js';
+import { resolveTree, treeHelp, treeOf } from './command/tree-argument.js';
 import { withFileClient, withService } from './command/with-service.js';
 import { folderHelp, folderPrefix } from './folder/folder-argument.js';
 import { count, formatPath, parseCount } from './terminal/format.js';
@@ -56,10 +56,10 @@ export function addTreesCommand(program: Command): void {
       'compare-and-swap: fail unless this is the latest version; 0 means that the name must not exist',
     )
     .action(
-      withNames(async (names, context, name: string, tree: string, { ifVersion }: { readonly ifVersion?: string }) => {
+      withNames(async (names, context, name: string, text: string, { ifVersion }: { readonly ifVersion?: string }) => {
         const expectedVersion = ifVersion === undefined ? undefined : parseCount(ifVersion, 'version');
-        const options = { expectedVersion, signal: context.signal };
-        show(context, await names.set(name, await treeOf(context, tree), options));
+        const { tree, omissions } = await resolveTree(context, text);
+        show(context, await names.set(name, tree, { expectedVersion, omissions, signal: context.signal }));
       }),
     );
   addClientCommand(trees, 'open', {
@@ -135,10 +135,11 @@ async function prune(
   }
 }
 
-function show({ output, json }: CommandContext, version: NamedTree): void {
+function show({ output, json, log }: CommandContext, version: NamedTree): void {
   const { name, storedAt, fileBytes, host } = version;
   const tree = formatHash(version.tree);
   const time = formatTime(storedAt);
   if (json) output.line(JSON.stringify({ ...version, tree, storedAt: time }));
   else output.line([formatPath(`${name}@${version.version}`), time, fileBytes, formatPath(host), tree].join('\t'));
+  if (!json && version.omissions?.incomplete) log(`warning: ${formatPath(`${name}@${version.version}`)} is incomplete`);
 }

@@ -37,7 +37,7 @@ import {
 import type { StoredTree } from './blobs/stored-tree.js';
 import { type BytesInput, bytesArgument, type ContentInput, sourceArgument } from './content-argument.js';
 import { PendingCalls } from './pending-calls.js';
-import type { NamedTreeClient } from './services/named-tree-client.js';
+import type { NamedTreeClient, ResolvedTree } from './services/named-tree-client.js';
 import type { Services } from './services/services.js';
 import type { BlobConnection } from './transport/blob-connection.js';
 import { called } from './transport/called.js';
@@ -561,12 +561,12 @@ export class BlobClient {
    */
   async tree(reference: HashInput, { signal }: CallOptions = {}): Promise<StoredTree> {
     const { StoredTree } = await import('./blobs/stored-tree.js');
-    return StoredTree.open(this, await this.rootOf(reference, signal), signal);
+    return StoredTree.open(this, (await this.resolveTree(reference, signal)).tree, signal);
   }
 
-  protected async rootOf(reference: HashInput, signal: AbortSignal | undefined): Promise<BlobHash> {
-    if (typeof reference !== 'string' || isHashText(reference)) return hashArgument(reference, 'reference');
-    return (await (await this.namedTrees()).find(reference, { signal })).tree;
+  protected async resolveTree(reference: HashInput, signal: AbortSignal | undefined): Promise<ResolvedTree> {
+    if (typeof reference !== 'string' || isHashText(reference)) return { tree: hashArgument(reference, 'reference') };
+    return (await this.namedTrees()).find(reference, { signal });
   }
 
   /** Closes the connections. Pending calls reject with `canceled`. */

@@ -72,7 +72,7 @@ export class CairnClient extends ManagingClient {
     const { signal, release } = this.pending.link(options.signal);
     try {
       const { sync } = await import('./sync/sync.js');
-      const like = options.like === undefined ? undefined : await this.rootOf(options.like, signal);
+      const like = options.like === undefined ? undefined : (await this.resolveTree(options.like, signal)).tree;
       return await sync({ client: this, clock: this.#clock, signal, like }, directory, options);
     } finally {
       release();
@@ -88,7 +88,7 @@ export class CairnClient extends ManagingClient {
     const { signal, release } = this.pending.link(options.signal);
     try {
       const { checkout } = await import('./checkout/checkout.js');
-      return await checkout({ client: this, signal }, await this.rootOf(reference, signal), directory, options);
+      return await checkout({ client: this, signal }, await this.resolveTree(reference, signal), directory, options);
     } finally {
       release();
     }

@@ -39,8 +39,6 @@ export const deltaLimits = {
   deltaFileBytesMin: 4 * kib,
   /** Removed files whose sizes are compared with that of a new file, to find its earlier version. */
   renameCandidatesCountMax: 256,
-  /** Removed files that `checkout --delete` keeps open, so that they can serve as bases after their deletion. */
-  renamedFilesOpenCountMax: 64,
   /** Sync lists the earlier tree to find a renamed file only if the file has this many bytes for each of its entries. */
   renameSearchBytesPerEntry: 512,
   /** Paths whose last transferred content the commands remember, in each of 256 cache files. */

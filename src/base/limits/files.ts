@@ -97,4 +97,6 @@ export const filesLimits = {
   /** Longest tree name, and longest name of its source host, in UTF-8. */
   namedTreeNameBytesMax: 255,
   namedTreeHostBytesMax: 255,
+  /** The patterns and paths that a version records as left out. A full page of versions must fit in one message. */
+  treeOmissionsBytesMax: 16 * kib,
 } as const;

@@ -155,7 +155,11 @@ async function restoreNames(
         const copy = { from: readerOf(store), to: to.store, collectable: true, signal, progress, onLost } as const;
         await copyBlobs(copy, tree.blobs()).finally(() => progress.stop());
         const trees = await context.client.namedTrees();
-        const { version } = await trees.set(tree.name, tree.tree, { host: hostname(), signal });
+        const { version } = await trees.set(tree.name, tree.tree, {
+          host: hostname(),
+          omissions: tree.omissions,
+          signal,
+        });
         show('tree', tree.name, version);
       });
     }

@@ -5,13 +5,14 @@
 // directory are not supported.
 
 import type { Command } from 'commander';
-import { type BlobHash, formatHash } from '../../base/digest.js';
+import { formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { type CheckoutContext, type CheckoutSum, checkoutInto } from '../../client/checkout/checkout-directory.js';
 import type { CheckoutFlags } from '../../client/checkout/checkout-guard.js';
+import type { ResolvedTree } from '../../client/services/named-tree-client.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
-import { treeHelp, treeOf } from '../command/tree-argument.js';
+import { resolveTree, treeHelp } from '../command/tree-argument.js';
 import { addDeltaOption } from '../delta/delta-options.js';
 import { TransferMeter } from '../delta/transfer-meter.js';
 import { addExcludeOptions, type ExcludeFlags, readExcludes } from '../sync/exclude-options.js';
@@ -25,15 +26,15 @@ export function addCheckoutCommand(program: Command): void {
     details: [
       'Compares existing files by size and hash, and writes only those that differ. Of a changed file it fetches only the chunks that the old one lacks. An interrupted checkout can be run again. File times are restored if the tree has them; see "cairn sync --times".',
       'Replaces entries that an earlier checkout wrote or that the last sync of the directory stored. Any other conflicting entry, such as a locally edited file, is reported and left in place unless --force is given, and the exit code is 1.',
-      "Entries that are not in the tree stay unless --delete is given. --delete also removes an entry whose type differs from the tree's, such as a directory in place of a file. Entries excluded by this user's last sync of the directory are neither deleted nor replaced.",
-      'Never writes or deletes outside the directory, and does not follow symbolic links inside it.',
+      "Entries that are not in the tree stay unless --delete is given and the whole tree has been written. --delete also removes an entry whose type differs from the tree's, such as a directory in place of a file. What the named version or this user's last sync of the directory excluded or could not store is neither deleted nor replaced.",
+      'A replaced file keeps its permissions, and a new one follows the umask. Never writes or deletes outside the directory, and does not follow symbolic links inside it.',
     ],
     examples: ['cairn checkout site ./site', 'cairn checkout site@3 ./site --delete --dry-run'],
   })
     .argument('<tree>', treeHelp)
     .argument('<directory>', 'target directory; created if missing')
     .option('--delete', 'delete entries that are not in the tree, including local ones, unless excluded')
-    .option('--delete-excluded', 'allow --delete and --force to remove entries that the last sync excluded')
+    .option('--delete-excluded', 'allow --delete and --force to remove entries that a sync left out')
     .option('--force', 'overwrite entries that were created or edited locally')
     .option('--dry-run', 'print the changes without making them');
   addExcludeOptions(addDeltaOption(command), 'neither write nor delete').action(withContext(checkout));
@@ -43,18 +44,18 @@ async function checkout(context: CommandContext, text: string, directory: string
   const { client, clock } = context;
   const startedAt = clock.monotonic();
   const meter = new TransferMeter(client, 'received');
-  const tree = await treeOf(context, text);
-  const sum = await checkoutAndReport(context, tree, directory, flags, meter);
+  const source = await resolveTree(context, text);
+  const sum = await checkoutAndReport(context, source, directory, flags, meter);
   const seconds = (clock.monotonic() - startedAt) / 1000;
   const transfer = meter.counts();
   if (context.json)
-    context.output.line(JSON.stringify({ tree: formatHash(tree), directory, ...sum, transfer, seconds }));
+    context.output.line(JSON.stringify({ tree: formatHash(source.tree), directory, ...sum, transfer, seconds }));
   else context.log(summary(sum, meter, seconds, flags));
 }
 
 async function checkoutAndReport(
   context: CommandContext,
-  tree: BlobHash,
+  source: ResolvedTree,
   directory: string,
   flags: Flags,
   { onReused }: TransferMeter,
@@ -75,7 +76,7 @@ async function checkoutAndReport(
       fail(new CairnError('failed_precondition', `${formatPath(path)} was not replaced: ${why}`), { path });
     },
   };
-  const sum = await checkoutInto(reporting, tree, directory, flags, await readExcludes(flags));
+  const sum = await checkoutInto(reporting, source, directory, flags, await readExcludes(flags));
   const more = keptCount - limits.keptPathsShownCountMax;
   if (more > 0) log(`${count(more, 'more entry was', 'more entries were')} not replaced`);
   return sum;

@@ -1,6 +1,6 @@
 // Deduplicates per-entry messages across the runs of a watch. A message is repeated only after a run without it.
 
-import type { CairnError } from '../../base/errors.js';
+import { CairnError } from '../../base/errors.js';
 import type { CommandContext } from '../command/command-context.js';
 import { warnChanged } from '../files/changed-file.js';
 
@@ -16,7 +16,7 @@ export class SyncReports {
   }
 
   readonly onProblem = (path: string, error: CairnError): void =>
-    this.#once(`${path}: ${error.message}`, () => this.context.fail(error, { name: path }));
+    this.#once(`${path}: ${error.message}`, () => this.context.fail(asEntryFailure(error), { name: path }));
 
   readonly onChanged = (path: string): void => this.#once(path, () => warnChanged(this.context, path));
 
@@ -27,4 +27,9 @@ export class SyncReports {
     this.#now.add(key);
     if (!this.#before.has(key)) report();
   }
+}
+
+/** An entry that a tree cannot contain is not a usage error, and must not get that exit code. */
+function asEntryFailure(cause: CairnError): CairnError {
+  return cause.code === 'invalid_argument' ? new CairnError('failed_precondition', cause.message, { cause }) : cause;
 }

@@ -1,7 +1,7 @@
 // cairn sync: stores a directory as a tree and prints its digest. Entries that a tree cannot contain (sockets,
 // non-UTF-8 names, links that escape it) and unreadable files are reported and skipped, with exit code 1.
 
-import { realpathSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { type BlobHash, formatHash, hashesEqual } from '../../base/digest.js';
@@ -11,9 +11,9 @@ import { commandName } from '../../base/node/command-name.js';
 import type { NamedTree } from '../../client/services/named-tree-client.js';
 import { syncWithName } from '../../client/sync/named-sync.js';
 import { realDirectory } from '../../client/sync/real-directory.js';
-import { saveExcludes } from '../../client/sync/saved-excludes.js';
+import { saveOmissions } from '../../client/sync/saved-omissions.js';
 import { statCachePath } from '../../client/sync/stat-cache.js';
-import type { Excludes } from '../../client/sync/sync-excludes.js';
+import { type Excludes, omissionsOf } from '../../client/sync/sync-excludes.js';
 import { SyncReader } from '../../client/sync/sync-reader.js';
 import { type SyncDeps, type SyncResult, syncDirectory } from '../../client/sync/sync-run.js';
 import { checkTreeName } from '../../names/tree/tree-reference.js';
@@ -41,7 +41,7 @@ export function addSyncCommand(program: Command): void {
   const command = addClientCommand(program, 'sync', {
     summary: 'upload a directory as a tree',
     details: [
-      'Uploads only the blobs that the server lacks, and prints the digest of the tree. Entries that cannot be read or stored are reported and skipped, and the exit code is 1.',
+      'Uploads only the blobs that the server lacks, and prints the digest of the tree. Entries that cannot be read or stored are reported and skipped, and the exit code is 1. A named version is still stored, and marked as incomplete.',
       'Of a changed file it sends only the chunks that an earlier tree lacks: the latest version of the name, or else the last sync or checkout of the directory.',
     ],
     examples: ['cairn sync ./site --name site', 'cairn sync . --exclude node_modules --exclude .git --watch'],
@@ -88,11 +88,13 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
   const run = async (watch?: Pick<SyncDeps, 'onDirectory' | 'onChanged' | 'isResting'>) => {
     const isFirst = last === undefined;
     reports.beginRun();
-    last = await syncOnce(context, { ...parts(), ...watch, keepsUnread: watch !== undefined, last }, flags.name);
-    if (isFirst) {
-      warnOfUnmatched(context, excludes);
-      rememberExcludes(context, path, excludes);
-    }
+    last = await syncOnce(
+      context,
+      { ...parts(), ...watch, keepsUnread: watch !== undefined, last },
+      flags.name,
+      excludes,
+    );
+    if (isFirst) warnOfUnmatched(context, excludes);
     // Flush, so that a consumer gets the digest while the watch continues.
     await context.output.flush();
   };
@@ -128,8 +130,9 @@ async function syncOnce(
   context: CommandContext,
   deps: Omit<SyncDeps, keyof Progress>,
   name: string | undefined,
+  excludes: Excludes | undefined,
 ): Promise<BlobHash> {
-  const { last } = deps;
+  const { last, directory, onWarning } = deps;
   const startedAt = context.clock.monotonic();
   const progress = context.startProgress('sync');
   const meter = new TransferMeter(context.client, 'sent');
@@ -143,8 +146,9 @@ async function syncOnce(
     const { result, named } =
       name === undefined
         ? { result: await syncDirectory(syncDeps), named: undefined }
-        : await syncWithName(syncDeps, name, last);
+        : await syncWithName(syncDeps, name, last, excludes);
     progress.stop();
+    saveOmissions(directory, omissionsOf(excludes, result.skippedPaths), (message) => onWarning(directory, message));
     const { tree } = result;
     const isOld = last !== undefined && hashesEqual(last, tree);
     if (!isOld) report(context, result, named, meter, (context.clock.monotonic() - startedAt) / 1000);
@@ -166,6 +170,8 @@ function report(
     output.line(
       JSON.stringify({
         ...result,
+        // Each has been reported in a line of its own.
+        skippedPaths: undefined,
         tree: formatHash(tree),
         name: named?.name,
         version: named?.version,
@@ -176,20 +182,13 @@ function report(
     return;
   }
   const leftOut = problems === 0 ? '' : `, ${problems} left out`;
-  const asVersion = named === undefined ? '' : `, as ${named.name}@${named.version}`;
+  const asVersion =
+    named === undefined ? '' : `, as ${named.name}@${named.version}${problems === 0 ? '' : ' (incomplete)'}`;
   log(
     `sync ${files} ${files === 1 ? 'file' : 'files'} (${formatBytes(bytes)})${leftOut}: ` +
       `${blobsMissing} blobs missing, ${blobsUploaded} uploaded (${meter.describe(bytesUploaded)}), in ${seconds.toFixed(2)} s${asVersion}`,
   );
   output.line(formatHash(tree));
-}
-
-function rememberExcludes({ log }: CommandContext, path: string, excludes: Excludes | undefined): void {
-  try {
-    saveExcludes(realpathSync(path), excludes);
-  } catch (error) {
-    log(`warning: cannot save the exclude patterns, so pass the same --exclude to checkout: ${error}`);
-  }
 }
 
 /** Warns of patterns that matched nothing. A typo would otherwise silently upload what it should exclude. */

@@ -2,7 +2,6 @@
 // else the file that it was probably renamed from. Symbolic links are not followed.
 
 import { constants, type FileHandle, open } from 'node:fs/promises';
-import { limits } from '../../base/limits.js';
 import { RenameFinder, type TreeFile } from '../local/rename-finder.js';
 import { entryPath, type SafeDirectory } from './safe-directory.js';
 
@@ -19,8 +18,6 @@ export interface NewEntry {
 export class CheckoutBases {
   readonly #root: SafeDirectory | undefined;
   #renames: RenameFinder | undefined;
-  /** Removed files by path, opened before the checkout deletes them. */
-  readonly #opened = new Map<string, FileHandle>();
 
   /** Keeps `root` open until `SafeDirectory.closeAll`. */
   constructor(root: SafeDirectory | undefined) {
@@ -28,20 +25,13 @@ export class CheckoutBases {
   }
 
   /** Call before the first change, with the files of earlier trees that this one lacks. */
-  async begin(removed: readonly TreeFile[], willDelete: boolean): Promise<void> {
+  begin(removed: readonly TreeFile[]): void {
     this.#renames = new RenameFinder(removed);
-    if (!willDelete) return;
-    for (const { path } of this.#renames.removed.slice(0, limits.renamedFilesOpenCountMax)) {
-      const file = await this.#openPath(path);
-      if (file !== undefined) this.#opened.set(path, file);
-    }
   }
 
   /** Runs the work with the base, or with undefined if there is none. */
   async use(entry: NewEntry, work: (base: FileHandle | undefined) => Promise<void>): Promise<void> {
     const path = entry.hasFile ? undefined : this.#renames?.find(entry.item)?.path;
-    const shared = path === undefined ? undefined : this.#opened.get(path);
-    if (shared !== undefined) return work(shared);
     const own = entry.hasFile ? await openEntry(entry.directory, entry.name) : await this.#openPath(path);
     try {
       await work(own);
@@ -50,25 +40,16 @@ export class CheckoutBases {
     }
   }
 
-  async close(): Promise<void> {
-    await Promise.all([...this.#opened.values()].map((file) => file.close()));
-  }
-
   async #openPath(path: string | undefined): Promise<FileHandle | undefined> {
     if (path === undefined || this.#root === undefined) return undefined;
-    const names = path.split('/');
-    let directory = this.#root.retain();
+    let directory: SafeDirectory | undefined;
     try {
-      for (const name of names.slice(0, -1)) {
-        const child = directory.openChild(name);
-        directory.release();
-        directory = child;
-      }
-      return await openEntry(directory, names.at(-1)!);
+      directory = this.#root.openParentOf(path, false);
+      return await openEntry(directory, path.slice(path.lastIndexOf('/') + 1));
     } catch {
       return undefined;
     } finally {
-      directory.release();
+      directory?.release();
     }
   }
 }

@@ -1,10 +1,9 @@
-// One checkout run: creates directories, compares existing entries with the tree, writes those that differ and deletes
-// extra ones if requested. Conflicting entries that Cairn did not write are kept and reported. A dry run makes the same
-// decisions but only reports them.
+// One checkout run, as docs/reference/checkout.md defines it: compares existing entries with the tree, writes those
+// that differ, and deletes last. Conflicting entries that Cairn did not write are kept and reported. A dry run makes the
+// same decisions but only reports them.
 
 import { existsSync, mkdirSync, realpathSync, renameSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { formatPath } from '../../base/escape-controls.js';
 import { checkItem, type SymlinkItem, type TreeItem } from '../../format/tree/tree-item.js';
@@ -12,12 +11,14 @@ import type { TreeReader } from '../../format/tree/tree-reader.js';
 import { treeSource } from '../blobs/tree-source.js';
 import type { DirectoryClient } from '../directory-client.js';
 import { unwritable } from '../local/unwritable.js';
-import { readSavedExcludes } from '../sync/saved-excludes.js';
+import type { ResolvedTree } from '../services/named-tree-client.js';
+import { readSavedOmissions } from '../sync/saved-omissions.js';
 import type { Excludes } from '../sync/sync-excludes.js';
 import { foldsCase } from './case-folding.js';
 import { CheckoutBases } from './checkout-bases.js';
 import { type CheckoutFlags, CheckoutGuard, type Verdict } from './checkout-guard.js';
 import { CheckoutRecord, isAtOrBelow } from './checkout-record.js';
+import { CheckoutRemovals } from './checkout-removals.js';
 import { CheckoutWriter } from './checkout-writer.js';
 import { type Compared, compare } from './compare-tree.js';
 import type { Difference, Examined } from './entry-worker.js';
@@ -74,13 +75,14 @@ export interface CheckoutContext {
 /** Reports per-entry errors to the context and continues. Rejects on any other error. */
 export async function checkoutInto(
   context: CheckoutContext,
-  tree: BlobHash,
+  { tree, omissions }: ResolvedTree,
   path: string,
   flags: CheckoutFlags,
   excludes: Excludes | undefined,
 ): Promise<CheckoutSum> {
   const { client, signal, onWarning } = context;
   const reader = await openValidTree(treeSource(client, signal), tree);
+  if (omissions?.incomplete) onWarning('this version is incomplete: its sync could not store every entry');
   const concurrency = await client.recommendedConcurrency();
   async function* filtered(onExcluded?: (item: TreeItem) => void) {
     for await (const item of reader.items()) {
@@ -93,7 +95,11 @@ export async function checkoutInto(
   try {
     const directory = root === undefined ? resolve(path) : realpathSync(path);
     const preserved = new PreservedEntries(
-      [excludes, flags.deleteExcluded ? undefined : readSavedExcludes(directory)],
+      [
+        { patterns: excludes?.patterns ?? [], paths: [] },
+        flags.deleteExcluded ? undefined : readSavedOmissions(directory),
+      ],
+      flags.deleteExcluded ? undefined : omissions,
       flags.dryRun === true,
     );
     const record = new CheckoutRecord({ client, signal, directory, tree, items, onWarning });
@@ -125,12 +131,14 @@ class Checkout {
   readonly #writer: CheckoutWriter;
   readonly #progress: Progress;
   readonly #guard: CheckoutGuard;
+  readonly #removals: CheckoutRemovals;
   /** Paths where the directory still differs from the tree. */
   readonly #kept = new Set<string>();
   #hasBegun = false;
+  #hasFailed = false;
 
   constructor(private readonly deps: CheckoutDeps) {
-    const { context, root, concurrency, flags, reader, record } = deps;
+    const { context, root, concurrency, flags, reader, record, preserved } = deps;
     const { itemCount: entries, fileBytes: bytes } = reader;
     const counts = {
       written: 0,
@@ -160,7 +168,27 @@ class Checkout {
       onFailed: ({ path }, error) => {
         this.sum.failed++;
         this.#kept.add(path);
-        context.onProblem(path, error);
+        this.#fail(path, error);
+      },
+    });
+    this.#removals = new CheckoutRemovals({
+      root,
+      preserved,
+      guard: this.#guard,
+      isDryRun: flags.dryRun === true,
+      signal: context.signal,
+      onWarning: context.onWarning,
+      onFailed: (path, error) => this.#reject(path, error),
+      onExtra: (path, outcome) => {
+        this.sum[outcome]++;
+        if (outcome !== 'removed') this.#kept.add(path);
+        else if (flags.dryRun) context.onPreview(path, 'remove');
+      },
+      onDiscarded: (path, items) => {
+        this.#kept.add(path);
+        this.sum.written -= items.length;
+        this.sum.failed += items.length;
+        for (const item of items) if (item.kind === 'file') this.sum.bytesWritten -= item.digest.size;
       },
     });
   }
@@ -178,7 +206,7 @@ class Checkout {
       respell: (directory, from, to) => {
         if (!flags.dryRun) renameSync(entryPath(directory.path, from), entryPath(directory.path, to));
       },
-      fail: context.onProblem,
+      fail: (path, error) => this.#fail(path, error),
     });
     for await (const batch of compare(steps, this.#workers, context.signal)) {
       const verdicts = await this.#judge(batch);
@@ -189,6 +217,10 @@ class Checkout {
       }
     }
     await this.#writer.flush();
+    if (!this.#hasFailed) await this.#removals.commitStaged();
+    this.#removals.discardStaged();
+    if (this.#hasFailed || this.sum.kept > 0) this.#removals.keepExtras();
+    else await this.#removals.removeExtras();
     if (!flags.dryRun) await record.finish(this.#kept);
   }
 
@@ -196,9 +228,9 @@ class Checkout {
   async #beginChanges(): Promise<void> {
     if (this.#hasBegun) return;
     this.#hasBegun = true;
-    const { record, flags } = this.deps;
+    const { record } = this.deps;
     await record.begin();
-    await this.#bases.begin(record.removedFiles(), flags.delete === true);
+    this.#bases.begin(record.removedFiles());
   }
 
   /** Decides for each conflicting entry whether it may be replaced. */
@@ -214,12 +246,16 @@ class Checkout {
       return { item, found: { directory: directory!, name, path: item.path, kind: existing! } };
     });
     const verdicts = await this.#guard.judge(entries);
-    return new Map(places.map((place, i) => [place, this.#unlessPreserved(entries[i]!.found, verdicts[i]!)]));
+    return new Map(
+      places.map((place, i) => [place, this.#unlessPreserved(entries[i]!.found, place.item.kind, verdicts[i]!)]),
+    );
   }
 
-  #unlessPreserved(found: Extra, verdict: Verdict): Verdict {
+  #unlessPreserved(found: Extra, wanted: EntryKind, verdict: Verdict): Verdict {
+    const { preserved } = this.deps;
     try {
-      if (!this.deps.preserved.isAtOrBelow(found)) return verdict;
+      const isPreserved = found.kind === wanted ? preserved.forbidsUpdate(found.path) : preserved.isAtOrBelow(found);
+      if (!isPreserved) return verdict;
     } catch {
       // An unreadable directory may contain excluded entries.
     }
@@ -230,7 +266,7 @@ class Checkout {
   async close(): Promise<void> {
     await this.#writer.flush().catch(() => {});
     this.#progress.stop?.();
-    await this.#bases.close();
+    this.#removals.discardStaged();
     await this.#workers.close();
   }
 
@@ -243,20 +279,22 @@ class Checkout {
     const { dryRun } = this.deps.flags;
     try {
       if (existing === 'directory') return dryRun ? parent.openChild(name) : parent.openChildByForce(name);
+      let newName = name;
       if (existing !== undefined) {
         const found = { directory: parent, name, path, kind: existing };
-        const verdict = this.#unlessPreserved(found, (await this.#guard.judge([{ found, item: undefined }]))[0]!);
+        const [judged] = await this.#guard.judge([{ found, item: undefined }]);
+        const verdict = this.#unlessPreserved(found, 'directory', judged!);
         if (!verdict.mayReplace) {
           this.#keep(path, verdict);
           return undefined;
         }
         if (dryRun) this.deps.context.onPreview(path, 'replace');
+        else newName = this.#removals.stage(found, verdict.stamp);
       }
       if (dryRun) return undefined;
       await this.#beginChanges();
       parent.makeWritable();
-      if (existing !== undefined) parent.remove(name);
-      return parent.makeChild(name);
+      return parent.makeChild(newName);
     } catch (error) {
       this.#reject(path, error);
       return undefined;
@@ -264,7 +302,7 @@ class Checkout {
   }
 
   async #settle(place: Place, found: Examined, verdict: Verdict | undefined): Promise<void> {
-    const { item, name, directory, existing } = place;
+    const { item, directory, existing } = place;
     const { dryRun } = this.deps.flags;
     const differences = 'failure' in found ? (['content'] as const) : found;
     const attribute = attributeOf(differences);
@@ -274,7 +312,8 @@ class Checkout {
     }
     if (directory !== undefined && item.kind === 'directory') {
       // The walk created the directory on entering it.
-      this.sum[differences.length === 0 ? 'unchanged' : 'written']++;
+      if (differences.length === 0) this.sum.unchanged++;
+      else this.#wrote(item);
     } else if (differences.length === 0) {
       this.sum.unchanged++;
       if (item.kind === 'file') this.#progress.advance(item.digest.size);
@@ -289,8 +328,7 @@ class Checkout {
       else this.sum[`${attribute}sChanged`]++;
     } else if (directory !== undefined) {
       await this.#beginChanges();
-      // An empty stamp requires the name to be free, in case an entry was created since the comparison.
-      const replaces = this.deps.flags.force ? undefined : existing === undefined ? '' : verdict?.stamp;
+      const { name, replaces } = this.#targetOf(place, directory, verdict?.stamp);
       if (item.kind === 'symlink') this.#placeSymlink(item, name, directory, replaces);
       else if (item.kind === 'file') {
         if (attribute === undefined || !changeAttributes(directory.path, name, item, replaces)) {
@@ -302,6 +340,14 @@ class Checkout {
       }
     }
     directory?.release();
+  }
+
+  /** The name to write an item under, and the stamp of the entry that it may replace there. */
+  #targetOf({ item, name, existing }: Place, directory: SafeDirectory, stamp: string | undefined) {
+    if (existing === item.kind) return { name, replaces: stamp };
+    // An empty stamp requires the name to be free, in case an entry was created since the comparison.
+    if (existing === undefined) return { name, replaces: this.deps.flags.force ? undefined : '' };
+    return { name: this.#removals.stage({ directory, name, path: item.path, kind: existing }, stamp), replaces: '' };
   }
 
   #placeSymlink(item: SymlinkItem, name: string, directory: SafeDirectory, replaces: string | undefined): void {
@@ -318,30 +364,21 @@ class Checkout {
   }
 
   async #settleExtra(extra: Extra): Promise<void> {
-    const { directory, name, path, kind } = extra;
-    const { preserved } = this.deps;
-    const { dryRun, delete: removes = false } = this.deps.flags;
-    const isStaleTemporary = typeof name === 'string' && isTemporaryName(name) && kind !== 'directory';
+    const { directory, name, path } = extra;
+    const { dryRun, delete: removes } = this.deps.flags;
     try {
-      if (removes && !isStaleTemporary && preserved.isAtOrBelow(extra)) {
-        this.#kept.add(path);
-        if (preserved.has(extra)) this.sum.excluded++;
-        else
-          for (const child of preserved.childrenOf(extra))
-            await this.#settleExtra({ ...child, directory: child.directory.retain() });
-        return;
-      }
-      if (dryRun) {
-        if (removes && !isStaleTemporary) this.deps.context.onPreview(path, 'remove');
-      } else if (isStaleTemporary || removes) {
-        await this.#beginChanges();
+      if (typeof name === 'string' && isTemporaryName(name)) {
+        if (dryRun) return;
         directory.makeWritable();
         directory.remove(name);
+      } else if (!removes || this.deps.preserved.has(extra)) {
+        this.sum[removes ? 'excluded' : 'extra']++;
+        this.#kept.add(path);
+      } else {
+        if (!dryRun) await this.#beginChanges();
+        this.#removals.addExtra(extra);
       }
-      if (!isStaleTemporary) this.sum[removes ? 'removed' : 'extra']++;
-      if (!removes) this.#kept.add(path);
     } catch (error) {
-      if (!isStaleTemporary) this.sum.extra++;
       this.#reject(path, error);
     } finally {
       directory.release();
@@ -350,6 +387,7 @@ class Checkout {
 
   #wrote(item: TreeItem): void {
     this.sum.written++;
+    this.#removals.track(item);
     if (item.kind !== 'file') return;
     this.sum.bytesWritten += item.digest.size;
     this.#progress.advance(item.digest.size);
@@ -367,7 +405,12 @@ class Checkout {
     const failure = unwritable(formatPath(path), error);
     if (failure.code === 'no_space') throw failure;
     this.#kept.add(path);
-    this.deps.context.onProblem(path, failure);
+    this.#fail(path, failure);
+  }
+
+  #fail(path: string, error: CairnError): void {
+    this.#hasFailed = true;
+    this.deps.context.onProblem(path, error);
   }
 }
 

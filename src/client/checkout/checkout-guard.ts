@@ -8,11 +8,12 @@ import type { Named, Present } from './entry-worker.js';
 import type { EntryWorkers } from './entry-workers.js';
 import { deepStampOf, isTemporaryName } from './place-entry.js';
 import type { EntryKind, SafeDirectory } from './safe-directory.js';
+import { childrenOf, type Extra } from './tree-walk.js';
 
 export interface CheckoutFlags {
-  /** Do not preserve entries that the last sync of the directory excluded. */
+  /** Do not preserve entries that the version or the last sync of the directory left out. */
   readonly deleteExcluded?: boolean | undefined;
-  /** Delete entries that are not in the tree. */
+  /** Delete entries that are not in the tree, once all of the tree has been written. */
   readonly delete?: boolean | undefined;
   /** Overwrite local changes. */
   readonly force?: boolean | undefined;
@@ -62,6 +63,21 @@ export class CheckoutGuard {
       else verdicts.push({ mayReplace, stamp: deepStampOf(found.directory.path, found.name) });
     }
     return verdicts;
+  }
+
+  /** The readable files and links at or below the entry that have changed since Cairn wrote or stored them. */
+  async *editsIn(entry: Extra): AsyncGenerator<string> {
+    const { directory, name, path, kind } = entry;
+    // Without these flags, `judge` lets no edit go.
+    if (!this.flags.delete && !this.flags.force) return;
+    if (typeof name !== 'string' || !(await this.record.hasPath(path))) return;
+    if (kind === 'directory') {
+      for (const child of childrenOf(entry, !this.flags.dryRun)) yield* this.editsIn(child);
+      return;
+    }
+    // Granting read permission would change the entry's stamp.
+    const [present] = await this.workers.identify({ entries: [{ directory: directory.path, name }], byForce: false });
+    if (present?.content !== undefined && !(await this.record.has(path, present.content))) yield path;
   }
 
   #identify(entries: readonly Named[]): Promise<Present[]> {

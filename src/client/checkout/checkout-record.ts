@@ -38,6 +38,7 @@ export class CheckoutRecord {
   readonly #before: StatCache | undefined;
   #earlier: readonly StatCacheEntry[] = [];
   #known: Promise<ReadonlySet<string>> | undefined;
+  #paths: Promise<ReadonlySet<string>> | undefined;
   #tree: readonly StatCacheEntry[] = [];
   #hasBegun = false;
 
@@ -49,6 +50,13 @@ export class CheckoutRecord {
   async has(path: string, content: string): Promise<boolean> {
     this.#known ??= this.#read();
     return (await this.#known).has(`${path}\0${content}`);
+  }
+
+  /** Whether Cairn has put anything at or below the path. */
+  async hasPath(path: string): Promise<boolean> {
+    this.#known ??= this.#read();
+    this.#paths ??= this.#known.then(pathsAndAncestors);
+    return (await this.#paths).has(path);
   }
 
   /** Call before the first change. Records the tree up front, because an interrupted checkout has written some of it. */
@@ -114,6 +122,14 @@ export class CheckoutRecord {
 
 function keyOf(item: TreeItem): string {
   return `${item.path}\0${contentOf(item)}`;
+}
+
+function pathsAndAncestors(keys: Iterable<string>): ReadonlySet<string> {
+  const paths = new Set<string>();
+  for (const key of keys) {
+    for (let end = key.indexOf('\0'); end > 0; end = key.lastIndexOf('/', end - 1)) paths.add(key.slice(0, end));
+  }
+  return paths;
 }
 
 function entriesOf(memory: StatCache | undefined): readonly StatCacheEntry[] {

@@ -16,7 +16,8 @@ import { unwritable } from '../local/unwritable.js';
 import type { CheckoutBases, NewEntry } from './checkout-bases.js';
 import type { NewFile } from './entry-worker.js';
 import type { EntryWorkers } from './entry-workers.js';
-import { fileMode, moveInto, newFileFlags, removeTemporary, setTime, temporaryName } from './place-entry.js';
+import { creationMode, inheritPermissions, replacedFile } from './file-permissions.js';
+import { moveInto, newFileFlags, removeTemporary, setTime, temporaryName } from './place-entry.js';
 import { entryPath } from './safe-directory.js';
 
 /** A file to be written. The writer releases its directory when that is done. */
@@ -164,7 +165,8 @@ export class CheckoutWriter {
     const { client, bases, onReused, signal } = this.deps;
     let isFetched = false;
     try {
-      const file = await open(path, newFileFlags, fileMode(item));
+      const replaced = replacedFile(directory.path, name);
+      const file = await open(path, newFileFlags, creationMode(item, replaced));
       try {
         await bases.use(wanted, async (like) => {
           for await (const piece of client.get(item.digest, { like, onReused, signal })) {
@@ -172,6 +174,7 @@ export class CheckoutWriter {
           }
         });
         setTime(file.fd, item);
+        inheritPermissions(file.fd, item, replacedFile(directory.path, name) ?? replaced);
       } finally {
         await file.close();
       }

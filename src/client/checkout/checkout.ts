@@ -6,6 +6,7 @@ import { CairnError } from '../../base/errors.js';
 import { formatPath } from '../../base/escape-controls.js';
 import { checkOptionNames, pathArgument, wrongType } from '../arguments.js';
 import { type DirectoryOptions, progressOf } from '../local/directory-options.js';
+import type { ResolvedTree } from '../services/named-tree-client.js';
 import { excludesArgument } from '../sync/sync-excludes.js';
 import { type CheckoutAction, type CheckoutContext, type CheckoutSum, checkoutInto } from './checkout-directory.js';
 import type { CheckoutFlags } from './checkout-guard.js';
@@ -21,7 +22,7 @@ export interface CheckedOutTree extends Readonly<CheckoutSum> {
 
 export async function checkout(
   deps: Pick<CheckoutContext, 'client' | 'signal'>,
-  tree: BlobHash,
+  source: ResolvedTree,
   directory: string,
   options: CheckoutOptions,
 ): Promise<CheckedOutTree> {
@@ -49,7 +50,7 @@ export async function checkout(
       onProblem(entry, new CairnError('failed_precondition', `${formatPath(entry)} was not replaced: ${why}`));
     },
   };
-  const sum = await checkoutInto(context, tree, path, options, excludesArgument(options.exclude));
+  const sum = await checkoutInto(context, source, path, options, excludesArgument(options.exclude));
   if (firstError !== undefined) throw firstError;
-  return { tree, ...sum };
+  return { tree: source.tree, ...sum };
 }

@@ -19,6 +19,14 @@ import {
 import { CairnError } from '../../base/errors.js';
 import { systemRandom, uniqueName } from '../../base/random.js';
 import { setTreeTime, treeTimeOf } from '../local/file-time.js';
+import {
+  creationMode,
+  type FilePermissions,
+  hasPermissions,
+  inheritedMode,
+  inheritPermissions,
+  replacedFile,
+} from './file-permissions.js';
 import { type EntryName, entryPath, errorName, SafeDirectory } from './safe-directory.js';
 
 const { O_CREAT, O_EXCL, O_NOFOLLOW, O_NONBLOCK, O_RDONLY, O_WRONLY } = constants;
@@ -39,24 +47,9 @@ export function isTemporaryName(name: string): boolean {
   return temporaryPattern.test(name);
 }
 
-export interface FilePermissions {
-  readonly executable: boolean;
-  readonly readonly: boolean;
-}
-
 export interface FileAttributes extends FilePermissions {
   /** Unix time in milliseconds; undefined if the tree records no times. */
   readonly modifiedAt?: number | undefined;
-}
-
-/** The mode of a new file, before the umask. */
-export function fileMode({ executable, readonly }: FilePermissions): number {
-  return (executable ? 0o777 : 0o666) & (readonly ? 0o555 : 0o777);
-}
-
-/** Compares the two mode bits that trees record: the owner's execute and write bits. */
-export function hasPermissions(mode: number, { executable, readonly }: FilePermissions): boolean {
-  return ((mode & 0o100) !== 0) === executable && ((mode & 0o200) === 0) === readonly;
 }
 
 /** A stamp that changes if the entry is changed or replaced; empty if there is no entry. */
@@ -89,11 +82,13 @@ export function placeFile(
   replaces?: string,
 ): void {
   const temporary = temporaryName();
-  const fd = openSync(entryPath(directory, temporary), newFileFlags, fileMode(attributes));
+  const replaced = replaces === '' ? undefined : replacedFile(directory, name);
+  const fd = openSync(entryPath(directory, temporary), newFileFlags, creationMode(attributes, replaced));
   try {
     try {
       for (let at = 0; at < bytes.length; ) at += writeSync(fd, bytes, at, bytes.length - at);
       setTime(fd, attributes);
+      inheritPermissions(fd, attributes, replaced);
     } finally {
       closeSync(fd);
     }
@@ -132,7 +127,7 @@ export function placeSymlink(directory: string, name: string, target: string, re
 }
 
 /**
- * Renames the temporary entry into place, first deleting a directory of that name recursively. Throws
+ * Renames the temporary entry into place, first deleting an entry that a rename cannot replace. Throws
  * `failed_precondition` if the existing entry no longer has the stamp `replaces`.
  */
 export function moveInto(directory: string, temporary: string, name: string, replaces?: string): void {
@@ -144,7 +139,7 @@ export function moveInto(directory: string, temporary: string, name: string, rep
   try {
     renameSync(from, to);
   } catch (error) {
-    if (errorName(error) !== 'EISDIR') throw error;
+    if (errorName(error) !== 'EISDIR' && errorName(error) !== 'ENOTDIR') throw error;
     removeEntry(directory, name);
     renameSync(from, to);
   }
@@ -184,7 +179,7 @@ export function changeAttributes(
     const stats = fstatSync(fd);
     if (!stats.isFile() || stats.nlink !== 1) return false;
     if (replaces !== undefined && stampOf(directory, name) !== replaces) return false;
-    if (!hasPermissions(stats.mode, attributes)) fchmodSync(fd, fileMode(attributes) & ~process.umask());
+    if (!hasPermissions(stats.mode, attributes)) fchmodSync(fd, inheritedMode(attributes, stats.mode));
     return hasTime(path, stats.mtimeMs, attributes) || setTime(fd, attributes);
   } finally {
     closeSync(fd);

@@ -1,40 +1,50 @@
-// The entries that a checkout must neither delete nor replace: those that match its own exclude patterns or those of
-// the directory's last sync.
+// The entries that a checkout must neither delete nor replace: those that it excludes itself, and those that the
+// version or the directory's last sync left out.
 
-import type { Excludes } from '../sync/sync-excludes.js';
-import type { Extra } from './tree-walk.js';
+import type { TreeOmissions } from '../../base/tree-omissions.js';
+import { excludesArgument } from '../sync/sync-excludes.js';
+import { isAtOrBelow } from './checkout-record.js';
+import { childrenOf, type Extra } from './tree-walk.js';
+
+type Omitted = Pick<TreeOmissions, 'patterns' | 'paths'> | undefined;
+type Matcher = (path: string, isDirectory: boolean) => boolean;
 
 export class PreservedEntries {
-  /** Separate lists, so that a negated pattern in one does not override the other. */
-  readonly #excludes: readonly Excludes[];
+  /** One matcher for each list, so that a negated pattern in one does not override another. */
+  readonly #local: readonly Matcher[];
+  readonly #all: readonly Matcher[];
   readonly #isDryRun: boolean;
 
-  constructor(excludes: readonly (Excludes | undefined)[], isDryRun: boolean) {
-    this.#excludes = excludes.flatMap((each) => each ?? []);
+  constructor(local: readonly Omitted[], ofVersion: Omitted, isDryRun: boolean) {
+    this.#local = local.flatMap(matchersOf);
+    this.#all = [...this.#local, ...matchersOf(ofVersion)];
     this.#isDryRun = isDryRun;
   }
 
-  has({ path, kind }: Pick<Extra, 'path' | 'kind'>): boolean {
-    return this.#excludes.some(({ isExcluded }) => isExcluded(path, kind === 'directory'));
+  has({ name, path, kind }: Extra): boolean {
+    if (typeof name === 'string') return this.#all.some((matches) => matches(path, kind === 'directory'));
+    // The name is not UTF-8, and its type is unknown. Decode it as a sync does.
+    const decoded = `${path.slice(0, path.lastIndexOf('/') + 1)}${name}`;
+    return this.#all.some((matches) => matches(decoded, false) || matches(decoded, true));
+  }
+
+  /** Whether a file or link must not be updated. The version has this entry, so its own omissions do not apply. */
+  forbidsUpdate(path: string): boolean {
+    return this.#local.some((matches) => matches(path, false));
   }
 
   /** Whether the entry is preserved or has a preserved descendant. Throws file system errors. */
   isAtOrBelow(entry: Extra): boolean {
     if (this.has(entry)) return true;
-    if (this.#excludes.length === 0 || entry.kind !== 'directory') return false;
-    for (const child of this.childrenOf(entry)) if (this.isAtOrBelow(child)) return true;
+    if (this.#all.length === 0 || entry.kind !== 'directory') return false;
+    for (const child of childrenOf(entry, !this.#isDryRun)) if (this.isAtOrBelow(child)) return true;
     return false;
   }
+}
 
-  /** The entries of a directory, which stays open until the iteration ends. */
-  *childrenOf({ directory: parent, name, path }: Extra): Generator<Extra> {
-    const directory = this.#isDryRun ? parent.openChild(name) : parent.openChildByForce(name);
-    try {
-      const { known, odd } = directory.list();
-      for (const [child, kind] of known) yield { directory, name: child, path: `${path}/${child}`, kind };
-      for (const child of odd) yield { directory, name: child, path: `${path}/${child}`, kind: 'other' };
-    } finally {
-      directory.release();
-    }
-  }
+function matchersOf(omitted: Omitted): Matcher[] {
+  const excludes = excludesArgument(omitted?.patterns);
+  const paths = new Set(omitted?.paths);
+  const matchers: Matcher[] = excludes === undefined ? [] : [excludes.isExcluded];
+  return paths.size === 0 ? matchers : [...matchers, (path) => isAtOrBelow(path, paths)];
 }

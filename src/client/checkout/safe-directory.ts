@@ -105,6 +105,20 @@ export class SafeDirectory {
     return child;
   }
 
+  /** Opens the directory that contains the entry at a relative path, as `openChild` or `openChildByForce` would. */
+  openParentOf(path: string, byForce: boolean): SafeDirectory {
+    let directory: SafeDirectory = this.retain();
+    for (const name of path.split('/').slice(0, -1)) {
+      const parent = directory;
+      try {
+        directory = byForce ? parent.openChildByForce(name) : parent.openChild(name);
+      } finally {
+        parent.release();
+      }
+    }
+    return directory;
+  }
+
   makeChild(name: string): SafeDirectory {
     mkdirSync(entryPath(this.path, name));
     const child = this.openChild(name);

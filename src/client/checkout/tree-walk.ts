@@ -144,3 +144,15 @@ function* leave({ prefix, directory, known, odd }: Level): Generator<Step> {
   }
   directory.release();
 }
+
+/** The entries of a directory, which stays open until the iteration ends. The receiver releases nothing. */
+export function* childrenOf({ directory: parent, name, path }: Extra, byForce: boolean): Generator<Extra> {
+  const directory = byForce ? parent.openChildByForce(name) : parent.openChild(name);
+  try {
+    const { known, odd } = directory.list();
+    for (const [child, kind] of known) yield { directory, name: child, path: `${path}/${child}`, kind };
+    for (const child of odd) yield { directory, name: child, path: `${path}/${child}`, kind: 'other' };
+  } finally {
+    directory.release();
+  }
+}

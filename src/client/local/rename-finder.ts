@@ -10,14 +10,14 @@ export type TreeFile = Pick<FileItem, 'path' | 'digest'>;
 
 export class RenameFinder {
   /** Largest first. */
-  readonly removed: readonly TreeFile[];
+  readonly #removed: readonly TreeFile[];
   readonly #byContent: ReadonlyMap<string, TreeFile>;
   readonly #byName = new Map<string, TreeFile[]>();
 
   constructor(removed: readonly TreeFile[]) {
-    this.removed = removed.toSorted((a, b) => b.digest.size - a.digest.size);
+    this.#removed = removed.toSorted((a, b) => b.digest.size - a.digest.size);
     this.#byContent = new Map(removed.map((file) => [digestKey(file.digest), file]));
-    for (const file of this.removed) {
+    for (const file of this.#removed) {
       const name = posix.basename(file.path);
       const namesakes = this.#byName.get(name) ?? [];
       if (namesakes.length < limits.renameCandidatesCountMax) namesakes.push(file);
@@ -27,7 +27,7 @@ export class RenameFinder {
 
   /** Prefers equal content, then the same base name, then the same extension, and among those the closest size. */
   find({ path, digest }: TreeFile): TreeFile | undefined {
-    const largest = this.removed.slice(0, limits.renameCandidatesCountMax);
+    const largest = this.#removed.slice(0, limits.renameCandidatesCountMax);
     const sameExtension = largest.filter((file) => posix.extname(file.path) === posix.extname(path));
     return (
       this.#byContent.get(digestKey(digest)) ??

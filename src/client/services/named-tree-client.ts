@@ -4,6 +4,7 @@ import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../base/digest.js';
 import type { KeepRule } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
+import { copyOmissions, omissionsProperty, type TreeOmissions } from '../../base/tree-omissions.js';
 import { type NamedTree as Message, TreeService } from '../../gen/cairn/v1/tree_service_pb.js';
 import { type HashInput, hashArgument, stringArgument } from '../arguments.js';
 import { called } from '../transport/called.js';
@@ -22,13 +23,20 @@ export interface NamedTree {
   /** The number of files, symlinks and empty directories. */
   readonly itemCount: number;
   readonly fileBytes: number;
+  /** What the sync left out. Absent if nothing is known to be left out. */
+  readonly omissions?: TreeOmissions | undefined;
 }
+
+/** The tree that a name or a digest refers to. Only a name has omissions. */
+export type ResolvedTree = Pick<NamedTree, 'tree' | 'omissions'>;
 
 export interface NameOptions extends CallOptions {
   /** The host that the tree comes from. Informational only. */
   readonly host?: string | undefined;
   /** Compare-and-swap: throws `failed_precondition` unless this is the latest version. 0 requires a new name. */
   readonly expectedVersion?: number | undefined;
+  /** What was left out of the tree, at most 16 KiB. A server before 0.4.0 ignores it. */
+  readonly omissions?: TreeOmissions | undefined;
 }
 
 export interface PruneOptions extends CallOptions {
@@ -44,17 +52,18 @@ export class NamedTreeClient {
     this.#service = createClient(TreeService, transport);
   }
 
-  /** Stores the tree as the next version, unless it already is the latest. `failed_precondition` if it is incomplete. */
+  /** Stores the tree as the next version, unless it already is the latest. `failed_precondition` if it lacks a blob. */
   async set(
     name: string,
     root: HashInput,
-    { host = '', expectedVersion, signal }: NameOptions = {},
+    { host = '', expectedVersion, omissions, signal }: NameOptions = {},
   ): Promise<NamedTree> {
     stringArgument(name, 'name');
     const tree = hashArgument(root, 'tree');
     const expected = expectedVersion === undefined ? {} : { expectedVersion: BigInt(expectedVersion) };
+    const omitted = omissions === undefined ? {} : { omissions: copyOmissions(omissions) };
     const response = await called(
-      this.#service.setNamedTree({ name, tree, host, ...expected }, withSignal(signal)),
+      this.#service.setNamedTree({ name, tree, host, ...expected, ...omitted }, withSignal(signal)),
       signal,
     );
     return decode(response.tree!);
@@ -113,14 +122,16 @@ async function* paged(
   } while (pageToken !== '');
 }
 
-function decode({ name, version, tree, storedAtMs, host, itemCount, fileBytes }: Message): NamedTree {
+function decode({ name, version, tree, storedAtMs, host, itemCount, fileBytes, omissions }: Message): NamedTree {
   return {
-    ...{ name, host },
+    name,
+    host,
     version: Number(version),
     tree: toHash(tree),
     storedAt: Number(storedAtMs),
     itemCount: Number(itemCount),
     fileBytes: Number(fileBytes),
+    ...omissionsProperty(omissions),
   };
 }
 

@@ -6,8 +6,10 @@ import { hostname } from 'node:os';
 import { type BlobHash, hashesEqual } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { coversOmissions, truncateOmissions } from '../../base/tree-omissions.js';
 import type { DirectoryClient } from '../directory-client.js';
 import type { NamedTree } from '../services/named-tree-client.js';
+import { type Excludes, omissionsOf } from './sync-excludes.js';
 import { type SyncDeps, type SyncResult, syncDirectory } from './sync-run.js';
 
 export interface NamedSync {
@@ -16,8 +18,17 @@ export interface NamedSync {
   readonly named: NamedTree | undefined;
 }
 
+const unrecordedWarning =
+  'the version does not record all that was left out (the list is too long, the name is write-once, or the server ' +
+  'is older than 0.4.0), so give a checkout into another directory its own exclude patterns';
+
 /** Does not set the name to `last` again: another client may have pointed it to a different tree since. */
-export async function syncWithName(deps: SyncDeps, name: string, last: BlobHash | undefined): Promise<NamedSync> {
+export async function syncWithName(
+  deps: SyncDeps,
+  name: string,
+  last: BlobHash | undefined,
+  excludes?: Excludes,
+): Promise<NamedSync> {
   const { client, signal } = deps;
   const names = await client.namedTrees();
   for (let round = 1; ; round++) {
@@ -26,8 +37,11 @@ export async function syncWithName(deps: SyncDeps, name: string, last: BlobHash 
       const result = await syncDirectory({ ...deps, name, asParts: true });
       const { tree } = result;
       if (last !== undefined && hashesEqual(last, tree)) return { result, named: undefined };
+      const omitted = omissionsOf(excludes, result.skippedPaths);
       try {
-        return { result, named: await names.set(name, tree, { host: hostname(), signal }) };
+        const named = await names.set(name, tree, { host: hostname(), omissions: truncateOmissions(omitted), signal });
+        if (!coversOmissions(named.omissions, omitted)) deps.onWarning(name, unrecordedWarning);
+        return { result, named };
       } catch (error) {
         // The root itself may be what is missing.
         const isIncomplete = ['failed_precondition', 'not_found'].includes(errorCode(error));

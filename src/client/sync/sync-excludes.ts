@@ -3,12 +3,19 @@
 import { createRequire } from 'node:module';
 import type Ignore from 'ignore';
 import { limits } from '../../base/limits.js';
+import type { TreeOmissions } from '../../base/tree-omissions.js';
 import { arrayArgument, stringArgument } from '../arguments.js';
 
 /** Converts the library's `exclude` option. Undefined if nothing is excluded. */
 export function excludesArgument(exclude: readonly string[] = []): Excludes | undefined {
   const patterns = arrayArgument(exclude, 'exclude', stringArgument);
   return patterns.length === 0 ? undefined : new Excludes(patterns);
+}
+
+/** What a sync with these patterns has left out. */
+export function omissionsOf(excludes: Excludes | undefined, skippedPaths: readonly string[]): TreeOmissions {
+  const patterns = excludes?.patterns.filter(isRule) ?? [];
+  return { patterns, paths: skippedPaths, incomplete: skippedPaths.length > 0 };
 }
 
 export class Excludes {
@@ -23,7 +30,7 @@ export class Excludes {
     // Loaded here, because most runs exclude nothing.
     this.#ignore = createRequire(import.meta.url)('ignore') as typeof Ignore;
     this.#rules = this.#ignore(options).add(patterns.map((pattern) => ({ pattern: fromTop(pattern) })));
-    this.#unmatchedPatterns = new Set(patterns.filter((pattern) => pattern.trim() !== '' && !pattern.startsWith('#')));
+    this.#unmatchedPatterns = new Set(patterns.filter(isRule));
     this.#unmatched = this.#unmatchedRules();
   }
 
@@ -60,6 +67,10 @@ export class Excludes {
 
 /** Allow names such as '..x'. Paths come from a directory walk, so none escapes it. */
 const options = { ignorecase: false, allowRelativePaths: true };
+
+function isRule(line: string): boolean {
+  return line.trim() !== '' && !line.startsWith('#');
+}
 
 /** Treats `./name`, which shells complete, as `/name`. In git it would never match. */
 function fromTop(pattern: string): string {

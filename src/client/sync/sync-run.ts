@@ -76,6 +76,8 @@ export interface SyncResult extends EntrySum {
   readonly tree: BlobHash;
   /** Entries that were left out. */
   readonly problems: number;
+  /** The paths of those entries. */
+  readonly skippedPaths: readonly string[];
   /** Files that were read; all other digests came from the cache. */
   readonly filesRead: number;
   /** Distinct blobs that the server lacked, including tree nodes. */
@@ -114,7 +116,7 @@ class SyncRun {
   #refused: Slot[] = [];
   readonly #unread = new Set<string>();
   readonly #missing = new Set<string>();
-  #problems = 0;
+  readonly #skippedPaths: string[] = [];
   #filesRead = 0;
   #blobsUploaded = 0;
   #bytesUploaded = 0;
@@ -400,7 +402,8 @@ class SyncRun {
     return {
       tree,
       ...this.#entries.sum(),
-      problems: this.#problems,
+      problems: this.#skippedPaths.length,
+      skippedPaths: this.#skippedPaths,
       filesRead: this.#filesRead,
       blobsMissing: this.#missing.size,
       blobsUploaded: this.#blobsUploaded,
@@ -419,7 +422,7 @@ class SyncRun {
       if (isGone(`${this.deps.directory}/${path}`)) return;
       this.#unread.add(path);
     }
-    this.#problems++;
+    this.#skippedPaths.push(path);
     this.deps.onProblem(path, error);
   }
 }

@@ -1,4 +1,4 @@
-// The library's `sync`: one sync run. It shares the stat cache and the saved exclude patterns with the command.
+// The library's `sync`: one sync run. It shares the stat cache and the saved omissions with the command.
 
 import { setMaxListeners } from 'node:events';
 import { formatPath } from '../../base/escape-controls.js';
@@ -6,9 +6,9 @@ import { checkOptionNames, type HashInput, pathArgument, stringArgument } from '
 import { type DirectoryOptions, progressOf } from '../local/directory-options.js';
 import { syncWithName } from './named-sync.js';
 import { realDirectory } from './real-directory.js';
-import { saveExcludes } from './saved-excludes.js';
+import { saveOmissions } from './saved-omissions.js';
 import { statCachePath } from './stat-cache.js';
-import { excludesArgument } from './sync-excludes.js';
+import { type Excludes, excludesArgument, omissionsOf } from './sync-excludes.js';
 import { SyncReader } from './sync-reader.js';
 import { type SyncDeps, type SyncResult, syncDirectory } from './sync-run.js';
 
@@ -57,22 +57,18 @@ export async function sync(
   };
   let synced: SyncedTree;
   try {
-    synced = await run(deps, name);
+    synced = await run(deps, name, excludes);
   } finally {
     await reader.close();
     // The problem replaces the `canceled` that it caused, or the result of a run that had nothing left to cancel.
     failed.signal.throwIfAborted();
   }
-  try {
-    saveExcludes(directory, excludes);
-  } catch (error) {
-    onWarning?.(`cannot save the exclude patterns, so pass the same ones to checkout: ${error}`);
-  }
+  saveOmissions(directory, omissionsOf(excludes, synced.skippedPaths), (message) => onWarning?.(message));
   return synced;
 }
 
-async function run(deps: SyncDeps, name: string | undefined): Promise<SyncedTree> {
+async function run(deps: SyncDeps, name: string | undefined, excludes: Excludes | undefined): Promise<SyncedTree> {
   if (name === undefined) return { ...(await syncDirectory(deps)), version: undefined };
-  const { result, named } = await syncWithName(deps, stringArgument(name, 'name'), undefined);
+  const { result, named } = await syncWithName(deps, stringArgument(name, 'name'), undefined, excludes);
   return { ...result, version: named?.version };
 }

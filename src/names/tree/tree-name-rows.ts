@@ -2,6 +2,7 @@
 // whenever a version is added or removed. Each version also has its own row, and these sort newest first.
 
 import { type BlobHash, formatHash, parseHash } from '../../base/digest.js';
+import { omissionsProperty, type TreeOmissions } from '../../base/tree-omissions.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
 import { textKey } from '../../meta/keys.js';
 import { keySegment, segmentRanges } from './tree-reference.js';
@@ -20,6 +21,7 @@ export interface NamedTree {
   readonly itemCount: number;
   /** Sum of the files' sizes. */
   readonly fileBytes: number;
+  readonly omissions?: TreeOmissions | undefined;
 }
 
 export interface TreeNameRow {
@@ -50,6 +52,7 @@ interface VersionJson {
   readonly host: string;
   readonly entries: number;
   readonly bytes: number;
+  readonly omissions?: TreeOmissions;
 }
 
 interface NameJson {
@@ -57,12 +60,30 @@ interface NameJson {
   readonly last: number;
 }
 
-function versionJson({ name, version, tree, storedAt, host, itemCount, fileBytes }: NamedTree): VersionJson {
-  return { name, version, tree: formatHash(tree), stored: storedAt, host, entries: itemCount, bytes: fileBytes };
+function versionJson({ name, version, tree, storedAt, host, itemCount, fileBytes, omissions }: NamedTree): VersionJson {
+  return {
+    name,
+    version,
+    tree: formatHash(tree),
+    stored: storedAt,
+    host,
+    entries: itemCount,
+    bytes: fileBytes,
+    ...omissionsProperty(omissions),
+  };
 }
 
-function versionOf({ name, version, tree, stored, host, entries, bytes }: VersionJson): NamedTree {
-  return { name, version, tree: parseHash(tree), storedAt: stored, host, itemCount: entries, fileBytes: bytes };
+function versionOf({ name, version, tree, stored, host, entries, bytes, omissions }: VersionJson): NamedTree {
+  return {
+    name,
+    version,
+    tree: parseHash(tree),
+    storedAt: stored,
+    host,
+    itemCount: entries,
+    fileBytes: bytes,
+    ...omissionsProperty(omissions),
+  };
 }
 
 export function encodeVersion(version: NamedTree): Uint8Array {

@@ -16,6 +16,7 @@ import {
 import { limits } from '../../base/limits.js';
 import { noWriteRules, overwriteRefusal, type Within, type WriteRules } from '../../base/namespace.js';
 import type { Random } from '../../base/random.js';
+import { coversOmissions, mergeOmissions, omissionsFit } from '../../base/tree-omissions.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
 import { nextKey, prefixRange, unchanged } from '../../meta/keys.js';
 import type { KeyRange, KeyValue, KvStore, Operation } from '../../meta/kv.js';
@@ -71,36 +72,46 @@ export class TreeNames {
 
   /**
    * Durably adds the tree as the name's next version. Adds none if the newest version is already this tree, so a client
-   * can safely retry. `checkBlobs` must throw unless all blobs of the tree are present.
+   * can safely retry; that version then gains the omissions. `checkBlobs` must throw unless all blobs of the tree are
+   * present.
    */
   async set(added: NewNamedTree, checkBlobs: () => Promise<void>): Promise<NamedTree> {
     checkTreeName(added.name);
     checkHost(added.host);
+    if (added.omissions !== undefined && !omissionsFit(added.omissions)) {
+      const message = `the exclude patterns and omitted paths must be at most ${limits.treeOmissionsBytesMax} bytes`;
+      throw new CairnError('invalid_argument', message);
+    }
     return this.deps.retention.commitRoot(checkBlobs, (writer) => this.#set(added, writer));
   }
 
   #set({ expectedVersion, ...added }: NewNamedTree, writer: RootWriter): Promise<NamedTree> {
     const { kv, clock, rules = noWriteRules } = this.deps;
-    const { name, tree } = added;
+    const { name, tree, omissions } = added;
     return untilCommitted(this.deps, async () => {
       const found = await kv.get(treeNameKeys.name(name));
       const row = found && decodeTreeName(found.value);
       const newest = row?.latest.version ?? 0;
       if (expectedVersion !== undefined && expectedVersion !== newest)
         throw otherVersion(name, expectedVersion, newest);
-      if (row !== undefined && hashesEqual(row.latest.tree, tree)) return row.latest;
-      if (row !== undefined && rules.isWriteOnce(name)) throw overwriteRefusal(`the tree ${JSON.stringify(name)}`);
-      const version = (row?.last ?? 0) + 1;
-      const latest = { ...added, version, storedAt: nextVersionTime(clock.now(), row?.latest.storedAt) };
-      const { succeeded } = await rules.charge(name, added.fileBytes, () =>
+      const commit = (latest: NamedTree, last: number) =>
         writer.txn({
           compares: [unchanged(treeNameKeys.name(name), found)],
           success: [
-            { kind: 'put', key: treeNameKeys.name(name), value: encodeTreeName({ latest, last: version }) },
-            { kind: 'put', key: treeNameKeys.version(name, version), value: encodeVersion(latest) },
+            { kind: 'put', key: treeNameKeys.name(name), value: encodeTreeName({ latest, last }) },
+            { kind: 'put', key: treeNameKeys.version(name, latest.version), value: encodeVersion(latest) },
           ],
-        }),
-      );
+        });
+      if (row !== undefined && hashesEqual(row.latest.tree, tree)) {
+        const stored = row.latest.omissions;
+        if (omissions === undefined || coversOmissions(stored, omissions) || rules.isWriteOnce(name)) return row.latest;
+        const amended = { ...row.latest, omissions: mergeOmissions(stored, omissions) };
+        return (await commit(amended, row.last)).succeeded ? amended : undefined;
+      }
+      if (row !== undefined && rules.isWriteOnce(name)) throw overwriteRefusal(`the tree ${JSON.stringify(name)}`);
+      const version = (row?.last ?? 0) + 1;
+      const latest = { ...added, version, storedAt: nextVersionTime(clock.now(), row?.latest.storedAt) };
+      const { succeeded } = await rules.charge(name, added.fileBytes, () => commit(latest, version));
       return succeeded ? latest : undefined;
     });
   }

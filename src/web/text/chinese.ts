@@ -178,6 +178,8 @@ export const chinese: Texts = {
     emptyAdvice: '目录树是一个目录在某一时刻的样子。用下面的命令存入，每存一次，名称就多一个版本：',
     entries: '条目',
     from: '来自',
+    excluded: '已排除',
+    incomplete: '不完整，缺少',
     versions: '版本',
     changes: '变更',
     changesTitle: (name, from, to) => `${name}：从版本 ${from} 到版本 ${to}`,

@@ -184,6 +184,8 @@ export const english = {
     emptyAdvice: 'A tree is a snapshot of a directory. This command stores one, and each run adds a version:',
     entries: 'Entries',
     from: 'Host',
+    excluded: 'Excluded',
+    incomplete: 'Incomplete, without',
     versions: 'Versions',
     changes: 'Changes',
     changesTitle: (name: string, from: string, to: string) => `${name}: from version ${from} to ${to}`,

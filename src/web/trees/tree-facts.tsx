@@ -12,16 +12,26 @@ import { useFormat } from '../state/use-format.js';
 export function TreeFacts({ named }: { readonly named: NamedTree }) {
   const texts = useTexts();
   const format = useFormat();
+  const { patterns = [], paths = [], incomplete = false } = named.omissions ?? {};
+  const excluded = incomplete ? patterns : [...patterns, ...paths];
   return (
     <Facts>
       <Fact name={texts.size}>{format.bytes(named.fileBytes)}</Fact>
       <Fact name={texts.trees.entries}>{format.number(named.itemCount)}</Fact>
       <Fact name={texts.trees.from}>{named.host}</Fact>
+      <Fact name={texts.trees.excluded}>{excluded.length > 0 ? abridge(excluded) : undefined}</Fact>
+      <Fact name={texts.trees.incomplete}>{incomplete ? abridge(paths) : undefined}</Fact>
       <Fact name={texts.digest}>
         <DigestText digest={formatHash(named.tree)} />
       </Fact>
     </Facts>
   );
+}
+
+const listedCountMax = 5;
+
+function abridge(texts: readonly string[]): string {
+  return (texts.length > listedCountMax ? [...texts.slice(0, listedCountMax), '…'] : texts).join(', ');
 }
 
 export function FileFacts({ named, file }: { readonly named: NamedTree; readonly file: FileItem }) {

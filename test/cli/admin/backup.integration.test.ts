@@ -47,7 +47,7 @@ beforeAll(async () => {
   }
   await printed('put', film!);
   expect((await fetch(`${server.url}${cached}`, { method: 'PUT', body: 'built', headers })).ok).toBe(true);
-  const tree = await printed('sync', docs!, '--name', 'docs');
+  const tree = await printed('sync', docs!, '--name', 'docs', '--exclude', '.env');
   await printed('pin', 'add', 'release', tree.split('\n').at(-1)!);
 });
 afterAll(async () => {
@@ -87,7 +87,7 @@ it('restores everything into an empty data directory', async () => {
   expect(await (await fetch(`${second.url}${cached}`, { headers })).text()).toBe('built');
   const queries = [
     ['file', 'versions', 'film'],
-    ['trees', 'docs'],
+    ['trees', 'docs', '--json'],
     ['cat', 'docs', 'a.txt'],
     ['pin'],
     ['user', 'list'],
@@ -118,6 +118,7 @@ it('restores single names into a running server', async () => {
   expect(pin).toContain('release');
   expect(await printed('restore', place!, 'docs', 'film')).toBe('tree\tdocs\t1\nfile\tfilm\t1');
   expect((await printed('trees', 'docs')).split('\t').at(-1)).toBe(tree.split('\t').at(-1));
+  expect(JSON.parse(await printed('trees', 'docs', '--json')).omissions.patterns).toEqual(['.env']);
   const output = join(work, 'film-again');
   await printed('file', 'get', 'film', '-o', output);
   expect(await digestOf(output)).toBe(await digestOf(film!));

@@ -62,7 +62,7 @@ describe('a directory with hostile entries', () => {
     hole: 'directory',
   };
 
-  it.each<{ name: string; prepare: () => Promise<unknown> }>([
+  it.each<{ name: string; prepare: () => Promise<unknown>; changed?: object }>([
     { name: 'a link in place of a directory', prepare: () => symlink('../outside/inner', out('inner')) },
     { name: 'an absolute link', prepare: () => symlink(join(work, 'outside'), out('a')) },
     {
@@ -113,17 +113,18 @@ describe('a directory with hostile entries', () => {
     },
     {
       name: 'a file without any permissions',
+      changed: { file: '700 mine' },
       prepare: async () => {
         await writeFile(out('file'), 'mine');
         await chmod(out('file'), 0);
       },
     },
-  ])('$name does not allow an escape', async ({ prepare }) => {
+  ])('$name does not allow an escape', async ({ prepare, changed }) => {
     await prepare();
     const root = await uploadTree(client, tree);
     const { code, stderr } = await run(['checkout', root, 'out', '--delete', '--json']);
     expect({ code, stderr }).toEqual({ code: exitCodes.ok, stderr: '' });
-    expect(await snapshot(out())).toEqual(mine);
+    expect(await snapshot(out())).toEqual({ ...mine, ...changed });
     expect(await touches(join(work, 'outside'))).toEqual(canary);
   });
 

@@ -468,7 +468,7 @@ describe('checkout over read-only entries', () => {
     expect((await lstat(out('d'))).ctimeMs).toBe(ctimeMs);
     // With these modes only root could read them.
     for (const path of ['d', 'd/e']) await chmod(out(path), 0o755);
-    expect(await snapshot(out())).toEqual({ 'd/e/f': '444 new', 'd/same': '644 s', 'd/e/g': '644 g' });
+    expect(await snapshot(out())).toEqual({ 'd/e/f': '400 new', 'd/same': '644 s', 'd/e/g': '644 g' });
   });
 });
 

@@ -3,6 +3,7 @@
 import { expect, it } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { limits } from '../../../src/base/limits.js';
+import { noWriteRules } from '../../../src/base/namespace.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { hashBytes } from '../../../src/lib/blake3/hasher.js';
 import { textKey } from '../../../src/meta/keys.js';
@@ -228,4 +229,16 @@ it('always keeps one version under concurrent prunes and removals', async () => 
   const versions = await names.versions('docs', { limit: 100 }).catch(() => []);
   if (versions.length > 0) expect(await names.find('docs')).toEqual(versions[0]);
   else expect(await names.count()).toBe(0);
+});
+
+it('changes the omissions of a version only if the caller gives some, and the name is not write-once', async () => {
+  const { clock, kv, names } = await begin();
+  const omissions = { patterns: ['.git'], paths: ['link'], incomplete: true };
+  await names.set({ ...added('docs', 'a'), omissions });
+  expect(await names.set(added('docs', 'a'))).toMatchObject({ omissions });
+  const complete = { ...added('docs', 'a'), omissions: { patterns: [], paths: [], incomplete: false } };
+  const rules = { ...noWriteRules, isWriteOnce: () => true };
+  const writeOnce = new Names({ store, retention: withoutDeletions(kv), kv, clock, random: systemRandom, rules });
+  expect(await writeOnce.set(complete)).toMatchObject({ omissions });
+  expect(await names.set(complete)).toMatchObject({ version: 1, omissions: { ...omissions, incomplete: false } });
 });

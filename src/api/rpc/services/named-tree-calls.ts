@@ -4,6 +4,7 @@ import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import { toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import { omissionsProperty } from '../../../base/tree-omissions.js';
 import { TreeReader } from '../../../format/tree/tree-reader.js';
 import type {
   ListNamedTreesRequest,
@@ -66,11 +67,11 @@ async function setNamedTree(
   request: SetNamedTreeRequest,
   { signal }: HandlerContext,
 ) {
-  const { name, host, expectedVersion } = request;
+  const { name, host, expectedVersion, omissions } = request;
   const tree = toHash(request.tree);
   const { itemCount, fileBytes } = await TreeReader.open(callNodes(deps.store, signal), tree);
   const expected = expectedVersion === undefined ? undefined : Number(expectedVersion);
-  return names.set({ name, tree, host, itemCount, fileBytes, expectedVersion: expected }, () =>
+  return names.set({ name, tree, host, itemCount, fileBytes, omissions, expectedVersion: expected }, () =>
     refuseIncomplete(deps, tree, signal),
   );
 }
@@ -139,12 +140,15 @@ function page(
   };
 }
 
-function message({ name, version, tree, storedAt, host, itemCount, fileBytes }: NamedTree) {
+function message({ name, version, tree, storedAt, host, itemCount, fileBytes, omissions }: NamedTree) {
   return {
-    ...{ name, tree, host },
+    name,
+    tree,
+    host,
     version: BigInt(version),
     storedAtMs: BigInt(storedAt),
     itemCount: BigInt(itemCount),
     fileBytes: BigInt(fileBytes),
+    ...omissionsProperty(omissions),
   };
 }

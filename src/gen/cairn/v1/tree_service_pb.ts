@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/tree_service.proto.
  */
 export const file_cairn_v1_tree_service: GenFile = /*@__PURE__*/
-  fileDesc("ChtjYWlybi92MS90cmVlX3NlcnZpY2UucHJvdG8SCGNhaXJuLnYxIh8KD1N0YXRUcmVlUmVxdWVzdBIMCgR0cmVlGAEgASgMIjoKEFN0YXRUcmVlUmVzcG9uc2USEgoKaXRlbV9jb3VudBgBIAEoBBISCgpmaWxlX2J5dGVzGAIgASgEIlQKD0xpc3RUcmVlUmVxdWVzdBIMCgR0cmVlGAEgASgMEgwKBHBhdGgYAiABKAkSEQoJcGFnZV9zaXplGAMgASgFEhIKCnBhZ2VfdG9rZW4YBCABKAkiagoQTGlzdFRyZWVSZXNwb25zZRIoCgVpdGVtcxgBIAMoCzIZLnpha28udjEuZnMuVmlydHVhbEZzSXRlbRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSEwoLdG90YWxfY291bnQYAyABKAMiXQoQRGlmZlRyZWVzUmVxdWVzdBIQCghvbGRfdHJlZRgBIAEoDBIQCghuZXdfdHJlZRgCIAEoDBIRCglwYWdlX3NpemUYAyABKAUSEgoKcGFnZV90b2tlbhgEIAEoCSLFAQoRRGlmZlRyZWVzUmVzcG9uc2USMwoHY2hhbmdlcxgBIAMoCzIiLmNhaXJuLnYxLkRpZmZUcmVlc1Jlc3BvbnNlLkNoYW5nZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkaYgoGQ2hhbmdlEisKCG9sZF9pdGVtGAEgASgLMhkuemFrby52MS5mcy5WaXJ0dWFsRnNJdGVtEisKCG5ld19pdGVtGAIgASgLMhkuemFrby52MS5mcy5WaXJ0dWFsRnNJdGVtIjIKEENoZWNrVHJlZVJlcXVlc3QSDAoEdHJlZRgBIAEoDBIQCghhc19wYXJ0cxgCIAEoCCJOChFDaGVja1RyZWVSZXNwb25zZRIQCghjb21wbGV0ZRgBIAEoCBInCgdtaXNzaW5nGAIgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0IoQBCglOYW1lZFRyZWUSDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEEgwKBHRyZWUYAyABKAwSFAoMc3RvcmVkX2F0X21zGAQgASgDEgwKBGhvc3QYBSABKAkSEgoKaXRlbV9jb3VudBgGIAEoBBISCgpmaWxlX2J5dGVzGAcgASgEInMKE1NldE5hbWVkVHJlZVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIMCgR0cmVlGAIgASgMEgwKBGhvc3QYAyABKAkSHQoQZXhwZWN0ZWRfdmVyc2lvbhgEIAEoBEgAiAEBQhMKEV9leHBlY3RlZF92ZXJzaW9uIjkKFFNldE5hbWVkVHJlZVJlc3BvbnNlEiEKBHRyZWUYASABKAsyEy5jYWlybi52MS5OYW1lZFRyZWUiIwoTR2V0TmFtZWRUcmVlUmVxdWVzdBIMCgRuYW1lGAEgASgJIjkKFEdldE5hbWVkVHJlZVJlc3BvbnNlEiEKBHRyZWUYASABKAsyEy5jYWlybi52MS5OYW1lZFRyZWUiPgoVTGlzdE5hbWVkVHJlZXNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoBRISCgpwYWdlX3Rva2VuGAIgASgJImoKFkxpc3ROYW1lZFRyZWVzUmVzcG9uc2USIgoFdHJlZXMYASADKAsyEy5jYWlybi52MS5OYW1lZFRyZWUSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhMKC3RvdGFsX2NvdW50GAMgASgDIk4KF0xpc3RUcmVlVmVyc2lvbnNSZXF1ZXN0EgwKBG5hbWUYASABKAkSEQoJcGFnZV9zaXplGAIgASgFEhIKCnBhZ2VfdG9rZW4YAyABKAkibAoYTGlzdFRyZWVWZXJzaW9uc1Jlc3BvbnNlEiIKBXRyZWVzGAEgAygLMhMuY2Fpcm4udjEuTmFtZWRUcmVlEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRITCgt0b3RhbF9jb3VudBgDIAEoAyImChZEZWxldGVOYW1lZFRyZWVSZXF1ZXN0EgwKBG5hbWUYASABKAkiGQoXRGVsZXRlTmFtZWRUcmVlUmVzcG9uc2UinAEKFVBydW5lTmFtZWRUcmVlUmVxdWVzdBIMCgRuYW1lGAEgASgJEhEKCWtlZXBfbGFzdBgCIAEoBBISCgprZWVwX2RhaWx5GAMgASgEEhMKC2tlZXBfd2Vla2x5GAQgASgEEhQKDGtlZXBfbW9udGhseRgFIAEoBBIPCgdkcnlfcnVuGAYgASgIEhIKCnBhZ2VfdG9rZW4YByABKAkiVQoWUHJ1bmVOYW1lZFRyZWVSZXNwb25zZRIiCgV0cmVlcxgBIAMoCzITLmNhaXJuLnYxLk5hbWVkVHJlZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkymgYKC1RyZWVTZXJ2aWNlEkEKCFN0YXRUcmVlEhkuY2Fpcm4udjEuU3RhdFRyZWVSZXF1ZXN0GhouY2Fpcm4udjEuU3RhdFRyZWVSZXNwb25zZRJBCghMaXN0VHJlZRIZLmNhaXJuLnYxLkxpc3RUcmVlUmVxdWVzdBoaLmNhaXJuLnYxLkxpc3RUcmVlUmVzcG9uc2USRAoJRGlmZlRyZWVzEhouY2Fpcm4udjEuRGlmZlRyZWVzUmVxdWVzdBobLmNhaXJuLnYxLkRpZmZUcmVlc1Jlc3BvbnNlEkQKCUNoZWNrVHJlZRIaLmNhaXJuLnYxLkNoZWNrVHJlZVJlcXVlc3QaGy5jYWlybi52MS5DaGVja1RyZWVSZXNwb25zZRJNCgxTZXROYW1lZFRyZWUSHS5jYWlybi52MS5TZXROYW1lZFRyZWVSZXF1ZXN0Gh4uY2Fpcm4udjEuU2V0TmFtZWRUcmVlUmVzcG9uc2USTQoMR2V0TmFtZWRUcmVlEh0uY2Fpcm4udjEuR2V0TmFtZWRUcmVlUmVxdWVzdBoeLmNhaXJuLnYxLkdldE5hbWVkVHJlZVJlc3BvbnNlElMKDkxpc3ROYW1lZFRyZWVzEh8uY2Fpcm4udjEuTGlzdE5hbWVkVHJlZXNSZXF1ZXN0GiAuY2Fpcm4udjEuTGlzdE5hbWVkVHJlZXNSZXNwb25zZRJZChBMaXN0VHJlZVZlcnNpb25zEiEuY2Fpcm4udjEuTGlzdFRyZWVWZXJzaW9uc1JlcXVlc3QaIi5jYWlybi52MS5MaXN0VHJlZVZlcnNpb25zUmVzcG9uc2USVgoPRGVsZXRlTmFtZWRUcmVlEiAuY2Fpcm4udjEuRGVsZXRlTmFtZWRUcmVlUmVxdWVzdBohLmNhaXJuLnYxLkRlbGV0ZU5hbWVkVHJlZVJlc3BvbnNlElMKDlBydW5lTmFtZWRUcmVlEh8uY2Fpcm4udjEuUHJ1bmVOYW1lZFRyZWVSZXF1ZXN0GiAuY2Fpcm4udjEuUHJ1bmVOYW1lZFRyZWVSZXNwb25zZUIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM", [file_zako_v1_digest_digest, file_zako_v1_fs_fs]);
+  fileDesc("ChtjYWlybi92MS90cmVlX3NlcnZpY2UucHJvdG8SCGNhaXJuLnYxIh8KD1N0YXRUcmVlUmVxdWVzdBIMCgR0cmVlGAEgASgMIjoKEFN0YXRUcmVlUmVzcG9uc2USEgoKaXRlbV9jb3VudBgBIAEoBBISCgpmaWxlX2J5dGVzGAIgASgEIlQKD0xpc3RUcmVlUmVxdWVzdBIMCgR0cmVlGAEgASgMEgwKBHBhdGgYAiABKAkSEQoJcGFnZV9zaXplGAMgASgFEhIKCnBhZ2VfdG9rZW4YBCABKAkiagoQTGlzdFRyZWVSZXNwb25zZRIoCgVpdGVtcxgBIAMoCzIZLnpha28udjEuZnMuVmlydHVhbEZzSXRlbRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSEwoLdG90YWxfY291bnQYAyABKAMiXQoQRGlmZlRyZWVzUmVxdWVzdBIQCghvbGRfdHJlZRgBIAEoDBIQCghuZXdfdHJlZRgCIAEoDBIRCglwYWdlX3NpemUYAyABKAUSEgoKcGFnZV90b2tlbhgEIAEoCSLFAQoRRGlmZlRyZWVzUmVzcG9uc2USMwoHY2hhbmdlcxgBIAMoCzIiLmNhaXJuLnYxLkRpZmZUcmVlc1Jlc3BvbnNlLkNoYW5nZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkaYgoGQ2hhbmdlEisKCG9sZF9pdGVtGAEgASgLMhkuemFrby52MS5mcy5WaXJ0dWFsRnNJdGVtEisKCG5ld19pdGVtGAIgASgLMhkuemFrby52MS5mcy5WaXJ0dWFsRnNJdGVtIjIKEENoZWNrVHJlZVJlcXVlc3QSDAoEdHJlZRgBIAEoDBIQCghhc19wYXJ0cxgCIAEoCCJOChFDaGVja1RyZWVSZXNwb25zZRIQCghjb21wbGV0ZRgBIAEoCBInCgdtaXNzaW5nGAIgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0IrABCglOYW1lZFRyZWUSDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEEgwKBHRyZWUYAyABKAwSFAoMc3RvcmVkX2F0X21zGAQgASgDEgwKBGhvc3QYBSABKAkSEgoKaXRlbV9jb3VudBgGIAEoBBISCgpmaWxlX2J5dGVzGAcgASgEEioKCW9taXNzaW9ucxgIIAEoCzIXLmNhaXJuLnYxLlRyZWVPbWlzc2lvbnMiRAoNVHJlZU9taXNzaW9ucxIQCghwYXR0ZXJucxgBIAMoCRINCgVwYXRocxgCIAMoCRISCgppbmNvbXBsZXRlGAMgASgIIp8BChNTZXROYW1lZFRyZWVSZXF1ZXN0EgwKBG5hbWUYASABKAkSDAoEdHJlZRgCIAEoDBIMCgRob3N0GAMgASgJEh0KEGV4cGVjdGVkX3ZlcnNpb24YBCABKARIAIgBARIqCglvbWlzc2lvbnMYBSABKAsyFy5jYWlybi52MS5UcmVlT21pc3Npb25zQhMKEV9leHBlY3RlZF92ZXJzaW9uIjkKFFNldE5hbWVkVHJlZVJlc3BvbnNlEiEKBHRyZWUYASABKAsyEy5jYWlybi52MS5OYW1lZFRyZWUiIwoTR2V0TmFtZWRUcmVlUmVxdWVzdBIMCgRuYW1lGAEgASgJIjkKFEdldE5hbWVkVHJlZVJlc3BvbnNlEiEKBHRyZWUYASABKAsyEy5jYWlybi52MS5OYW1lZFRyZWUiPgoVTGlzdE5hbWVkVHJlZXNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoBRISCgpwYWdlX3Rva2VuGAIgASgJImoKFkxpc3ROYW1lZFRyZWVzUmVzcG9uc2USIgoFdHJlZXMYASADKAsyEy5jYWlybi52MS5OYW1lZFRyZWUSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhMKC3RvdGFsX2NvdW50GAMgASgDIk4KF0xpc3RUcmVlVmVyc2lvbnNSZXF1ZXN0EgwKBG5hbWUYASABKAkSEQoJcGFnZV9zaXplGAIgASgFEhIKCnBhZ2VfdG9rZW4YAyABKAkibAoYTGlzdFRyZWVWZXJzaW9uc1Jlc3BvbnNlEiIKBXRyZWVzGAEgAygLMhMuY2Fpcm4udjEuTmFtZWRUcmVlEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRITCgt0b3RhbF9jb3VudBgDIAEoAyImChZEZWxldGVOYW1lZFRyZWVSZXF1ZXN0EgwKBG5hbWUYASABKAkiGQoXRGVsZXRlTmFtZWRUcmVlUmVzcG9uc2UinAEKFVBydW5lTmFtZWRUcmVlUmVxdWVzdBIMCgRuYW1lGAEgASgJEhEKCWtlZXBfbGFzdBgCIAEoBBISCgprZWVwX2RhaWx5GAMgASgEEhMKC2tlZXBfd2Vla2x5GAQgASgEEhQKDGtlZXBfbW9udGhseRgFIAEoBBIPCgdkcnlfcnVuGAYgASgIEhIKCnBhZ2VfdG9rZW4YByABKAkiVQoWUHJ1bmVOYW1lZFRyZWVSZXNwb25zZRIiCgV0cmVlcxgBIAMoCzITLmNhaXJuLnYxLk5hbWVkVHJlZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkymgYKC1RyZWVTZXJ2aWNlEkEKCFN0YXRUcmVlEhkuY2Fpcm4udjEuU3RhdFRyZWVSZXF1ZXN0GhouY2Fpcm4udjEuU3RhdFRyZWVSZXNwb25zZRJBCghMaXN0VHJlZRIZLmNhaXJuLnYxLkxpc3RUcmVlUmVxdWVzdBoaLmNhaXJuLnYxLkxpc3RUcmVlUmVzcG9uc2USRAoJRGlmZlRyZWVzEhouY2Fpcm4udjEuRGlmZlRyZWVzUmVxdWVzdBobLmNhaXJuLnYxLkRpZmZUcmVlc1Jlc3BvbnNlEkQKCUNoZWNrVHJlZRIaLmNhaXJuLnYxLkNoZWNrVHJlZVJlcXVlc3QaGy5jYWlybi52MS5DaGVja1RyZWVSZXNwb25zZRJNCgxTZXROYW1lZFRyZWUSHS5jYWlybi52MS5TZXROYW1lZFRyZWVSZXF1ZXN0Gh4uY2Fpcm4udjEuU2V0TmFtZWRUcmVlUmVzcG9uc2USTQoMR2V0TmFtZWRUcmVlEh0uY2Fpcm4udjEuR2V0TmFtZWRUcmVlUmVxdWVzdBoeLmNhaXJuLnYxLkdldE5hbWVkVHJlZVJlc3BvbnNlElMKDkxpc3ROYW1lZFRyZWVzEh8uY2Fpcm4udjEuTGlzdE5hbWVkVHJlZXNSZXF1ZXN0GiAuY2Fpcm4udjEuTGlzdE5hbWVkVHJlZXNSZXNwb25zZRJZChBMaXN0VHJlZVZlcnNpb25zEiEuY2Fpcm4udjEuTGlzdFRyZWVWZXJzaW9uc1JlcXVlc3QaIi5jYWlybi52MS5MaXN0VHJlZVZlcnNpb25zUmVzcG9uc2USVgoPRGVsZXRlTmFtZWRUcmVlEiAuY2Fpcm4udjEuRGVsZXRlTmFtZWRUcmVlUmVxdWVzdBohLmNhaXJuLnYxLkRlbGV0ZU5hbWVkVHJlZVJlc3BvbnNlElMKDlBydW5lTmFtZWRUcmVlEh8uY2Fpcm4udjEuUHJ1bmVOYW1lZFRyZWVSZXF1ZXN0GiAuY2Fpcm4udjEuUHJ1bmVOYW1lZFRyZWVSZXNwb25zZUIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM", [file_zako_v1_digest_digest, file_zako_v1_fs_fs]);
 
 /**
  * @generated from message cairn.v1.StatTreeRequest
@@ -332,6 +332,13 @@ export type NamedTree = Message<"cairn.v1.NamedTree"> & {
    * @generated from field: uint64 file_bytes = 7;
    */
   fileBytes: bigint;
+
+  /**
+   * Absent if nothing is known to be left out.
+   *
+   * @generated from field: cairn.v1.TreeOmissions omissions = 8;
+   */
+  omissions?: TreeOmissions | undefined;
 };
 
 /**
@@ -340,6 +347,42 @@ export type NamedTree = Message<"cairn.v1.NamedTree"> & {
  */
 export const NamedTreeSchema: GenMessage<NamedTree> = /*@__PURE__*/
   messageDesc(file_cairn_v1_tree_service, 8);
+
+/**
+ * What a sync left out of a tree. A checkout does not delete it. The strings have at most 16 KiB in total, where each
+ * counts 4 bytes more than its length.
+ *
+ * @generated from message cairn.v1.TreeOmissions
+ */
+export type TreeOmissions = Message<"cairn.v1.TreeOmissions"> & {
+  /**
+   * Exclude patterns, as in a .gitignore file at the root of the tree.
+   *
+   * @generated from field: repeated string patterns = 1;
+   */
+  patterns: string[];
+
+  /**
+   * Further paths that were left out, with everything below them. U+FFFD replaces bytes that are not UTF-8.
+   *
+   * @generated from field: repeated string paths = 2;
+   */
+  paths: string[];
+
+  /**
+   * The sync could not store an entry that it did not exclude.
+   *
+   * @generated from field: bool incomplete = 3;
+   */
+  incomplete: boolean;
+};
+
+/**
+ * Describes the message cairn.v1.TreeOmissions.
+ * Use `create(TreeOmissionsSchema)` to create a new message.
+ */
+export const TreeOmissionsSchema: GenMessage<TreeOmissions> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_tree_service, 9);
 
 /**
  * @generated from message cairn.v1.SetNamedTreeRequest
@@ -370,6 +413,14 @@ export type SetNamedTreeRequest = Message<"cairn.v1.SetNamedTreeRequest"> & {
    * @generated from field: optional uint64 expected_version = 4;
    */
   expectedVersion?: bigint | undefined;
+
+  /**
+   * If the latest version already has this tree and is not write-once, it gains these patterns and paths, and takes
+   * this value of `incomplete`.
+   *
+   * @generated from field: cairn.v1.TreeOmissions omissions = 5;
+   */
+  omissions?: TreeOmissions | undefined;
 };
 
 /**
@@ -377,7 +428,7 @@ export type SetNamedTreeRequest = Message<"cairn.v1.SetNamedTreeRequest"> & {
  * Use `create(SetNamedTreeRequestSchema)` to create a new message.
  */
 export const SetNamedTreeRequestSchema: GenMessage<SetNamedTreeRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 9);
+  messageDesc(file_cairn_v1_tree_service, 10);
 
 /**
  * @generated from message cairn.v1.SetNamedTreeResponse
@@ -396,7 +447,7 @@ export type SetNamedTreeResponse = Message<"cairn.v1.SetNamedTreeResponse"> & {
  * Use `create(SetNamedTreeResponseSchema)` to create a new message.
  */
 export const SetNamedTreeResponseSchema: GenMessage<SetNamedTreeResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 10);
+  messageDesc(file_cairn_v1_tree_service, 11);
 
 /**
  * @generated from message cairn.v1.GetNamedTreeRequest
@@ -415,7 +466,7 @@ export type GetNamedTreeRequest = Message<"cairn.v1.GetNamedTreeRequest"> & {
  * Use `create(GetNamedTreeRequestSchema)` to create a new message.
  */
 export const GetNamedTreeRequestSchema: GenMessage<GetNamedTreeRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 11);
+  messageDesc(file_cairn_v1_tree_service, 12);
 
 /**
  * @generated from message cairn.v1.GetNamedTreeResponse
@@ -432,7 +483,7 @@ export type GetNamedTreeResponse = Message<"cairn.v1.GetNamedTreeResponse"> & {
  * Use `create(GetNamedTreeResponseSchema)` to create a new message.
  */
 export const GetNamedTreeResponseSchema: GenMessage<GetNamedTreeResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 12);
+  messageDesc(file_cairn_v1_tree_service, 13);
 
 /**
  * @generated from message cairn.v1.ListNamedTreesRequest
@@ -458,7 +509,7 @@ export type ListNamedTreesRequest = Message<"cairn.v1.ListNamedTreesRequest"> & 
  * Use `create(ListNamedTreesRequestSchema)` to create a new message.
  */
 export const ListNamedTreesRequestSchema: GenMessage<ListNamedTreesRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 13);
+  messageDesc(file_cairn_v1_tree_service, 14);
 
 /**
  * @generated from message cairn.v1.ListNamedTreesResponse
@@ -487,7 +538,7 @@ export type ListNamedTreesResponse = Message<"cairn.v1.ListNamedTreesResponse"> 
  * Use `create(ListNamedTreesResponseSchema)` to create a new message.
  */
 export const ListNamedTreesResponseSchema: GenMessage<ListNamedTreesResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 14);
+  messageDesc(file_cairn_v1_tree_service, 15);
 
 /**
  * @generated from message cairn.v1.ListTreeVersionsRequest
@@ -518,7 +569,7 @@ export type ListTreeVersionsRequest = Message<"cairn.v1.ListTreeVersionsRequest"
  * Use `create(ListTreeVersionsRequestSchema)` to create a new message.
  */
 export const ListTreeVersionsRequestSchema: GenMessage<ListTreeVersionsRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 15);
+  messageDesc(file_cairn_v1_tree_service, 16);
 
 /**
  * @generated from message cairn.v1.ListTreeVersionsResponse
@@ -547,7 +598,7 @@ export type ListTreeVersionsResponse = Message<"cairn.v1.ListTreeVersionsRespons
  * Use `create(ListTreeVersionsResponseSchema)` to create a new message.
  */
 export const ListTreeVersionsResponseSchema: GenMessage<ListTreeVersionsResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 16);
+  messageDesc(file_cairn_v1_tree_service, 17);
 
 /**
  * @generated from message cairn.v1.DeleteNamedTreeRequest
@@ -566,7 +617,7 @@ export type DeleteNamedTreeRequest = Message<"cairn.v1.DeleteNamedTreeRequest"> 
  * Use `create(DeleteNamedTreeRequestSchema)` to create a new message.
  */
 export const DeleteNamedTreeRequestSchema: GenMessage<DeleteNamedTreeRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 17);
+  messageDesc(file_cairn_v1_tree_service, 18);
 
 /**
  * @generated from message cairn.v1.DeleteNamedTreeResponse
@@ -579,7 +630,7 @@ export type DeleteNamedTreeResponse = Message<"cairn.v1.DeleteNamedTreeResponse"
  * Use `create(DeleteNamedTreeResponseSchema)` to create a new message.
  */
 export const DeleteNamedTreeResponseSchema: GenMessage<DeleteNamedTreeResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 18);
+  messageDesc(file_cairn_v1_tree_service, 19);
 
 /**
  * A version is kept if any rule keeps it; 0 disables a rule. Days, weeks and months are in UTC, and those without a
@@ -639,7 +690,7 @@ export type PruneNamedTreeRequest = Message<"cairn.v1.PruneNamedTreeRequest"> & 
  * Use `create(PruneNamedTreeRequestSchema)` to create a new message.
  */
 export const PruneNamedTreeRequestSchema: GenMessage<PruneNamedTreeRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 19);
+  messageDesc(file_cairn_v1_tree_service, 20);
 
 /**
  * @generated from message cairn.v1.PruneNamedTreeResponse
@@ -665,7 +716,7 @@ export type PruneNamedTreeResponse = Message<"cairn.v1.PruneNamedTreeResponse"> 
  * Use `create(PruneNamedTreeResponseSchema)` to create a new message.
  */
 export const PruneNamedTreeResponseSchema: GenMessage<PruneNamedTreeResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 20);
+  messageDesc(file_cairn_v1_tree_service, 21);
 
 /**
  * Server-side inspection of directory trees, and named trees.

@@ -1,0 +1,147 @@
+// sdk/checkout-cases.json, which the Go and Python clients also run, and what only this client's sync can leave out.
+
+import { chmod, chown, mkdir, mkdtemp, readdir, rename, rm, stat, symlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { basename, dirname, join } from 'node:path';
+import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import { limits } from '../../../src/base/limits.js';
+import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
+import { type CairnClient, connect, digestBlob } from '../../../src/client/client.js';
+import { Excludes } from '../../../src/client/sync/sync-excludes.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
+import { snapshot } from '../../support/file-tree.js';
+import { readProjectFile } from '../../support/source-tree.js';
+
+type Entries = Readonly<Record<string, string>>;
+
+interface CheckoutCase extends Partial<Record<'delete' | 'deleteExcluded' | 'force' | 'fails', boolean>> {
+  readonly name: string;
+  readonly previous?: Entries;
+  readonly tree: Entries;
+  readonly syncIgnore?: string[];
+  readonly skipped?: string[];
+  readonly lost?: string;
+  readonly before: Entries;
+  readonly ignore?: string[];
+  readonly warning?: string;
+  readonly after: Entries;
+}
+
+const cases: {
+  readonly checkouts: CheckoutCase[];
+  readonly patterns: Record<'patterns' | 'excluded' | 'included', string[]>[];
+} = JSON.parse(readProjectFile('sdk/checkout-cases.json'));
+
+let work: string;
+let server: CairnServerProcess;
+let client: CairnClient;
+
+beforeAll(async () => {
+  work = await mkdtemp(join(tmpdir(), 'cairn-checkout-'));
+  server = await startCairnServer(['--data', join(work, 'data')]);
+  client = connect(server.url);
+  vi.stubEnv('XDG_CACHE_HOME', join(work, 'cache'));
+});
+
+afterAll(async () => {
+  vi.unstubAllEnvs();
+  client.close();
+  await server.stop();
+  await rm(work, { recursive: true });
+});
+
+async function directoryOf(entries: Entries): Promise<string> {
+  const directory = await mkdtemp(join(work, 'directory-'));
+  for (const [name, entry] of Object.entries(entries)) {
+    const path = join(directory, name);
+    await mkdir(entry === 'directory' ? path : dirname(path), { recursive: true });
+    if (entry.startsWith('-> ')) await symlink(entry.slice(3), path);
+    else if (entry !== 'directory') {
+      await writeFile(path, entry.slice(4));
+      await chmod(path, entry.slice(0, 3));
+    }
+  }
+  return directory;
+}
+
+const cairn = (...args: string[]) =>
+  runCairn(args, { server: server.url, env: { XDG_CACHE_HOME: join(work, 'cache') } });
+
+it.each(cases.patterns)('matches $patterns', ({ patterns, excluded, included }) => {
+  const { isExcluded } = new Excludes(patterns);
+  const matches = (path: string) => isExcluded(path.replace(/\/$/, ''), path.endsWith('/'));
+  expect([...excluded, ...included].filter(matches)).toEqual(excluded);
+});
+
+it.each(cases.checkouts)('$name', async (each) => {
+  const { previous, lost, skipped, force, deleteExcluded } = each;
+  const name = lost === undefined ? each.name : undefined;
+  const { tree } = await client.sync(await directoryOf(each.tree), { name, exclude: each.syncIgnore });
+  if (lost !== undefined) await client.delete([digestBlob(Buffer.from(lost)).hash]);
+  if (skipped !== undefined) {
+    await (await client.namedTrees()).set(each.name, tree, {
+      omissions: { patterns: [], paths: skipped, incomplete: true },
+    });
+  }
+  const directory = await directoryOf({});
+  if (previous !== undefined) await client.checkout((await client.sync(await directoryOf(previous))).tree, directory);
+  await rm(directory, { recursive: true });
+  await rename(await directoryOf(each.before), directory);
+
+  const onWarning = vi.fn();
+  const options = { delete: each.delete, exclude: each.ignore, force, deleteExcluded, onWarning };
+  const checkout = client.checkout(name ?? tree, directory, options);
+  if (each.fails) await expect(checkout).rejects.toHaveProperty('code');
+  else {
+    await checkout;
+    expect(onWarning.mock.calls.flat()).toEqual(each.warning ? [expect.stringContaining(each.warning)] : []);
+  }
+  expect(await snapshot(directory)).toEqual(each.after);
+});
+
+it('keeps the mode, owner and group of a large file', async () => {
+  const { tree } = await client.sync(await directoryOf({ a: `644 ${'a'.repeat(limits.batchedBlobBytesMax + 1)}` }));
+  const file = join(await directoryOf({ a: '640 old' }), 'a');
+  if (process.getuid?.() === 0) await chown(file, 1234, 5678);
+  const { mode, uid, gid } = await stat(file);
+  await client.checkout(tree, dirname(file), { force: true });
+  expect(await stat(file)).toMatchObject({ mode, uid, gid, size: limits.batchedBlobBytesMax + 1 });
+});
+
+it('preserves what the command left out: by its local record, and after a rename by the version', async () => {
+  const directory = await directoryOf({ a: '644 a', '.env': '600 secret', python: '-> /nowhere' });
+  await mkdir(Buffer.concat([Buffer.from(directory), Buffer.from('/Grüße', 'latin1')]));
+  const before = await readdir(directory);
+  const synced = await cairn('sync', directory, '--name', 'partial', '--exclude', '.env');
+  expect(synced.code).toBe(exitCodes.failed);
+  expect((await cairn('checkout', synced.stdout, directory, '--delete')).code).toBe(exitCodes.ok);
+  expect(await readdir(directory)).toEqual(before);
+
+  const moved = `${directory}-moved`;
+  await rename(directory, moved);
+  const warned = { code: exitCodes.ok, stderr: expect.stringContaining('incomplete') };
+  expect(await cairn('trees', 'set', 'promoted', 'partial')).toMatchObject(warned);
+  expect(await cairn('checkout', 'promoted', moved, '--delete')).toMatchObject(warned);
+  expect(await readdir(moved)).toEqual(before);
+});
+
+it('adds the patterns of later syncs of the same tree to its version', async () => {
+  const directory = await directoryOf({ a: '644 a' });
+  const name = basename(directory);
+  for (const exclude of [[], ['# comment', '.git'], ['.env'], []]) await client.sync(directory, { name, exclude });
+  const names = await client.namedTrees();
+  for (const reference of [name, `${name}@1`]) {
+    expect(await names.find(reference)).toMatchObject({ version: 1, omissions: { patterns: ['.git', '.env'] } });
+  }
+});
+
+it('warns of patterns beyond the limit of a version, which the server refuses', async () => {
+  const patterns = Array.from({ length: limits.treeOmissionsBytesMax / 128 }, (_, i) => `${i}`.padEnd(128, 'x'));
+  const onWarning = vi.fn();
+  const { tree } = await client.sync(await directoryOf({}), { name: 'long', exclude: patterns, onWarning });
+  expect(onWarning).toHaveBeenCalledOnce();
+  const setting = (await client.namedTrees()).set('long', tree, {
+    omissions: { patterns, paths: [], incomplete: false },
+  });
+  await expect(setting).rejects.toMatchObject({ code: 'invalid_argument' });
+});
