@@ -30,6 +30,7 @@ describeWith('the Go package cas', 'go', installed('go'), () => {
     }
     server = await startCairnServer([...data, '--transport-tokens', 'required']);
     await cp(join(clientsDirectory, 'go-content'), cwd, { recursive: true });
+    await cp(join(projectRoot, 'sdk/checkout-cases.json'), join(cwd, 'checkout-cases.json'));
     await execute('go', 'mod', 'edit', '-replace', `github.com/lumeofs/lumeofs-go-sdk=${join(projectRoot, 'sdk/go')}`);
   });
 

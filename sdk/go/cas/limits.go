@@ -31,6 +31,10 @@ const (
 	nodeBytesMax   = 64 << 10
 	treeHeightMax  = 32
 	treeEntriesMax = 10_000_000
+	// The patterns and paths that a version records as left out, and what each counts beyond its length.
+	omissionsBytesMax, omissionOverheadBytes = 16 << 10, 4
+	// The versions whose omissions a Store remembers.
+	recentVersionsMax = 256
 	// The range of file times in a tree, in Unix milliseconds.
 	fileTimeMin, fileTimeMax = -2_147_483_647_000, 15_032_385_535_000
 )

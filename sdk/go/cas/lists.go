@@ -15,31 +15,36 @@ type Tree struct {
 	Name                  string
 	Version               int
 	StoredAt              time.Time
+	// omissions stay encoded, so that trees can be compared with ==.
+	omissions string
 }
 
-func decodeNamedTree(fields wire.Fields) Tree {
-	return Tree{
+func (s *Store) decodeNamedTree(fields wire.Fields) Tree {
+	tree := Tree{
 		Name: fields.Text(1), Version: int(fields.Int(2)), Hash: decodeHash(fields.Bytes(3)),
 		StoredAt: time.UnixMilli(fields.Int(4)), EntryCount: fields.Int(6), FileBytes: fields.Int(7),
+		omissions: fields.Text(8),
 	}
+	s.recent.add(tree)
+	return tree
 }
 
 // FindTree resolves a name such as "docs", "docs@3" or "docs@2026-01-05", or returns ErrNotFound.
 func (s *Store) FindTree(ctx context.Context, name string) (Tree, error) {
 	response, err := s.unary(ctx, "cairn.v1.TreeService/GetNamedTree", wire.Message{}.Text(1, name))
-	return decodeNamedTree(response.Message(1)), err
+	return s.decodeNamedTree(response.Message(1)), err
 }
 
 // Trees iterates over the latest version of each named tree, by name. An error ends the iteration.
 func (s *Store) Trees(ctx context.Context) iter.Seq2[Tree, error] {
-	return paged(ctx, s, "cairn.v1.TreeService/ListNamedTrees", decodeNamedTree, func(token string) wire.Message {
+	return paged(ctx, s, "cairn.v1.TreeService/ListNamedTrees", s.decodeNamedTree, func(token string) wire.Message {
 		return wire.Message{}.Int(1, treesPage).Text(2, token)
 	})
 }
 
 // TreeVersions iterates over the versions of a named tree, newest first. An error ends the iteration.
 func (s *Store) TreeVersions(ctx context.Context, name string) iter.Seq2[Tree, error] {
-	return paged(ctx, s, "cairn.v1.TreeService/ListTreeVersions", decodeNamedTree, func(token string) wire.Message {
+	return paged(ctx, s, "cairn.v1.TreeService/ListTreeVersions", s.decodeNamedTree, func(token string) wire.Message {
 		return wire.Message{}.Text(1, name).Int(2, treesPage).Text(3, token)
 	})
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // scanDirectory returns the entries of a directory with their digests, sorted by path.
-func scanDirectory(ctx context.Context, directory string, exclude func(string) bool) ([]Entry, error) {
+func scanDirectory(ctx context.Context, directory string, exclude matcher) ([]Entry, error) {
 	scan := directoryScan{root: directory, exclude: exclude}
 	if err := scan.walk(ctx, "."); err != nil {
 		return nil, err
@@ -33,7 +33,7 @@ func scanDirectory(ctx context.Context, directory string, exclude func(string) b
 
 type directoryScan struct {
 	root    string
-	exclude func(string) bool
+	exclude matcher
 	entries []Entry
 }
 
@@ -44,7 +44,7 @@ func (s *directoryScan) walk(ctx context.Context, directory string) error {
 	}
 	before := len(s.entries)
 	for _, child := range children {
-		if name := path.Join(directory, child.Name()); s.exclude == nil || !s.exclude(name) {
+		if name := path.Join(directory, child.Name()); s.exclude == nil || !s.exclude(name, child.IsDir()) {
 			if err := s.add(ctx, name, child); err != nil {
 				return err
 			}

@@ -13,11 +13,12 @@ import (
 type Store struct {
 	files  *client.Client
 	caller bridge.Caller
+	recent *recentVersions
 }
 
 // New returns a store that shares the client's addresses, credentials, connections and retries.
 func New(c *client.Client) *Store {
-	return &Store{files: c, caller: bridge.CallerOf(c)}
+	return &Store{files: c, caller: bridge.CallerOf(c), recent: new(recentVersions)}
 }
 
 // ErrNotFound means that a blob or a name does not exist. All other errors of package client also apply.

@@ -17,15 +17,26 @@ type SyncOptions struct {
 	Like Hash
 	// Exclude reports whether to leave out a path and everything below it. Paths are relative, with slashes.
 	Exclude func(path string) bool
+	// Ignore leaves out what matches these .gitignore patterns.
+	Ignore []string
 }
 
 // Sync stores a directory as a tree, and uploads only what the server lacks. It fails on an entry that it cannot read
-// or that a tree cannot represent, such as a socket or a link that leads outside.
+// or that a tree cannot represent, such as a socket or a link that leads outside. A named version records what was
+// left out, up to 16 KiB of patterns and paths.
 func (s *Store) Sync(ctx context.Context, directory string, options SyncOptions) (Tree, error) {
 	if directory == "" {
 		return Tree{}, invalid("directory is empty")
 	}
-	entries, err := scanDirectory(ctx, directory, options.Exclude)
+	var excluded []string
+	ignored := compilePatterns(options.Ignore)
+	entries, err := scanDirectory(ctx, directory, func(name string, isDirectory bool) bool {
+		if options.Exclude != nil && options.Exclude(name) {
+			excluded = append(excluded, name)
+			return true
+		}
+		return ignored.match(name, isDirectory)
+	})
 	if err != nil {
 		return Tree{}, err
 	}
@@ -60,8 +71,9 @@ func (s *Store) Sync(ctx context.Context, directory string, options SyncOptions)
 		return Tree{Hash: root.node.Hash, EntryCount: root.entryCount, FileBytes: root.fileBytes}, nil
 	}
 	request := wire.Message{}.Text(1, options.Name).Bytes(2, root.node.Hash[:])
+	request = request.Bytes(5, encodeOmissions(options.Ignore, excluded))
 	response, err := s.unary(ctx, "cairn.v1.TreeService/SetNamedTree", request)
-	return decodeNamedTree(response.Message(1)), err
+	return s.decodeNamedTree(response.Message(1)), err
 }
 
 // earlierEntries returns the bases for deltas. If they cannot be read, whole files are sent.

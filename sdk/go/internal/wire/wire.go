@@ -97,3 +97,13 @@ func (f Fields) Messages(number protowire.Number) (all []Fields) {
 	}
 	return all
 }
+
+// Texts returns the values of a repeated string.
+func (f Fields) Texts(number protowire.Number) (all []string) {
+	for _, each := range f {
+		if each.number == number {
+			all = append(all, string(each.bytes))
+		}
+	}
+	return all
+}

@@ -1,0 +1,119 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/lumeofs/lumeofs-go-sdk/cas"
+)
+
+// entries describe a directory as sdk/checkout-cases.json does.
+type entries map[string]string
+
+func (e entries) create(t *testing.T) string {
+	directory := t.TempDir()
+	for name, entry := range e {
+		name = filepath.Join(directory, name)
+		check(os.MkdirAll(filepath.Dir(name), 0o755))
+		switch {
+		case entry == "directory":
+			check(os.Mkdir(name, 0o755))
+		case strings.HasPrefix(entry, "-> "):
+			check(os.Symlink(entry[3:], name))
+		default:
+			check(os.WriteFile(name, []byte(entry[4:]), 0o600))
+			check(os.Chmod(name, fs.FileMode(must(strconv.ParseUint(entry[:3], 8, 32)))))
+		}
+	}
+	return directory
+}
+
+func entriesOf(directory string) entries {
+	found := entries{}
+	check(filepath.Walk(directory, func(path string, info fs.FileInfo, err error) error {
+		switch name := must(filepath.Rel(directory, path)); {
+		case must(info, err).Mode().IsRegular():
+			found[name] = fmt.Sprintf("%o %s", info.Mode().Perm(), must(os.ReadFile(path)))
+		case !info.IsDir():
+			found[name] = "-> " + must(os.Readlink(path))
+		case len(must(os.ReadDir(path))) == 0:
+			found[name] = "directory"
+		}
+		return nil
+	}))
+	return found
+}
+
+func requestAsAdmin(t *testing.T, method, path string, body []byte) {
+	request := must(http.NewRequest(method, os.Getenv("CAIRN_SERVER")+path, bytes.NewReader(body)))
+	request.SetBasicAuth("root", os.Getenv("CAIRN_PASSWORD"))
+	request.Header.Set("Content-Type", "application/json")
+	response := must(http.DefaultClient.Do(request))
+	defer response.Body.Close()
+	equal(t, response.StatusCode/100, 2)
+}
+
+func TestSharedCheckouts(t *testing.T) {
+	var cases struct {
+		Checkouts []struct {
+			Name, Lost, Warning                  string
+			Previous, Tree, Before, After        entries
+			SyncIgnore, Skipped, Ignore          []string
+			Force, Delete, DeleteExcluded, Fails bool
+		}
+	}
+	check(json.Unmarshal(must(os.ReadFile("checkout-cases.json")), &cases))
+	writer := connect(t)
+	for _, c := range cases.Checkouts {
+		t.Run(c.Name, func(t *testing.T) {
+			reader, name := cas.New(writer.files), c.Name
+			if c.Lost != "" {
+				name = ""
+			}
+			tree := must(writer.Sync(ctx, c.Tree.create(t), cas.SyncOptions{Name: name, Ignore: c.SyncIgnore}))
+			if c.Skipped != nil {
+				omissions := map[string]any{"paths": c.Skipped, "incomplete": true}
+				version := must(json.Marshal(map[string]any{"name": name, "tree": tree.Hash[:], "omissions": omissions}))
+				requestAsAdmin(t, "POST", "/cairn.v1.TreeService/SetNamedTree", version)
+			}
+			if lost := cas.Sum([]byte(c.Lost)); c.Lost != "" {
+				requestAsAdmin(t, "DELETE", fmt.Sprintf("/blobs/%x", lost.Hash[:]), nil)
+			} else {
+				tree = must(reader.FindTree(ctx, name))
+				defer requestAsAdmin(t, "POST", "/cairn.v1.TreeService/DeleteNamedTree", fmt.Appendf(nil, `{"name":%q}`, name))
+			}
+			hasWarned := false
+			options := cas.CheckoutOptions{Overwrite: c.Force, Delete: c.Delete, DeleteExcluded: c.DeleteExcluded, Ignore: c.Ignore}
+			options.OnWarning = func(message string) {
+				hasWarned = true
+				equal(t, strings.Contains(message, c.Warning), true)
+			}
+			if c.Previous != nil {
+				options.Previous = must(writer.Sync(ctx, c.Previous.create(t), cas.SyncOptions{})).Hash
+			}
+			directory := c.Before.create(t)
+			if err := reader.Checkout(ctx, tree.Hash, directory, options); (err != nil) != c.Fails {
+				t.Error("got the error", err)
+			}
+			equal(t, entriesOf(directory), c.After)
+			equal(t, hasWarned, c.Warning != "")
+		})
+	}
+}
+
+func TestKeepsWhatAFunctionExcluded(t *testing.T) {
+	f, before := connect(t), entries{"a": "644 a", "Gr\xfc\xdfe/b": "644 b"}
+	directory := before.create(t)
+	tree := must(f.Sync(ctx, directory, cas.SyncOptions{Name: "function", Exclude: func(name string) bool { return name != "a" }}))
+	defer requestAsAdmin(t, "POST", "/cairn.v1.TreeService/DeleteNamedTree", []byte(`{"name":"function"}`))
+	check(cas.New(f.files).CheckoutVersion(ctx, tree, directory, cas.CheckoutOptions{Delete: true}))
+	equal(t, entriesOf(directory), before)
+}
