@@ -28,6 +28,7 @@ from .formats.tree_entry import TreeEntry
 from .links import Link
 from .shapes import FileEntry, FileInfo
 from .trees.names import NamedTree
+from .trees.omissions import Omissions
 from .upload_session import AsyncUploadSession
 
 __all__ = [
@@ -53,6 +54,7 @@ __all__ = [
     "NetworkError",
     "NoAvailableNode",
     "NodeNotFound",
+    "Omissions",
     "PermissionDenied",
     "RaftError",
     "ReplicationFailed",

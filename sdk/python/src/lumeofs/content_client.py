@@ -20,9 +20,10 @@ from .formats.protobuf import field
 from .formats.tree_entry import TreeEntry
 from .links import Link, create_link
 from .rpc import paged
-from .trees.checkout import write_tree
-from .trees.destination import Destination
+from .trees.checkout import check_out
+from .trees.checkout_plan import CheckoutOptions
 from .trees.names import NamedTree, iter_tree_versions, iter_trees, root_of
+from .trees.patterns import Patterns
 from .trees.reader import TreeReader
 from .trees.scan import scan
 from .trees.sync import store_tree
@@ -88,32 +89,51 @@ class ContentClient:
         name: str | None = None,
         like: Digest | str | None = None,
         exclude: Callable[[str], bool] | None = None,
+        ignore: Iterable[str] = (),
         times: bool = False,
     ) -> Digest:
         """
         Stores a directory as a tree, and as the next version of `name`. Returns the tree's digest.
 
         A large file is sent as its changes since the tree `like`, which defaults to `name`. `exclude` gets each
-        relative path, and skips it by returning True. `times` records modification times.
+        relative path, and skips it by returning True. `ignore` skips what matches these .gitignore patterns. `times`
+        records modification times.
         """
         if name is not None and ("@" in check_text(name, "name") or is_digest(name)):
             raise wrong_argument("name", "must not contain '@' or look like a digest")
         if exclude is not None and not callable(exclude):
-            raise wrong_argument("exclude", "must be a function, such as `lambda path: path in ('.git', 'build')`")
-        entries = await self._calls.wire.offload(lambda: scan(Path(directory), exclude, times))
-        return await store_tree(self._calls, Path(directory), entries, name, like)
+            raise wrong_argument("exclude", "must be a function of the path; for patterns, use `ignore`")
+        patterns = Patterns(ignore)
+        entries, omissions = await self._calls.wire.offload(lambda: scan(Path(directory), exclude, patterns, times))
+        return await store_tree(self._calls, Path(directory), entries, omissions, name, like)
 
     async def checkout(
-        self, tree: Digest | str, directory: str | os.PathLike[str], *, force: bool = False
+        self,
+        tree: Digest | str,
+        directory: str | os.PathLike[str],
+        *,
+        previous: Digest | str | None = None,
+        force: bool = False,
+        delete: bool = False,
+        delete_excluded: bool = False,
+        ignore: Iterable[str] = (),
     ) -> list[str]:
         """
-        Writes the entries of a tree that the directory lacks, and returns their paths. Other paths are kept.
+        Writes the entries of a tree that the directory lacks, and returns their paths.
 
-        If something else is in an entry's place, raises `FileAlreadyExists` before it writes anything. `force` replaces
-        that, unless it is a directory with contents.
+        It replaces what still matches `previous`, the tree that the directory was last checked out from or synced to.
+        If anything else is in an entry's place, it raises `FileAlreadyExists` before it writes. `force` replaces that,
+        but a directory with contents only together with `delete`.
+
+        `delete` removes the paths that the tree lacks, once all of it has been written. What the sync of either named
+        version left out stays, unless `delete_excluded` is set. What matches a pattern in `ignore` is never touched.
         """
-        entries = [entry async for entry in self.iter_tree(tree)]
-        return await write_tree(self._calls, entries, Destination(Path(directory), force))
+        for name, flag in (("delete", delete), ("delete_excluded", delete_excluded)):
+            # A value such as "false" must not destroy files.
+            if not isinstance(flag, bool):
+                raise wrong_argument(name, "must be True or False")
+        options = CheckoutOptions(force, delete, delete_excluded, Patterns(ignore))
+        return await check_out(self._calls, tree, previous, Path(directory), options)
 
     async def iter_tree(self, tree: Digest | str, directory: str = "") -> AsyncGenerator[TreeEntry, None]:
         """Yields the files, links and empty directories below a directory of a tree, sorted by path."""

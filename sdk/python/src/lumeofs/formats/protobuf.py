@@ -53,6 +53,12 @@ class Message:
         except UnicodeDecodeError as error:
             raise _malformed() from error
 
+    def texts(self, number: int) -> list[str]:
+        try:
+            return [data.decode() for data in self._strings.get(number, [])]
+        except UnicodeDecodeError as error:
+            raise _malformed() from error
+
     def message(self, number: int) -> Message:
         return Message(self.data(number))
 

@@ -1,50 +1,74 @@
-"""Writes a tree to a directory. The whole tree is validated, and compared with the directory, before the first write."""
+"""
+Writes a tree to a directory, as docs/reference/checkout.md defines it.
+
+The whole tree is validated, and compared with the directory, before the first write. Nothing is deleted before the last.
+"""
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
+from pathlib import Path
 
 from ..blobs.lookup import is_small
+from ..blobs.node_cache import NodeCache
 from ..blobs.read import read_blobs, stream_blob
 from ..calls import Calls
-from ..errors import FileAlreadyExists
+from ..formats.digest import Digest
 from ..formats.tree_entry import TreeEntry
-from .destination import Destination
+from .checkout_plan import CheckoutOptions, CheckoutPlan
+from .destination import Destination, Write
+from .names import resolve_tree
+from .omissions import NO_OMISSIONS, Omissions
+from .reader import TreeReader
 
 
-async def write_tree(calls: Calls, entries: Sequence[TreeEntry], destination: Destination) -> list[str]:
+async def check_out(
+    calls: Calls, tree: Digest | str, previous: Digest | str | None, directory: Path, options: CheckoutOptions
+) -> list[str]:
     """Returns the paths that it wrote."""
     offload = calls.wire.offload
-    wanted = await offload(lambda: _plan(entries, destination))
-    await offload(lambda: destination.root.mkdir(parents=True, exist_ok=True))
-    small = read_blobs(calls, [entry.digest for entry in wanted if entry.digest and is_small(entry.digest)])
+    entries, omissions = await _read_tree(calls, tree)
+    earlier, earlier_omissions = ([], NO_OMISSIONS) if previous is None else await _read_tree(calls, previous)
+    if omissions.incomplete:
+        logging.getLogger(__name__).warning("%s is incomplete: its sync could not store every entry", tree)
+    destination = Destination(directory, options.force)
+    plan = CheckoutPlan(destination, options, earlier, (omissions, earlier_omissions))
+    await offload(lambda: plan.compare(entries))
+    await offload(lambda: directory.mkdir(parents=True, exist_ok=True))
     try:
-        for entry in wanted:
-            if entry.digest is None or is_small(entry.digest):
-                await offload(partial(destination.write, entry, await small.__anext__() if entry.digest else b""))
+        await _write_all(calls, plan.writes, destination)
+        await offload(plan.finish)
+    except BaseException:
+        for temporary in plan.staged.values():
+            with suppress(OSError):
+                destination.remove_all(temporary)
+        raise
+    return [write.entry.path for write in plan.writes]
+
+
+async def _read_tree(calls: Calls, tree: Digest | str) -> tuple[list[TreeEntry], Omissions]:
+    root, omissions = await resolve_tree(calls, tree)
+    return [entry async for entry in TreeReader(NodeCache(calls), root).entries()], omissions
+
+
+async def _write_all(calls: Calls, writes: Sequence[Write], destination: Destination) -> None:
+    offload = calls.wire.offload
+    digests = [write.entry.digest for write in writes]
+    small = read_blobs(calls, [digest for digest in digests if digest and is_small(digest)])
+    try:
+        for write, digest in zip(writes, digests):
+            if digest is None or is_small(digest):
+                await offload(partial(destination.write, write, await small.__anext__() if digest else b""))
                 continue
-            pieces = stream_blob(calls, entry.digest)
+            pieces = stream_blob(calls, digest)
             try:
-                with destination.create_file(entry) as file:
+                with destination.create_file(write) as file:
                     async for piece in pieces:
                         await offload(partial(file.write, piece))
             finally:
                 await pieces.aclose()
     finally:
         await small.aclose()
-    await offload(lambda: list(map(destination.set_time, entries)))
-    return [entry.path for entry in wanted]
-
-
-def _plan(entries: Sequence[TreeEntry], destination: Destination) -> list[TreeEntry]:
-    wanted = []
-    for entry in entries:
-        state = destination.compare(entry)
-        if state == "conflict":
-            remedy = "remove that directory" if destination.force else "pass force=True to replace it"
-            message = f"something else is in the place of {entry.path!r}, so nothing was written: {remedy}"
-            raise FileAlreadyExists(message, None, {"path": entry.path})
-        if state == "write":
-            wanted.append(entry)
-    return wanted

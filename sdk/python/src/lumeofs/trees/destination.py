@@ -12,60 +12,80 @@ import secrets
 import stat
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
-from typing import BinaryIO, Literal
+from posixpath import join
+from typing import BinaryIO, NamedTuple
 
 from ..formats.tree_entry import TreeEntry
+from .permissions import inherit_permissions, mode_of
 from .scan import read_entry
+
+
+class Write(NamedTuple):
+    entry: TreeEntry
+    location: str
+    """The entry's path, unless it is staged."""
+    replaces: os.stat_result | None
+
+
+def temporary_name() -> str:
+    return f".cairn-{secrets.token_hex(16)}.part"
 
 
 @dataclass(frozen=True)
 class Destination:
     root: Path
     force: bool
-    """Allows replacing whatever is in the way, except a directory that is not empty."""
+    """Allows replacing a file or link that has changed since it was compared."""
 
-    def compare(self, entry: TreeEntry) -> Literal["current", "write", "conflict"]:
-        """Changes nothing."""
-        try:
-            with self._parent(entry, create=False) as (parent, name):
-                found = read_entry(entry.path, name, dir_fd=parent, times=entry.modified_at_ms is not None)
-                # `set_time` corrects a file in place, unless it has other names, which may be outside the directory.
-                if found is not None and os.lstat(name, dir_fd=parent).st_nlink == 1:
-                    found = replace(found, modified_at_ms=entry.modified_at_ms)
-        except FileNotFoundError:
-            return "write"
-        except NotADirectoryError:
-            found = None
-        if found == entry:
-            return "current"
-        is_occupied = found is not None and found.kind == "directory" and os.listdir(self.root / entry.path)
-        return "write" if self.force and not is_occupied else "conflict"
+    def status(self, path: str) -> os.stat_result | None:
+        with suppress(FileNotFoundError, NotADirectoryError), self._parent(path) as (parent, name):
+            return _status(parent, name)
+        return None
 
-    def write(self, entry: TreeEntry, content: bytes = b"") -> None:
-        if entry.digest is not None:
-            with self.create_file(entry) as file:
+    def is_directory(self, path: str) -> bool:
+        status = self.status(path)
+        return status is not None and stat.S_ISDIR(status.st_mode)
+
+    def read(self, path: str, *, times: bool = False) -> TreeEntry | None:
+        with self._parent(path) as (parent, name):
+            return read_entry(path, name, dir_fd=parent, times=times)
+
+    def children(self, directory: str) -> set[str]:
+        with self._parent(join(directory, "")) as (descriptor, _):
+            return {join(directory, name) for name in os.listdir(descriptor)}
+
+    def extras(self, directory: str, wanted: set[str]) -> list[str]:
+        """The children that are not wanted. A case-insensitive file system may list a wanted one in another spelling."""
+        listed = self.children(directory)
+        respelled = {status.st_ino for status in map(self.status, wanted - listed) if status}
+        return [
+            path for path in sorted(listed - wanted) if (found := self.status(path)) and found.st_ino not in respelled
+        ]
+
+    def write(self, write: Write, content: bytes = b"") -> None:
+        if write.entry.digest is not None:
+            with self.create_file(write) as file:
                 file.write(content)
-            return
-        with self._parent(entry, create=True) as (parent, name):
-            if entry.target is None:
-                self._make_directory(parent, name)
-            elif not self.force:
-                os.symlink(entry.target, name, dir_fd=parent)
-            else:
-                with self._staged(parent, name) as temporary:
-                    os.symlink(entry.target, temporary, dir_fd=parent)
+        elif write.entry.target is not None:
+            with self._temporary(write) as (parent, temporary):
+                os.symlink(write.entry.target, temporary, dir_fd=parent)
+        else:
+            with self._parent(write.location, create=True) as (parent, name):
+                _make_directory(parent, name)
 
     @contextmanager
-    def create_file(self, entry: TreeEntry) -> Iterator[BinaryIO]:
+    def create_file(self, write: Write) -> Iterator[BinaryIO]:
         """The file appears if the block ends without an exception."""
-        mode = (0o777 if entry.executable else 0o666) & (0o555 if entry.readonly else 0o777)
-        with self._parent(entry, create=True) as (parent, name), self._staged(parent, name) as temporary:
+        mode = mode_of(write.entry) & (0o777 if write.replaces is None else 0o700)
+        with self._temporary(write) as (parent, temporary):
             descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode, dir_fd=parent)
             with open(descriptor, "wb") as file:
                 yield file
-                if _type_of(parent, name) is not None:
+                if write.replaces is not None:
+                    inherit_permissions(descriptor, write.entry, write.replaces)
+                if write.replaces is not None or write.location != write.entry.path:
                     # A power failure must not replace the old content with an incomplete file.
                     file.flush()
                     os.fsync(descriptor)
@@ -73,50 +93,66 @@ class Destination:
     def set_time(self, entry: TreeEntry) -> None:
         if entry.modified_at_ms is not None:
             time = entry.modified_at_ms * 10**6
-            with self._parent(entry, create=False) as (parent, name):
+            with self._parent(entry.path) as (parent, name):
                 if os.lstat(name, dir_fd=parent).st_nlink == 1:
                     os.utime(name, ns=(time, time), dir_fd=parent, follow_symlinks=False)
 
-    @contextmanager
-    def _staged(self, parent: int, name: str) -> Iterator[str]:
-        temporary = f".cairn-{secrets.token_hex(8)}"
-        try:
-            yield temporary
-            existing = _type_of(parent, name)
-            if existing is not None and not self.force:
-                raise FileExistsError(f"{name!r} was created during the checkout")
-            if existing == stat.S_IFDIR:
-                os.rmdir(name, dir_fd=parent)
-            os.replace(temporary, name, src_dir_fd=parent, dst_dir_fd=parent)
-        except BaseException:
-            with suppress(FileNotFoundError):
-                os.unlink(temporary, dir_fd=parent)
-            raise
+    def rename(self, path: str, new_name: str) -> None:
+        with self._parent(path) as (parent, name):
+            os.rename(name, new_name, src_dir_fd=parent, dst_dir_fd=parent)
+
+    def remove(self, path: str) -> None:
+        """Removes a file, a link or an empty directory."""
+        with self._parent(path) as (parent, name):
+            (os.rmdir if self.is_directory(path) else os.unlink)(name, dir_fd=parent)
+
+    def remove_all(self, path: str) -> None:
+        if self.is_directory(path):
+            for child in self.children(path):
+                self.remove_all(child)
+        self.remove(path)
 
     @contextmanager
-    def _parent(self, entry: TreeEntry, *, create: bool) -> Iterator[tuple[int, str]]:
-        *directories, last = entry.path.split("/")
+    def _temporary(self, write: Write) -> Iterator[tuple[int, str]]:
+        temporary = temporary_name()
+        with self._parent(write.location, create=True) as (parent, name):
+            try:
+                yield parent, temporary
+                if not self.force and _stamp(_status(parent, name)) not in (None, _stamp(write.replaces)):
+                    raise FileExistsError(f"{write.entry.path!r} was created or modified during the checkout")
+                os.replace(temporary, name, src_dir_fd=parent, dst_dir_fd=parent)
+            except BaseException:
+                with suppress(FileNotFoundError):
+                    os.unlink(temporary, dir_fd=parent)
+                raise
+
+    @contextmanager
+    def _parent(self, path: str, *, create: bool = False) -> Iterator[tuple[int, str]]:
+        *directories, last = path.split("/")
         current = os.open(self.root, os.O_RDONLY | os.O_DIRECTORY)
         try:
             for name in directories:
                 if create:
-                    self._make_directory(current, name)
+                    _make_directory(current, name)
                 outer, current = current, os.open(name, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=current)
                 os.close(outer)
             yield current, last
         finally:
             os.close(current)
 
-    def _make_directory(self, parent: int, name: str) -> None:
-        existing = _type_of(parent, name)
-        if existing != stat.S_IFDIR:
-            if existing is not None and self.force:
-                os.unlink(name, dir_fd=parent)
-            os.mkdir(name, dir_fd=parent)
+
+def _make_directory(parent: int, name: str) -> None:
+    status = _status(parent, name)
+    if status is None or not stat.S_ISDIR(status.st_mode):
+        os.mkdir(name, dir_fd=parent)
 
 
-def _type_of(parent: int, name: str) -> int | None:
+def _status(parent: int, name: str) -> os.stat_result | None:
     try:
-        return stat.S_IFMT(os.lstat(name, dir_fd=parent).st_mode)
+        return os.lstat(name, dir_fd=parent)
     except FileNotFoundError:
         return None
+
+
+def _stamp(status: os.stat_result | None) -> tuple[int, int, int] | None:
+    return None if status is None else (status.st_ino, status.st_size, status.st_mtime_ns)

@@ -12,6 +12,7 @@ from ..formats.digest import Digest, hash_of, is_digest
 from ..formats.protobuf import Message, field
 from ..limits import LIST_PAGE
 from ..rpc import paged, unary
+from .omissions import NO_OMISSIONS, Omissions, decode_omissions
 
 
 @dataclass(frozen=True)
@@ -24,6 +25,7 @@ class NamedTree:
     stored_at: datetime
     entry_count: int
     file_bytes: int
+    omissions: Omissions = NO_OMISSIONS
 
 
 async def get_named_tree(calls: Calls, name: object) -> NamedTree:
@@ -31,7 +33,15 @@ async def get_named_tree(calls: Calls, name: object) -> NamedTree:
 
 
 async def root_of(calls: Calls, tree: Digest | str) -> bytes:
-    return hash_of(tree if is_digest(tree) else (await get_named_tree(calls, tree)).tree)
+    return (await resolve_tree(calls, tree))[0]
+
+
+async def resolve_tree(calls: Calls, tree: Digest | str) -> tuple[bytes, Omissions]:
+    """Returns the hash of the root, and for a name what its version left out."""
+    if is_digest(tree):
+        return hash_of(tree), NO_OMISSIONS
+    named = await get_named_tree(calls, tree)
+    return hash_of(named.tree), named.omissions
 
 
 async def iter_trees(calls: Calls) -> AsyncGenerator[NamedTree, None]:
@@ -46,4 +56,5 @@ async def iter_tree_versions(calls: Calls, name: str) -> AsyncGenerator[NamedTre
 
 def _decode(item: Message) -> NamedTree:
     tree, stored_at = f"blake3:{item.data(3).hex()}", datetime.fromtimestamp(item.integer(4) / 1000, timezone.utc)
-    return NamedTree(item.text(1), item.integer(2), tree, stored_at, item.integer(6), item.integer(7))
+    omissions = decode_omissions(item.message(8))
+    return NamedTree(item.text(1), item.integer(2), tree, stored_at, item.integer(6), item.integer(7), omissions)

@@ -13,15 +13,25 @@ from ..errors import InvalidParameter
 from ..formats.digest import Digest
 from ..formats.tree_entry import TreeEntry
 from ..limits import PIECE_BYTES, TREE_TIME_MS_MAX, TREE_TIME_MS_MIN
+from .omissions import Omissions
+from .patterns import Patterns
 
 
-def scan(root: Path, exclude: Callable[[str], bool] | None, times: bool) -> list[TreeEntry]:
-    """Returns the entries sorted by path."""
-    entries = []
+def scan(
+    root: Path, exclude: Callable[[str], bool] | None, ignore: Patterns, times: bool
+) -> tuple[list[TreeEntry], Omissions]:
+    """Returns the entries sorted by path, and what was left out."""
+    entries, excluded = [], []
     pending = [""]
     while pending:
         prefix = pending.pop()
-        paths = [prefix + name for name in os.listdir(root / prefix) if exclude is None or not exclude(prefix + name)]
+        paths = []
+        for child in list(os.scandir(root / prefix)):
+            path = prefix + child.name
+            if exclude is not None and exclude(path):
+                excluded.append(path)
+            elif not ignore.match(path, child.is_dir(follow_symlinks=False)):
+                paths.append(path)
         if prefix and not paths:
             entries.append(TreeEntry(prefix[:-1]))
         for path in paths:
@@ -32,7 +42,7 @@ def scan(root: Path, exclude: Callable[[str], bool] | None, times: bool) -> list
                 pending.append(f"{path}/")
             else:
                 entries.append(entry)
-    return sorted(entries, key=lambda entry: entry.path)
+    return sorted(entries, key=lambda entry: entry.path), Omissions(ignore.lines, tuple(excluded))
 
 
 def read_entry(path: str, location: str, *, dir_fd: int | None = None, times: bool = False) -> TreeEntry | None:

@@ -24,11 +24,17 @@ from ..formats.tree_nodes import build_tree
 from ..limits import SYNC_ROUNDS_MAX
 from ..rpc import hold, unary
 from .names import root_of
+from .omissions import Omissions, encode_omissions
 from .reader import TreeReader
 
 
 async def store_tree(
-    calls: Calls, directory: Path, entries: Sequence[TreeEntry], name: str | None, like: Digest | str | None
+    calls: Calls,
+    directory: Path,
+    entries: Sequence[TreeEntry],
+    omissions: Omissions,
+    name: str | None,
+    like: Digest | str | None,
 ) -> Digest:
     root, nodes = await calls.wire.offload(lambda: build_tree(entries))
     sources: dict[Digest, bytes | Path] = {entry.digest: directory / entry.path for entry in entries if entry.digest}
@@ -42,6 +48,7 @@ async def store_tree(
             await put_missing(calls, stage, bases)
         return root
     request = field(1, name) + field(2, root.hash) + field(3, socket.gethostname())
+    request += field(5, encode_omissions(omissions))
     rounds = 0
     while True:
         async with hold(calls):

@@ -1,0 +1,56 @@
+"""What a sync left out of a named version (`TreeOmissions` in tree_service.proto)."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from ..formats.protobuf import Message, field
+from ..limits import TREE_OMISSION_OVERHEAD_BYTES, TREE_OMISSIONS_BYTES_MAX
+from .patterns import Patterns
+
+
+@dataclass(frozen=True)
+class Omissions:
+    patterns: tuple[str, ...] = ()
+    """Exclude patterns, as in a .gitignore file."""
+    paths: tuple[str, ...] = ()
+    """Further paths that were left out, with everything below them."""
+    incomplete: bool = False
+    """The sync could not store an entry that it did not exclude."""
+
+
+NO_OMISSIONS = Omissions()
+
+
+def encode_omissions(omissions: Omissions) -> bytes:
+    """Drops the paths, and then the patterns, that exceed the limit of a version."""
+    fields, size = [], 0
+    for number, texts in ((1, omissions.patterns), (2, omissions.paths)):
+        for text in texts:
+            data = _replace_invalid(text).encode()
+            size += len(data) + TREE_OMISSION_OVERHEAD_BYTES
+            if size <= TREE_OMISSIONS_BYTES_MAX:
+                fields.append(field(number, data))
+    return b"".join(fields) + field(3, omissions.incomplete)
+
+
+def decode_omissions(message: Message) -> Omissions:
+    return Omissions(tuple(message.texts(1)), tuple(message.texts(2)), bool(message.integer(3)))
+
+
+def matcher_of(omissions: Omissions) -> Callable[[str, bool], bool]:
+    """The function takes a path, and whether it is a directory."""
+    patterns = Patterns(omissions.patterns)
+    prefixes = tuple(f"{_replace_invalid(path)}/" for path in omissions.paths)
+
+    def match(path: str, is_directory: bool) -> bool:
+        return f"{_replace_invalid(path)}/".startswith(prefixes) or patterns.match(path, is_directory)
+
+    return match
+
+
+def _replace_invalid(path: str) -> str:
+    """A run of bytes that are not UTF-8 becomes one U+FFFD, because decoders differ in how many they write."""
+    return re.sub(r"[\udc80-\udcff\ufffd]+", "\ufffd", path)

@@ -1,0 +1,75 @@
+"""sdk/checkout-cases.json: every client leaves a directory in the same state."""
+
+import json
+import os
+from base64 import b64encode
+from contextlib import nullcontext
+from pathlib import Path
+
+import httpx
+import pytest
+from lumeofs import Digest, LumeoFSError
+from lumeofs.trees.patterns import Patterns
+
+CASES = json.loads((Path(__file__).parents[4] / "sdk/checkout-cases.json").read_bytes())
+
+
+def create(root, entries):
+    for name, entry in entries.items():
+        path = root / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        if entry == "directory":
+            path.mkdir()
+        elif entry.startswith("-> "):
+            path.symlink_to(entry[3:])
+        else:
+            path.write_text(entry[4:])
+            path.chmod(int(entry[:3], 8))
+    return root
+
+
+def describe(path):
+    if path.is_symlink():
+        return f"-> {os.readlink(path)}"
+    if path.is_dir():
+        return None if os.listdir(path) else "directory"
+    return f"{path.stat().st_mode & 0o777:o} {path.read_text()}"
+
+
+@pytest.mark.parametrize("case", CASES["patterns"], ids=lambda case: str(case["patterns"]))
+def test_patterns(case):
+    patterns, paths = Patterns(case["patterns"]), case["excluded"] + case["included"]
+    assert [path for path in paths if patterns.match(path.rstrip("/"), path.endswith("/"))] == case["excluded"]
+
+
+@pytest.mark.parametrize("case", CASES["checkouts"], ids=lambda case: case["name"])
+def test_checkout(client, server, tmp_path, caplog, case):
+    def request(method, path, body=None):
+        headers = {"authorization": f"Bearer {server.token}"}
+        httpx.request(
+            method, server.url + path, json=body, headers=headers, timeout=240, trust_env=False
+        ).raise_for_status()
+
+    name = None if "lost" in case else case["name"]
+    tree = client.sync(create(tmp_path / "tree", case["tree"]), name=name, ignore=case.get("syncIgnore", ()))
+    if "lost" in case:
+        request("DELETE", f"/blobs/{Digest.of(case['lost'].encode()).hash.hex()}")
+    if "skipped" in case:
+        omissions = {"paths": case["skipped"], "incomplete": True}
+        version = {"name": name, "tree": b64encode(tree.hash).decode(), "omissions": omissions}
+        request("POST", "/cairn.v1.TreeService/SetNamedTree", version)
+    previous = client.sync(create(tmp_path / "previous", case["previous"])) if "previous" in case else None
+    root = create(tmp_path / "directory", case["before"])
+    options = {key: case[key] for key in ("force", "delete", "ignore") if key in case}
+    with pytest.raises(LumeoFSError) if "fails" in case else nullcontext():
+        client.checkout(name or tree, root, previous=previous, delete_excluded="deleteExcluded" in case, **options)
+    assert {str(path.relative_to(root)): describe(path) for path in root.rglob("*") if describe(path)} == case["after"]
+    assert len(caplog.messages) == ("warning" in case)
+    assert case.get("warning", "") in caplog.text
+
+
+def test_keeps_what_a_function_excluded(client, tmp_path):
+    create(tmp_path, {"a": "644 a", "Gr\udcfc\udcdfe/b": "644 b"})
+    client.sync(tmp_path, name="by function", exclude=lambda path: path != "a")
+    client.checkout("by function", tmp_path, delete=True)
+    assert len(os.listdir(tmp_path)) == 2
