@@ -7,7 +7,7 @@ from collections.abc import AsyncGenerator, Sequence
 from types import TracebackType
 from typing import TYPE_CHECKING, cast
 
-from .arguments import check_text
+from .arguments import check_text, wrong_argument
 from .batch import DownloadedFile, download_batch, upload_batch
 from .calls import Calls, data_of, is_conflict, path_of
 from .config import ClientConfig
@@ -74,6 +74,8 @@ class AsyncClient(ContentClient):
                     delta=delta,
                 )
         whole = whole_part(content, self._calls.wire)
+        if whole is not None and size not in (None, whole.size):
+            raise wrong_argument("size", f"is {size}, but the content has {whole.size} bytes")
         if whole is not None and delta and if_exists == "version":
             file_id = await upload_changes(self._calls, file_name, whole, content_type)
             if file_id is not None:
@@ -83,7 +85,7 @@ class AsyncClient(ContentClient):
         if whole is not None:
             size = whole.size
         if size is None:
-            [result] = await self.upload_batch([(file_name, content)], if_exists=if_exists)
+            [result] = await upload_batch(self._calls, [(file_name, content)], if_exists, content_type)
             if isinstance(result, LumeoFSError):
                 raise result
             return result

@@ -35,7 +35,10 @@ class DownloadedFile:
 
 
 async def upload_batch(
-    calls: Calls, files: Sequence[tuple[str, Content | os.PathLike[str]]], if_exists: str
+    calls: Calls,
+    files: Sequence[tuple[str, Content | os.PathLike[str]]],
+    if_exists: str,
+    content_type: str | None = None,
 ) -> list[str | LumeoFSError]:
     """Returns each file's id or error, in order."""
     _check_count(len(files))
@@ -48,7 +51,7 @@ async def upload_batch(
         elif not os.access(content, os.R_OK):
             raise wrong_argument("content", f"cannot be read: {os.fspath(content)!r}")
     boundary = uuid.uuid4().hex
-    heads = [_head(boundary, name) for name, _ in files]
+    heads = [_head(boundary, name, content_type or "application/octet-stream") for name, _ in files]
 
     async def form() -> AsyncGenerator[bytes, None]:
         for head, (_, content) in zip(heads, files):
@@ -175,7 +178,9 @@ class _Parts:
         raise NetworkError("the batch response was interrupted")
 
 
-def _head(boundary: str, name: str) -> bytes:
+def _head(boundary: str, name: str, content_type: str) -> bytes:
+    if not check_text(content_type, "content_type").isprintable():
+        raise wrong_argument("content_type", "must not contain control characters")
     if "\r" in name or "\n" in name:
         raise InvalidParameter("a form cannot carry a name with line breaks: upload this file separately")
     if re.search(r"[\x00-\x1f\x7f]", name):
@@ -186,7 +191,7 @@ def _head(boundary: str, name: str) -> bytes:
     lines = [
         f"--{boundary}",
         f'Content-Disposition: form-data; name="file"; {parameter}',
-        "Content-Type: application/octet-stream",
+        f"Content-Type: {content_type}",
         # Signals that `%22` in the name is literal, not a browser's escape for a quote.
         "Content-Transfer-Encoding: binary",
     ]

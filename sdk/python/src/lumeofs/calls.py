@@ -30,6 +30,7 @@ from .errors import (
     Timeout,
     error_of_code,
     error_of_name,
+    with_reason,
 )
 from .limits import ANSWER_BYTES_MAX, PAUSE_SECONDS_MAX
 from .wire import Answer, Body, Request, Wire
@@ -229,13 +230,13 @@ async def text_of(response: Answer) -> bytes:
 
 
 async def _refusal(response: Answer) -> LumeoFSError:
-    status = response.status
+    status, reason = response.status, response.headers.get("cairn-error-reason")
     try:
         body = json.loads(await text_of(response))
         if isinstance(body["code"], str):
             name = response.headers.get("cairn-error", body["code"])
-            return error_of_name(name, str(body.get("message", name)), status)
-        return error_of(body["code"], str(body["message"]), status, body.get("details"))
+            return with_reason(error_of_name(name, str(body.get("message", name)), status), reason)
+        return with_reason(error_of(body["code"], str(body["message"]), status, body.get("details")), reason)
     except (LumeoFSError, ValueError, KeyError, TypeError):
         return _foreign_errors.get(status, InternalError)(_foreign(status), status)
 

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from typing import ClassVar
 
 
@@ -11,6 +12,8 @@ class LumeoFSError(Exception):
 
     code: ClassVar[int]
     name: ClassVar[str]
+    reason: str | None = None
+    """Distinguishes errors of one class, such as `content_lost`. Most errors have none."""
 
     def __init__(self, message: str, status: int | None = None, details: Mapping[str, str] | None = None) -> None:
         super().__init__(message)
@@ -121,3 +124,21 @@ def error_of_name(name: str, message: str, status: int = 500) -> LumeoFSError:
     """Converts an error of an RPC or of /blobs. `status` applies if the name is unknown."""
     kind, status = _named.get(name, (InternalError, status))
     return kind(message, status, {"code": name})
+
+
+def with_reason(error: LumeoFSError, reason: str | None) -> LumeoFSError:
+    error.reason = reason
+    return error
+
+
+def lost_content(message: str) -> LumeoFSError:
+    return with_reason(StorageError(message), "content_lost")
+
+
+@contextmanager
+def referenced_content() -> Iterator[None]:
+    """Surrounds reads of blobs that a file or tree references. `FileNotFound` would say that they were never written."""
+    try:
+        yield
+    except FileNotFound as error:
+        raise lost_content(f"the content is lost: {error}") from error

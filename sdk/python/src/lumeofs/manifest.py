@@ -15,7 +15,7 @@ from collections.abc import AsyncGenerator, AsyncIterable
 from dataclasses import dataclass
 
 from .calls import Calls, has_lost_server, text_of
-from .errors import LumeoFSError, StorageError
+from .errors import LumeoFSError, StorageError, lost_content
 from .limits import HELD_BACK_BYTES_MAX, MANIFEST_LEVEL_MAX, STANDSTILLS_MAX
 
 WANTS_MANIFEST = {"cairn-want-manifest": "1"}
@@ -129,7 +129,7 @@ async def _node(calls: Calls, hex_hash: str) -> bytes:
             if error.status != 404:
                 raise
             reason = "was the file deleted, or does a proxy not forward /blobs?"
-            raise StorageError(f"the file's manifest blake3:{hex_hash} is missing: {reason}") from error
+            raise lost_content(f"the file's manifest blake3:{hex_hash} is missing: {reason}") from error
         try:
             return await text_of(response)
         except LumeoFSError as error:

@@ -14,7 +14,7 @@ from contextlib import asynccontextmanager
 import zstandard
 
 from .calls import Calls, body_of, text_of
-from .errors import NetworkError, error_of_name
+from .errors import NetworkError, error_of_name, with_reason
 from .formats.protobuf import Message, field
 from .limits import COMPRESS_BYTES_MIN
 from .wire import Answer, Body
@@ -106,7 +106,8 @@ async def _read_last(response: Answer) -> Message:
         end = json.loads(body[at - size : at])
         if "error" in end:
             [name] = end.get("metadata", {}).get("cairn-error", [end["error"]["code"]])
-            raise error_of_name(name, end["error"].get("message", name))
+            [reason] = end.get("metadata", {}).get("cairn-error-reason", [None])
+            raise with_reason(error_of_name(name, end["error"].get("message", name)), reason)
     except (struct.error, ValueError, KeyError, TypeError) as error:
         raise NetworkError("the response is truncated or malformed") from error
     return Message(last)

@@ -4,6 +4,7 @@ import os
 import re
 import subprocess
 
+import fsspec
 import pytest
 from lumeofs import Client, ClientConfig
 from proxy import Proxy
@@ -81,3 +82,8 @@ def options(server, shared_proxy):
 def client(options, proxy):
     with Client(ClientConfig(**options)) as client:
         yield client
+
+
+@pytest.fixture
+def fs(options, proxy):
+    return fsspec.filesystem("cairn", **options)

@@ -46,11 +46,6 @@ class TestAbstractSuite(
         return False
 
 
-@pytest.fixture
-def fs(options, proxy):
-    return fsspec.filesystem("cairn", **options)
-
-
 def test_trees(fs, tmp_path):
     paths = [f"{directory}/{i}.txt" for directory in ("a", "a-b", "a/c", "a0") for i in range(60)]
     for path in paths:

@@ -9,7 +9,7 @@ from urllib.parse import unquote
 from ..blobs.node_cache import NodeCache
 from ..blobs.read import read_blob
 from ..calls import Calls, path_of
-from ..errors import FileNotFound, StorageError
+from ..errors import FileNotFound, StorageError, referenced_content
 from ..formats.digest import Digest, hash_of, is_digest
 from ..formats.tree_entry import TreeEntry
 from ..manifest import children_of
@@ -21,6 +21,10 @@ from ..trees.reader import TreeReader
 Info = dict[str, Any]
 
 
+class _TreeNotFound(FileNotFoundError):
+    """The tree of a path does not exist."""
+
+
 class Catalog:
     """Only nodes are cached. Names are looked up each time, so no listing is stale."""
 
@@ -28,16 +32,18 @@ class Catalog:
         self._calls = calls
         self._nodes = NodeCache(calls)
 
-    async def info(self, path: str) -> Info:
+    async def info(self, path: str, version: int | None = None) -> Info:
         top, _, rest = path.partition("/")
         if path in ("", "files", "trees"):
             return _directory(path)
         if top == "trees":
+            if version is not None:
+                raise ValueError(f"{path}: give the version of a tree in the path, as in trees/NAME@{version}")
             _, entry, stored_at = await self._resolve(path)
             return _tree_info(path, entry, stored_at)
         if top == "files":
             if file := await find_file(self._calls, rest):
-                return _file_info(file)
+                return _file_info(file) if version is None else await self._version(file["file_id"], version)
             if await first_file(self._calls, f"{rest}/"):
                 return _directory(path)
         raise FileNotFoundError(path)
@@ -63,24 +69,32 @@ class Catalog:
         # A file's name is any text. One such as `a/../b` would make a recursive download leave its directory.
         return [info for info in listed if info["name"].rpartition("/")[2] not in ("", ".", "..")]
 
-    async def content(self, path: str) -> Info:
+    async def content(self, path: str, version: int | None = None) -> Info:
         """Returns the info of a file with its `digest` or `manifest`, for `read`."""
-        info = await self.info(path)
+        try:
+            info = await self.info(path, version)
+        except _TreeNotFound as error:
+            # The tree may have been pruned while an array was open. zarr would read a missing file as zeros.
+            raise OSError(str(error)) from error.__cause__
         if info["type"] != "file":
             raise IsADirectoryError(path)
-        if "file_id" in info:
-            details = await self._calls.data("GET", path_of("files", info["file_id"], "info", version=info["version"]))
-            info |= {"manifest": details["manifest"], "content_type": details["content_type"]}
+        if "file_id" in info and version is None:
+            return await self._version(info["file_id"], None) | {"name": info["name"]}
         return info
+
+    async def _version(self, file_id: str, version: int | None) -> Info:
+        details = await self._calls.data("GET", path_of("files", file_id, "info", version=version))
+        return _file_info(details) | {"manifest": details["manifest"], "content_type": details["content_type"]}
 
     async def read(self, info: Info, start: int, end: int) -> bytes:
         end = min(end, info["size"])
         if start >= end:
             return b""
-        if "digest" in info:
-            data = await read_blob(self._calls, Digest(hash_of(info["digest"]), info["size"]), start, end)
-        else:
-            data = await self._read_chunks(hash_of(info["manifest"]), None, start, end)
+        with referenced_content():
+            if "digest" in info:
+                data = await read_blob(self._calls, Digest(hash_of(info["digest"]), info["size"]), start, end)
+            else:
+                data = await self._read_chunks(hash_of(info["manifest"]), None, start, end)
         if len(data) != end - start:
             raise StorageError("the content is shorter than its recorded size")
         return data
@@ -100,16 +114,16 @@ class Catalog:
     async def _resolve(self, path: str) -> tuple[TreeReader, TreeEntry, datetime]:
         tree, _, inner = path.removeprefix("trees/").partition("/")
         tree, stored_at = unquote(tree), datetime.fromtimestamp(0, timezone.utc)
-        if not is_digest(tree):
-            try:
+        root, is_named = tree, not is_digest(tree)
+        try:
+            if is_named:
                 named = await get_named_tree(self._calls, tree)
-            except FileNotFound as error:
-                if not inner or "@" in tree:
-                    raise
-                raise FileNotFoundError(f"{path}: {error} (write a slash in a tree's name as %2F)") from error
-            tree, stored_at = named.tree, named.stored_at
-        reader = TreeReader(self._nodes, hash_of(tree))
-        entry = await reader.resolve(inner)
+                root, stored_at = named.tree, named.stored_at
+            reader = TreeReader(self._nodes, hash_of(root), is_named=is_named)
+            entry = await reader.resolve(inner)
+        except FileNotFound as error:
+            advice = " (write a slash in a tree's name as %2F)" if is_named and inner and "@" not in tree else ""
+            raise _TreeNotFound(f"{path}: {error}{advice}") from error
         if entry is None:
             raise FileNotFoundError(path)
         return reader, entry, stored_at

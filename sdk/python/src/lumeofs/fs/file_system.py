@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from datetime import datetime, timezone
 from shutil import SameFileError
 from typing import Any, BinaryIO, cast
 
-from fsspec import AbstractFileSystem
+from fsspec.callbacks import DEFAULT_CALLBACK
+from fsspec.compression import compr
+from fsspec.core import get_compression
 
 from ..blocking import run
 from ..calls import path_of
@@ -22,24 +24,30 @@ from ..errors import (
     InvalidParameter,
     LumeoFSError,
     PermissionDenied,
+    referenced_content,
 )
-from ..limits import FILE_BLOCK_BYTES
+from ..limits import FILE_BLOCK_BYTES, PIECE_BYTES
 from .catalog import Catalog, Info
-from .open_files import FileReader, FileWriter
+from .file_names import canonical_path, check_new_name
+from .literal_paths import LiteralPaths, path_list
+from .open_files import CompressedWriter, FileReader, FileWriter, TextWriter
+from .options import pop_version, warn_of_unknown
 
 
-class CairnFileSystem(AbstractFileSystem):
+class CairnFileSystem(LiteralPaths):
     """
     `cairn://files/NAME` is a file, and `cairn://trees/TREE/PATH` is read-only. All reads are verified.
 
     `master_addrs` and the further options are those of `ClientConfig`. The addresses, the token and the CA default to
-    `CAIRN_SERVER`, `CAIRN_TOKEN` and `CAIRN_CA`.
+    `CAIRN_SERVER`, `CAIRN_TOKEN` and `CAIRN_CA`. With `version`, it reads that version of each file, and is read-only.
     """
 
     protocol = "cairn"
 
     def __init__(self, master_addrs: str | Sequence[str] | None = None, **options: Any) -> None:
         settings = {name: options.pop(name) for name in ClientConfig.__dataclass_fields__ if name in options}
+        self._version = pop_version(options)
+        warn_of_unknown(options)
         super().__init__(**options)
         addresses = master_addrs or os.environ.get("CAIRN_SERVER")
         if not addresses:
@@ -58,12 +66,16 @@ class CairnFileSystem(AbstractFileSystem):
         stripped = super()._strip_protocol(path)
         return stripped.lstrip("/") if isinstance(stripped, str) else stripped
 
+    def _canonical(self, path: str) -> str:
+        with _os_errors(path):
+            return run(canonical_path(self._calls, self._strip_protocol(path)))
+
     def info(self, path: str, **kwargs: Any) -> Info:
         with _os_errors(path):
-            return run(self._catalog.info(self._strip_protocol(path)))
+            return run(self._catalog.info(self._canonical(path), pop_version(kwargs) or self._version))
 
     def exists(self, path: str, **kwargs: Any) -> bool:
-        return self._type_of(path) is not None
+        return self._type_of(path, **kwargs) is not None
 
     def isfile(self, path: str) -> bool:
         return self._type_of(path) == "file"
@@ -71,16 +83,16 @@ class CairnFileSystem(AbstractFileSystem):
     def isdir(self, path: str) -> bool:
         return self._type_of(path) == "directory"
 
-    def _type_of(self, path: str) -> str | None:
+    def _type_of(self, path: str, **kwargs: Any) -> str | None:
         # The inherited checks would report a missing file after any error, such as a wrong token.
         try:
-            return str(self.info(path)["type"])
+            return str(self.info(path, **kwargs)["type"])
         except FileNotFoundError:
             return None
 
     def ls(self, path: str, detail: bool = True, **kwargs: Any) -> list[Info] | list[str]:
         with _os_errors(path):
-            listed = run(self._catalog.children(self._strip_protocol(path)))
+            listed = run(self._catalog.children(self._canonical(path)))
         return listed if detail else [info["name"] for info in listed]
 
     def walk(
@@ -93,21 +105,36 @@ class CairnFileSystem(AbstractFileSystem):
         return datetime.fromtimestamp(self.info(path).get("mtime", 0), timezone.utc)
 
     def cat_file(self, path: str, start: int | None = None, end: int | None = None, **kwargs: Any) -> bytes:
-        info = self._content(path)
+        info = self._content(path, pop_version(kwargs))
+        warn_of_unknown(kwargs)
         start, end, _ = slice(start, end).indices(info["size"])
         return self._read(info, start, end)
 
     def pipe_file(self, path: str, value: bytes, mode: str = "overwrite", **kwargs: Any) -> None:
-        self._store(path, value, is_exclusive=mode == "create")
+        warn_of_unknown(kwargs)
+        self._store(self._target_name(path), value, is_exclusive=mode == "create")
+
+    def put_file(
+        self, lpath: str, rpath: str, callback: Any = DEFAULT_CALLBACK, mode: str = "overwrite", **kwargs: Any
+    ) -> None:
+        # The inherited method stops at the reported size, which is 0 for files in /proc.
+        if os.path.isdir(lpath):
+            return
+        with open(lpath, "rb") as source, self.open(rpath, "xb" if mode == "create" else "wb", **kwargs) as target:
+            callback.set_size(os.path.getsize(lpath))
+            while piece := source.read(PIECE_BYTES):
+                target.write(piece)
+                callback.relative_update(len(piece))
 
     def cp_file(self, path1: str, path2: str, **kwargs: Any) -> None:
         """Copying a file moves no bytes, unless it comes from a tree."""
-        name = self._writable_name(path2)
+        version = pop_version(kwargs)
         try:
-            info = self._content(path1)
+            info = self._content(path1, version)
         except IsADirectoryError:
             return
-        if info["name"] == f"files/{name}":
+        name = self._target_name(path2)
+        if info["name"] == f"files/{name}" and version is None:
             raise SameFileError(f"{path1} and {path2} are the same file")
         if "_plan" in kwargs:
             # `mv` checks all the pairs that `copy` resolves before it changes anything.
@@ -118,12 +145,14 @@ class CairnFileSystem(AbstractFileSystem):
                 body = {key: info[key] for key in ("manifest", "content_type") if info[key] is not None}
                 run(self._calls.data("POST", path_of("files", "stored"), json_body={"file_name": name, **body}))
             else:
-                with self._open(path2, "wb") as file:
+                with self._open(path2, "wb") as file, referenced_content():
                     file.writelines(self.client.get_stream(info["digest"]))
 
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **kwargs: Any) -> None:
         """Moves one file at a time. The inherited method would also delete its own copies, or files beyond `maxdepth`."""
-        source, target = self._strip_protocol(path1), self._strip_protocol(path2)
+        source, target = (
+            self._canonical(each) if isinstance(each, str) else self._strip_protocol(each) for each in (path1, path2)
+        )
         if source == target:
             return
         if isinstance(target, list):
@@ -157,12 +186,66 @@ class CairnFileSystem(AbstractFileSystem):
             path = path_of("files", info["file_id"], file_name=self._writable_name(old))
             run(self._calls.data("DELETE", path, headers={"if-match": f'"{info["manifest"]}"'}, is_repeatable=False))
 
+    def rm(self, path: Any, recursive: bool = False, maxdepth: int | None = None) -> None:
+        """A path that is missing, or a directory without `recursive`, raises an error after the others are deleted."""
+        failures: list[OSError] = []
+        # Expand first: once a literal name is deleted, a repetition of it would be a pattern.
+        matches: dict[str, bool] = {}
+        for given in map(self._canonical, path_list(path)):
+            try:
+                found = self.expand_path(given, recursive and maxdepth is not None, maxdepth)
+                matches |= {each: found == [given] for each in found}
+            except FileNotFoundError as error:
+                failures.append(error)
+        for each, is_explicit in sorted(matches.items(), reverse=True):
+            deleted = self._delete_below(each) if recursive and maxdepth is None else 0
+            try:
+                self.rm_file(each)
+            except (FileNotFoundError, IsADirectoryError) as error:
+                if is_explicit and not deleted and not any(other.startswith(f"{each}/") for other in matches):
+                    failures.append(error)
+        if failures:
+            raise failures[0]
+
     def rm_file(self, path: str) -> None:
         """Deletes a file with all its versions. A directory disappears with its last file."""
+        info = self.info(f"files/{self._writable_name(path)}")
+        if info["type"] != "file":
+            raise IsADirectoryError(f"{path} is a directory: pass recursive=True to rm")
         with _os_errors(path):
-            found = self.client.find_file(self._writable_name(path))
-            if found is not None:
-                self.client.delete(found["file_id"])
+            self.client.delete(info["file_id"])
+
+    def _delete_below(self, path: str) -> int:
+        """Returns the number of files, which include those that listings omit."""
+        name = self._writable_name(path)
+        with _os_errors(path):
+            file_ids = [file["file_id"] for file in self.client.iter_files(name and f"{name}/")]
+            for file_id in file_ids:
+                with suppress(FileNotFound):
+                    self.client.delete(file_id)
+        return len(file_ids)
+
+    def open(
+        self,
+        path: str,
+        mode: str = "rb",
+        block_size: int | None = None,
+        cache_options: dict[str, Any] | None = None,
+        compression: str | None = None,
+        **kwargs: Any,
+    ) -> Any:
+        if "r" in mode:
+            return super().open(path, mode, block_size, cache_options, compression, **kwargs)
+        # The inherited wrappers for text and compression would store the file after an exception.
+        text = {name: kwargs.pop(name) for name in ("encoding", "errors", "newline") if name in kwargs}
+        compression = get_compression(self._strip_protocol(path), compression)
+        file = super().open(path, mode if "b" in mode else f"{mode.replace('t', '')}b", **kwargs)
+        try:
+            file = file if compression is None else CompressedWriter(file, compr[compression])
+            return file if "b" in mode else TextWriter(cast(BinaryIO, file), **text)
+        except BaseException:
+            file.discard()
+            raise
 
     def _open(
         self,
@@ -174,36 +257,46 @@ class CairnFileSystem(AbstractFileSystem):
         cache_type: str = "none",
         **kwargs: Any,
     ) -> FileReader | FileWriter:
+        version = pop_version(kwargs)
+        warn_of_unknown(kwargs)
         if mode == "rb":
             options = {
                 "block_size": block_size or FILE_BLOCK_BYTES,
                 "cache_type": cache_type,
                 "cache_options": cache_options,
             }
-            return FileReader(self, self._content(path), options)
+            return FileReader(self, self._content(path, version), options)
         if mode not in ("wb", "xb"):
             raise NotImplementedError(f"mode {mode!r} is not supported")
-        self._writable_name(path)
+        if version is not None:
+            raise ValueError(f"{path}: a version cannot be changed")
+        name = self._target_name(path)
         if mode == "xb" and self.exists(path):
             raise FileExistsError(path)
-        return FileWriter(self, path, lambda spool: self._store(path, spool, is_exclusive=mode == "xb"), autocommit)
+        return FileWriter(self, path, lambda spool: self._store(name, spool, is_exclusive=mode == "xb"), autocommit)
 
-    def _content(self, path: str) -> Info:
+    def _content(self, path: str, version: int | None = None) -> Info:
         with _os_errors(path):
-            return run(self._catalog.content(self._strip_protocol(path)))
+            return run(self._catalog.content(self._canonical(path), version or self._version))
 
     def _read(self, info: Info, start: int, end: int) -> bytes:
         with _os_errors(info["name"]):
             return run(self._catalog.read(info, start, end))
 
-    def _store(self, path: str, content: bytes | BinaryIO, *, is_exclusive: bool) -> None:
+    def _store(self, name: str, content: bytes | BinaryIO, *, is_exclusive: bool) -> None:
+        with _os_errors(f"files/{name}"):
+            self.client.upload(name, content, if_exists="fail" if is_exclusive else "version", delta=True)
+
+    def _target_name(self, path: str) -> str:
+        name = self._writable_name(path)
         with _os_errors(path):
-            self.client.upload(
-                self._writable_name(path), content, if_exists="fail" if is_exclusive else "version", delta=True
-            )
+            run(check_new_name(self._calls, name))
+        return name
 
     def _writable_name(self, path: str) -> str:
-        top, _, name = cast(str, self._strip_protocol(path)).partition("/")
+        if self._version is not None:
+            raise PermissionError(f"{path} is read-only with the option version")
+        top, _, name = self._canonical(path).partition("/")
         if top != "files":
             raise PermissionError(f"{path} is read-only: write below cairn://files/")
         return name

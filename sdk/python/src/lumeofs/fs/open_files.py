@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import os
 import tempfile
 import threading
@@ -73,25 +74,75 @@ class FileWriter(AbstractBufferedFile):
 
     def __init__(self, fs: Any, path: str, store: Callable[[BinaryIO], None], autocommit: bool) -> None:
         self._store = store
+        self._failure: BaseException | None = None
         self._spool = tempfile.SpooledTemporaryFile(PART_BYTES)  # noqa: SIM115
         super().__init__(fs, path, "wb", autocommit=autocommit)
 
     def _upload_chunk(self, final: bool = False) -> None:
         if not self._spool.closed:
-            self._spool.write(self.buffer.getvalue())
+            try:
+                self._spool.write(self.buffer.getvalue())
+            except BaseException as error:
+                # A wrapper closes the file without passing on the exception.
+                self.discard()
+                self._failure = error
+                raise
         if final and self.autocommit:
             self.commit()
 
     def commit(self) -> None:
+        if self._failure is not None:
+            raise self._failure
         if not self._spool.closed:
             with self._spool as spool:
                 spool.seek(0)
                 self._store(cast(BinaryIO, spool))
 
     def discard(self) -> None:
+        self._failure = None
         self._spool.close()
 
     def __exit__(self, kind: type[BaseException] | None, *rest: object) -> None:
         if kind is not None:
             self.discard()
+        self.close()
+
+
+class CompressedWriter(io.BufferedIOBase):
+    """Unlike the compressor itself, it tells its `FileWriter` of an exception, and closes it."""
+
+    def __init__(self, file: FileWriter, compress: Callable[..., BinaryIO]) -> None:
+        self._file = file
+        self._compressor = compress(file, mode="w")
+
+    def writable(self) -> bool:
+        return True
+
+    def write(self, data: Any) -> int:
+        return self._compressor.write(data)
+
+    def tell(self) -> int:
+        return self._compressor.tell()
+
+    def discard(self) -> None:
+        self._file.discard()
+
+    def close(self) -> None:
+        if not self.closed:
+            super().close()
+            with self._file:
+                self._compressor.close()
+
+    def __exit__(self, kind: type[BaseException] | None, *rest: object) -> None:
+        if kind is not None:
+            self.discard()
+        self.close()
+
+
+class TextWriter(io.TextIOWrapper):
+    """Tells the `FileWriter` or `CompressedWriter` below it of an exception."""
+
+    def __exit__(self, kind: type[BaseException] | None, *rest: object) -> None:
+        if kind is not None:
+            cast(FileWriter, self.buffer).discard()
         self.close()

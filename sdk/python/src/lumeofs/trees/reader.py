@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Sequence
+from contextlib import nullcontext
 
 from ..blobs.node_cache import NodeCache
-from ..errors import InvalidParameter
+from ..errors import InvalidParameter, referenced_content
 from ..formats.digest import Digest
 from ..formats.tree_entry import EntryCheck, TreeEntry
 from ..formats.tree_nodes import Child, child_of, decode_node, not_a_tree
@@ -13,11 +14,12 @@ from ..limits import LINKS_FOLLOWED_MAX, TREE_ENTRIES_MAX, TREE_HEIGHT_MAX
 
 
 class TreeReader:
-    """An invalid tree raises `InvalidParameter`."""
+    """An invalid tree raises `InvalidParameter`. A missing node is lost content, except for a root without a name."""
 
-    def __init__(self, nodes: NodeCache, root: bytes) -> None:
+    def __init__(self, nodes: NodeCache, root: bytes, *, is_named: bool = False) -> None:
         self._nodes = nodes
         self._root = root
+        self._is_named = is_named
 
     async def entries(self, directory: str = "") -> AsyncGenerator[TreeEntry, None]:
         """Yields all files, links and empty directories below a directory, sorted by path."""
@@ -84,7 +86,8 @@ class TreeReader:
         if not prefix and sum(row.entry_count for row in rows if isinstance(row, Child)) > TREE_ENTRIES_MAX:
             raise InvalidParameter(f"the tree has more than {TREE_ENTRIES_MAX} entries")
         wanted = [pair for pair in _with_bounds(rows, prefix, end) if pair[0].path[: len(prefix)] <= prefix]
-        await self._nodes.prefetch([each.node for each, _ in wanted])
+        with referenced_content():
+            await self._nodes.prefetch([each.node for each, _ in wanted])
         for each, bound in wanted:
             async for entry in self._walk(each, bound, depth + 1, prefix):
                 yield entry
@@ -94,7 +97,8 @@ class TreeReader:
 
     async def _load(self, child: Child | None, end: str | None, depth: int) -> Sequence[TreeEntry | Child]:
         """Loads the root or a child, all of whose paths must sort before `end`."""
-        encoded = await self._nodes.get(self._root if child is None else child.node.hash)
+        with referenced_content() if child is not None or self._is_named else nullcontext():
+            encoded = await self._nodes.get(self._root if child is None else child.node.hash)
         rows = decode_node(encoded)
         if child is not None and (not rows or child_of(Digest(child.node.hash, len(encoded)), rows) != child):
             raise not_a_tree()

@@ -1,0 +1,148 @@
+"""Lost content, failed writes and odd arguments give the right data or an error."""
+
+from io import BytesIO
+from pathlib import Path
+
+import fsspec
+import lumeofs
+import pandas as pd
+import pytest
+import zarr
+
+pytestmark = pytest.mark.filterwarnings("error:cairn")
+
+
+def test_zarr_does_not_read_a_loss_as_zeros(fs, server, options, tmp_path):
+    for store, settings in [(tmp_path, None), ("cairn://files/array", options)]:
+        array = zarr.create_array(store, shape=3, chunks=(1,), dtype="i8", storage_options=settings, overwrite=True)
+        array[:] = [101, 0, 103]
+    fs.client.sync(tmp_path, name="array")
+    arrays = [
+        zarr.open_array(f"cairn://{p}", mode="r", storage_options=options) for p in ("files/array", "trees/array@1")
+    ]
+    assert [list(array[:]) for array in arrays] == 2 * [[101, 0, 103]]
+    server.cairn("rm", "--force", fs.info("trees/array/c/2")["digest"])
+    for array in arrays:
+        with pytest.raises(OSError) as raised:
+            array[2]
+        assert raised.value.__cause__.reason == "content_lost"
+    with pytest.raises(OSError, match="lost"):
+        fs.cp("trees/array/c", "files/array-copy", recursive=True)
+    with pytest.raises(lumeofs.StorageError) as raised:
+        fs.client.download_by_name("array/c/2")
+    assert raised.value.reason == "content_lost"
+    server.cairn("trees", "rm", "array")
+    with pytest.raises(OSError):
+        arrays[1][0]
+    assert not fs.exists("trees/array@1/c/0")
+
+
+@pytest.mark.parametrize("compression", [None, "gzip", "zip", "zstd"])
+@pytest.mark.parametrize("mode", ["w", "wb"])
+def test_failed_csv_is_not_published(fs, mode, compression):
+    path = f"files/csv/{mode}-{compression}"
+
+    def write(words, encoding="ascii"):
+        with fs.open(path, mode, compression=compression, encoding=encoding) as file:
+            pd.DataFrame({"word": words}).to_csv(file, mode=mode, encoding=encoding, chunksize=1)
+
+    write(["old"])
+    with pytest.raises(UnicodeEncodeError):
+        write(["new", "é"])
+    with pytest.raises(LookupError):
+        write(["new"], "unknown")
+    with fs.open(path, compression=compression) as file:
+        assert list(pd.read_csv(file)["word"]) == ["old"]
+
+
+def test_failed_spool_is_not_published(fs, options, monkeypatch, tmp_path):
+    with (
+        pytest.raises(OSError),
+        fsspec.open("cairn://files/spool", "wb", **options) as file,
+        monkeypatch.context() as patch,
+    ):
+        patch.setattr("tempfile.tempdir", str(tmp_path / "absent"))
+        file.write(bytes(lumeofs.limits.PART_BYTES + file.blocksize))
+    assert not fs.exists("files/spool")
+
+
+def test_literal_name_wins_over_pattern(fs, tmp_path):
+    fs.pipe({f"files/magic/{name}": name.encode() for name in ("r[1]", "r1", "d[1]/a", "d[1]/b", "d1/a")})
+    assert fs.cat("files/magic/r[1]") == b"r[1]"
+    assert fs.glob("files/magic/r[12]") == ["files/magic/r1"]
+    assert fs.glob("trees/absent*/a") == []
+    fs.get("files/magic/r[1]", str(tmp_path / "file"))
+    fs.get("files/magic/d[1]", str(tmp_path), recursive=True)
+    assert [(tmp_path / name).read_text() for name in ("file", "d[1]/a")] == ["r[1]", "d[1]/a"]
+    fs.cp("files/magic/r[1]", "files/magic/copy")
+    fs.mv("files/magic/d[1]/b", "files/magic/moved")
+    fs.rm(["files/magic/r[1]", "files/magic/r[1]", "files/magic/d[1]/*"])
+    assert fs.find("files/magic") == [f"files/magic/{name}" for name in ("copy", "d1/a", "moved", "r1")]
+
+
+def test_written_files_are_listed(fs):
+    fs.pipe({"files/join//b": b"b", "files/join/./d/a": b"a"})
+    assert fs.find("files/join") == ["files/join/b", "files/join/d/a"]
+    assert fs.cat("files/join//b") == b"b"
+    for name, error in {"b/x/y": NotADirectoryError, "d": IsADirectoryError, "d/../c": OSError}.items():
+        for write in (fs.touch, lambda path: fs.pipe(path, b""), lambda path: fs.cp_file("files/join/b", path)):
+            with pytest.raises(error):
+                write(f"files/join/{name}")
+    fs.client.upload("join//b", b"exact")
+    assert fs.cat("files/join//b") == b"exact"
+    fs.rm("files/join", recursive=True)
+    assert not fs.exists("files/join")
+
+
+def test_rm_reports_what_it_did_not_delete(fs):
+    fs.pipe({f"files/rm/{name}": b"" for name in ("a", "b", "d/c", "d2")})
+    with pytest.raises(IsADirectoryError):
+        fs.rm("files/rm")
+    for recursive in (False, True):
+        with pytest.raises(FileNotFoundError):
+            fs.rm(["files/rm/a", "files/rm/missing"], recursive)
+    fs.rm("files/rm/d", recursive=True)
+    assert fs.find("files/rm") == ["files/rm/b", "files/rm/d2"]
+    fs.touch("files/rm/d/c")
+    fs.rm("files/rm", recursive=True, maxdepth=1)
+    assert fs.find("files/rm") == ["files/rm/d/c"]
+
+
+def test_versions(fs, options):
+    path = "files/versions.csv"
+    for content in (b"first", b"the second"):
+        fs.pipe(path, content)
+    with fs.open(path, "r", version_id="1") as file:
+        assert (file.read(), fs.cat(path, version=1), fs.info(path, version=1)["size"]) == ("first", b"first", 5)
+    assert list(pd.read_csv(f"cairn://{path}", storage_options=options | {"version": 1})) == ["first"]
+    with pytest.raises(FileNotFoundError):
+        fs.cat_file(path, version=3)
+    for other, mode, version in [(path, "rb", 0), (path, "wb", 1), ("trees/a/b", "rb", 1)]:
+        with pytest.raises(ValueError):
+            fs.open(other, mode, version=version)
+    with pytest.raises(PermissionError):
+        fsspec.filesystem("cairn", version=1, **options).rm(path)
+    fs.cp(path, path, version=1)
+    assert fs.cat(path) == b"first"
+
+
+def test_unknown_options_get_a_warning(fs, options):
+    with pytest.warns(UserWarning, match="'server'"):
+        fsspec.filesystem("cairn", server="other", **options)
+    with pytest.warns(UserWarning, match="'revision'"):
+        fs.open("files/warned", "wb", revision=1).close()
+
+
+def test_uploads_store_what_was_given(fs, client):
+    file_id = client.upload("typed", iter([b"a"]), content_type="text/csv")
+    assert client.get_file_info(file_id)["content_type"] == "text/csv"
+    with pytest.raises(lumeofs.InvalidParameter):
+        client.upload("refused", iter([b"a"]), content_type="text/csv\r\n\r\nb")
+    for size in (10, 200):
+        for content in (BytesIO(bytes(100)), iter([bytes(100)])):
+            with pytest.raises(lumeofs.LumeoFSError):
+                client.upload("refused", content, size=size)
+    assert client.find_file("refused") is None
+    sizeless = Path("/proc/sys/kernel/ostype")
+    fs.put_file(sizeless, "files/sizeless")
+    assert fs.cat("files/sizeless") == sizeless.read_bytes()
