@@ -63,7 +63,7 @@ func (r *treeReader) readChildren(ctx context.Context, children []subtree, depth
 	}
 	for blob, err := range r.store.GetMany(ctx, digests) {
 		if err != nil {
-			return err
+			return asLost(err)
 		}
 		found, err := r.read(ctx, blob.Content, depth)
 		if err != nil {

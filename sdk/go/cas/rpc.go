@@ -206,6 +206,9 @@ func streamError(message []byte) error {
 	if exact := end.Metadata["cairn-error"]; len(exact) > 0 {
 		end.Error.Code = exact[0]
 	}
+	if reason := end.Metadata["cairn-error-reason"]; len(reason) > 0 {
+		return errorWithReason(end.Error.Code, end.Error.Message, reason[0])
+	}
 	return bridge.NamedError(end.Error.Code, end.Error.Message)
 }
 

@@ -22,6 +22,9 @@ func (s *Store) UploadFile(
 	if err != nil {
 		return "", err
 	}
+	if options.Size != 0 && options.Size != digest.Size {
+		return "", invalid("Size is %d, but the content has %d bytes", options.Size, digest.Size)
+	}
 	if digest.isLarge() && cmp.Or(options.IfExists, client.IfExistsVersion) == client.IfExistsVersion {
 		if latest, err := s.latestVersion(ctx, fileName); err == nil {
 			file := wire.Message{}.Text(1, fileName).Text(2, options.ContentType).Int(4, latest.Version)

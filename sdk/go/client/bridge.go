@@ -12,7 +12,7 @@ func init() {
 		c := client.(*Client)
 		return bridge.Caller{Do: c.calls.doBridged, Compression: c.compression}
 	}
-	bridge.NamedError = namedError
+	bridge.NamedError = func(code, message string) error { return namedError(code, message) }
 }
 
 func (c *calls) doBridged(ctx context.Context, given bridge.Call) error {
@@ -24,7 +24,7 @@ func (c *calls) doBridged(ctx context.Context, given bridge.Call) error {
 }
 
 // namedError converts an error code of the blob routes or RPCs. The status is the one that selects the retry rule.
-func namedError(code, message string) error {
+func namedError(code, message string) *Error {
 	kind, status := ErrInternal, http.StatusInternalServerError
 	switch code {
 	case "invalid_argument", "digest_mismatch", "out_of_range", "too_large":

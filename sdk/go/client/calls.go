@@ -235,9 +235,10 @@ func (c *calls) attempt(ctx context.Context, address string, call call) (*http.R
 // refusal decodes an error response.
 func refusal(response *http.Response, mayBeNamed bool) error {
 	text, err := textOf(response)
+	reason := response.Header.Get("Cairn-Error-Reason")
 	var named struct{ Code, Message string }
 	if mayBeNamed && json.Unmarshal(text, &named) == nil && named.Code != "" {
-		return namedError(orDefault(response.Header.Get("Cairn-Error"), named.Code), named.Message)
+		return namedError(orDefault(response.Header.Get("Cairn-Error"), named.Code), named.Message).withReason(reason)
 	}
 	var body struct {
 		Code    int               `json:"code"`
@@ -249,7 +250,7 @@ func refusal(response *http.Response, mayBeNamed bool) error {
 		return foreignError(response.StatusCode)
 	}
 	return &Error{
-		Code: body.Code, Name: body.Name, Message: body.Message,
+		Code: body.Code, Name: body.Name, Message: body.Message, Reason: reason,
 		Status: response.StatusCode, Details: body.Details,
 	}
 }

@@ -21,9 +21,14 @@ type Error struct {
 	Status int
 	// Details identify the subject of the error, such as file_id or parameter.
 	Details map[string]string
+	// Reason distinguishes errors that share a code, such as ReasonContentLost. Most errors have none.
+	Reason string
 
 	cause error
 }
+
+// ReasonContentLost is the Reason of an ErrStorage for missing content that a file or tree references.
+const ReasonContentLost = "content_lost"
 
 // The errors of the API.
 var (
@@ -62,6 +67,11 @@ func (e *Error) withMessage(message string, arguments ...any) *Error {
 
 func (e *Error) withStatus(status int) *Error {
 	e.Status = status
+	return e
+}
+
+func (e *Error) withReason(reason string) *Error {
+	e.Reason = reason
 	return e
 }
 

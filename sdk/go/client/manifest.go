@@ -140,7 +140,7 @@ func (l *chunkList) fetch(hexHash string) (manifestNode, error) {
 		var refused *Error
 		if errors.As(err, &refused) && refused.Status == http.StatusNotFound {
 			format := "the file's manifest blake3:%s is missing: was the file deleted, or does a proxy not forward /blobs?"
-			return manifestNode{}, ErrStorage.withMessage(format, hexHash)
+			return manifestNode{}, ErrStorage.withMessage(format, hexHash).withReason(ReasonContentLost)
 		}
 		if err != nil {
 			return manifestNode{}, err

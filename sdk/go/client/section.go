@@ -17,7 +17,8 @@ func sectionOf(content []byte) section {
 	return section{content: bytes.NewReader(content), size: int64(len(content))}
 }
 
-// restOf returns the section from the current position to the end.
+// restOf returns the section from the current position to the end. It fails if seeking does not give the size, as
+// for pipes, and for devices and /proc files, which appear empty.
 func restOf(content io.ReadSeeker) (section, error) {
 	begin, err := content.Seek(0, io.SeekCurrent)
 	if err != nil {
@@ -27,8 +28,14 @@ func restOf(content io.ReadSeeker) (section, error) {
 	if err != nil {
 		return section{}, err
 	}
-	_, err = content.Seek(begin, io.SeekStart)
-	return section{content: content, begin: begin, size: end - begin}, err
+	beyondEnd := io.EOF
+	if end <= begin {
+		_, beyondEnd = io.ReadFull(content, make([]byte, 1))
+	}
+	if _, err = content.Seek(begin, io.SeekStart); err == nil && beyondEnd != io.EOF {
+		err = ErrInvalidParameter.withMessage("the content does not report its size")
+	}
+	return section{content: content, begin: begin, size: max(0, end-begin)}, err
 }
 
 // open returns a reader for [start, end). Only the most recently opened reader may be used.

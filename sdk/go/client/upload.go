@@ -11,6 +11,7 @@ import (
 // UploadOptions configure UploadFrom.
 type UploadOptions struct {
 	// Size is the length of a non-seekable stream. Without it, the upload fails if its connection breaks.
+	// Content of another length is refused.
 	Size        int64
 	ContentType string
 	// IfExists is IfExistsVersion by default.
@@ -32,8 +33,10 @@ func (c *Client) UploadFrom(
 		return "", err
 	}
 	if file, canSeek := content.(io.ReadSeeker); canSeek {
-		// Pipes implement Seek, but it fails.
 		if whole, err := restOf(file); err == nil {
+			if options.Size != 0 && options.Size != whole.size {
+				return "", ErrInvalidParameter.withMessage("Size is %d, but the content has %d bytes", options.Size, whole.size)
+			}
 			return c.uploadSection(ctx, fileName, whole, options)
 		}
 	}
