@@ -126,6 +126,12 @@ export function lostContent(message: string, details?: ErrorDetails): CairnError
   return damagedContent(message, { reason: 'content_lost', ...details });
 }
 
+/** Rethrows the error of a read of referenced content, as `lostContent` if it is `not_found`. `what` names the content. */
+export function rethrowAsLost(cause: unknown, what: string): never {
+  if (errorCode(cause) !== 'not_found') throw cause;
+  throw lostContent(`the content of ${what} is lost: ${(cause as Error).message}`, { cause });
+}
+
 /** The same failure with another message. */
 export function withMessage(cause: unknown, message: string): CairnError {
   return new CairnError(errorCode(cause), message, { cause, reason: errorReason(cause) });

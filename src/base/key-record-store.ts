@@ -11,7 +11,7 @@ export interface KeyRecord {
 
 export interface KeyRecordStore {
   /** Returns the latest value of each key, in order; undefined if it is absent or damaged. */
-  read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]>;
+  read(keys: readonly BlobHash[], options?: KeyReadOptions): Promise<(Uint8Array | undefined)[]>;
   /** Optional synchronous fast path. Returns undefined also if the read would be slow; then use `read`. */
   readNow?(key: BlobHash): Uint8Array | undefined;
   /** Resolves when all records are durable and visible to later calls. */
@@ -20,6 +20,11 @@ export interface KeyRecordStore {
   keep(keyRecords: readonly KeyRecord[]): Promise<void>;
   /** Resolves on the next write to this key, or when the signal aborts. */
   written(key: BlobHash, signal: AbortSignal): Promise<void>;
+}
+
+export interface KeyReadOptions {
+  /** Fail with `unavailable` unless an absence is certain. Without this, a tier whose upstream is away reports a miss. */
+  readonly provesAbsence?: boolean;
 }
 
 export interface ListedKeyRecord {

@@ -1,10 +1,30 @@
 // A `stat` with an intent reports a blob as missing unless a quorum confirms it. Only a `stat` without one proves that a
 // blob is absent, because it fails if it cannot decide.
 
-import type { BlobStat } from './blob-store.js';
-import type { BlobHash } from './digest.js';
+import type { BlobStat, BlobStore, Protection, StatOptions } from './blob-store.js';
+import { type BlobHash, hashHex } from './digest.js';
+import { CairnError } from './errors.js';
 
 type Stats = (BlobStat | undefined)[];
+
+/** Whether the caller only reads, so that a `stat` may report a blob as missing only if that is certain. */
+export function isReadLookup({ intent, protection, copiesMin }: StatOptions = {}): boolean {
+  return copiesMin === undefined && (intent === undefined || (intent === 'hold' && protection !== undefined));
+}
+
+/** Holds a blob that the caller will reference. Undefined if it is absent; `unavailable` if it is merely unconfirmed. */
+export async function holdBlob(
+  store: Pick<BlobStore, 'stat'>,
+  hash: BlobHash,
+  protection?: Protection,
+): Promise<BlobStat | undefined> {
+  const [held] = await store.stat([hash], { intent: 'hold', protection });
+  if (held !== undefined || (await store.stat([hash]))[0] === undefined) return held;
+  throw new CairnError(
+    'unavailable',
+    `blob ${hashHex(hash)} is being deleted, or too few replicas confirm it: retry, or store it again`,
+  );
+}
 
 /** Completes the result of a `stat` with an intent: adds, as unleased, the blobs that `statAsReader` finds. */
 export async function withReadable(

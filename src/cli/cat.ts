@@ -1,7 +1,7 @@
 // cairn cat: writes one file of a tree to standard output. Symbolic links are resolved within the tree.
 
 import type { Command } from 'commander';
-import { CairnError } from '../base/errors.js';
+import { CairnError, rethrowAsLost } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { treeSource } from '../client/blobs/tree-source.js';
 import type { FileItem } from '../format/tree/tree-item.js';
@@ -27,7 +27,11 @@ async function cat(context: CommandContext, text: string, path: string): Promise
   const { client, signal, output } = context;
   const reader = await TreeReader.open(treeSource(client, signal), await treeOf(context, text));
   const { digest } = await findFile(reader, path);
-  for await (const piece of client.get(digest, { signal })) await output.bytes(piece);
+  try {
+    for await (const piece of client.get(digest, { signal })) await output.bytes(piece);
+  } catch (error) {
+    rethrowAsLost(error, formatPath(path));
+  }
 }
 
 /** Resolves `..` and symbolic links as a file system would, with the tree as root. */

@@ -3,9 +3,10 @@
 // but the upstream can lose it, so its copy serves only for a few seconds after a response.
 
 import { Batcher, type Queued } from '../base/async/batcher.js';
+import type { BlobStore } from '../base/blob-store.js';
 import { nextTurn } from '../base/clock.js';
 import { type BlobHash, hashesEqual, hashKey } from '../base/digest.js';
-import type { KeyRecord, KeyRecordStore, LocalKeyRecordStore } from '../base/key-record-store.js';
+import type { KeyReadOptions, KeyRecord, KeyRecordStore, LocalKeyRecordStore } from '../base/key-record-store.js';
 import { limits } from '../base/limits.js';
 import { inRunsOf } from '../client/transport/wire.js';
 import { decodeTarget, isAlias } from '../names/cache-key/target.js';
@@ -13,11 +14,12 @@ import type { Recent } from './recent.js';
 import type { TierReads, TierReadsDeps } from './tier-reads.js';
 import type { TierStore } from './tier-store.js';
 import type { UnverifiedAliases } from './unverified-aliases.js';
-import { type Upstream, UpstreamAway, UpstreamInconclusive } from './upstream.js';
+import { type Upstream, UpstreamAway, UpstreamInconclusive, upstreamCutOff } from './upstream.js';
 
 export interface TierKeyRecordsDeps extends Pick<TierReadsDeps, 'onLocalFailure'> {
   readonly upstream: Pick<Upstream, 'call'>;
   readonly local: LocalKeyRecordStore;
+  readonly localBlobs: Pick<BlobStore, 'stat'>;
   readonly reads: Pick<TierReads, 'confirm'>;
   readonly store: Pick<TierStore, 'settled'>;
   readonly aliases: Pick<UnverifiedAliases, 'add'>;
@@ -27,6 +29,9 @@ export interface TierKeyRecordsDeps extends Pick<TierReadsDeps, 'onLocalFailure'
 
 type Value = Uint8Array | undefined;
 
+/** An error stands for a key that has no usable copy while the upstream is away. */
+type Lookup = Value | UpstreamAway;
+
 /** What the upstream has under a key. */
 interface Stored {
   readonly key: BlobHash;
@@ -35,7 +40,7 @@ interface Stored {
 
 export class TierKeyRecords implements KeyRecordStore {
   /** The lookups of one event loop turn share a call. None joins a call in flight, whose response could be stale. */
-  readonly #lookups = new Batcher<BlobHash, Value>({
+  readonly #lookups = new Batcher<BlobHash, Lookup>({
     select: (queue) => queue,
     schedule: nextTurn,
     run: async (batch) => this.#lookUpAll(batch),
@@ -43,11 +48,16 @@ export class TierKeyRecords implements KeyRecordStore {
 
   constructor(private readonly deps: TierKeyRecordsDeps) {}
 
-  async read(keys: readonly BlobHash[]): Promise<Value[]> {
+  async read(keys: readonly BlobHash[], options?: KeyReadOptions): Promise<Value[]> {
     const copies = await this.deps.local.read(keys);
     const read = (key: BlobHash, bytes: Value) =>
       bytes && this.#isConfirmed({ key, bytes }) ? bytes : this.#lookups.add(key);
-    return Promise.all(keys.map((key, index) => read(key, copies[index])));
+    const lookups = await Promise.all(keys.map((key, index) => read(key, copies[index])));
+    return lookups.map((lookup) => {
+      if (!(lookup instanceof UpstreamAway)) return lookup;
+      if (options?.provesAbsence) throw lookup;
+      return undefined;
+    });
   }
 
   #isConfirmed({ key, bytes }: KeyRecord): boolean {
@@ -55,8 +65,8 @@ export class TierKeyRecords implements KeyRecordStore {
     return confirmed === hashKey(key);
   }
 
-  #lookUpAll(batch: readonly Queued<BlobHash, Value>[]): void {
-    const byKey = new Map<string, Queued<BlobHash, Value>[]>();
+  #lookUpAll(batch: readonly Queued<BlobHash, Lookup>[]): void {
+    const byKey = new Map<string, Queued<BlobHash, Lookup>[]>();
     for (const lookup of batch) {
       const key = hashKey(lookup.request);
       const same = byKey.get(key) ?? [];
@@ -69,7 +79,7 @@ export class TierKeyRecords implements KeyRecordStore {
   }
 
   /** Each element of `run` has the lookups of one key. */
-  #settle(run: readonly Queued<BlobHash, Value>[][]): void {
+  #settle(run: readonly Queued<BlobHash, Lookup>[][]): void {
     this.#lookUp(run.map(([first]) => first!.request)).then(
       (values) => {
         for (const [index, same] of run.entries()) for (const { resolve } of same) resolve(values[index]);
@@ -82,13 +92,14 @@ export class TierKeyRecords implements KeyRecordStore {
     );
   }
 
-  async #lookUp(keys: readonly BlobHash[]): Promise<Value[]> {
+  async #lookUp(keys: readonly BlobHash[]): Promise<Lookup[]> {
     const { upstream, local, reads, aliases, confirmedAliases } = this.deps;
     let values: Value[];
+    let isCutOff: boolean;
     try {
-      values = await upstream.call(({ tier }) => tier.readKeys(keys));
+      ({ values, isCutOff } = await upstream.call(({ tier }) => tier.readKeys(keys)));
     } catch (error) {
-      if (error instanceof UpstreamAway) return local.read(keys);
+      if (error instanceof UpstreamAway) return this.#readCopies(keys, error);
       const [copy] = error instanceof UpstreamInconclusive && keys.length === 1 ? await local.read(keys) : [];
       if (copy !== undefined) return [copy];
       throw error;
@@ -96,7 +107,7 @@ export class TierKeyRecords implements KeyRecordStore {
     const copies = await local.read(keys);
     const trusted = keys.flatMap((key, index): Stored[] => {
       const [value, copy] = [values[index], copies[index]];
-      if (value === undefined) return [{ key, value }];
+      if (value === undefined) return isCutOff ? [] : [{ key, value }];
       const blob = decodeTarget(value);
       reads.confirm(blob);
       if (!isAlias(value)) return [{ key, value }];
@@ -105,7 +116,16 @@ export class TierKeyRecords implements KeyRecordStore {
       return [];
     });
     await this.#copy(trusted);
-    return values;
+    if (!isCutOff) return values;
+    return (await this.#readCopies(keys, upstreamCutOff())).map((copy, index) => values[index] ?? copy);
+  }
+
+  /** Like the upstream, serves a record only if it can also serve the record's blob. */
+  async #readCopies(keys: readonly BlobHash[], away: UpstreamAway): Promise<Lookup[]> {
+    const { local, localBlobs } = this.deps;
+    const copies = await local.read(keys);
+    const stats = (await localBlobs.stat(copies.flatMap((copy) => (copy ? [decodeTarget(copy).hash] : [])))).values();
+    return copies.map((copy) => (copy && stats.next().value ? copy : away));
   }
 
   async write(keyRecords: readonly KeyRecord[]): Promise<void> {

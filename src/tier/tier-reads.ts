@@ -1,6 +1,7 @@
 // Reads a tier's blobs. The upstream decides which blobs exist; a local copy only saves the transfer. The first reader
 // of a blob fetches all of it into the local store, which verifies it, and concurrent readers wait for that fetch. A
-// blob that the local store cannot take is read from the upstream in verified ranges.
+// blob that the local store cannot take is read from the upstream in verified ranges. Only the upstream can tell a
+// reader that a blob is absent: without it, the read of a blob that has no copy fails with `unavailable`.
 
 import { Semaphore } from '../base/async/semaphore.js';
 import type { BlobHandle, BlobStat, BlobStore, StatOptions } from '../base/blob-store.js';
@@ -8,7 +9,7 @@ import type { Clock } from '../base/clock.js';
 import { type BlobHash, type Digest, hashKey, toDigest } from '../base/digest.js';
 import { assert, errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
-import { withReadable } from '../base/readable-blobs.js';
+import { isReadLookup, withReadable } from '../base/readable-blobs.js';
 import { Recent } from './recent.js';
 import { SingleFlight } from './single-flight.js';
 import type { UnverifiedAliases } from './unverified-aliases.js';
@@ -57,9 +58,8 @@ export class TierReads {
     const { upstream, local } = this.deps;
     if (hashes.length === 0) return [];
     const wasAway = upstream.failure !== undefined;
-    const { intent, protection, copiesMin } = options;
-    /** The caller only reads, so one replica is enough, and the upstream's "missing" is a proof. */
-    const isRead = copiesMin === undefined && (intent === undefined || (intent === 'hold' && protection !== undefined));
+    const { intent } = options;
+    const isRead = isReadLookup(options);
     let stats: (BlobStat | undefined)[];
     try {
       stats = await upstream.call(async (link) => {
@@ -71,7 +71,7 @@ export class TierReads {
       const isAway = error instanceof UpstreamAway && (intent !== 'keep' || wasAway);
       if (!isAway && !(error instanceof UpstreamInconclusive && isRead)) throw error;
       const copies = await local.stat(hashes);
-      if (!isAway && copies.includes(undefined)) throw error;
+      if (isRead && copies.includes(undefined)) throw error;
       return copies.map((stat) => stat && { ...stat, ...(intent && { isUnleased: true }) });
     }
     for (const [index, hash] of hashes.entries()) {
@@ -105,8 +105,8 @@ export class TierReads {
       return handle;
     } catch (error) {
       await handle?.close();
-      if (errorCode(error) === 'not_found') this.#present.delete(hash);
-      else if (!(error instanceof UpstreamAway)) throw error;
+      if (errorCode(error) !== 'not_found') throw error;
+      this.#present.delete(hash);
       return undefined;
     }
   }

@@ -49,6 +49,7 @@ export function tierStores(deps: TierStoresDeps): TierStores {
   const keyRecords = new TierKeyRecords({
     ...deps,
     local: local.keyRecords,
+    localBlobs: local,
     store: blobs,
     reads,
     aliases,

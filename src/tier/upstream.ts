@@ -19,6 +19,10 @@ export class UpstreamAway extends CairnError {
   }
 }
 
+export function upstreamCutOff(): UpstreamAway {
+  return new UpstreamAway(new Error('it is a tier that cannot reach its own upstream'));
+}
+
 /** The upstream responds to probes, but has failed a call twice, as a cluster without a quorum does. */
 export class UpstreamInconclusive extends CairnError {
   constructor(cause: Error) {
@@ -96,7 +100,7 @@ export class Upstream {
   /** Why writes cannot reach the server that stores them, if they cannot. */
   get writeFailure(): CairnError | undefined {
     if (this.#failure !== undefined || !this.contact.info.isCutOff) return this.#failure;
-    return new UpstreamAway(new Error('it is a tier that cannot reach its own upstream'));
+    return upstreamCutOff();
   }
 
   /** Runs `work`, which must be idempotent, at most twice. Throws `failure` if the upstream cannot be used. */
@@ -108,6 +112,7 @@ export class Upstream {
         return await link.run((linked) => work(link, linked), signal);
       } catch (error) {
         if (signal?.aborted || !(error instanceof CairnError)) throw error;
+        if (error.reason === 'upstream_away') throw upstreamCutOff();
         const isSuspect = isBrokenConnection(error) || ['unauthenticated', 'unimplemented'].includes(error.code);
         if (link === this.#link && !isSuspect) throw error;
         if (link === this.#link) await this.#probe();

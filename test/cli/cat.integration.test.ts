@@ -67,7 +67,7 @@ describe('cat', () => {
     { path: 'nothing', code: exitCodes.notFound },
     { path: 'file/below', code: exitCodes.notFound },
     { path: 'dangling', code: exitCodes.notFound },
-    { path: 'lost', code: exitCodes.notFound },
+    { path: 'lost', code: exitCodes.corrupt },
     { path: '../file', code: exitCodes.usage },
     { path: 'loop', code: exitCodes.failed },
     { path: 'a', code: exitCodes.failed },

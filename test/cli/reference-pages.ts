@@ -192,6 +192,24 @@ export async function errorsPage(): Promise<string> {
     ...table(['Code', 'Meaning', 'HTTP', 'gRPC', 'Exit code', 'Retry'], rows),
     'Retry only idempotent requests after `timeout` or `unavailable`: the first attempt may have taken effect. Storing a blob is idempotent.',
     'The zako Transport service reports `out_of_range` as `InvalidArgument`. `cairn serve` exits with 1 instead of 4 on `unavailable`; `cairn fsck` and `cairn rebuild` exit with 1 instead of 3 on `not_found`.',
+    '## Absent, unavailable or lost',
+    ...table(
+      ['Error', 'Meaning'],
+      [
+        [
+          '`not_found`',
+          'The name, path or digest does not exist. A cache key also misses if its value is gone, or if a tier cannot reach it.',
+        ],
+        [
+          '`unavailable`',
+          'The server cannot tell, because its upstream, its bucket or too many replicas do not respond.',
+        ],
+        [
+          '`corrupt`, reason `content_lost`',
+          'The file or tree exists, but a blob that it references does not. Store that content again, or restore it from a backup. The file API reports this as `storage`.',
+        ],
+      ],
+    ),
     '## Reasons',
     `Some errors also have a reason: \`CairnError.reason\`, \`error.reason\` with \`--json\`, and the \`${errorReasonHeader}\` header or trailer. Reasons are stable, and later releases may add more. The items of a batch have none.`,
     ...table(

@@ -127,7 +127,7 @@ export function treeServiceSuite(protocol: WireProtocol, caller: () => WireCalle
       await Promise.all(nodes.slice(1).map((node) => caller().stored(node)));
       const holed = await caller().trees.checkTree({ tree: root });
       expect(holed).toMatchObject({ complete: false, missing: [wireDigest(nodes[0]!.message)] });
-      await expectCode(Code.NotFound, caller().trees.listTree({ tree: root }));
+      await expectCode(Code.DataLoss, caller().trees.listTree({ tree: root }));
     });
 
     it('rejects negative page sizes, foreign tokens and invalid paths', async () => {

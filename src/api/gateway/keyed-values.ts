@@ -1,6 +1,6 @@
 // Key-value storage for the HTTP gateways. A value is a blob, and a reference maps the build tool's cache key to it.
 
-import { CairnError, errorCode } from '../../base/errors.js';
+import { CairnError, errorCode, errorReason } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import {
   type LiveReference,
@@ -51,7 +51,7 @@ export async function readValue(
   return countedLookup(deps, exchange, name.namespace, () => firstFound(keys, serve));
 }
 
-/** Tries the keys of `keysToRead` until one is not `not_found`. */
+/** Tries the keys of `keysToRead` until one is a hit. A value that a tier cannot fetch in an outage is a miss. */
 export async function firstFound<T>(
   keys: readonly ReferenceName[],
   find: (key: ReferenceName) => Promise<T>,
@@ -59,7 +59,9 @@ export async function firstFound<T>(
   try {
     return await find(keys[0]!);
   } catch (error) {
-    if (keys.length === 1 || errorCode(error) !== 'not_found') throw error;
+    const isAway = errorReason(error) === 'upstream_away';
+    if (!isAway && errorCode(error) !== 'not_found') throw error;
+    if (keys.length === 1) throw isAway ? new CairnError('not_found', 'key not found', { cause: error }) : error;
     return firstFound(keys.slice(1), find);
   }
 }

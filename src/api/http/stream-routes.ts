@@ -3,7 +3,7 @@
 // ordinary blob.
 
 import type { BlobStore } from '../../base/blob-store.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, rethrowAsLost } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
 import type { LiveStreams, StreamRange } from '../../names/stream/live-streams.js';
@@ -57,7 +57,10 @@ async function readStream(deps: StreamRoutesDeps, exchange: Exchange, key: strin
   if (stream.blob !== undefined) {
     // The key may soon be reused for another stream.
     const headers = { ...passivePage, 'cache-control': exchange.account === '' ? 'no-cache' : 'private, no-cache' };
-    return serveBlob({ store, random }, exchange, stream.blob, { contentType, headers, size: stream.over?.size });
+    const view = { contentType, headers, size: stream.over?.size };
+    return serveBlob({ store, random }, exchange, stream.blob, view).catch((error) =>
+      rethrowAsLost(error, 'the stream'),
+    );
   }
   const isFromNow = exchange.query.get('from') === 'now';
   const { status, headers, ...range } = isFromNow

@@ -5,7 +5,7 @@ import { concurrently } from '../../base/async/concurrently.js';
 import { inBatches } from '../../base/async/in-batches.js';
 import { blobPieces } from '../../base/blob-pieces.js';
 import { type BlobHash, type Digest, hashesEqual } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, lostContent } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { overwriteRefusal } from '../../base/namespace.js';
 import type { FileItem, TreeItem } from '../../format/tree/tree-item.js';
@@ -18,6 +18,8 @@ import { callNodes } from './tree-nodes.js';
 
 export interface TreeOpening {
   readonly tree: BlobHash;
+  /** The name by which the caller gave the tree, if any. */
+  readonly treeName?: string | undefined;
   readonly prefix: string;
   /** Whether a file with other content gets a new version. If not, it causes `already_exists`. */
   readonly overwrite: boolean;
@@ -44,7 +46,7 @@ export async function openTree(deps: ConversionDeps, request: TreeOpening): Prom
   checkFolder('prefix', prefix);
   const endHold = deps.beginHold();
   try {
-    const reader = await TreeReader.open(callNodes(deps.store, signal), tree);
+    const reader = await TreeReader.open(callNodes(deps.store, signal), tree, request.treeName);
     await refuseIncomplete(deps, tree, signal);
     const result = await checkOpening(deps, request, reader);
     for await (const items of inBatches(reader.items(), limits.batchFilesCountMax)) {
@@ -114,7 +116,7 @@ async function upload(
 ): Promise<FileInfo> {
   const { name, digest } = change;
   const handle = await store.open(digest.hash);
-  if (handle === undefined) throw new CairnError('not_found', `the content of ${JSON.stringify(name)} was deleted`);
+  if (handle === undefined) throw lostContent(`the content of ${JSON.stringify(name)} was deleted`);
   try {
     const source = isSmall(change) ? await handle.read({ start: 0, end: digest.size }) : blobPieces(handle);
     return await files.upload(name, source, {

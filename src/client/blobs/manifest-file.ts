@@ -3,7 +3,7 @@
 
 import type { BlobHandle } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash, hashesEqual } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, rethrowAsLost } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { type ByteRange, resolveRange } from '../../base/range.js';
 import { decodeManifestNode, type ManifestNode } from '../../format/chunk/manifest-node.js';
@@ -16,7 +16,7 @@ interface Reads {
   readBatch(digests: readonly Digest[], options: Pick<ReadOptions, 'signal'>): Promise<(Uint8Array | undefined)[]>;
 }
 
-/** Throws `invalid_argument` if the blob is not a manifest, and otherwise fails like `get`. */
+/** Throws `invalid_argument` if the blob is not a manifest, `corrupt` if a chunk is lost, and otherwise fails like `get`. */
 export async function* manifestFile(
   client: Reads,
   manifest: BlobHash,
@@ -29,7 +29,11 @@ export async function* manifestFile(
     open: async (hash: BlobHash) => (hashesEqual(hash, manifest) ? root : openNode(client, hash, signal)),
   };
   const chunks = new ManifestReader(nodes, { root: manifest, bytes, chunkCount }).chunksIn(range);
-  yield* inOrder(readsOf(client, chunks, range, signal));
+  try {
+    yield* inOrder(readsOf(client, chunks, range, signal));
+  } catch (error) {
+    rethrowAsLost(error, `the file ${formatHash(manifest)}`);
+  }
 }
 
 /** Plans the reads: one batch per run of whole chunks, and one read for each partial or oversized chunk. */

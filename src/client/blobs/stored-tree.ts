@@ -2,7 +2,7 @@
 
 import type { Bytes } from '../../base/bytes.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, rethrowAsLost } from '../../base/errors.js';
 import { diffTrees, type TreeChange } from '../../format/tree/diff-trees.js';
 import { listDirectoryItems } from '../../format/tree/list-directory.js';
 import { type ResolvedPath, resolvePath } from '../../format/tree/resolve-path.js';
@@ -65,12 +65,16 @@ export class StoredTree {
 
   /**
    * Streams the file at `path`, following symlinks. Throws `not_found` if it does not exist, `failed_precondition` if
-   * it is a directory, and otherwise fails like the client's `get`.
+   * it is a directory, `corrupt` if its content is lost, and otherwise fails like the client's `get`.
    */
   async *read(path: string, options: ReadOptions = {}): AsyncGenerator<Bytes> {
     const place = await this.find(path);
     if (place === undefined) throw new CairnError('not_found', `${JSON.stringify(path)} not found in the tree`);
     if (place.kind !== 'file') throw new CairnError('failed_precondition', `${JSON.stringify(path)} is a directory`);
-    yield* this.#client.get(place.digest, options);
+    try {
+      yield* this.#client.get(place.digest, options);
+    } catch (error) {
+      rethrowAsLost(error, JSON.stringify(path));
+    }
   }
 }

@@ -5,7 +5,7 @@
 import type { BlobHandle } from '../../base/blob-store.js';
 import { concatBytes } from '../../base/bytes.js';
 import { type BlobHash, formatHash, hashesEqual, hashHex, parseHash, toDigest } from '../../base/digest.js';
-import { CairnError, errorCode } from '../../base/errors.js';
+import { CairnError, errorCode, lostContent, withMessage } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { decodeManifestNode } from '../../format/chunk/manifest-node.js';
 import { ManifestReader, type PlacedChunk } from '../../format/chunk/manifest-reader.js';
@@ -126,12 +126,10 @@ async function fetchNode(hash: BlobHash, { call, signal }: CheckDeps): Promise<U
       (cause: unknown) => {
         if (!(cause instanceof CairnError)) throw cause;
         if (cause.code !== 'not_found') {
-          throw new CairnError(cause.code, `the file's manifest cannot be read (${proxyHint}): ${cause.message}`, {
-            cause,
-          });
+          throw withMessage(cause, `the file's manifest cannot be read (${proxyHint}): ${cause.message}`);
         }
         const reason = 'was the file deleted, or does a proxy not forward /blobs?';
-        throw new CairnError('corrupt', `the file's manifest ${formatHash(hash)} is missing: ${reason}`, { cause });
+        throw lostContent(`the file's manifest ${formatHash(hash)} is missing: ${reason}`, { cause });
       },
     );
     const pieces: Uint8Array[] = [];

@@ -69,9 +69,9 @@ export class TierClient {
   }
 
   /** Takes at most `keyRecordsInResponseCountMax` keys. A record whose blob is missing counts as absent. */
-  async readKeys(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
-    const { values } = await called(this.#service.readKeys({ keys: [...keys] }));
-    return keys.map((_, index) => copyOf(values[index]));
+  async readKeys(keys: readonly BlobHash[]): Promise<{ values: (Uint8Array | undefined)[]; isCutOff: boolean }> {
+    const { values, isCutOff } = await called(this.#service.readKeys({ keys: [...keys] }));
+    return { values: keys.map((_, index) => copyOf(values[index])), isCutOff };
   }
 
   /** Takes at most `keyRecordsInResponseCountMax` records. Returns what the server now has under each key. */

@@ -3,7 +3,7 @@
 
 import { lstatSync } from 'node:fs';
 import { type BlobHash, digestKey } from '../../base/digest.js';
-import { errorCode } from '../../base/errors.js';
+import { errorCode, errorReason } from '../../base/errors.js';
 import type { TreeItem } from '../../format/tree/tree-item.js';
 import { TreeReader } from '../../format/tree/tree-reader.js';
 import { treeSource } from '../blobs/tree-source.js';
@@ -22,7 +22,7 @@ export async function keptEntries(
     for (const path of paths) for await (const item of reader.items({ path })) items.push(item);
   } catch (error) {
     // The tree, or one of its nodes, was deleted.
-    if (errorCode(error) !== 'not_found') throw error;
+    if (errorCode(error) !== 'not_found' && errorReason(error) !== 'content_lost') throw error;
   }
   const digests = items.flatMap((item) => (item.kind === 'file' ? [item.digest] : []));
   const missing = new Set((await client.missing(digests, { signal, asParts })).map(digestKey));

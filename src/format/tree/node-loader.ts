@@ -3,7 +3,7 @@
 // the depth is bounded. Nodes that are not read are not validated.
 
 import { type BlobHash, type Digest, formatHash, hashHex, toDigest } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, lostContent } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { NodeSource } from './node-source.js';
 import { comparePaths } from './tree-item.js';
@@ -25,7 +25,7 @@ export class NodeLoader {
   /** Throws `not_found` if the blob is missing, and `invalid_argument` if it is not a tree node. */
   async root(hash: BlobHash): Promise<LoadedNode> {
     const loaded = await this.#load(hash);
-    if (loaded === undefined) throw missing(hash);
+    if (loaded === undefined) throw new CairnError('not_found', `node ${formatHash(hash)} of the tree is missing`);
     return loaded;
   }
 
@@ -64,8 +64,9 @@ export class NodeLoader {
   }
 }
 
+/** The error for a missing node below the root. */
 export function missing(hash: BlobHash): CairnError {
-  return new CairnError('not_found', `node ${formatHash(hash)} of the tree is missing`);
+  return lostContent(`node ${formatHash(hash)} of the tree is missing`);
 }
 
 function ends(node: TreeNode): { first: string | undefined; last: string | undefined } {

@@ -54,7 +54,7 @@ export class TreeCursor {
     return true;
   }
 
-  /** Like `tryEnter`, but fails with `not_found` when the node is missing. */
+  /** Like `tryEnter`, but fails with `corrupt` when the node is missing. */
   async enter(part: TreePart): Promise<void> {
     if (!(await this.tryEnter())) throw missing(part.node.hash);
   }

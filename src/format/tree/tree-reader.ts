@@ -3,6 +3,7 @@
 // Subtrees that are not read are not validated.
 
 import type { BlobHash } from '../../base/digest.js';
+import { rethrowAsLost } from '../../base/errors.js';
 import { type LoadedNode, missing, NodeLoader } from './node-loader.js';
 import type { NodeSource } from './node-source.js';
 import { countUpTo, isPart, TreeCursor } from './tree-cursor.js';
@@ -32,14 +33,22 @@ export class TreeReader {
     this.fileBytes = root.fileBytes;
   }
 
-  /** Throws `not_found` if the root is missing, and `invalid_argument` if it is not a tree node. */
-  static async open(source: NodeSource, root: BlobHash): Promise<TreeReader> {
+  /**
+   * Throws `invalid_argument` if the root is not a tree node. A missing root is `not_found`, or `corrupt` if the caller
+   * passes the `name` that references it.
+   */
+  static async open(source: NodeSource, root: BlobHash, name?: string): Promise<TreeReader> {
     const loader = new NodeLoader(source);
-    return new TreeReader(loader, await loader.root(root));
+    try {
+      return new TreeReader(loader, await loader.root(root));
+    } catch (error) {
+      if (name === undefined) throw error;
+      return rethrowAsLost(error, `the tree ${JSON.stringify(name)}`);
+    }
   }
 
   /**
-   * Yields entries in path order, reading only the nodes that it needs. Throws `not_found` for a missing node and
+   * Yields entries in path order, reading only the nodes that it needs. Throws `corrupt` for a missing node and
    * `invalid_argument` for a malformed tree; entries yielded before that are valid.
    */
   async *items({ path = '', after = '' }: ItemsOptions = {}): AsyncGenerator<TreeItem> {

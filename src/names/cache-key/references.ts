@@ -9,6 +9,7 @@ import { type Digest, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecord, KeyRecordStore } from '../../base/key-record-store.js';
 import { overwriteRefusal, type WriteRules } from '../../base/namespace.js';
+import { holdBlob } from '../../base/readable-blobs.js';
 import { WholeBlobs } from '../../base/whole-blobs.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import { type Retention, referrerOf } from '../../store/gc/retaining-store.js';
@@ -156,7 +157,7 @@ export class References {
   }
 
   async #checkBlob({ hash }: Digest): Promise<void> {
-    const [stat] = await this.deps.store.stat([hash], { intent: 'hold' });
+    const stat = await holdBlob(this.deps.store, hash);
     if (stat === undefined) throw new CairnError('not_found', `blob ${formatHash(hash)} not found`);
   }
 

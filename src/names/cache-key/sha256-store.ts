@@ -28,7 +28,8 @@ import {
 } from '../../base/digest.js';
 import { assert, CairnError } from '../../base/errors.js';
 import { checkExpected, type ExpectedBlob } from '../../base/expected-blob.js';
-import type { KeyRecord, KeyRecordStore } from '../../base/key-record-store.js';
+import type { KeyReadOptions, KeyRecord, KeyRecordStore } from '../../base/key-record-store.js';
+import { isReadLookup } from '../../base/readable-blobs.js';
 import { WholeBlobs } from '../../base/whole-blobs.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import { decodeTarget, encodeAlias } from './target.js';
@@ -50,7 +51,7 @@ export class Sha256Store implements NamedBlobs {
   constructor(private readonly deps: Sha256StoreDeps) {}
 
   async stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {
-    const blobs = await findAliased(this.deps.keyRecords, hashes);
+    const blobs = await findAliased(this.deps.keyRecords, hashes, { provesAbsence: isReadLookup(options) });
     const known = blobs.filter((blob) => blob !== undefined);
     const stats = await this.deps.store.stat(
       known.map(({ hash }) => hash),
@@ -61,7 +62,7 @@ export class Sha256Store implements NamedBlobs {
   }
 
   async open(hash: BlobHash): Promise<BlobHandle | undefined> {
-    const [blob] = await findAliased(this.deps.keyRecords, [hash]);
+    const [blob] = await findAliased(this.deps.keyRecords, [hash], { provesAbsence: true });
     const handle = blob && (await this.deps.store.open(blob.hash));
     return (
       handle && {
@@ -164,10 +165,16 @@ export class Sha256Store implements NamedBlobs {
 export async function findAliased(
   keyRecords: KeyRecordStore,
   hashes: readonly BlobHash[],
+  options?: KeyReadOptions,
 ): Promise<(Digest | undefined)[]> {
-  return (await keyRecords.read(hashes)).map((record, index) => {
-    if (record !== undefined) return decodeTarget(record);
-    return hashesEqual(hashes[index]!, emptyHash) ? emptyDigest : undefined;
+  // The empty blob needs no alias.
+  const stored = hashes.filter((hash) => !hashesEqual(hash, emptyHash));
+  const records = await keyRecords.read(stored, options);
+  let next = 0;
+  return hashes.map((hash) => {
+    if (hash !== stored[next]) return emptyDigest;
+    const record = records[next++];
+    return record && decodeTarget(record);
   });
 }
 

@@ -103,7 +103,7 @@ export function keyRecordsOf(records: ListableKeyRecords): BackendKeyRecords {
 
 export function forwardKeyRecords(current: () => KeyRecordStore): KeyRecordStore {
   return {
-    read: (keys) => current().read(keys),
+    read: (keys, options) => current().read(keys, options),
     write: (records) => current().write(records),
     keep: (records) => current().keep(records),
     written: (key, signal) => current().written(key, signal),

@@ -110,8 +110,8 @@ describe('TreeReader', () => {
     const root = await half.build(items);
     for (const { hash } of half.stored.slice(0, 40)) half.nodes.delete(Buffer.from(hash).toString('hex'));
     const broken = await TreeReader.open(half.source, root.digest.hash);
-    await expect(all(broken.items())).rejects.toMatchObject({ code: 'not_found' });
-    await expect(broken.find(items[0]!.path)).rejects.toMatchObject({ code: 'not_found' });
+    await expect(all(broken.items())).rejects.toMatchObject({ reason: 'content_lost' });
+    await expect(broken.find(items[0]!.path)).rejects.toMatchObject({ reason: 'content_lost' });
     expect(await broken.find(items.at(-1)!.path)).toEqual(items.at(-1));
   });
 

@@ -8,6 +8,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type Digest, hashHex } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { ForwardingStore } from '../../../src/base/forwarding-store.js';
+import { connect } from '../../../src/client/connect.js';
 import { DurableLeaseStore } from '../../../src/store/gc/durable-lease-store.js';
 import { runCairn } from '../../support/cairn-process.js';
 import { useAuthority } from '../../support/certificates.js';
@@ -273,6 +274,33 @@ describe('while the upstream is away', () => {
       await tier.put(`${key}3`, 'value');
     },
   );
+
+  it.each([1, 2])('reports a blob without a copy as unavailable, and a key as a miss (tiers: %i)', async (depth) => {
+    const { central, tier: first, cut } = await startTiers();
+    const tier = depth === 1 ? first : await startTier({ urls: [first.url] });
+    const { digest } = await central.client().put('unread');
+    const copied = (await tier.client().put('copied')).digest;
+    await central.put(casPath('leased'), 'leased');
+    await central.put(key, 'value');
+    for (const path of [key, casPath('leased')]) expect(await tier.status(path, { method: 'HEAD' })).toBe(200);
+    cut();
+    const unknown = [casPath('leased'), casPath('never seen'), `/blobs/${hashHex(digest.hash)}`];
+    const paths = [...unknown, key, `${key}2`, `/cache/team/cas/${hashHex(copied.hash)}`, casPath('')];
+    for (const method of ['GET', 'HEAD']) {
+      const statuses = await Promise.all(paths.map((path) => tier.status(path, { method })));
+      expect(statuses).toEqual([503, 503, 503, 404, 404, 200, 200]);
+    }
+    const client = connect(tier.url, { retryCount: 0 });
+    onTestFinished(() => client.close());
+    for (const read of [() => client.bytes(digest), () => client.readBatch([digest])]) {
+      await expect(read()).rejects.toMatchObject({ code: 'unavailable', reason: 'upstream_away' });
+    }
+    const body = JSON.stringify({ digests: [{ hash: casPath('leased').slice(-64), sizeBytes: 6 }] });
+    const batchRead = '/build.bazel.remote.execution.v2.ContentAddressableStorage/BatchReadBlobs';
+    expect(
+      await tier.status(batchRead, { method: 'POST', body, headers: { 'content-type': 'application/json' } }),
+    ).toBe(503);
+  });
 
   it('misses when the upstream falls silent during a fetch, and keeps nothing of it', async () => {
     const { central, tier, link, restore, expectConnected } = await startTiers();

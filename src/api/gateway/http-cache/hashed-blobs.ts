@@ -41,12 +41,18 @@ export async function readHashed(
   hash: BlobHash,
   name: ReferenceName,
 ): Promise<HttpResponse> {
+  let inconclusive: unknown;
+  // A lookup that cannot decide must not hide a blob that the next one finds.
+  const tryNext = (error: unknown): undefined => {
+    if (errorCode(error) !== 'unavailable') throw error;
+    inconclusive ??= error;
+  };
   const response =
-    (await serveIfPresent(deps, deps.sha256, exchange, hash)) ??
-    (await serveIfPresent(deps, deps.blobs, exchange, hash)) ??
+    (await serveIfPresent(deps, deps.sha256, exchange, hash).catch(tryNext)) ??
+    (await serveIfPresent(deps, deps.blobs, exchange, hash).catch(tryNext)) ??
     (await serveUnverifiedValue(deps, exchange, hash, name));
-  if (response === undefined) throw new CairnError('not_found', `no blob has the SHA-256 or BLAKE3 ${hashHex(hash)}`);
-  return response;
+  if (response !== undefined) return response;
+  throw inconclusive ?? new CairnError('not_found', `no blob has the SHA-256 or BLAKE3 ${hashHex(hash)}`);
 }
 
 /** Below a prefix of several segments, 0.2.0 stored such blobs as the values of keys, without checking them. */

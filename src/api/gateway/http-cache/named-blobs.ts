@@ -4,7 +4,7 @@
 
 import { yieldTurn } from '../../../base/async/interruptible.js';
 import { type Digest, hashHex } from '../../../base/digest.js';
-import { errorCode } from '../../../base/errors.js';
+import { errorCode, errorReason } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { type ReferenceName, readReference } from '../../../names/cache-key/reference.js';
 import type { GatewayReading } from '../gateway-deps.js';
@@ -43,8 +43,8 @@ async function hasOutputsOfValue(
     const outputs = namedDigests('ActionResult', result);
     // The protocol does not name the hash function.
     return (
-      (await hasOutputs(deps.sha256, outputs, call)) ||
-      (await hasOutputs(deps.blobs, outputs, call)) ||
+      (await hasOutputs(deps.sha256, outputs, call).catch(missInOutage)) ||
+      (await hasOutputs(deps.blobs, outputs, call).catch(missInOutage)) ||
       (await hasKeyedOutputs(deps, { ...folder, key: `${folder.key}cas.v2/` }, outputs, call)) ||
       (folder.key !== '' && (await hasKeyedOutputs(deps, { ...folder, key: `${folder.key}cas/` }, outputs, call)))
     );
@@ -52,6 +52,11 @@ async function hasOutputsOfValue(
     if (errorCode(error) === 'invalid_argument') return true;
     throw error;
   }
+}
+
+function missInOutage(error: unknown): false {
+  if (errorReason(error) !== 'upstream_away') throw error;
+  return false;
 }
 
 /**

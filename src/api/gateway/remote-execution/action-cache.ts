@@ -3,7 +3,7 @@
 import { toBinary } from '@bufbuild/protobuf';
 import type { NamedBlob, NamedBlobs } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
-import { CairnError, errorCode } from '../../../base/errors.js';
+import { CairnError, errorCode, errorReason } from '../../../base/errors.js';
 import {
   type ActionResult,
   ActionResultSchema,
@@ -57,6 +57,7 @@ async function readComplete(blobs: NamedBlobs, outputs: NamedBlobs, blob: Digest
     const result = await readEncoded(blobs, 'ActionResult', blob);
     return result && (await hasOutputs(outputs, namedDigests('ActionResult', result), call)) ? result : undefined;
   } catch (error) {
+    if (errorReason(error) === 'upstream_away') return undefined;
     // After a miss the client runs the action again, and replaces the result. An error would fail every build.
     if (errorCode(error) !== 'invalid_argument' && errorCode(error) !== 'too_large') throw error;
     return undefined;

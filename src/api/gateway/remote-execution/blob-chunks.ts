@@ -6,6 +6,7 @@ import type { BlobHandle, NamedBlobs } from '../../../base/blob-store.js';
 import { type Digest, hashHex, toDigest, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import { holdBlob } from '../../../base/readable-blobs.js';
 import type { Chunk } from '../../../format/chunk/chunk.js';
 import { createCutter } from '../../../format/chunk/chunking.js';
 import { wholeChunks } from '../../../format/chunk/cutter.js';
@@ -38,7 +39,7 @@ export async function splitBlob(
   const isBlake3 = digestFunction === DigestFunction_Value.BLAKE3;
   const store = storeFor(deps, digestFunction);
   // The blob's lease also keeps its chunks in a cache.
-  const [found] = await store.stat([digest.hash], { intent: 'hold', protection: mayWrite ? undefined : 'reader' });
+  const found = await holdBlob(store, digest.hash, mayWrite ? undefined : 'reader');
   if (found?.size !== digest.size) throw absent(digest);
   const handle = await open(store, digest);
   try {

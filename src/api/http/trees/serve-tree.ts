@@ -7,7 +7,7 @@
 import { extname } from 'node:path/posix';
 import { contentType } from 'mime-types';
 import { type BlobHash, hashHex, parseHash } from '../../../base/digest.js';
-import { CairnError } from '../../../base/errors.js';
+import { CairnError, rethrowAsLost } from '../../../base/errors.js';
 import { resolvePath } from '../../../format/tree/resolve-path.js';
 import type { FileItem } from '../../../format/tree/tree-item.js';
 import { TreeReader } from '../../../format/tree/tree-reader.js';
@@ -43,6 +43,8 @@ interface ServedTree {
   readonly segment: string;
   /** Names the tree in its index, and in its archive's file name. */
   readonly title: string;
+  /** The name that references the root, if the request used one. */
+  readonly name: string | undefined;
   readonly headers: ResponseHeaders;
 }
 
@@ -61,13 +63,14 @@ async function findTree(
 ): Promise<ServedTree> {
   if (!/^(@|%40)/.test(segment) || treeNames === undefined) {
     const root = parseHash(segment);
-    return { root, segment: link?.token ?? hashHex(root), title: link?.name ?? hashHex(root), headers: passivePage };
+    const name = link?.name;
+    return { root, segment: link?.token ?? hashHex(root), name, title: name ?? hashHex(root), headers: passivePage };
   }
   const text = decodePart(segment).slice(1);
   authorizeName(exchange.principal, 'read', parseTreeReference(text).name);
   const { tree } = await treeNames.find(text);
   const headers = { ...passivePage, 'cache-control': exchange.account === '' ? 'no-cache' : 'private, no-cache' };
-  return { root: tree, segment: `@${encodeURIComponent(text)}`, title: text, headers };
+  return { root: tree, segment: `@${encodeURIComponent(text)}`, name: text, title: text, headers };
 }
 
 /** `path` is the rest of the URL path after `segment`. */
@@ -79,9 +82,8 @@ export async function serveTree(
   link?: TreeLink,
 ): Promise<HttpResponse> {
   const tree = await findTree(deps, exchange, segment, link);
-  const { root } = tree;
   const { names, endsInSlash } = parseTreePath(path);
-  const reader = await TreeReader.open(callNodes(deps.store, exchange.signal), root);
+  const reader = await TreeReader.open(callNodes(deps.store, exchange.signal), tree.root, tree.name);
   const entry = await resolvePath(reader, names);
   if (entry === undefined) throw notInTree(names);
   if (entry.kind === 'file') {
@@ -137,7 +139,7 @@ function serveFile(
     contentType: contentTypeOf(name),
     headers,
     size: file.digest.size,
-  });
+  }).catch((error) => rethrowAsLost(error, JSON.stringify(name)));
 }
 
 function contentTypeOf(name: string): string {
@@ -158,8 +160,8 @@ export async function serveTreeArchive(
 ): Promise<HttpResponse> {
   const { store } = deps;
   const { signal } = exchange;
-  const { root, title, headers: treeHeaders } = await findTree(deps, exchange, segment, link);
-  const reader = await TreeReader.open(callNodes(store, signal), root);
+  const { root, name: treeName, title, headers: treeHeaders } = await findTree(deps, exchange, segment, link);
+  const reader = await TreeReader.open(callNodes(store, signal), root, treeName);
   const only = selectedPaths(exchange.query.getAll('only'));
   const names = (exchange.query.get('path') ?? '').split('/').filter((name) => name !== '');
   const entry = names.includes('..') ? undefined : await resolvePath(reader, names);

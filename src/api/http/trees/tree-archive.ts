@@ -3,7 +3,7 @@
 import { inBatches } from '../../../base/async/in-batches.js';
 import type { BlobStore } from '../../../base/blob-store.js';
 import { type Digest, formatHash, hashHex } from '../../../base/digest.js';
-import { CairnError } from '../../../base/errors.js';
+import { CairnError, lostContent } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { FileItem, TreeItem } from '../../../format/tree/tree-item.js';
 import type { TreeReader } from '../../../format/tree/tree-reader.js';
@@ -41,14 +41,13 @@ export async function* selectItems(
   }
 }
 
-/** Throws `not_found` unless the store has the content of each file. */
+/** Throws `corrupt` unless the store has the content of each file. */
 export async function refuseMissingFiles(store: BlobStore, items: AsyncIterable<TreeItem>): Promise<void> {
   for await (const batch of inBatches(items, limits.lookupSliceCountMax)) {
     const digests = batch.flatMap((item) => (item.kind === 'file' ? item.digest : []));
     const found = await store.stat(digests.map(({ hash }) => hash));
     const missing = digests.find(({ size }, index) => found[index]?.size !== size);
-    if (missing !== undefined)
-      throw new CairnError('not_found', `the tree is incomplete: blob ${hashHex(missing.hash)} is missing`);
+    if (missing !== undefined) throw lostContent(`the tree is incomplete: blob ${hashHex(missing.hash)} is missing`);
   }
 }
 
@@ -61,7 +60,7 @@ async function openBlob(
   const handle = await store.open(digest.hash);
   if (handle?.digest.size !== digest.size) {
     await handle?.close();
-    throw new CairnError('not_found', `blob ${formatHash(digest.hash)} of ${digest.size} bytes not found`);
+    throw lostContent(`blob ${formatHash(digest.hash)} of ${digest.size} bytes is missing`);
   }
   const pieces = new ReadAhead(handle, [{ start: 0, end: digest.size }], signal, { budget, clock });
   return { next: () => pieces.next(), close: () => pieces.settle().then(() => handle.close()) };

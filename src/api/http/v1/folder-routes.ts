@@ -113,10 +113,11 @@ function conversionRoutes(deps: FolderRoutesDeps): ApiRoute[] {
       async handle({ exchange: { principal, signal }, body: { tree: reference, prefix, overwrite = false } }) {
         authorizeName(principal, 'write', prefix);
         const tree = await findTree(deps, principal, reference);
+        const treeName = isHashText(reference) ? undefined : reference;
         let written = 0;
         try {
           const { skippedPaths, ...counts } = await convert(() =>
-            openTree(deps, { tree, prefix, overwrite, signal, onWritten: () => written++ }),
+            openTree(deps, { tree, treeName, prefix, overwrite, signal, onWritten: () => written++ }),
           );
           return { ...counts, unchanged: counts.count - written, skipped_paths: skippedPaths };
         } catch (error) {

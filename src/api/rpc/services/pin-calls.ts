@@ -3,6 +3,7 @@
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import { type BlobHash, formatHash, hashLength, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
+import { holdBlob } from '../../../base/readable-blobs.js';
 import { loadManifestNode } from '../../../format/chunk/manifest-reader.js';
 import { TreeReader } from '../../../format/tree/tree-reader.js';
 import {
@@ -52,7 +53,7 @@ async function addPin(deps: Deps, { name, hash }: AddPinRequest, context: Handle
   const verify = async () => {
     // This also checks that the blob still exists.
     const kind = await pinnedKind(deps.store, blob);
-    const [found] = await deps.store.stat([blob], { intent: 'hold' });
+    const found = await holdBlob(deps.store, blob);
     if (found === undefined) throw new CairnError('not_found', `${formatHash(blob)} was deleted concurrently`);
     if (kind === 'tree') await refuseIncomplete(deps, blob, signal);
     if (kind === 'file') await refuseMissingChunks(deps.store, { root: blob }, signal);

@@ -10,7 +10,7 @@ import { hashesEqual, hashHex, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import type { KeyRecord, KeyRecordStore } from '../../../base/key-record-store.js';
 import { limits } from '../../../base/limits.js';
-import { withReadable } from '../../../base/readable-blobs.js';
+import { holdBlob, withReadable } from '../../../base/readable-blobs.js';
 import type { TierService } from '../../../gen/cairn/v1/tier_service_pb.js';
 import { refuseMalformed } from '../../../names/cache-key/merge-key-records.js';
 import { decodeReference, deletedAt, nameOfKey, type Reference } from '../../../names/cache-key/reference.js';
@@ -80,11 +80,12 @@ export function tierService(deps: TierServiceDeps): ServiceImpl<typeof TierServi
     async readKeys({ keys }, { values }) {
       refuseTooMany(keys.length, limits.keyRecordsInResponseCountMax, 'keys');
       const found = await keyRecords.read(keys.map(toHash));
+      const { isCutOff } = deps.describe();
       const live = found.map((record) => (record && isServed(record, values.get(principalKey)) ? record : undefined));
       const targets = live.flatMap((record) => (record ? [decodeTarget(record).hash] : []));
       const held = await blobs.stat(targets, { intent: 'hold', protection: 'use' });
       const stats = (await withReadable(targets, held, (some) => blobs.stat(some))).values();
-      return { values: live.map((record) => (record && stats.next().value ? record : none)) };
+      return { values: live.map((record) => (record && stats.next().value ? record : none)), isCutOff };
     },
     async writeKeys(request, { values, signal }) {
       refuseTooMany(request.records.length, limits.keyRecordsInResponseCountMax, 'records');
@@ -123,7 +124,7 @@ async function writeKey(
     await references.delete(reference);
     return undefined;
   }
-  const [stat] = await blobs.stat([blob.hash], { intent: 'hold' });
+  const stat = await holdBlob(blobs, blob.hash);
   if (stat?.size !== blob.size) throw new CairnError('not_found', `blob ${hashHex(blob.hash)} not found`);
   await references.set(reference, blob, details);
   const [stored] = await keyRecords.read([key]);

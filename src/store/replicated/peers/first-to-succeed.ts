@@ -1,11 +1,16 @@
 // Failover with hedging: tries the alternatives in order, and starts the next when the previous one fails or is slow.
 
+import { errorCode } from '../../../base/errors.js';
+
 export interface FirstToSucceedOptions {
   /** Schedules the callback that starts the next alternative early. Returns a function that cancels it. */
   readonly hedge?: ((callback: () => void) => () => void) | undefined;
 }
 
-/** If all alternatives fail, rejects with the first failure. `attempts` must not be empty. */
+/**
+ * If all alternatives fail, rejects with the first failure, but with `not_found` only if all of them report it.
+ * `attempts` must not be empty.
+ */
 export function firstToSucceed<T>(
   attempts: readonly (() => Promise<T>)[],
   { hedge = () => () => {} }: FirstToSucceedOptions = {},
@@ -28,7 +33,8 @@ export function firstToSucceed<T>(
         },
         (error) => {
           failures.push(error);
-          if (failures.length === attempts.length) reject(failures[0]);
+          if (failures.length === attempts.length)
+            reject(failures.find((each) => errorCode(each) !== 'not_found') ?? error);
           else if (failures.length === next) begin();
         },
       );

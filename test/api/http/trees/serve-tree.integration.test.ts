@@ -136,8 +136,13 @@ const rows: Row[] = [
   { path: '/a', status: 404, code: 'not_found' },
   { path: '/dangling', status: 404, code: 'not_found' },
   { path: '/loop', status: 404, code: 'not_found' },
-  { path: '/lost.txt', status: 404, code: 'not_found' },
-  { path: '/lost.txt', method: 'HEAD', status: 404, want: { 'cache-control': 'no-store' } },
+  { path: '/lost.txt', status: 500, code: 'corrupt' },
+  {
+    path: '/lost.txt',
+    method: 'HEAD',
+    status: 500,
+    want: { 'cairn-error-reason': 'content_lost', 'cache-control': 'no-store' },
+  },
   { path: '/site//style.css', status: 404, code: 'not_found' },
   { path: '/site%2Fstyle.css', status: 404, code: 'not_found' },
   { path: '/%ff', status: 400, code: 'invalid_argument' },
@@ -268,9 +273,9 @@ describe('trees that cannot be served', () => {
     const { digest } = await store.write(Buffer.from('claimed'));
     const wrongSize = await planted([{ ...file('a'), digest: { ...digest, size: 6 } }]);
     for (const method of ['GET', 'HEAD']) {
-      expect((await ask('h1', `${served.url}/trees/${wrongSize}/a`, { method })).status).toBe(404);
+      expect((await ask('h1', `${served.url}/trees/${wrongSize}/a`, { method })).status).toBe(500);
     }
-    expect((await ask('h1', `${served.url}/trees/${wrongSize}.tar`)).status).toBe(404);
+    expect((await ask('h1', `${served.url}/trees/${wrongSize}.tar`)).status).toBe(500);
   });
 });
 
@@ -315,9 +320,9 @@ describe.each<HttpVersion>(['h1', 'h2'])('archives over %s', (version) => {
   it('are rejected up front if a blob or node is missing', async () => {
     const items = [await kept('a', random.bytes(200_000)), file('b', 'not here')];
     const response = await ask(version, url(await planted(items)));
-    expect(response.status).toBe(404);
+    expect(response.status).toBe(500);
     expect(JSON.parse(response.body.toString())).toMatchObject({
-      code: 'not_found',
+      code: 'corrupt',
       message: expect.stringContaining(hashHex(digestBlob(Buffer.from('not here')).hash)),
     });
     const nodes: BlobHash[] = [];
@@ -327,8 +332,8 @@ describe.each<HttpVersion>(['h1', 'h2'])('archives over %s', (version) => {
       await store.write(bytes);
     });
     await store.delete([nodes[0]!]);
-    expect((await ask(version, url(hashHex(digest.hash)))).status).toBe(404);
-    expect((await ask(version, url(hashHex(digest.hash)), { method: 'HEAD' })).status).toBe(404);
+    expect((await ask(version, url(hashHex(digest.hash)))).status).toBe(500);
+    expect((await ask(version, url(hashHex(digest.hash)), { method: 'HEAD' })).status).toBe(500);
   });
 
   it('are aborted on an error, and never appear complete', async () => {

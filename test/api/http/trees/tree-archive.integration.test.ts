@@ -140,10 +140,10 @@ describe('an archive that cannot be finished', () => {
     const gone = await file('b', random.bytes(100));
     await store.delete([gone.digest.hash]);
     const items = [await file('a', random.bytes(100)), gone, await file('c', random.bytes(100))];
-    await expect(archived(items)).rejects.toMatchObject({ code: 'not_found' });
+    await expect(archived(items)).rejects.toMatchObject({ reason: 'content_lost' });
     const kept = await file('b', random.bytes(100));
     const claimed = { ...kept, digest: { ...kept.digest, size: 99 } };
-    await expect(archived([claimed])).rejects.toMatchObject({ code: 'not_found' });
+    await expect(archived([claimed])).rejects.toMatchObject({ reason: 'content_lost' });
   });
 
   it('fails with a damaged blob, at its beginning or later', async () => {

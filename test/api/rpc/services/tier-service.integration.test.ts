@@ -24,7 +24,7 @@ it('verifies an alias before it stores it', async () => {
   const aliasOf = (text: string) => ({ key: sha256Digest(Buffer.from(text)).hash, bytes: encodeAlias(digest) });
   await expect(as(writer).writeKeys([aliasOf('other')])).rejects.toMatchObject({ code: 'digest_mismatch' });
   await as(writer).writeKeys([aliasOf('value')]);
-  expect(await as(writer).readKeys([aliasOf('other').key, aliasOf('value').key])).toEqual([
+  expect((await as(writer).readKeys([aliasOf('other').key, aliasOf('value').key])).values).toEqual([
     undefined,
     encodeAlias(digest),
   ]);
