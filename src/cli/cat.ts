@@ -3,11 +3,11 @@
 import type { Command } from 'commander';
 import { CairnError, rethrowAsLost } from '../base/errors.js';
 import { limits } from '../base/limits.js';
-import { treeSource } from '../client/blobs/tree-source.js';
 import type { FileItem } from '../format/tree/tree-item.js';
-import { TreeReader } from '../format/tree/tree-reader.js';
+import type { TreeReader } from '../format/tree/tree-reader.js';
 import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
-import { treeHelp, treeOf } from './command/tree-argument.js';
+import { readTree } from './command/read-tree.js';
+import { treeHelp } from './command/tree-argument.js';
 import { notInTree } from './ls-tree.js';
 import { formatPath } from './terminal/format.js';
 
@@ -25,7 +25,7 @@ export function addCatCommand(program: Command): void {
 
 async function cat(context: CommandContext, text: string, path: string): Promise<void> {
   const { client, signal, output } = context;
-  const reader = await TreeReader.open(treeSource(client, signal), await treeOf(context, text));
+  const { reader } = await readTree(context, text);
   const { digest } = await findFile(reader, path);
   try {
     for await (const piece of client.get(digest, { signal })) await output.bytes(piece);

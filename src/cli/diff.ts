@@ -7,7 +7,8 @@ import type { Difference } from '../client/checkout/entry-worker.js';
 import { diffTrees, type TreeChange, timesDiffer } from '../format/tree/diff-trees.js';
 import type { TreeItem } from '../format/tree/tree-item.js';
 import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
-import { treeHelp, treeOf } from './command/tree-argument.js';
+import { readTree } from './command/read-tree.js';
+import { treeHelp } from './command/tree-argument.js';
 import { itemJson } from './ls-tree.js';
 import { exitCodes } from './terminal/exit-codes.js';
 import { formatPath } from './terminal/format.js';
@@ -28,9 +29,9 @@ export function addDiffCommand(program: Command): void {
 
 async function diff(context: CommandContext, before: string, after: string): Promise<void> {
   const { client, signal, json, output } = context;
-  const trees = [await treeOf(context, before), await treeOf(context, after)] as const;
+  const [from, to] = [await readTree(context, before), await readTree(context, after)];
   const source = treeSource(client, signal);
-  for await (const change of diffTrees(source, ...trees)) {
+  for await (const change of diffTrees(source, from.tree, to.tree)) {
     context.endWith(exitCodes.different);
     output.line(json ? JSON.stringify(changeJson(change)) : formatChange(change));
     await output.ready();

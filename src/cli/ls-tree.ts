@@ -3,11 +3,9 @@
 import { dateAt } from '../base/clock.js';
 import { formatHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
-import { treeSource } from '../client/blobs/tree-source.js';
 import type { FileItem, TreeItem } from '../format/tree/tree-item.js';
-import { TreeReader } from '../format/tree/tree-reader.js';
 import type { CommandContext } from './command/command-context.js';
-import { treeOf } from './command/tree-argument.js';
+import { readTree } from './command/read-tree.js';
 import { digestJson, formatPath } from './terminal/format.js';
 
 export interface LsTreeFlags {
@@ -20,8 +18,8 @@ export async function lsTree(
   path: string | undefined,
   flags: LsTreeFlags,
 ): Promise<void> {
-  const { client, signal, json, output } = context;
-  const reader = await TreeReader.open(treeSource(client, signal), await treeOf(context, text));
+  const { json, output } = context;
+  const { reader } = await readTree(context, text);
   const below = path?.replace(/\/+$/, '');
   let found = false;
   for await (const item of reader.items({ path: below })) {

@@ -9,7 +9,8 @@ import type { NamedTree, NamedTreeClient } from '../client/services/named-tree-c
 import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { addCommand } from './command/help.js';
 import { addKeepOptions, type KeepFlags, keepRuleOf, pruneHelp } from './command/keep-options.js';
-import { resolveTree, treeHelp, treeOf } from './command/tree-argument.js';
+import { readTree } from './command/read-tree.js';
+import { resolveTree, treeHelp } from './command/tree-argument.js';
 import { withFileClient, withService } from './command/with-service.js';
 import { folderHelp, folderPrefix } from './folder/folder-argument.js';
 import { count, formatPath, parseCount } from './terminal/format.js';
@@ -108,7 +109,7 @@ async function open(
   { overwrite }: { readonly overwrite?: boolean },
 ): Promise<void> {
   const { output, json, log, signal } = context;
-  const tree = formatHash(await treeOf(context, text));
+  const tree = formatHash((await readTree(context, text)).tree);
   const opening = withFileClient(context, (client) =>
     client.openTree(tree, folderPrefix(folder), { overwrite, signal }),
   );

@@ -561,7 +561,8 @@ export class BlobClient {
    */
   async tree(reference: HashInput, { signal }: CallOptions = {}): Promise<StoredTree> {
     const { StoredTree } = await import('./blobs/stored-tree.js');
-    return StoredTree.open(this, (await this.resolveTree(reference, signal)).tree, signal);
+    const { tree, name } = await this.resolveTree(reference, signal);
+    return StoredTree.open(this, tree, signal, name);
   }
 
   protected async resolveTree(reference: HashInput, signal: AbortSignal | undefined): Promise<ResolvedTree> {

@@ -1,6 +1,6 @@
 // Reads a tier's blobs. The upstream decides which blobs exist; a local copy only saves the transfer. The first reader
 // of a blob fetches all of it into the local store, which verifies it, and concurrent readers wait for that fetch. A
-// blob that the local store cannot take is read from the upstream in verified ranges. Only the upstream can tell a
+// blob that the local store cannot take is read from the upstream in verified ranges. Only the upstream can prove to a
 // reader that a blob is absent: without it, the read of a blob that has no copy fails with `unavailable`.
 
 import { Semaphore } from '../base/async/semaphore.js';

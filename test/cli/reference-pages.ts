@@ -202,7 +202,7 @@ export async function errorsPage(): Promise<string> {
         ],
         [
           '`unavailable`',
-          'The server cannot tell, because its upstream, its bucket or too many replicas do not respond.',
+          'The server cannot decide, because its upstream, its bucket or too many replicas do not respond.',
         ],
         [
           '`corrupt`, reason `content_lost`',

@@ -53,6 +53,9 @@ func (s *Store) Checkout(ctx context.Context, tree Hash, directory string, optio
 // CheckoutVersion is Checkout for a named version. It preserves what the version's sync left out.
 func (s *Store) CheckoutVersion(ctx context.Context, tree Tree, directory string, options CheckoutOptions) error {
 	entries, err := s.ReadTree(ctx, tree.Hash)
+	if tree.Name != "" {
+		err = asLost(err)
+	}
 	if err != nil {
 		return err
 	}
@@ -122,11 +125,11 @@ func (s *Store) apply(ctx context.Context, target *destination, changes []change
 	batches := inBatches(slices.SortedFunc(maps.Keys(files), largestFirst))
 	return inParallel(ctx, len(batches), func(ctx context.Context, i int) error {
 		if digest := batches[i][0]; digest.isLarge() {
-			return writeAll(digest, func(file io.Writer) error { return s.getExactly(ctx, digest, file) })
+			return writeAll(digest, func(file io.Writer) error { return asLost(s.getExactly(ctx, digest, file)) })
 		}
 		for blob, err := range s.GetMany(ctx, batches[i]) {
 			if err != nil {
-				return fmt.Errorf("%s: %w", files[blob.Digest][0].Path, err)
+				return fmt.Errorf("%s: %w", files[blob.Digest][0].Path, asLost(err))
 			}
 			err = writeAll(blob.Digest, func(file io.Writer) error {
 				_, err := file.Write(blob.Content)

@@ -2,7 +2,6 @@
 
 import { formatHash } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
-import { treeSource } from '../../client/blobs/tree-source.js';
 import { foldsCase } from '../../client/checkout/case-folding.js';
 import { compare } from '../../client/checkout/compare-tree.js';
 import type { Difference, Examined } from '../../client/checkout/entry-worker.js';
@@ -10,9 +9,9 @@ import { EntryWorkers } from '../../client/checkout/entry-workers.js';
 import { type EntryKind, SafeDirectory } from '../../client/checkout/safe-directory.js';
 import { type Place, walkBeside } from '../../client/checkout/tree-walk.js';
 import { unreadable } from '../../client/local/file-chunks.js';
-import { TreeReader } from '../../format/tree/tree-reader.js';
+import type { TreeReader } from '../../format/tree/tree-reader.js';
 import type { CommandContext } from '../command/command-context.js';
-import { treeOf } from '../command/tree-argument.js';
+import { readTree } from '../command/read-tree.js';
 import { exitCodes } from '../terminal/exit-codes.js';
 import { count, formatPath } from '../terminal/format.js';
 
@@ -30,12 +29,11 @@ class Verification {
   constructor(private readonly context: CommandContext) {}
 
   async run(text: string, directory: string): Promise<void> {
-    const { client, signal, clock } = this.context;
+    const { clock } = this.context;
     const startedAt = clock.monotonic();
     let root: SafeDirectory | undefined;
     try {
-      const tree = await treeOf(this.context, text);
-      const reader = await TreeReader.open(treeSource(client, signal), tree);
+      const { tree, reader } = await readTree(this.context, text);
       root = openRoot(directory);
       await this.#compare(reader, root);
       const seconds = (clock.monotonic() - startedAt) / 1000;

@@ -28,9 +28,9 @@ export class StoredTree {
     this.#reader = reader;
   }
 
-  /** Throws `not_found` if the blob is missing, `invalid_argument` if it is not a tree. `signal` cancels node reads. */
-  static async open(client: TreeReads, hash: BlobHash, signal?: AbortSignal): Promise<StoredTree> {
-    return new StoredTree(client, hash, await TreeReader.open(treeSource(client, signal), hash));
+  /** Fails like `TreeReader.open`. `signal` cancels node reads. */
+  static async open(client: TreeReads, hash: BlobHash, signal?: AbortSignal, name?: string): Promise<StoredTree> {
+    return new StoredTree(client, hash, await TreeReader.open(treeSource(client, signal), hash, name));
   }
 
   /** The number of files, symlinks and empty directories. */

@@ -75,13 +75,13 @@ export interface CheckoutContext {
 /** Reports per-entry errors to the context and continues. Rejects on any other error. */
 export async function checkoutInto(
   context: CheckoutContext,
-  { tree, omissions }: ResolvedTree,
+  { tree, name, omissions }: ResolvedTree,
   path: string,
   flags: CheckoutFlags,
   excludes: Excludes | undefined,
 ): Promise<CheckoutSum> {
   const { client, signal, onWarning } = context;
-  const reader = await openValidTree(treeSource(client, signal), tree);
+  const reader = await openValidTree(treeSource(client, signal), tree, name);
   if (omissions?.incomplete) onWarning('this version is incomplete: its sync could not store every entry');
   const concurrency = await client.recommendedConcurrency();
   async function* filtered(onExcluded?: (item: TreeItem) => void) {

@@ -7,7 +7,7 @@
 import { open } from 'node:fs/promises';
 import { TaskGroup } from '../../base/async/task-group.js';
 import { type Digest, formatHash, hashHex } from '../../base/digest.js';
-import { CairnError, type ErrorCode } from '../../base/errors.js';
+import { CairnError, type ErrorCode, lostContent, withMessage } from '../../base/errors.js';
 import { formatPath } from '../../base/escape-controls.js';
 import { limits } from '../../base/limits.js';
 import type { FileItem } from '../../format/tree/tree-item.js';
@@ -218,8 +218,9 @@ export class CheckoutWriter {
 }
 
 /** Adds the file's path to a server error. */
-function unfetched({ path }: FileItem, { code, message, cause }: CairnError): CairnError {
-  return new CairnError(code, `cannot fetch ${formatPath(path)}: ${message}`, { cause });
+function unfetched({ path }: FileItem, cause: CairnError): CairnError {
+  const message = `cannot fetch ${formatPath(path)}: ${cause.message}`;
+  return cause.code === 'not_found' ? lostContent(message, { cause }) : withMessage(cause, message);
 }
 
 function absent({ hash }: Digest): CairnError {

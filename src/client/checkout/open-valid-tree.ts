@@ -4,8 +4,8 @@ import { type BlobHash, hashHex } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import { type NodeSource, TreeReader } from '../../format/tree/tree-reader.js';
 
-export async function openValidTree(source: NodeSource, tree: BlobHash): Promise<TreeReader> {
-  const reader = await TreeReader.open(withNodeCache(source), tree);
+export async function openValidTree(source: NodeSource, tree: BlobHash, name?: string): Promise<TreeReader> {
+  const reader = await TreeReader.open(withNodeCache(source), tree, name);
   for await (const _ of reader.items());
   return reader;
 }

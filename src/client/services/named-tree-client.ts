@@ -28,7 +28,7 @@ export interface NamedTree {
 }
 
 /** The tree that a name or a digest refers to. Only a name has omissions. */
-export type ResolvedTree = Pick<NamedTree, 'tree' | 'omissions'>;
+export type ResolvedTree = Pick<NamedTree, 'tree' | 'omissions'> & { readonly name?: string };
 
 export interface NameOptions extends CallOptions {
   /** The host that the tree comes from. Informational only. */

@@ -238,7 +238,7 @@ describe('a crafted tree', () => {
       }));
       const root = await uploadNode(client, { kind: 'branch', parts });
       const { code } = await run(['checkout', formatHash(root.hash), 'new']);
-      expect(code).toBe(i === 2 ? exitCodes.notFound : exitCodes.usage);
+      expect(code).toBe(i === 2 ? exitCodes.corrupt : exitCodes.usage);
       expect(await lstat(join(work, 'new')).catch(() => 'absent')).toBe('absent');
     }
   });

@@ -267,7 +267,7 @@ describe('checkout', () => {
     const large = digestBlob(seededRandom(78).bytes(200_000));
     await client.delete([digestBlob(lost).hash, large.hash]);
     const { code, stderr, sum } = await checkout(tree);
-    expect(code).toBe(exitCodes.notFound);
+    expect(code).toBe(exitCodes.corrupt);
     expect(sum).toMatchObject({ written: 1, failed: 2 });
     const reported = stderr
       .trim()

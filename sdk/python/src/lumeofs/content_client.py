@@ -137,7 +137,7 @@ class ContentClient:
 
     async def iter_tree(self, tree: Digest | str, directory: str = "") -> AsyncGenerator[TreeEntry, None]:
         """Yields the files, links and empty directories below a directory of a tree, sorted by path."""
-        reader = TreeReader(NodeCache(self._calls), await root_of(self._calls, tree))
+        reader = TreeReader(NodeCache(self._calls), await root_of(self._calls, tree), is_named=not is_digest(tree))
         async for entry in reader.entries(directory.strip("/")):
             yield entry
 

@@ -37,6 +37,18 @@ def test_zarr_does_not_read_a_loss_as_zeros(fs, server, options, tmp_path):
     assert not fs.exists("trees/array@1/c/0")
 
 
+def test_tree_with_a_lost_file_or_root(fs, server, tmp_path):
+    (tmp_path / "a").write_bytes(b"soon lost")
+    for blob in (lumeofs.Digest.of(b"soon lost"), fs.client.sync(tmp_path, name="lossy")):
+        server.cairn("rm", "--force", str(blob))
+        with pytest.raises(lumeofs.StorageError) as raised:
+            fs.client.checkout("lossy", tmp_path / "out")
+        assert raised.value.reason == "content_lost"
+    with pytest.raises(OSError, match="lost"):
+        fs.exists("trees/lossy/a")
+    server.cairn("trees", "rm", "lossy")
+
+
 @pytest.mark.parametrize("compression", [None, "gzip", "zip", "zstd"])
 @pytest.mark.parametrize("mode", ["w", "wb"])
 def test_failed_csv_is_not_published(fs, mode, compression):

@@ -109,7 +109,7 @@ class FileWriter(AbstractBufferedFile):
 
 
 class CompressedWriter(io.BufferedIOBase):
-    """Unlike the compressor itself, it tells its `FileWriter` of an exception, and closes it."""
+    """Unlike the compressor itself, it notifies its `FileWriter` of an exception, and closes it."""
 
     def __init__(self, file: FileWriter, compress: Callable[..., BinaryIO]) -> None:
         self._file = file
@@ -140,7 +140,7 @@ class CompressedWriter(io.BufferedIOBase):
 
 
 class TextWriter(io.TextIOWrapper):
-    """Tells the `FileWriter` or `CompressedWriter` below it of an exception."""
+    """Notifies the `FileWriter` or `CompressedWriter` below it of an exception."""
 
     def __exit__(self, kind: type[BaseException] | None, *rest: object) -> None:
         if kind is not None:

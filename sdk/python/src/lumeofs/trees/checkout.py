@@ -16,7 +16,8 @@ from ..blobs.lookup import is_small
 from ..blobs.node_cache import NodeCache
 from ..blobs.read import read_blobs, stream_blob
 from ..calls import Calls
-from ..formats.digest import Digest
+from ..errors import referenced_content
+from ..formats.digest import Digest, is_digest
 from ..formats.tree_entry import TreeEntry
 from .checkout_plan import CheckoutOptions, CheckoutPlan
 from .destination import Destination, Write
@@ -39,7 +40,8 @@ async def check_out(
     await offload(lambda: plan.compare(entries))
     await offload(lambda: directory.mkdir(parents=True, exist_ok=True))
     try:
-        await _write_all(calls, plan.writes, destination)
+        with referenced_content():
+            await _write_all(calls, plan.writes, destination)
         await offload(plan.finish)
     except BaseException:
         for temporary in plan.staged.values():
@@ -51,7 +53,8 @@ async def check_out(
 
 async def _read_tree(calls: Calls, tree: Digest | str) -> tuple[list[TreeEntry], Omissions]:
     root, omissions = await resolve_tree(calls, tree)
-    return [entry async for entry in TreeReader(NodeCache(calls), root).entries()], omissions
+    reader = TreeReader(NodeCache(calls), root, is_named=not is_digest(tree))
+    return [entry async for entry in reader.entries()], omissions
 
 
 async def _write_all(calls: Calls, writes: Sequence[Write], destination: Destination) -> None:
