@@ -6,7 +6,7 @@ import { CairnError, type ErrorCode, type ErrorReason, type ErrorSubject, errorR
 const releasedMessages: readonly (readonly [ErrorCode, RegExp, ErrorReason])[] = [
   ['not_found', /^there is nothing here$/, 'old_server'],
   ['unimplemented', /^there is no method /, 'old_server'],
-  ['invalid_argument', /^content-encoding .* is not supported: send gzip$/, 'old_server'],
+  ['invalid_argument', /^content-encoding .* is not supported: send gzip/, 'old_server'],
   ['already_exists', /its namespace is write-once$/, 'write_once'],
   ['unavailable', /^the upstream is away:/, 'upstream_away'],
   ['unavailable', /^(the upstream|this tier) /, 'upstream_failed'],

@@ -24,7 +24,7 @@ describe('a store that fails', () => {
     { code: 'unavailable', want: Code.Unavailable, isLogged: false },
   ])('$code reaches the caller of Upload and each item of BatchWrite', async ({ code, want, isLogged }) => {
     const store = new MemoryStore();
-    store.write = () => Promise.reject(new CairnError(code, 'it failed'));
+    store.write = () => Promise.reject(new CairnError(code, 'it failed', { publicMessage: 'it failed' }));
     const { server, transport, blobs } = await setUp({ store });
     const blob = freshBlob(100);
     await expect(transport.upload(uploadMessages(blob))).rejects.toMatchObject({ code: want, rawMessage: 'it failed' });
