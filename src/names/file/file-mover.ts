@@ -2,6 +2,7 @@
 // an older release, is conditional on one of these two rows, and so retries. The version rows, which are the GC roots,
 // are keyed by id and stay as they are. A move never replaces a file.
 
+import { allDone } from '../../base/async/all-done.js';
 import { inBatches } from '../../base/async/in-batches.js';
 import { yieldTurn } from '../../base/async/interruptible.js';
 import { CairnError } from '../../base/errors.js';
@@ -92,7 +93,12 @@ export class FileMover {
     )) {
       await yieldTurn(signal);
       const moves = items.map((item) => moveOf(foundFile(item)!, move));
-      if (isMerge) await this.#refuseTaken(moves);
+      if (isMerge) {
+        await this.#refuseTaken(moves);
+        // A file may take the name of the folder that this move empties.
+        const others = moves.filter(({ newName }) => `${newName}/` !== from);
+        await allDone(others.map(({ row, newName }) => this.#checkDestination(row.name, newName)));
+      }
       count += moves.length;
       for (const { row } of moves) bytes += row.bytes;
     }
@@ -119,7 +125,7 @@ export class FileMover {
     if ((await kv.range(prefixRange(fileKeys.byName(`${to}/`)), { limit: 1, keysOnly: true })).items.length > 0)
       throw new CairnError(
         'already_exists',
-        `${JSON.stringify(to)} is a folder: end the name with "/" to move into it`,
+        `${JSON.stringify(to)} is a folder, and cannot also be a file: a destination that ends with "/" moves into it`,
       );
   }
 

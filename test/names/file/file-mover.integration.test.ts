@@ -80,6 +80,19 @@ it('refuses a folder before it moves any file', () =>
     expect(await namesIn(files)).toEqual(before);
   }));
 
+it.each([
+  ['a/x', 'b/x/y'],
+  ['a/x/y', 'b/x'],
+])('refuses to merge %s into the folder of %s', (...names) =>
+  withFiles(async ({ files }) => {
+    await put(files, ...names);
+    await expect(files.mover.moveFolder({ from: 'a/', to: 'b/', onMoved })).rejects.toMatchObject({
+      code: 'already_exists',
+    });
+    expect(await namesIn(files)).toEqual(names);
+  }),
+);
+
 it('counts what has moved before a failure, and moves the rest when repeated', () =>
   withFiles(async ({ files, deps }) => {
     await put(files, ...Array.from({ length: 100 }, (_, i) => `a/${100 + i}`), 'ab');
