@@ -39,6 +39,8 @@ export const diskLimits = {
   segmentBytesMin: mib,
   /** Space reserved for when the disk fills up. On a small disk, the disk size divided by `reserveDiskDivisor`. */
   reserveBytes: 32 * mib,
+  /** A disk is full when its free space is less than the reserve divided by this: usually 64 KiB. */
+  fullDiskReserveDivisor: 512,
   reserveDiskDivisor: 8,
   /**
    * Writing the reserve must leave its size divided by `reserveMarginDivisor` free. If `reserveSoonFactor` times its

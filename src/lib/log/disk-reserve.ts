@@ -1,6 +1,7 @@
 // The disk reserve is a ballast file of random bytes. It is truncated when essential work hits a full disk: work that
 // frees space, such as a deletion, and the writes that databases need to keep running. From then on no new data is
 // stored until the whole file fits again. A short file shows the next process that the disk was full.
+// A disk with next to no free space also counts as full, but the reserve stays until essential work needs it.
 
 import { join } from 'node:path';
 import { CairnError, errorCode } from '../../base/errors.js';
@@ -46,7 +47,7 @@ export class DiskReserve {
     return reserve;
   }
 
-  /** Whether the reserve has been released and not yet restored. */
+  /** Whether the reserve has been released and not yet restored, or the last `refill` found no space beside it. */
   get isFull(): boolean {
     return this.#isFull;
   }
@@ -93,7 +94,8 @@ export class DiskReserve {
       const wantedBytes = this.#heldBytes < usualBytes ? usualBytes : usualBytes + extraBytes;
       const missingBytes = wantedBytes - this.#heldBytes;
       if (missingBytes > 0 && missingBytes <= holdable(freeBytes)) await this.#resize(wantedBytes);
-      if (this.#heldBytes >= usualBytes) this.#setFull(false);
+      const isExhausted = freeBytes < usualBytes / limits.fullDiskReserveDivisor;
+      if (isExhausted || this.#heldBytes >= usualBytes) this.#setFull(isExhausted);
     });
   }
 
@@ -102,6 +104,7 @@ export class DiskReserve {
     return this.#inTurn(async () => {
       if (!this.#isFull) return;
       const { usualBytes, freeBytes } = await this.#space();
+      if (this.#heldBytes >= usualBytes) return;
       await this.#resize(Math.min(usualBytes, this.#heldBytes + holdable(freeBytes)));
     });
   }

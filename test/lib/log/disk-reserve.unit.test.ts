@@ -44,6 +44,16 @@ describe('DiskReserve', () => {
     expect(() => reserve.refuseWhenFull()).toThrow(expect.objectContaining({ code: 'no_space' }));
   });
 
+  it('reports a full disk before any work has failed, and keeps the reserve', async () => {
+    const reserve = await open();
+    await fill(0);
+    await reserve.refill();
+    expect([reserve.isFull, fs.freeBytes]).toEqual([true, 0]);
+    await fill(usual);
+    await reserve.refill();
+    expect(vi.mocked(onFull).mock.calls).toEqual([[true], [false]]);
+  });
+
   it('retries failed work only if releasing the reserve freed space', async () => {
     const reserve = await open();
     const fail = vi.fn((code: 'no_space' | 'storage') => Promise.reject(new CairnError(code, 'no')));
@@ -93,9 +103,9 @@ describe('DiskReserve', () => {
   it('has nothing to release on a disk that was already full', async () => {
     await fill(0);
     const reserve = await open();
-    expect(reserve.isFull).toBe(false);
-    await reserve.lend();
     expect(reserve.isFull).toBe(true);
+    await reserve.lend();
+    expect(fs.freeBytes).toBe(0);
   });
 
   it('reserves nothing if the file system reports no size', async () => {
