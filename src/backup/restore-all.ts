@@ -17,7 +17,7 @@ import { describeIncomplete, findReachable, type IncompleteRoot } from './reacha
 import type { BackupSnapshot } from './snapshot.js';
 
 export interface RestoreTarget {
-  readonly store: Pick<BlobStore, 'stat' | 'write' | 'writeMany'>;
+  readonly store: Pick<BlobStore, 'open' | 'stat' | 'write' | 'writeMany'>;
   readonly kv: Pick<KvStore, 'range' | 'txn'>;
   readonly keyRecords: Pick<KeyRecordStore, 'write'>;
   /** A running server keeps its own accounts and cluster identity. */

@@ -89,7 +89,11 @@ async function blobsOf({ snapshot, kinds, from }: RestoreDeps, rows: readonly Ke
 }
 
 /** Removes from `wanted` the blobs that are in this folder of the snapshot, and returns them. */
-async function take({ snapshot }: RestoreDeps, folder: 'standalone' | 'collectable', wanted: Map<string, BlobHash>) {
+export async function take(
+  { snapshot }: RestoreDeps,
+  folder: 'standalone' | 'collectable',
+  wanted: Map<string, BlobHash>,
+) {
   const found: Digest[] = [];
   for await (const digest of snapshot.blobs(folder)) {
     if (wanted.size === 0) break;

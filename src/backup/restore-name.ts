@@ -1,4 +1,4 @@
-// Looks up a single tree or file in a snapshot, so that it can be restored to a running server.
+// Looks up a single tree, file or folder in a snapshot, so that it can be restored to a running server.
 
 import { ByteBudget } from '../base/async/byte-budget.js';
 import type { BlobStore } from '../base/blob-store.js';
@@ -9,7 +9,9 @@ import { limits } from '../base/limits.js';
 import type { TreeOmissions } from '../base/tree-omissions.js';
 import { nodesOf } from '../format/tree/node-source.js';
 import { treeBlobs } from '../format/tree/tree-blobs.js';
-import { decodeFileRow, decodeVersionRow, fileKeys } from '../names/file/file-rows.js';
+import { prefixRange } from '../meta/keys.js';
+import { rowsIn } from '../meta/within-ranges.js';
+import { decodeFileRow, decodeVersionRow, fileKeys, type VersionRow } from '../names/file/file-rows.js';
 import { readFile } from '../names/file/read-file.js';
 import { decodeTreeName, decodeVersion, treeNameKeys } from '../names/tree/tree-name-rows.js';
 import { parseTreeReference, type TreeReference } from '../names/tree/tree-reference.js';
@@ -69,8 +71,27 @@ export async function findFile(
   clock: Clock,
 ): Promise<BackedUpFile | undefined> {
   const found = await findVersion(rows, text);
-  if (found === undefined) return undefined;
-  const { name, manifest, contentType } = found;
+  return found && backedUpFile(store, found, clock);
+}
+
+/** Yields the newest version of each file in a folder and below it. The name of a folder ends with a slash. */
+export async function* filesInFolder(
+  store: Pick<BlobStore, 'open'>,
+  { rows }: BackupSnapshot,
+  folder: string,
+  clock: Clock,
+): AsyncGenerator<BackedUpFile> {
+  for await (const { value } of rowsIn(rows, prefixRange(fileKeys.byName(folder)))) {
+    const { name, latest } = decodeFileRow(value);
+    yield backedUpFile(store, { name, ...latest }, clock);
+  }
+}
+
+function backedUpFile(
+  store: Pick<BlobStore, 'open'>,
+  { name, manifest, contentType }: VersionRow & { readonly name: string },
+  clock: Clock,
+): BackedUpFile {
   const range = { start: 0, end: manifest.bytes };
   const budget = new ByteBudget(limits.readBytesMax);
   return { name, size: manifest.bytes, contentType, pieces: () => readFile({ store, manifest, range, budget, clock }) };

@@ -1,7 +1,7 @@
 // Lists a server's damaged blobs. Ordinary listings omit them, so backup and move would mistake them for deleted.
 
 import { allDone } from '../../base/async/all-done.js';
-import type { Digest } from '../../base/digest.js';
+import type { BlobHash, Digest } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { CairnClient } from '../../client/cairn-client.js';
@@ -23,17 +23,18 @@ export async function* damagedAt(
     if (errorCode(error) !== 'unimplemented') throw error;
   }
   if (unlisted.length === 0 || (await (await client.cluster()).nodes({}, signal)).length < 2) return;
-  const retention = await client.retention();
-  const isDamaged = async ({ hash }: Digest) => {
-    try {
-      return (await retention.explain(hash, { signal })).present;
-    } catch (error) {
-      if (errorCode(error) !== 'corrupt') throw error;
-      return true;
-    }
-  };
   for (const run of inRunsOf(unlisted, limits.backupLookupsCountMax)) {
-    const results = await allDone(run.map(isDamaged));
+    const results = await allDone(run.map(({ hash }) => isRecordedAt(client, hash, signal)));
     yield* run.filter((_, index) => results[index]);
+  }
+}
+
+/** Whether the server has the blob, damaged or not. */
+export async function isRecordedAt(client: CairnClient, hash: BlobHash, signal: AbortSignal): Promise<boolean> {
+  try {
+    return (await (await client.retention()).explain(hash, { signal })).present;
+  } catch (error) {
+    if (errorCode(error) !== 'corrupt') throw error;
+    return true;
   }
 }

@@ -4,10 +4,13 @@ import { hostname } from 'node:os';
 import type { Command } from 'commander';
 import type { BackupRepository } from '../../backup/repository.js';
 import type { RestoreTarget } from '../../backup/restore-all.js';
+import type { RestoreItemDeps } from '../../backup/restore-item.js';
+import type { BackedUpFile } from '../../backup/restore-name.js';
 import type { BackupSnapshot } from '../../backup/snapshot.js';
-import { type BlobHash, type Digest, formatHash } from '../../base/digest.js';
+import { type BlobHash, type Digest, formatHash, isHashText, parseHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import type { KeyRecord } from '../../base/key-record-store.js';
+import type { FileClient } from '../../client/files/file-client.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { expandHome } from '../command/expand-home.js';
 import { loadServer } from '../command/load-server.js';
@@ -15,6 +18,7 @@ import { withFileClient } from '../command/with-service.js';
 import { viewOf } from '../server-view.js';
 import { formatPath } from '../terminal/format.js';
 import { atHelp, repositoryHelp, withRepository } from './backup.js';
+import { isRecordedAt } from './damaged-blobs.js';
 
 interface RestoreFlags {
   readonly data?: string;
@@ -33,7 +37,7 @@ export function addRestoreCommand(program: Command): void {
     .argument('<repository>', repositoryHelp, expandHome)
     .argument(
       '[name...]',
-      'a tree or file (docs, docs@3), a digest, or KIND:NAME as listed by "backup --contents" (pin:release)',
+      'a tree or file (docs, docs@3), a folder (photos/), a digest, or KIND:NAME as listed by "backup --contents" (pin:release)',
     )
     .option('--data <directory>', 'restore into this data directory instead of a running server')
     .option('--at <backup>', atHelp)
@@ -129,7 +133,7 @@ async function restoreNames(
   names: readonly string[],
 ): Promise<void> {
   const { clock, signal, output, json, fail, startProgress } = context;
-  const { findFile, findTree } = await import('../../backup/restore-name.js');
+  const { filesInFolder, findFile, findTree } = await import('../../backup/restore-name.js');
   const { copyBlobs, readerOf } = await import('../../backup/copy-blobs.js');
   const show = (kind: 'tree' | 'file', name: string, version: number) =>
     output.line(json ? JSON.stringify({ kind, name, version }) : [kind, formatPath(name), version].join('\t'));
@@ -137,15 +141,44 @@ async function restoreNames(
     tree: only === 'file' ? undefined : await findTree(store, snapshot, text),
     file: only === 'tree' ? undefined : await findFile(store, snapshot, text, clock),
   });
+  const restoreFile = async (files: FileClient, { name, size, contentType, pieces }: BackedUpFile) => {
+    const { version } = await files.uploadStream(name, size, pieces(), { contentType, signal });
+    show('file', name, version);
+  };
+  const failed =
+    (name: string) =>
+    (error: unknown): undefined => {
+      if (!(error instanceof CairnError) || signal.aborted) throw error;
+      fail(new CairnError(error.code, `${JSON.stringify(name)}: ${error.message}`, { cause: error }), { name });
+    };
+  const restoreFolder = (folder: string) =>
+    withFileClient(context, async (files) => {
+      let isFound = false;
+      for await (const file of filesInFolder(store, snapshot, folder, clock)) {
+        isFound = true;
+        await restoreFile(files, file).catch((error: unknown) => {
+          // Any other error would repeat for every file.
+          if (!['corrupt', 'already_exists'].includes(errorCode(error))) throw error;
+          failed(file.name)(error);
+        });
+      }
+      return isFound;
+    });
+  // Chunks come first, because the server forgets those of a blob that is restored whole.
+  const digests: string[] = [];
+  for (const text of names.filter(isHashText)) if (!Object.values(await find(text)).some(Boolean)) digests.push(text);
+  const chunks = await restoreAsChunks(context, store, snapshot, digests).catch(failed(digests.join(' ')));
   for (const text of names) {
+    if (chunks?.includes(text)) {
+      showOther(context, 'blob', text);
+      continue;
+    }
     const plain = await find(text);
     const [, kind, name] = /^(file|tree):(.+)$/s.exec(text) ?? [];
     const { tree, file } = name === undefined || plain.tree || plain.file ? plain : await find(name, kind);
     if (tree === undefined && file === undefined) {
-      await restoreOther(context, store, snapshot, text).catch((error: unknown) => {
-        if (!(error instanceof CairnError) || signal.aborted) throw error;
-        fail(new CairnError(error.code, `${JSON.stringify(text)}: ${error.message}`, { cause: error }), { name: text });
-      });
+      const isFolder = text.endsWith('/') && (await restoreFolder(kind === 'file' ? name! : text));
+      if (!isFolder) await restoreOther(context, store, snapshot, text).catch(failed(text));
     }
     if (tree !== undefined) {
       const progress = startProgress(formatPath(tree.name));
@@ -163,14 +196,40 @@ async function restoreNames(
         show('tree', tree.name, version);
       });
     }
-    if (file !== undefined) {
-      const { size, contentType } = file;
-      const { version } = await withFileClient(context, (files) =>
-        files.uploadStream(file.name, size, file.pieces(), { contentType, signal }),
-      );
-      show('file', file.name, version);
-    }
+    if (file !== undefined) await withFileClient(context, (files) => restoreFile(files, file));
   }
+}
+
+/** Returns the digests that it has restored as parts of other blobs. */
+async function restoreAsChunks(
+  context: CommandContext,
+  from: BackupRepository['store'],
+  snapshot: BackupSnapshot,
+  digests: readonly string[],
+): Promise<string[]> {
+  if (digests.length === 0) return [];
+  const { restoreChunks } = await import('../../backup/restore-chunks.js');
+  const exists = (blob: BlobHash) => isRecordedAt(context.client, blob, context.signal);
+  const restored = await withItemDeps(context, { from, snapshot }, 'chunks', (deps) =>
+    restoreChunks({ exists, ...deps }, digests.map(parseHash)),
+  );
+  return digests.filter((text) => restored.has(parseHash(text)));
+}
+
+async function withItemDeps<T>(
+  context: CommandContext,
+  { from, snapshot }: Pick<RestoreItemDeps, 'from' | 'snapshot'>,
+  label: string,
+  work: (deps: RestoreItemDeps) => Promise<T>,
+): Promise<T> {
+  const { client, signal, startProgress } = context;
+  const { dataKinds: kinds } = await import('../../server/data-kinds.js');
+  const isReachable = async (blob: BlobHash) =>
+    (await (await client.retention()).explain(blob, { signal })).neededBy !== '';
+  const progress = startProgress(label);
+  return intoServer(context, (to) => work({ snapshot, kinds, from, to, signal, progress, isReachable })).finally(() =>
+    progress.stop(),
+  );
 }
 
 /** Restores a blob by its digest, or KIND:NAME. */
@@ -180,7 +239,6 @@ async function restoreOther(
   snapshot: BackupSnapshot,
   text: string,
 ): Promise<void> {
-  const { client, signal, output, json, startProgress } = context;
   const { restoreItem } = await import('../../backup/restore-item.js');
   const { dataKinds: kinds } = await import('../../server/data-kinds.js');
   const named = kinds.all.find(({ name }) => text.startsWith(`${name}:`));
@@ -190,14 +248,15 @@ async function restoreOther(
     throw new CairnError('invalid_argument', `a single ${kind.name} cannot be restored: restore everything`);
   }
   const selection = await kind.select?.(snapshot.view, name);
-  const isReachable = async (blob: BlobHash) =>
-    (await (await client.retention()).explain(blob, { signal })).neededBy !== '';
-  const progress = startProgress(formatPath(name));
-  const restore = async () =>
+  const isRestored =
     selection !== undefined &&
-    intoServer(context, (to) => restoreItem({ snapshot, kinds, from, to, signal, progress, isReachable }, selection));
-  if (!(await restore().finally(() => progress.stop()))) {
+    (await withItemDeps(context, { from, snapshot }, formatPath(name), (deps) => restoreItem(deps, selection)));
+  if (!isRestored) {
     throw new CairnError('not_found', 'not found in the backup: `cairn backup REPOSITORY --contents` lists its items');
   }
-  output.line(json ? JSON.stringify({ kind: kind.name, name }) : `${kind.name}\t${formatPath(name)}`);
+  showOther(context, kind.name, name);
+}
+
+function showOther({ output, json }: CommandContext, kind: string, name: string): void {
+  output.line(json ? JSON.stringify({ kind, name }) : `${kind}\t${formatPath(name)}`);
 }

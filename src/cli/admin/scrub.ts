@@ -70,6 +70,7 @@ function toLines({ checkedSince, checkedPercent, damaged, unreadable }: ScrubSta
     lines.push(
       'a cluster repairs them from other replicas; otherwise upload them again, or run: cairn restore REPOSITORY DIGEST',
     );
+    lines.push('afterwards, cairn gc removes the damaged chunks that nothing needs any more');
   }
   if (unreadable > 0) {
     lines.push(`${count(unreadable, 'blob', 'blobs')} could not be read: see the server's log`);
