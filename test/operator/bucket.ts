@@ -83,6 +83,7 @@ export async function bucket(
     servers,
     engine,
     isUnknownToRelease: engine === 'postgres',
+    hasAccounts: engine === 'postgres',
     startDatabase,
     refusesWrites: false,
     objects: await seaweed.open(folder),
@@ -198,7 +199,7 @@ export const bucketActions: Actions<Bucket> = {
     for (const server of servers) {
       const unwanted = (await operator.write(interfaceNamed('blob'), operator.random.bytes(100)))!;
       operator.ledger.forget(unwanted);
-      await operator.run(['rm', blake3Of(unwanted.bytes)], { server: server.url });
+      await operator.run(['rm', blake3Of(unwanted.bytes)], { server });
     }
     await operator.stop(stopped);
     await database.kill();
@@ -229,7 +230,7 @@ export const bucketActions: Actions<Bucket> = {
     await operator.untilHealthy();
     for (const server of servers) {
       await operator.write(interfaceNamed('file'), operator.random.bytes(3000));
-      await operator.run(['gc'], { server: server.url });
+      await operator.run(['gc'], { server });
     }
   },
 
@@ -239,8 +240,9 @@ export const bucketActions: Actions<Bucket> = {
     await operator.traffic();
     const drill = await operator.sideServer('drill');
     drill.env = first!.env;
+    drill.token = first!.token;
     await drill.start([...operator.setup.flagsOf(drill).slice(0, -1), copy.url]);
-    await operator.attempt(['gc', '--trust-metadata'], { server: drill.url });
+    await operator.attempt(['gc', '--trust-metadata'], { server: drill });
     await operator.until('the drill knows that it is a copy', async () =>
       (await operator.problems(drill)).some(({ code }) => code === 'forgotten_objects'),
     );

@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import type { SavedSpace } from '../../src/client/services/retention-client.js';
 import { textBytes, withInsertion } from '../support/text-bytes.js';
+import { fetchFrom } from './endpoint.js';
 import { interfaces, type PublicInterface } from './interfaces.js';
 import type { Item, Ledger } from './ledger.js';
 import type { Operator, Setup } from './operator.js';
@@ -50,7 +51,7 @@ export async function fillDisk(operator: Operator, server: ServerProcess): Promi
   operator.logStep(`fill the disk of ${server.name}`);
   await server.disk.fill();
   await operator.until('the disk is full', async () => {
-    await fetch(`${server.url}/blobs`, { method: 'POST', body: operator.random.bytes(500_000) }).catch(() => {});
+    await fetchFrom(server, '/blobs', { method: 'POST', body: operator.random.bytes(500_000) }).catch(() => {});
     return (await operator.problems()).some(({ part, state }) => part === 'disk' && state === 'failing');
   });
   await operator.expectUnwell('a disk is full');
@@ -65,9 +66,9 @@ export async function trustMetadata(operator: Operator): Promise<void> {
   for (const server of operator.serving) {
     await operator.until(`${server.name} collects garbage again`, async () => {
       if ((await operator.problems(server)).some(({ code }) => code === 'metadata_distrusted')) {
-        await operator.run(await operator.advice(['metadata_distrusted'], /trust-metadata/), { server: server.url });
+        await operator.run(await operator.advice(['metadata_distrusted'], /trust-metadata/), { server });
       }
-      return (await operator.attempt(['gc'], { server: server.url })).code === 0;
+      return (await operator.attempt(['gc'], { server })).code === 0;
     });
   }
 }
@@ -81,12 +82,15 @@ async function restartAll(operator: Operator, change: () => unknown, signal?: 'S
 
 /** Verifies a server outside the deployment against the ledger. */
 async function verifyCopy(operator: Operator, copy: ServerProcess, ledger: Ledger): Promise<void> {
-  await operator.run(['gc'], { server: copy.url });
-  await ledger.verify(() => copy.url);
+  await operator.run(['gc'], { server: copy });
+  await ledger.verify(() => copy);
+  await operator.expectClosed([copy]);
   expect(await operator.problems(copy)).toEqual([]);
   await copy.stop('SIGKILL');
   await copy.wipe();
 }
+
+export const convertingAction = 'store similar blobs, and kill all servers while they convert them';
 
 export const commonActions: Actions<Setup> = {
   async 'kill all servers during writes'(operator) {
@@ -119,7 +123,7 @@ export const commonActions: Actions<Setup> = {
     await operator.until('the cache has taken more than its size', async () => {
       for (let i = 0; i < 4; i++) {
         const key = `/cache/flood/${operator.journal.length}-${keys.length}`;
-        const response = await fetch(random.pick(operator.serving).url + key, {
+        const response = await fetchFrom(random.pick(operator.serving), key, {
           method: 'PUT',
           body: random.bytes(2 ** 20),
         });
@@ -128,7 +132,7 @@ export const commonActions: Actions<Setup> = {
       return keys.length * 2 ** 20 > 1.2 * sizeBytes;
     });
     await meanwhile(operator);
-    for (const key of keys) await fetch(operator.serving[0]!.url + key, { method: 'DELETE' });
+    for (const key of keys) await fetchFrom(operator.serving[0]!, key, { method: 'DELETE' });
     await restartAll(operator, () => {
       operator.isCache = false;
       operator.flags = [];
@@ -141,7 +145,7 @@ export const commonActions: Actions<Setup> = {
     await operator.run(['gc']);
   },
 
-  async 'store similar blobs, and kill all servers while they convert them'(operator) {
+  async [convertingAction](operator) {
     const { random } = operator;
     const original = textBytes(random, 2_500_000);
     const similar = [original, withInsertion(original, 'one'), withInsertion(original, 'two')];
@@ -165,11 +169,10 @@ export const commonActions: Actions<Setup> = {
     const ledger = await backUp(operator);
     await operator.traffic();
     const copy = await operator.sideServer('restored');
-    const restore = ['restore', operator.repository];
     const isStopped = operator.random.chance(0.5);
-    if (isStopped) await operator.run([...restore, '--data', copy.data]);
+    if (isStopped) await operator.restoreInto(copy);
     await copy.start(['--gateway', 'all']);
-    if (!isStopped) await operator.run(restore, { server: copy.url });
+    if (!isStopped) await operator.run(['restore', operator.repository, '--without-accounts'], { server: copy });
     await verifyCopy(operator, copy, ledger);
   },
 
@@ -186,7 +189,7 @@ export const commonActions: Actions<Setup> = {
   async 'move to another server, and stay after all'(operator) {
     const copy = await operator.sideServer('moved');
     await copy.start(['--gateway', 'all']);
-    await operator.run(['move', copy.url]);
+    await operator.run(['move', copy.url, '--without-accounts']);
     await verifyCopy(operator, copy, operator.ledger);
     await operator.expectUnwell('the move has put the servers into maintenance');
     for (const _ of operator.setup.servers) await operator.follow(['maintenance'], /off$/);
@@ -212,7 +215,7 @@ export async function rollingRestart(
   for (const server of servers) {
     const current = servers.find(({ program }) => program === undefined);
     if (servers.length > 1 && current !== undefined) {
-      await operator.run(['cluster', 'ok-to-stop', server.name, '--wait', '2m'], { server: current.url });
+      await operator.run(['cluster', 'ok-to-stop', server.name, '--wait', '2m'], { server: current });
     }
     await operator.stop([server], 'SIGTERM');
     if (servers.length > 1) await operator.traffic({ writes: 2, deletes: 1 });

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { hashHex } from '../../src/base/digest.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { runCairn } from '../support/cairn-process.js';
+import { type Endpoint, fetchFrom, runAt } from './endpoint.js';
 
 /** What one write stores. */
 export interface Content {
@@ -25,54 +25,52 @@ export interface PublicInterface {
   /** Needs `--gateway`. */
   readonly gateway?: string;
   /** Returns the path or the argument by which the item is read. `scratch` is a directory for local files. */
-  write(server: string, content: Content, scratch: string): Promise<string>;
+  write(server: Endpoint, content: Content, scratch: string): Promise<string>;
   /** Returns undefined if the server reports that there is no such item. */
-  read(server: string, handle: string): Promise<Uint8Array | undefined>;
+  read(server: Endpoint, handle: string): Promise<Uint8Array | undefined>;
   /**
    * `refused`: the item is still referenced. `released`: it may stay readable. Undefined if deletion is unsupported.
    */
-  remove?(server: string, handle: string): Promise<'deleted' | 'refused' | 'released'>;
+  remove?(server: Endpoint, handle: string): Promise<'deleted' | 'refused' | 'released'>;
 }
 
 export const blake3Of = (bytes: Uint8Array) => hashHex(digestBlob(bytes).hash);
 const sha256Of = (bytes: Uint8Array) => createHash('sha256').update(bytes).digest('hex');
 
-async function request(url: string, init: RequestInit, expected: readonly number[] = []) {
-  // Connections to a killed server would fail the first request after its restart.
-  const headers = { ...init.headers, connection: 'close' };
-  const response = await fetch(url, { ...init, headers, signal: AbortSignal.timeout(30_000) });
+async function request(server: Endpoint, path: string, init: RequestInit, expected: readonly number[] = []) {
+  const response = await fetchFrom(server, path, { signal: AbortSignal.timeout(30_000), ...init });
   const body = Buffer.from(await response.arrayBuffer());
   if (response.ok || expected.includes(response.status)) return { status: response.status, body };
-  throw new Error(`${init.method ?? 'GET'} ${url}: ${response.status} ${body}`);
+  throw new Error(`${init.method ?? 'GET'} ${server.url}${path}: ${response.status} ${body}`);
 }
 
-async function get(server: string, path: string): Promise<Uint8Array | undefined> {
-  const { status, body } = await request(server + path, {}, [404]);
+async function get(server: Endpoint, path: string): Promise<Uint8Array | undefined> {
+  const { status, body } = await request(server, path, {}, [404]);
   return status === 404 ? undefined : body;
 }
 
-async function put(server: string, path: string, body: Uint8Array): Promise<string> {
-  await request(server + path, { method: 'PUT', body });
+async function put(server: Endpoint, path: string, body: Uint8Array): Promise<string> {
+  await request(server, path, { method: 'PUT', body });
   return path;
 }
 
-async function remove(server: string, path: string): Promise<'deleted' | 'refused'> {
-  return (await request(server + path, { method: 'DELETE' }, [404, 409])).status === 409 ? 'refused' : 'deleted';
+async function remove(server: Endpoint, path: string): Promise<'deleted' | 'refused'> {
+  return (await request(server, path, { method: 'DELETE' }, [404, 409])).status === 409 ? 'refused' : 'deleted';
 }
 
-async function post(url: string, init: RequestInit = {}): Promise<Record<string, string>> {
-  return JSON.parse(String((await request(url, { method: 'POST', ...init })).body)).data;
+async function post(server: Endpoint, path: string, init: RequestInit = {}): Promise<Record<string, string>> {
+  return JSON.parse(String((await request(server, path, { method: 'POST', ...init })).body)).data;
 }
 
 /** Undefined for "not found". */
-async function command(server: string, args: readonly string[], input?: Uint8Array): Promise<Buffer | undefined> {
-  const { code, bytes, stderr } = await runCairn(args, { server, input });
+async function command(server: Endpoint, args: readonly string[], input?: Uint8Array): Promise<Buffer | undefined> {
+  const { code, bytes, stderr } = await runAt(server, args, { input });
   if (code === exitCodes.ok) return bytes;
   if (code === exitCodes.notFound && input === undefined) return undefined;
   throw new Error(`cairn ${args.join(' ')}: ${code} ${stderr}`);
 }
 
-async function removeBy(server: string, args: readonly string[]): Promise<'deleted'> {
+async function removeBy(server: Endpoint, args: readonly string[]): Promise<'deleted'> {
   await command(server, args);
   return 'deleted';
 }
@@ -97,19 +95,19 @@ export const interfaces: readonly PublicInterface[] = [
     async write(server, { name, bytes }) {
       const body = new FormData();
       body.set('file', new Blob([bytes]), name);
-      return `/api/v1/files/${(await post(`${server}/api/v1/files`, { body })).file_id}`;
+      return `/api/v1/files/${(await post(server, '/api/v1/files', { body })).file_id}`;
     },
   },
   {
     ...{ ...byPath, name: 'upload' },
     async write(server, { name, bytes }) {
       const body = JSON.stringify({ file_name: name, file_size: bytes.length });
-      const session = await post(`${server}/api/v1/uploads`, { body, headers: { 'content-type': 'application/json' } });
+      const session = await post(server, '/api/v1/uploads', { body, headers: { 'content-type': 'application/json' } });
       const path = `/api/v1/uploads/${session.upload_id}`;
       const half = bytes.length >> 1;
       await put(server, `${path}?offset=0`, bytes.subarray(0, half));
       await put(server, `${path}?offset=${half}`, bytes.subarray(half));
-      return `/api/v1/files/${(await post(`${server}${path}/complete`)).file_id}`;
+      return `/api/v1/files/${(await post(server, `${path}/complete`)).file_id}`;
     },
   },
   {

@@ -1,6 +1,7 @@
 // The operator test's model of the store: for each item, whether it must exist, must be gone, or may be either.
 
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Endpoint } from './endpoint.js';
 import type { PublicInterface } from './interfaces.js';
 
 export interface Item {
@@ -64,7 +65,7 @@ export class Ledger {
   }
 
   /** Reads every item through a server that `pick` chooses. */
-  async verify(pick: () => string, { hidesData = false, gateways }: Tolerance = {}): Promise<void> {
+  async verify(pick: () => Endpoint, { hidesData = false, gateways }: Tolerance = {}): Promise<void> {
     const waiting = this.items.filter(
       ({ via }) => via.gateway === undefined || (gateways?.includes(via.gateway) ?? true),
     );
@@ -78,8 +79,8 @@ export class Ledger {
   }
 }
 
-async function verifyItem({ via, handle, bytes, state }: Item, server: string, hidesData: boolean): Promise<void> {
-  const what = `the ${via.name} ${handle} of ${bytes.length} bytes, read through ${server},`;
+async function verifyItem({ via, handle, bytes, state }: Item, server: Endpoint, hidesData: boolean): Promise<void> {
+  const what = `the ${via.name} ${handle} of ${bytes.length} bytes, read through ${server.url},`;
   const deadline = performance.now() + readMillisecondsMax;
   let found: Uint8Array | undefined;
   for (;;) {

@@ -3,14 +3,16 @@
 //   1. everything that was acknowledged and not deleted reads back intact;
 //   2. what was deleted stays deleted;
 //   3. status does not report health while writes keep failing or replicas are missing;
-//   4. the commands that status advises restore the deployment (`follow`, then `untilHealthy`).
+//   4. the commands that status advises restore the deployment (`follow`, then `untilHealthy`);
+//   5. a deployment with accounts admits no caller without credentials.
 
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Condition } from '../../src/base/health.js';
-import { type Finished, type RunOptions, runCairn } from '../support/cairn-process.js';
+import type { Finished, RunOptions } from '../support/cairn-process.js';
 import type { SeededRandom } from '../support/random.js';
 import { textBytes, withInsertion } from '../support/text-bytes.js';
+import { type Endpoint, fetchFrom, runAt } from './endpoint.js';
 import { blake3Of, interfaces, type PublicInterface } from './interfaces.js';
 import { type Item, Ledger, type Tolerance } from './ledger.js';
 import { ServerProcess } from './server-process.js';
@@ -19,6 +21,8 @@ import { ServerProcess } from './server-process.js';
 export interface Setup {
   /** Release 0.2.0 cannot run this deployment, so no round starts on it. */
   readonly isUnknownToRelease?: boolean;
+  /** The round creates an account before its first action. */
+  readonly hasAccounts?: boolean;
   readonly servers: readonly ServerProcess[];
   /** The flags with which a server finds its metadata and its blobs. */
   flagsOf(server: ServerProcess): string[];
@@ -26,6 +30,8 @@ export interface Setup {
   readonly replicas?: number;
   close(): Promise<void>;
 }
+
+type CommandOptions = Omit<RunOptions, 'server'> & { readonly server?: Endpoint };
 
 const waitMillisecondsMax = 150_000;
 const attemptsCountMax = 10;
@@ -88,6 +94,29 @@ export class Operator<S extends Setup = Setup> {
   async start(...servers: readonly ServerProcess[]): Promise<void> {
     this.logStep(`start ${servers.map(({ name }) => name)}`);
     await Promise.all(servers.map((server) => server.start(this.allFlagsOf(server))));
+    await this.expectClosed(servers);
+  }
+
+  /** Closes the deployment with its first account. */
+  async createAdmin(): Promise<void> {
+    const password = 'correct horse';
+    await this.run(['user', 'add', 'root', '--role', 'admin'], { input: password });
+    const token = await this.run(['token', 'create', '--user', 'root'], { env: { CAIRN_PASSWORD: password } });
+    for (const server of this.setup.servers) server.token = token.trim();
+  }
+
+  /** Restores the latest backup into the directory of a stopped server. A backup has the accounts, but no tokens. */
+  async restoreInto(server: ServerProcess): Promise<void> {
+    await this.run(['restore', this.repository, '--data', server.data]);
+    if (!this.setup.hasAccounts) return;
+    server.token = (await this.run(['token', 'create', '--account', 'root', '--data', server.data])).trim();
+  }
+
+  async expectClosed(servers: readonly ServerProcess[]): Promise<void> {
+    for (const { name, url } of servers.filter(({ token }) => token !== undefined)) {
+      const { ok, status } = await fetchFrom({ url, token: undefined }, '/cache/ci/none', { method: 'HEAD' });
+      if (ok || status === 404) throw new Error(`${name} admits a caller without credentials`);
+    }
   }
 
   /** Without a signal, each server is killed or stopped at random. */
@@ -98,14 +127,17 @@ export class Operator<S extends Setup = Setup> {
   }
 
   /** Runs a command, by default against the first running server. */
-  async attempt(args: readonly string[], options: RunOptions = {}): Promise<Finished> {
-    const ended = await runCairn(args, { server: this.serving[0]?.url, ...options });
+  async attempt(
+    args: readonly string[],
+    { server = this.serving[0], ...options }: CommandOptions = {},
+  ): Promise<Finished> {
+    const ended = await runAt(server, args, options);
     this.logStep(`cairn ${args.join(' ').slice(0, 200)}: ${ended.code} ${ended.stderr.slice(0, 300).trim()}`);
     return ended;
   }
 
   /** Runs a command that must succeed. It is retried, since a cluster may be electing a leader. */
-  async run(args: readonly string[], options?: RunOptions): Promise<string> {
+  async run(args: readonly string[], options?: CommandOptions): Promise<string> {
     let last: Finished | undefined;
     await this.until(`cairn ${args.join(' ')} succeeds`, async () => {
       if (last !== undefined) await sleep(2000);
@@ -127,7 +159,7 @@ export class Operator<S extends Setup = Setup> {
 
   /** What `cairn status` reports. */
   async problems(server = this.serving[0]): Promise<(Pick<Condition, 'code' | 'advice'> & Partial<Condition>)[]> {
-    const { code, stdout, stderr } = await runCairn(['status', '--json'], { server: server?.url });
+    const { code, stdout, stderr } = await runAt(server, ['status', '--json']);
     if (stdout === '') return [{ code: 'no status', advice: stderr }];
     const { problems } = JSON.parse(stdout) as { problems: Condition[] };
     if ((code === 0) !== (problems.length === 0)) throw new Error(`status exits with ${code} for ${stdout}`);
@@ -171,9 +203,10 @@ export class Operator<S extends Setup = Setup> {
     await this.verify();
   }
 
-  verify(tolerance: Tolerance = {}): Promise<void> {
+  async verify(tolerance: Tolerance = {}): Promise<void> {
     const { serving, random, gateways } = this;
-    return this.ledger.verify(() => random.pick(serving).url, { gateways, ...tolerance });
+    await this.expectClosed(serving);
+    await this.ledger.verify(() => random.pick(serving), { gateways, ...tolerance });
   }
 
   /** Writes through random interfaces, and deletes enough to keep the ledger small. */
@@ -242,11 +275,11 @@ export class Operator<S extends Setup = Setup> {
   /**
    * Sends a request to a random server. Returns undefined if it fails; that server's status must then report a problem.
    */
-  async #change<T>(what: string, request: (server: string) => Promise<T>): Promise<T | undefined> {
+  async #change<T>(what: string, request: (server: Endpoint) => Promise<T>): Promise<T | undefined> {
     const server = this.random.pick(this.serving);
     for (let attempts = 1; ; attempts++) {
       try {
-        const result = await request(server.url);
+        const result = await request(server);
         this.logStep(`${what} through ${server.name}: ${result}`);
         return result;
       } catch (cause) {
@@ -268,9 +301,7 @@ export class Operator<S extends Setup = Setup> {
     let deniedCount = 0;
     // The last replica of a write may still be in flight.
     await this.until('every blob has its replicas', async () => {
-      const lines = (await runCairn(['cluster', 'locate', ...digests], { server: this.serving[0]!.url })).stdout.split(
-        '\n',
-      );
+      const lines = (await runAt(this.serving[0], ['cluster', 'locate', ...digests])).stdout.split('\n');
       const count = (digest: string) =>
         lines.filter((line) => line.includes(digest) && line.endsWith('present')).length;
       const lacking = digests.filter((digest) => count(digest) < replicas);

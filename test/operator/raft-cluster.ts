@@ -177,9 +177,9 @@ export const raftClusterActions: Actions<RaftCluster> = {
     for (const server of servers) {
       await operator.until(`${server.name} has the blob`, () => damageFile(server, bytes, 'overwrite'));
     }
-    for (const server of servers) await operator.attempt(['scrub', '--now'], { server: server.url });
+    for (const server of servers) await operator.attempt(['scrub', '--now'], { server });
     await operator.untilHealthy();
-    for (const server of servers) await operator.run(['scrub', '--now'], { server: server.url });
+    for (const server of servers) await operator.run(['scrub', '--now'], { server });
   },
 
   async 'run one node with a wrong clock'(operator) {

@@ -1,5 +1,6 @@
 // The rounds of the operator test. A round runs every action once, in an order that the seed decides, with traffic in
-// between. A round with an odd seed starts on release 0.2.0, and upgrades it.
+// between. A round with an odd seed starts on release 0.2.0, and upgrades it. A round with accounts converts blobs
+// first, so that the other actions meet compressed and chunked ones.
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -11,7 +12,7 @@ import type { SeededRandom } from '../support/random.js';
 import { compileRelease, findRelease } from '../support/released-program.js';
 import { describeWith } from '../support/shared.js';
 import { smallDisks } from '../support/small-disk.js';
-import { type Actions, rollingRestart } from './common-actions.js';
+import { type Actions, convertingAction, rollingRestart } from './common-actions.js';
 import { interfaces } from './interfaces.js';
 import { Operator, type Setup } from './operator.js';
 
@@ -66,9 +67,11 @@ async function runRound<S extends Setup>({ setup, actions, random, directory, re
         server.program = undefined;
       });
     }
+    if (setup.hasAccounts) await operator.createAdmin();
     await operator.untilHealthy();
     while (waiting.length > 0) {
-      const [name, action] = waiting.splice(random.below(waiting.length), 1)[0]!;
+      const first = waiting.findIndex(([name]) => setup.hasAccounts && name === convertingAction);
+      const [name, action] = waiting.splice(first >= 0 ? first : random.below(waiting.length), 1)[0]!;
       operator.logStep(`== ${name}`);
       await operator.traffic();
       await action(operator);

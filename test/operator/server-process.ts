@@ -17,6 +17,8 @@ export class ServerProcess {
   /** The command of an earlier release; undefined for this one. */
   program: string | undefined;
   env: Readonly<Record<string, string>> = {};
+  /** See `Endpoint`. */
+  token: string | undefined;
   /** The log of all its runs. */
   log = '';
   #child: ChildProcess | undefined;

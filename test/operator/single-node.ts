@@ -24,9 +24,9 @@ import { ServerProcess } from './server-process.js';
 /** Large enough not to count as nearly full. It uses memory only for what is stored. */
 export const diskSize = '4g';
 
-export async function singleNode(): Promise<Setup> {
+export async function singleNode(_directory: string, seed: number): Promise<Setup> {
   const server = await ServerProcess.create('n1', await makeSmallDisk(diskSize));
-  return { servers: [server], flagsOf: () => [], close: () => server.disk.remove() };
+  return { servers: [server], hasAccounts: seed % 2 === 0, flagsOf: () => [], close: () => server.disk.remove() };
 }
 
 /** Overwrites bytes in the middle of the file of a large blob, or removes that file. */
@@ -103,7 +103,7 @@ export const singleNodeActions: Actions<Setup> = {
     await operator.traffic();
     await operator.stop([server!], 'SIGKILL');
     await server!.wipe();
-    await operator.run(['restore', operator.repository, '--data', server!.data]);
+    await operator.restoreInto(server!);
     operator.ledger = ledger;
     await operator.start(server!);
     await operator.untilHealthy();
