@@ -156,6 +156,7 @@ export async function openAccounts(deps: AccountsDeps): Promise<Accounts> {
     },
     exist: () => exist,
     async close() {
+      issuers.close();
       stopping.abort();
       await following;
       await sweeping;

@@ -11,6 +11,7 @@ import {
   isTrustedUrl,
   placeholder,
 } from '../../api/auth/oidc/issuer-settings.js';
+import { namesOwner, ownerClaimsOf } from '../../api/auth/oidc/rule-owner.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { parseDuration } from '../command/duration.js';
@@ -57,16 +58,17 @@ function issuerOf({ url, audience, rule, 'token-lifetime': lifetime }: Static<ty
     url,
     audience,
     tokenSeconds,
-    rules: rule.map((each, index) => within(`rule ${index + 1}`, () => ruleOf(each))),
+    rules: rule.map((each, index) => within(`rule ${index + 1}`, () => ruleOf(url, each))),
   };
 }
 
-function ruleOf({ claims, grants }: Static<typeof ruleTable>): IssuerRule {
+function ruleOf(url: string, { claims, grants }: Static<typeof ruleTable>): IssuerRule {
   const patterns = Object.values(claims);
-  // A public issuer signs tokens for everyone's jobs, with any audience that they ask for.
-  const identifies = ([name, pattern]: [string, string]) => !commonClaims.has(name) && /^[^*{]/.test(pattern);
-  if (!Object.entries(claims).some(identifies)) {
-    throw invalid("it would match anyone's jobs: add a claim that names your repository or organization");
+  const ownerClaims = ownerClaimsOf(url);
+  if (ownerClaims !== undefined && !namesOwner(url, claims)) {
+    throw invalid(
+      `it would match anyone's jobs: name your repository or organization in one of ${ownerClaims.join(', ')}`,
+    );
   }
   const names = patterns.flatMap((pattern) => [...pattern.matchAll(placeholder)].map(([name]) => name));
   if (new Set(names).size < names.length) throw invalid('its claims use a placeholder twice');
@@ -80,19 +82,6 @@ function ruleOf({ claims, grants }: Static<typeof ruleTable>): IssuerRule {
   );
   return { claims, grants: checked.map((grant, index) => ({ ...grant, namespace: listed[index]!.namespace })) };
 }
-
-/** Claims whose values any job can have. */
-const commonClaims = new Set([
-  'iss',
-  'aud',
-  'ref',
-  'ref_type',
-  'ref_path',
-  'ref_protected',
-  'event_name',
-  'pipeline_source',
-  'environment',
-]);
 
 /** Adds the place to the errors of `work`. */
 function within<T>(place: string, work: () => T): T {

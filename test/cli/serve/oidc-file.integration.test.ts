@@ -50,3 +50,35 @@ it.each([
 ])('refuses %j changed to %j', (before, after, message) =>
   expect(read(github.replace(before, after))).rejects.toThrow(message),
 );
+
+const withClaims = (example: string, claims: string) => example.replace(/^claims = .*/m, `claims = { ${claims} }`);
+
+it.each([
+  [0, 'sub = "repo:*:ref:refs/heads/main"'],
+  [0, 'sub = "repo:{org}/{repo}:*"'],
+  [0, 'sub = "repo:acme*"'],
+  [0, 'repository = "acme*/web"'],
+  [0, 'repository_id = "12*"'],
+  [0, 'repository_visibility = "private"'],
+  [0, 'runner_environment = "self-hosted"'],
+  [0, 'base_ref = "main"'],
+  [0, 'workflow = "CI", ref = "refs/heads/main"'],
+  [0, 'job_workflow_ref = "acme/shared/*"'],
+  [1, 'sub = "project_path:*:ref:main"'],
+  [1, 'namespace_path = "acme{rest}"'],
+])('refuses a rule of the public issuer %i with only %s, but not of another', async (index, claims) => {
+  const text = withClaims(examples[index]!, claims);
+  await expect(read(text)).rejects.toMatchObject({ code: 'invalid_argument' });
+  expect(await read(text.replace(/^url = .*/m, 'url = "https://issuer.invalid"'))).toHaveLength(1);
+});
+
+it.each([
+  [0, 'sub = "repo:acme/{repo}:*"'],
+  [0, 'sub = "repository_owner:acme:*"'],
+  [0, 'repository = "acme/*"'],
+  [0, 'repository_owner_id = "12"'],
+  [1, 'sub = "project_path:acme/*"'],
+  [1, 'namespace_path = "acme"'],
+])('accepts a rule of the public issuer %i with %s', async (index, claims) => {
+  expect(await read(withClaims(examples[index]!, claims))).toHaveLength(1);
+});

@@ -1,5 +1,5 @@
 // The public keys of one OIDC issuer, found through its discovery document. Known keys never wait for the network: they
-// are refreshed in the background, and stay in use for a day while the issuer is away. Only a token with an unknown key
+// are refreshed on a timer, and stay in use for a day while the issuer is away. Only a token with an unknown key
 // waits for a fetch, which all such tokens share, and which happens at most every few seconds.
 
 import { createLocalJWKSet, errors, type JSONWebKeySet, type JWTVerifyGetKey } from 'jose';
@@ -11,7 +11,7 @@ import { isTrustedUrl } from './issuer-settings.js';
 
 export interface IssuerKeysDeps {
   readonly url: string;
-  readonly clock: Pick<Clock, 'now'>;
+  readonly clock: Pick<Clock, 'now' | 'after'>;
   readonly logger: Logger;
 }
 
@@ -21,6 +21,8 @@ export class IssuerKeys {
   #fetchedAt = Number.NEGATIVE_INFINITY;
   #triedAt = Number.NEGATIVE_INFINITY;
   #fetching: Promise<void> | undefined;
+  #cancelTimer = () => {};
+  #isClosed = false;
 
   constructor(private readonly deps: IssuerKeysDeps) {}
 
@@ -49,13 +51,21 @@ export class IssuerKeys {
     return hasFailed;
   }
 
+  close(): void {
+    this.#isClosed = true;
+    this.#cancelTimer();
+  }
+
   /** Never rejects. */
   #refresh(): Promise<void> | undefined {
+    if (this.deps.clock.now() - this.#triedAt >= limits.issuerFetchPauseMilliseconds) this.#fetch();
+    return this.#fetching;
+  }
+
+  #fetch(): void {
     const { clock, logger, url } = this.deps;
-    if (this.#fetching !== undefined || clock.now() - this.#triedAt < limits.issuerFetchPauseMilliseconds) {
-      return this.#fetching;
-    }
-    this.#fetching = fetchKeys(url)
+    this.#cancelTimer();
+    this.#fetching ??= fetchKeys(url)
       .then((keys) => {
         this.#keys = createLocalJWKSet(keys);
         this.#fetchedAt = clock.now();
@@ -67,8 +77,8 @@ export class IssuerKeys {
       })
       .finally(() => {
         this.#fetching = undefined;
+        if (!this.#isClosed) this.#cancelTimer = clock.after(limits.issuerKeysRefreshMilliseconds, () => this.#fetch());
       });
-    return this.#fetching;
   }
 }
 

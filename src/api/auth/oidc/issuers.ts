@@ -13,7 +13,7 @@ import { grantsOfClaims, type IssuerSettings } from './issuer-settings.js';
 
 export interface IssuersDeps {
   readonly settings: readonly IssuerSettings[];
-  readonly clock: Pick<Clock, 'now'>;
+  readonly clock: Pick<Clock, 'now' | 'after'>;
   readonly logger: Logger;
 }
 
@@ -56,6 +56,11 @@ export class Issuers {
   /** The URLs of the issuers whose keys could not be fetched the last time. */
   findUnreachable(): string[] {
     return this.#all.filter(({ keys }) => keys.checkUnreachable()).map(({ url }) => url);
+  }
+
+  /** Stops refreshing the keys. */
+  close(): void {
+    for (const { keys } of this.#all) keys.close();
   }
 
   /** Takes a JSON Web Token. Throws `unauthenticated` with the cause, or `unavailable` if the keys cannot be had. */

@@ -5,6 +5,7 @@ import { Issuers } from '../../../../src/api/auth/oidc/issuers.js';
 import { limits } from '../../../../src/base/limits.js';
 import { accessCheck } from '../../../../src/server/health/access-check.js';
 import { basic } from '../../../support/accounts.js';
+import { ManualClock } from '../../../support/manual-clock.js';
 import { formHeaders, formOf } from '../../../support/multipart.js';
 import { startIssuer, type TestIssuer } from '../../../support/oidc-provider.js';
 import { startTeams } from '../../../support/teams.js';
@@ -16,6 +17,7 @@ let issuer: TestIssuer;
 let settings: IssuerSettings[];
 let issuers: Issuers;
 let passed: number;
+let timers: ManualClock;
 
 beforeEach(async () => {
   issuer = await startIssuer();
@@ -28,8 +30,13 @@ beforeEach(async () => {
   ] as const;
   settings = [{ url: issuer.url, audience, tokenSeconds: 7200, rules }];
   passed = 0;
+  timers = new ManualClock();
   const logger = { error: () => {}, warn: () => {} };
-  issuers = new Issuers({ settings, clock: { now: () => Date.now() + passed }, logger });
+  issuers = new Issuers({
+    settings,
+    clock: { now: () => Date.now() + passed, after: timers.after.bind(timers) },
+    logger,
+  });
 });
 afterEach(() => issuer.close());
 
@@ -77,6 +84,17 @@ it('follows a rotation of the keys', async () => {
   passed = limits.issuerFetchPauseMilliseconds;
   expect(await grantsOf(pullRequest)).toContain('web/pr/7');
   await expect(issuers.authenticate(before)).rejects.toMatchObject({ code: 'unauthenticated' });
+});
+
+it('drops a withdrawn key although no token arrives, and stops fetching when it is closed', async () => {
+  const token = await issuer.token(audience, pullRequest);
+  await issuers.authenticate(token);
+  await issuer.rotate();
+  timers.advance(limits.issuerKeysRefreshMilliseconds);
+  await expect.poll(() => timers.waiting).toBe(1);
+  await expect(issuers.authenticate(token)).rejects.toMatchObject({ code: 'unauthenticated' });
+  issuers.close();
+  expect(timers.waiting).toBe(0);
 });
 
 it('admits known keys while a fetch hangs, and reports that the issuer is away for an unknown one', async () => {
