@@ -63,6 +63,8 @@ export interface WriteOptions {
   readonly expect?: ExpectedBlob | undefined;
   /** The caller computed `expect` from these bytes, so the store need not hash them again. */
   readonly isVerified?: true | undefined;
+  /** For a write by SHA-256: verifies the whole source, even if a concurrent write stores the blob first. */
+  readonly readsAll?: true | undefined;
   /** The size of the source, if it is known and `expect` does not give it. */
   readonly size?: number | undefined;
   /** An existing standalone blob stays standalone. */
@@ -149,6 +151,8 @@ export interface Prefetch {
 export interface DeleteOptions {
   /** Also deletes blobs that are referenced by files, uploads, named trees or pins, if the store protects those. */
   readonly force?: boolean | undefined;
+  /** Fails with `permission_denied` if data in a write-once namespace needs one of the blobs. */
+  readonly protectsWriteOnce?: boolean | undefined;
   /** Skips standalone blobs. */
   readonly collectableOnly?: true | undefined;
   /** Called for each blob once it is hidden from lookups. If it returns true, the blob is retained. */

@@ -124,6 +124,11 @@ export function authorizeName(principal: Principal, operation: DataOperation, na
   throw new CairnError('permission_denied', message, { subject: { kind: 'account', id: principal.name } });
 }
 
+/** Whether some namespace is write-once, and the caller may not delete its data. */
+export function isBoundByWriteOnce({ operations: granted, settings }: Principal): boolean {
+  return !granted.has('admin') && settings?.some(({ isWriteOnce }) => isWriteOnce) === true;
+}
+
 /** Whether `authorizeName` may refuse. If not, the name need not be looked up. */
 export function needsName({ operations: granted, settings }: Principal, operation: DataOperation): boolean {
   return !granted.has(operation) || (operation === 'delete' && settings !== undefined);

@@ -5,6 +5,7 @@ import type { BlobStore, WriteResult } from '../../base/blob-store.js';
 import { dateAt } from '../../base/clock.js';
 import { formatHash, hashHex, parseHash, toDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import { isBoundByWriteOnce } from '../auth/principal.js';
 import { blobTag, requireConditions } from './conditions.js';
 import { encodingOf, uploadedBlob } from './decoded-body.js';
 import type { Exchange } from './exchange.js';
@@ -68,7 +69,7 @@ export async function deleteBlob(store: BlobStore, exchange: Exchange, name: str
   let existed: boolean | undefined;
   try {
     // Delete even if `stat` found nothing: a damaged blob counts as missing, but can be deleted.
-    [existed] = await store.delete([hash], { force });
+    [existed] = await store.delete([hash], { force, protectsWriteOnce: isBoundByWriteOnce(exchange.principal) });
   } catch (error) {
     if (!(error instanceof CairnError) || error.code !== 'failed_precondition') throw error;
     // The default status, 412, is reserved for the request's preconditions.

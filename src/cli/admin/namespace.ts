@@ -2,6 +2,7 @@
 
 import { type Command, InvalidArgumentError } from 'commander';
 import { CairnError } from '../../base/errors.js';
+import { covers, matchedNamespace } from '../../base/namespace.js';
 import type { NamespaceInfo } from '../../client/services/access-client.js';
 import { parseBytes } from '../../server/config/parse-settings.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
@@ -62,7 +63,17 @@ async function set(context: CommandContext, namespace: string, flags: SetFlags):
   if (Object.values(changes).every((value) => value === undefined)) {
     throw new CairnError('invalid_argument', 'name a setting: --fallback, --write-once, --public or --quota');
   }
-  show(context, await (await context.client.access()).setNamespace({ namespace, ...changes }, context));
+  const access = await context.client.access();
+  show(context, await access.setNamespace({ namespace, ...changes }, context));
+  // Listing may scan the cache keys, and only turning a setting off can have less effect than it seems to.
+  if (![flags.fallback, flags.writeOnce, flags.public, flags.quota].includes(false)) return;
+  for (const other of await access.namespaces(context)) {
+    if (other.namespace === namespace) continue;
+    if (matchedNamespace(other, namespace)) context.log(`still in effect from ${other.namespace}: ${describe(other)}`);
+    else if (flags.public === false && other.isPublic && covers(namespace, other.namespace)) {
+      context.log(`${other.namespace} is still public, by its own setting`);
+    }
+  }
 }
 
 /** A bare number is refused, since `--quota 200` would delete all cache keys of the namespace. */
@@ -78,11 +89,11 @@ function parseQuota(text: string): number {
 }
 
 function show({ output, json }: CommandContext, info: NamespaceInfo): void {
-  if (json) {
-    output.line(JSON.stringify(info));
-    return;
-  }
-  const { namespace, fallback, isWriteOnce, isPublic, quotaBytes, namedBytes, cacheBytes = 0, evicted } = info;
+  output.line(json ? JSON.stringify(info) : `${info.namespace}\t${describe(info)}`);
+}
+
+function describe(info: NamespaceInfo): string {
+  const { fallback, isWriteOnce, isPublic, quotaBytes, namedBytes, cacheBytes = 0, evicted } = info;
   const used =
     namedBytes === undefined ? '' : ` (${formatBytes(namedBytes)} in names, ${formatBytes(cacheBytes)} in cache keys)`;
   const settings = [
@@ -92,5 +103,5 @@ function show({ output, json }: CommandContext, info: NamespaceInfo): void {
     isWriteOnce && 'write-once',
     isPublic && 'public',
   ];
-  output.line(`${namespace}\t${settings.filter(Boolean).join(', ') || 'no settings'}`);
+  return settings.filter(Boolean).join(', ') || 'no settings';
 }

@@ -47,11 +47,13 @@ export function addUserCommand(program: Command): void {
     .option('--email <address>', 'contact address')
     .option('--no-password', 'set no password; the account uses only tokens and client certificates')
     .action((name: string, flags: AddFlags, command: Command) =>
-      runAccountCommand(command, async (admin, { output, json }) => {
+      runAccountCommand(command, async (admin, { output, json, log }) => {
         const password = flags.password ? await readNewPassword(name) : undefined;
         const grants = grantsOf(flags, grantOperations);
         const { role = grants ? undefined : 'reader', email } = flags;
         output.line(line(await admin.addAccount({ name, roles: role ? [role] : [], grants, password, email }), json));
+        if (role === flags.role) return;
+        log(`warning: without --role or --namespace, ${name} is a reader of the whole store, in every namespace`);
       }),
     );
   add('list', {

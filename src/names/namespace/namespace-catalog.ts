@@ -5,12 +5,13 @@ import { Value } from '@sinclair/typebox/value';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { checkNamespace, matchedNamespace, type NamespaceSettings } from '../../base/namespace.js';
+import { checkNamespace, covers, matchedNamespace, type NamespaceSettings } from '../../base/namespace.js';
 import type { Random } from '../../base/random.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
 import type { FollowedRows } from '../../meta/followed-rows.js';
-import { textKey, unchanged } from '../../meta/keys.js';
+import { prefixRange, textKey, unchanged } from '../../meta/keys.js';
 import type { KeyValue, KvStore, Operation } from '../../meta/kv.js';
+import { rowsIn } from '../../meta/within-ranges.js';
 
 export const namespacesPrefix = 'namespace/settings/';
 
@@ -56,10 +57,12 @@ export class NamespaceCatalog {
   /**
    * Changes the settings that are not undefined; an empty text, false and 0 turn one off. The change is in effect on this
    * server when the call returns. Throws `invalid_argument`, or `no_space` above `configuredNamespacesCountMax`.
+   * Throws `failed_precondition` for making a namespace private inside a public one.
    */
   async change(changes: NamespaceSettings): Promise<NamespaceSettings> {
     const { kv } = this.deps;
     checkNamespace(changes.namespace.replace(/\/\*$/, ''));
+    if (changes.isPublic === false) await this.#refuseInsidePublic(changes.namespace);
     const key = textKey(namespacesPrefix + changes.namespace);
     return untilCommitted(this.deps, async () => {
       const item = await kv.get(key);
@@ -78,6 +81,16 @@ export class NamespaceCatalog {
       await this.#mirrored(revision);
       return settings;
     });
+  }
+
+  /** Reads the rows, because the mirror may lag behind another server's change. */
+  async #refuseInsidePublic(inner: string): Promise<void> {
+    for await (const row of rowsIn(this.deps.kv, prefixRange(textKey(namespacesPrefix)))) {
+      const { namespace, isPublic } = decodeSettings(row);
+      if (!isPublic || namespace === inner || !covers(namespace, inner)) continue;
+      const cause = `${JSON.stringify(inner)} is inside the public namespace ${JSON.stringify(namespace)}`;
+      throw new CairnError('failed_precondition', `${cause}: make that one private, or move the data out of it`);
+    }
   }
 
   /** Also resolves while the watch is down, after which all rows are read again. */

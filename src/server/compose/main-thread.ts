@@ -12,6 +12,7 @@ import { ByteBudget } from '../../base/async/byte-budget.js';
 import { limits } from '../../base/limits.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import { DeleteVoter, openStorage } from '../backend/open-storage.js';
+import { accessWarnings } from '../config/access-warnings.js';
 import type { ServerConfig } from '../config/config.js';
 import type { Runtime } from '../config/runtime.js';
 import { accessCheck } from '../health/access-check.js';
@@ -97,6 +98,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   closers.add(() => metadata.close());
 
   // Namespaces, accounts, and the keys that sign the tokens of users and nodes.
+  for (const warning of accessWarnings(config)) logger.warn(warning);
   const namespaces = await openNamespaces({ ...common, kv }, closers);
   const ownAccounts = await openAccounts({
     ...{ kv, clock, random, logger, passwordCost, audit, issuers: config.issuers },
@@ -220,7 +222,11 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   return {
     ...{ accounts, serving, http, shutdown, listenersFor },
     sharing: backend.shareable && {
-      ...{ store: backend.shareable, retaining, numbers, maintenance: cluster.cluster, files: files.files },
+      store: backend.shareable,
+      retaining: retention.deleter,
+      numbers,
+      maintenance: cluster.cluster,
+      files: files.files,
       ...{
         authorizer: accounts.authorizer,
         admit,

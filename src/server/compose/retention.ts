@@ -31,6 +31,7 @@ import { composeMarks } from './marks.js';
 import { composeMetadataGuard } from './metadata-guard.js';
 import { composeSavings, olderNodes } from './savings.js';
 import { storeStack } from './store-stack.js';
+import { composeWriteOnce } from './write-once.js';
 
 export interface RetentionDeps extends Foundation {
   readonly background: BackgroundTime;
@@ -44,6 +45,8 @@ export interface RetentionComposition {
   readonly store: BlobStore;
   /** The stack's delete guard, which also commits GC roots. */
   readonly retaining: RetainingStore;
+  /** Takes the deletes of workers. */
+  readonly deleter: Pick<BlobStore, 'delete'>;
   readonly holds: Holds;
   /** Undefined for an injected store. */
   readonly savings: Savings | undefined;
@@ -181,8 +184,14 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   const hasChunkedBlobs = () => (backend.savings?.store.chunkedCount ?? 0) > 0;
   /** Whether another server's collector may not see this store's claims: it is too old, or the metadata has lost them. */
   const mayMissClaims = () => config.meta !== 'level' && (olderNodes(deps).length > 0 || !isMetadataTrusted());
+  const guardWriteOnce = composeWriteOnce(deps);
   return {
-    ...{ store, retaining, holds, savings, startCollector },
+    store: guardWriteOnce(store),
+    deleter: guardWriteOnce(retaining),
+    retaining,
+    holds,
+    savings,
+    startCollector,
     findHeld: async (blobs) =>
       guard.vetoesDeletes() || (hasChunkedBlobs() && mayMissClaims()) ? [...blobs] : retaining.findHeld(blobs),
     async beforeJoin() {

@@ -1,6 +1,7 @@
 // The store stack: the decorators that every request of a client passes on its way to the backend. The main thread and each
 // worker build theirs with the same function. From top to bottom:
 //
+//   WriteOnceGuard     main thread only (`write-once.ts`): refuses to delete write-once data, except for admins
 //   MaintenanceStore   refuses writes while the node is in maintenance
 //   MeteredStore       measures each call for the metrics
 //   delete guard       main thread: RetainingStore, which refuses to delete a blob that a GC root references

@@ -16,7 +16,8 @@ import {
 } from '../../../gen/cairn/v1/blob_service_pb.js';
 import type { Scrubber } from '../../../store/cas/scrub/scrubber.js';
 import { forReading } from '../../auth/blob-protection.js';
-import { protectionOf } from '../call/call-state.js';
+import { isBoundByWriteOnce } from '../../auth/principal.js';
+import { principalOf, protectionOf } from '../call/call-state.js';
 import { pageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
 import { isLocalPeer } from '../call/peer.js';
@@ -46,10 +47,15 @@ export function blobService(deps: BlobServiceDeps): ServiceImpl<typeof BlobServi
     batchWrite: (request, context) => batchWrite(deps, request, batchCall(deps, context)),
     stat: (request, context) => statBlobs(deps, request, context),
     list: (request) => listBlobs(deps, request),
-    async delete(request) {
+    async delete(request, context) {
+      const protectsWriteOnce = isBoundByWriteOnce(principalOf(context));
       const { force, partsOnly } = request;
       return {
-        deleted: await store.delete(hashesOf(request), { force, collectableOnly: partsOnly || undefined }),
+        deleted: await store.delete(hashesOf(request), {
+          force,
+          protectsWriteOnce,
+          collectableOnly: partsOnly || undefined,
+        }),
       };
     },
     async checkDelete(request) {

@@ -1,0 +1,16 @@
+import { expect, it } from 'vitest';
+import { accessWarnings } from '../../../src/server/config/access-warnings.js';
+
+it.each([
+  [{ ref: 'main' }, 1],
+  [{ sub: 'repo:*' }, 1],
+  [{ sub: 'system:serviceaccount:ci:builder' }, 0],
+  [{ project_path: 'acme/*' }, 0],
+])('a rule %j of an unknown issuer gets %i warnings', (claims, count) => {
+  const issuer = { url: 'https://issuer.invalid', audience: 'a', tokenSeconds: 1, rules: [{ claims, grants: [] }] };
+  expect(accessWarnings({ issuers: [issuer], registrationRole: undefined })).toHaveLength(count);
+});
+
+it('warns about open registration', () => {
+  expect(accessWarnings({ issuers: [], registrationRole: 'reader' })).toHaveLength(1);
+});
