@@ -1,14 +1,18 @@
 // The key records of a tier. A cache key can change, so every read asks the upstream, and the local copy serves only
 // while the upstream is away or inconclusive. Each response updates or removes that copy. An alias cannot change,
-// but the upstream can lose it, so its copy serves only for a few seconds after a response.
+// but the upstream can lose it, so its copy serves only for a few seconds after a response. The alias of a git-lfs
+// object gets no copy, because only the upstream knows its readers.
 
 import { Batcher, type Queued } from '../base/async/batcher.js';
 import type { BlobStore } from '../base/blob-store.js';
 import { nextTurn } from '../base/clock.js';
 import { type BlobHash, hashesEqual, hashKey } from '../base/digest.js';
 import type { KeyReadOptions, KeyRecord, KeyRecordStore, LocalKeyRecordStore } from '../base/key-record-store.js';
+import type { LfsAccess, LfsReaders } from '../base/lfs-access.js';
 import { limits } from '../base/limits.js';
+import type { UpstreamRecord } from '../client/services/tier-client.js';
 import { inRunsOf } from '../client/transport/wire.js';
+import { emptySha256 } from '../names/cache-key/sha256-store.js';
 import { decodeTarget, isAlias } from '../names/cache-key/target.js';
 import type { Recent } from './recent.js';
 import type { TierReads, TierReadsDeps } from './tier-reads.js';
@@ -25,20 +29,18 @@ export interface TierKeyRecordsDeps extends Pick<TierReadsDeps, 'onLocalFailure'
   readonly aliases: Pick<UnverifiedAliases, 'add'>;
   /** By blob, the `hashKey` of the alias that the upstream has just reported or acknowledged. */
   readonly confirmedAliases: Recent<string>;
+  /** By SHA-256, what the upstream has just reported with an alias. */
+  readonly reportedReaders: Recent<Pick<UpstreamRecord, 'readers'>>;
 }
 
 type Value = Uint8Array | undefined;
 
 /** An error stands for a key that has no usable copy while the upstream is away. */
-type Lookup = Value | UpstreamAway;
+type Lookup = Omit<UpstreamRecord, 'key'> | UpstreamAway;
 
-/** What the upstream has under a key. */
-interface Stored {
-  readonly key: BlobHash;
-  readonly value: Value;
-}
+const noReaders: LfsReaders = { repositories: [], uploaders: [] };
 
-export class TierKeyRecords implements KeyRecordStore {
+export class TierKeyRecords implements KeyRecordStore, LfsAccess {
   /** The lookups of one event loop turn share a call. None joins a call in flight, whose response could be stale. */
   readonly #lookups = new Batcher<BlobHash, Lookup>({
     select: (queue) => queue,
@@ -51,13 +53,41 @@ export class TierKeyRecords implements KeyRecordStore {
   async read(keys: readonly BlobHash[], options?: KeyReadOptions): Promise<Value[]> {
     const copies = await this.deps.local.read(keys);
     const read = (key: BlobHash, bytes: Value) =>
-      bytes && this.#isConfirmed({ key, bytes }) ? bytes : this.#lookups.add(key);
+      bytes && this.#isConfirmed({ key, bytes }) ? { value: bytes } : this.#lookups.add(key);
     const lookups = await Promise.all(keys.map((key, index) => read(key, copies[index])));
     return lookups.map((lookup) => {
-      if (!(lookup instanceof UpstreamAway)) return lookup;
+      if (!(lookup instanceof UpstreamAway)) return lookup.value;
       if (options?.provesAbsence) throw lookup;
       return undefined;
     });
+  }
+
+  mayBeRecorded(): boolean {
+    return true;
+  }
+
+  /** An object without an alias has no readers. */
+  readersOf(oids: readonly BlobHash[]): Promise<(LfsReaders | undefined)[]> {
+    const readersOf = async (oid: BlobHash) => {
+      if (hashesEqual(oid, emptySha256)) return undefined;
+      const reported = this.deps.reportedReaders.get(oid);
+      if (reported !== undefined) return reported.readers;
+      const lookup = await this.#lookups.add(oid);
+      if (lookup instanceof UpstreamAway) throw lookup;
+      return lookup.value === undefined ? noReaders : lookup.readers;
+    };
+    return Promise.all(oids.map(readersOf));
+  }
+
+  async addUploader(key: BlobHash, uploader: string): Promise<void> {
+    const [bytes] = await this.read([key]);
+    if (bytes !== undefined) await this.#send([{ key, bytes }], uploader);
+  }
+
+  /** Stores the copy of an alias that the tier has verified. */
+  async keepVerified(alias: KeyRecord): Promise<void> {
+    const [readers] = await this.readersOf([alias.key]).catch(() => [noReaders]);
+    if (readers === undefined) await this.deps.local.keep([alias]).catch(this.deps.onLocalFailure);
   }
 
   #isConfirmed({ key, bytes }: KeyRecord): boolean {
@@ -82,7 +112,7 @@ export class TierKeyRecords implements KeyRecordStore {
   #settle(run: readonly Queued<BlobHash, Lookup>[][]): void {
     this.#lookUp(run.map(([first]) => first!.request)).then(
       (values) => {
-        for (const [index, same] of run.entries()) for (const { resolve } of same) resolve(values[index]);
+        for (const [index, same] of run.entries()) for (const { resolve } of same) resolve(values[index]!);
       },
       (error: unknown) => {
         // One key can fail the call, and the others must not be served stale because of it.
@@ -93,31 +123,33 @@ export class TierKeyRecords implements KeyRecordStore {
   }
 
   async #lookUp(keys: readonly BlobHash[]): Promise<Lookup[]> {
-    const { upstream, local, reads, aliases, confirmedAliases } = this.deps;
-    let values: Value[];
+    const { upstream, local, reads, aliases } = this.deps;
+    let records: UpstreamRecord[];
     let isCutOff: boolean;
     try {
-      ({ values, isCutOff } = await upstream.call(({ tier }) => tier.readKeys(keys)));
+      ({ records, isCutOff } = await upstream.call(({ tier }) => tier.readKeys(keys)));
     } catch (error) {
       if (error instanceof UpstreamAway) return this.#readCopies(keys, error);
       const [copy] = error instanceof UpstreamInconclusive && keys.length === 1 ? await local.read(keys) : [];
-      if (copy !== undefined) return [copy];
+      if (copy !== undefined) return [{ value: copy }];
       throw error;
     }
     const copies = await local.read(keys);
-    const trusted = keys.flatMap((key, index): Stored[] => {
-      const [value, copy] = [values[index], copies[index]];
+    const trusted = records.flatMap(({ key, value, readers }, index): UpstreamRecord[] => {
+      const copy = copies[index];
       if (value === undefined) return isCutOff ? [] : [{ key, value }];
       const blob = decodeTarget(value);
       reads.confirm(blob);
       if (!isAlias(value)) return [{ key, value }];
-      confirmedAliases.set(blob.hash, hashKey(key));
       if (copy === undefined || !hashesEqual(decodeTarget(copy).hash, blob.hash)) aliases.add(key, blob.hash);
-      return [];
+      return readers ? [{ key, value: undefined }] : [];
     });
+    this.#confirmAliases(records);
     await this.#copy(trusted);
-    if (!isCutOff) return values;
-    return (await this.#readCopies(keys, upstreamCutOff())).map((copy, index) => values[index] ?? copy);
+    if (!isCutOff) return records;
+    return (await this.#readCopies(keys, upstreamCutOff())).map((copy, index) =>
+      records[index]!.value ? records[index]! : copy,
+    );
   }
 
   /** Like the upstream, serves a record only if it can also serve the record's blob. */
@@ -125,7 +157,15 @@ export class TierKeyRecords implements KeyRecordStore {
     const { local, localBlobs } = this.deps;
     const copies = await local.read(keys);
     const stats = (await localBlobs.stat(copies.flatMap((copy) => (copy ? [decodeTarget(copy).hash] : [])))).values();
-    return copies.map((copy) => (copy && stats.next().value ? copy : away));
+    return copies.map((copy) => (copy && stats.next().value ? { value: copy } : away));
+  }
+
+  #confirmAliases(records: readonly UpstreamRecord[]): void {
+    for (const { key, value, readers } of records) {
+      if (value === undefined || !isAlias(value)) continue;
+      this.deps.confirmedAliases.set(decodeTarget(value).hash, hashKey(key));
+      this.deps.reportedReaders.set(key, { readers });
+    }
   }
 
   async write(keyRecords: readonly KeyRecord[]): Promise<void> {
@@ -145,15 +185,12 @@ export class TierKeyRecords implements KeyRecordStore {
     await this.deps.store.settled(keyRecords.map(({ bytes }) => decodeTarget(bytes).hash));
   }
 
-  async #send(keyRecords: readonly KeyRecord[]): Promise<void> {
-    const { upstream, confirmedAliases } = this.deps;
+  async #send(keyRecords: readonly KeyRecord[], uploader?: string): Promise<void> {
+    const { upstream } = this.deps;
     for (const run of inRunsOf(keyRecords, limits.keyRecordsInResponseCountMax)) {
-      const values = await upstream.call(({ tier }) => tier.writeKeys(run));
-      const stored = run.map(({ key }, index) => ({ key, value: values[index] }));
-      for (const { key, value } of stored) {
-        if (value && isAlias(value)) confirmedAliases.set(decodeTarget(value).hash, hashKey(key));
-      }
-      await this.#copy(stored);
+      const stored = await upstream.call(({ tier }) => tier.writeKeys(run, uploader));
+      this.#confirmAliases(stored);
+      await this.#copy(stored.map(({ key, value, readers }) => ({ key, value: readers ? undefined : value })));
     }
   }
 
@@ -162,7 +199,7 @@ export class TierKeyRecords implements KeyRecordStore {
   }
 
   /** Makes the local records equal to the upstream's. */
-  async #copy(records: readonly Stored[]): Promise<void> {
+  async #copy(records: readonly UpstreamRecord[]): Promise<void> {
     const { local, onLocalFailure } = this.deps;
     const copies = await local.read(records.map(({ key }) => key));
     const changed = records.filter(({ value }, index) => !isSame(value, copies[index]));

@@ -32,9 +32,9 @@ export interface TierStores {
 }
 
 export function tierStores(deps: TierStoresDeps): TierStores {
-  const { local, clock, onLocalFailure } = deps;
+  const { local, clock } = deps;
   const copyBytesMax = deps.bytesMax / limits.tierSizeFactorMin;
-  const aliases = new UnverifiedAliases(clock, (alias) => local.keyRecords.keep([alias]).catch(onLocalFailure));
+  const aliases = new UnverifiedAliases(clock, (alias) => keyRecords.keepVerified(alias));
   const reads = new TierReads({ ...deps, aliases, copyBytesMax });
   const confirmedAliases = new Recent<string>(clock, limits.upstreamPresenceMilliseconds);
   const refusals = new SpaceRefusals(clock);
@@ -46,7 +46,7 @@ export function tierStores(deps: TierStoresDeps): TierStores {
       confirmedAliases.delete(digest.hash);
     },
   });
-  const keyRecords = new TierKeyRecords({
+  const keyRecords: TierKeyRecords = new TierKeyRecords({
     ...deps,
     local: local.keyRecords,
     localBlobs: local,
@@ -54,6 +54,7 @@ export function tierStores(deps: TierStoresDeps): TierStores {
     reads,
     aliases,
     confirmedAliases,
+    reportedReaders: new Recent(clock, limits.upstreamPresenceMilliseconds),
   });
   return { blobs, keyRecords, refusals, counts: reads.counts };
 }

@@ -102,7 +102,10 @@ it('serves no bytes under a SHA-256 that the upstream maps to another blob', asy
   const { store, keyRecords, client, local } = await opened();
   const { digest } = await client.put(bytes);
   const { hash: wrong } = sha256Digest(Uint8Array.of(1));
-  vi.spyOn(TierClient.prototype, 'readKeys').mockResolvedValue({ values: [encodeAlias(digest)], isCutOff: false });
+  vi.spyOn(TierClient.prototype, 'readKeys').mockResolvedValue({
+    records: [{ key: wrong, value: encodeAlias(digest) }],
+    isCutOff: false,
+  });
   const sha256 = new Sha256Store({ store, keyRecords, durability: 'memory' });
   for (let attempt = 0; attempt < 2; attempt++)
     await expect(sha256.open(wrong)).rejects.toMatchObject({ code: 'corrupt' });

@@ -4,6 +4,7 @@
 import type { NamedBlobs } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
+import type { LfsAccess } from '../../base/lfs-access.js';
 import type { Random } from '../../base/random.js';
 import type { WholeBlobs } from '../../base/whole-blobs.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
@@ -21,8 +22,9 @@ import type { OpenUploads, UploadHolder } from './remote-execution/open-uploads.
 export interface GatewayReading {
   /** Blobs by BLAKE3 hash. */
   readonly blobs: NamedBlobs;
-  /** The same blobs by SHA-256. */
+  /** The same blobs by SHA-256. A handler must narrow them with `forCaller`. */
   readonly sha256: NamedBlobs;
+  readonly lfsAccess: LfsAccess;
   /** Stores the references. */
   readonly keyRecords: KeyRecordStore;
   countLookup(namespace: string, isHit: boolean): void;
@@ -39,7 +41,7 @@ export interface GatewayChunks {
   /** See `Savings.split`. */
   split(hash: BlobHash, signal: AbortSignal): Promise<Manifest | undefined>;
   /** Stores in which a streamed write shares the existing chunks that it consists of, given their sizes. */
-  splicing(lengths: readonly number[]): Pick<GatewayReading, 'blobs' | 'sha256'>;
+  splicing(lengths: readonly number[]): Pick<GatewayReading, 'blobs' | 'sha256' | 'lfsAccess'>;
 }
 
 export interface GatewayDeps extends GatewayReading {

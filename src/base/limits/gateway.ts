@@ -55,6 +55,10 @@ export const gatewayLimits = {
   lfsObjectsCountMax: 1000,
   /** Concurrent metadata lookups of git-lfs objects. */
   lfsLookupsCountMax: 32,
+  /** The filter of recorded git-lfs objects. With a million of them, 6 % of other hashes need an exact lookup. */
+  lfsFilterBytes: 2 * mib,
+  /** Remembered uploaders per git-lfs object. The oldest must upload it again. */
+  lfsUploadersCountMax: 64,
   /** Locks per page of a git-lfs listing. */
   lfsLocksPageCountMax: 1000,
   /** Longest path of a git-lfs lock. */

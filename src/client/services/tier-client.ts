@@ -5,8 +5,9 @@ import type { Durability } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecord } from '../../base/key-record-store.js';
+import type { LfsReaders } from '../../base/lfs-access.js';
 import type { NamespaceSettings } from '../../base/namespace.js';
-import { TierService } from '../../gen/cairn/v1/tier_service_pb.js';
+import { type ReadKeysResponse, TierService, type WriteKeysResponse } from '../../gen/cairn/v1/tier_service_pb.js';
 import { called } from '../transport/called.js';
 import { codeOfName } from '../transport/error-codes.js';
 import { fromSettingsMessage } from './access-client.js';
@@ -36,6 +37,14 @@ export interface UpstreamCaller {
   readonly session: { readonly kind: 'login' | 'token'; readonly id: string } | undefined;
   /** In Unix milliseconds. */
   readonly expiresAt: number | undefined;
+}
+
+/** What the upstream has under a key. */
+export interface UpstreamRecord {
+  readonly key: BlobHash;
+  readonly value: Uint8Array | undefined;
+  /** Set for the alias of a git-lfs object. */
+  readonly readers?: LfsReaders | undefined;
 }
 
 export class TierClient {
@@ -69,17 +78,25 @@ export class TierClient {
   }
 
   /** Takes at most `keyRecordsInResponseCountMax` keys. A record whose blob is missing counts as absent. */
-  async readKeys(keys: readonly BlobHash[]): Promise<{ values: (Uint8Array | undefined)[]; isCutOff: boolean }> {
-    const { values, isCutOff } = await called(this.#service.readKeys({ keys: [...keys] }));
-    return { values: keys.map((_, index) => copyOf(values[index])), isCutOff };
+  async readKeys(keys: readonly BlobHash[]): Promise<{ records: UpstreamRecord[]; isCutOff: boolean }> {
+    const response = await called(this.#service.readKeys({ keys: [...keys] }));
+    return { records: keys.map((key, index) => recordAt(response, key, index)), isCutOff: response.isCutOff };
   }
 
   /** Takes at most `keyRecordsInResponseCountMax` records. Returns what the server now has under each key. */
-  async writeKeys(keyRecords: readonly KeyRecord[]): Promise<(Uint8Array | undefined)[]> {
+  async writeKeys(keyRecords: readonly KeyRecord[], uploader = ''): Promise<UpstreamRecord[]> {
     const records = keyRecords.map(({ key, bytes }) => ({ key, value: bytes }));
-    const { values } = await called(this.#service.writeKeys({ records }));
-    return keyRecords.map((_, index) => copyOf(values[index]));
+    const response = await called(this.#service.writeKeys({ records, uploader }));
+    return keyRecords.map(({ key }, index) => recordAt(response, key, index));
   }
+}
+
+function recordAt(
+  { values, lfsReaders }: ReadKeysResponse | WriteKeysResponse,
+  key: BlobHash,
+  index: number,
+): UpstreamRecord {
+  return { key, value: copyOf(values[index]), readers: lfsReaders.find((each) => each.index === index) };
 }
 
 /** A view would keep the whole response in memory. */

@@ -8,6 +8,7 @@ import type { KeyRecordStore } from '../../base/key-record-store.js';
 import { noWriteRules, type WriteRules } from '../../base/namespace.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
+import type { LfsIndex } from './lfs-index.js';
 import { decodeLfsObject, encodeLfsObject, lfsKeys } from './lfs-rows.js';
 import { findAliased } from './sha256-store.js';
 import { encodeAlias } from './target.js';
@@ -17,6 +18,7 @@ export interface LfsObjectsDeps {
   readonly keyRecords: KeyRecordStore;
   readonly kv: Pick<KvStore, 'get' | 'txn'>;
   readonly retention: Pick<Retention, 'commitRoot'>;
+  readonly index: Pick<LfsIndex, 'reached'>;
   /** Default: none. */
   readonly rules?: WriteRules | undefined;
 }
@@ -45,24 +47,33 @@ export class LfsObjects {
       if (stat === undefined) throw gone();
     };
     const [key, value] = [lfsKeys.object(repository, oid), encodeLfsObject({ repository, oid, blob })];
-    await rules.charge(repository, blob.size, () =>
+    const { revision } = await rules.charge(repository, blob.size, () =>
       retention.commitRoot(checkBlobs, (writer) => writer.txn({ success: [{ kind: 'put', key, value }] })),
     );
+    await this.deps.index.reached(revision);
   }
 
-  /** Writes the alias of a recorded object again if it was lost or damaged. Returns whether it did. */
-  async repairAlias(repository: string, oid: BlobHash): Promise<boolean> {
+  /**
+   * Like `has`, for a read that has missed: the index may lag behind another server's push, or the alias may be lost.
+   * Writes a lost alias again.
+   */
+  async confirm(repository: string, oid: BlobHash): Promise<boolean> {
     const { kv, keyRecords } = this.deps;
-    if ((await findAliased(keyRecords, [oid]))[0] !== undefined) return false;
     const row = await kv.get(lfsKeys.object(repository, oid));
-    if (row !== undefined) await keyRecords.write([{ key: oid, bytes: encodeAlias(decodeLfsObject(row.value).blob) }]);
-    return row !== undefined;
+    if (row === undefined) return false;
+    const [blob] = await findAliased(keyRecords, [oid]);
+    if (blob === undefined) await keyRecords.write([{ key: oid, bytes: encodeAlias(decodeLfsObject(row.value).blob) }]);
+    return true;
   }
 
   /** Returns whether the object was recorded. Its blob stays as a standalone blob, which can be deleted or evicted. */
   async remove(repository: string, oid: BlobHash): Promise<boolean> {
-    const range = { start: lfsKeys.object(repository, oid) };
-    const [result] = (await this.deps.kv.txn({ success: [{ kind: 'delete', range }] })).results;
-    return result?.kind === 'delete' && result.deleted > 0;
+    const key = lfsKeys.object(repository, oid);
+    const { succeeded, revision } = await this.deps.kv.txn({
+      compares: [{ key, target: 'version', is: '>', value: 0 }],
+      success: [key, lfsKeys.uploaders(oid)].map((start) => ({ kind: 'delete', range: { start } })),
+    });
+    if (succeeded) await this.deps.index.reached(revision);
+    return succeeded;
   }
 }

@@ -4,7 +4,8 @@
 import { createHash } from 'node:crypto';
 import { type BlobHash, type Digest, formatHash, hashHex, parseHash, toDigest } from '../../base/digest.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
-import { textKey } from '../../meta/keys.js';
+import { keyText, textKey } from '../../meta/keys.js';
+import type { KeyValue } from '../../meta/kv.js';
 import type { RootKind } from '../../store/gc/root.js';
 
 export interface LfsObject {
@@ -23,7 +24,23 @@ const prefixOf = (repository: string) =>
 export const lfsKeys = {
   repository: (repository: string) => textKey(prefixOf(repository)),
   object: (repository: string, oid: BlobHash) => textKey(prefixOf(repository) + hashHex(oid)),
+  /** Server state like tokens, which backups and moves leave out. */
+  uploaders: (oid: BlobHash) => textKey(`retain/lfs-uploaders/${hashHex(oid)}`),
 };
+
+/** Undefined unless the key is that of an object. */
+export function decodeLfsKey(key: Uint8Array): { repositoryHash: string; oid: BlobHash } | undefined {
+  const match = /^lfs\/([0-9a-f]{32})\/([0-9a-f]{64})$/.exec(keyText(key));
+  return match === null ? undefined : { repositoryHash: match[1]!, oid: parseHash(match[2]!) };
+}
+
+export function encodeUploaders(uploaders: readonly string[]): Uint8Array {
+  return encodeJsonRow({ uploaders });
+}
+
+export function decodeUploaders(row: KeyValue | undefined): string[] {
+  return row === undefined ? [] : (decodeJsonRow(row.value) as { uploaders: string[] }).uploaders;
+}
 
 interface LfsJson {
   readonly repository: string;

@@ -32,7 +32,7 @@ import type { KeyReadOptions, KeyRecord, KeyRecordStore } from '../../base/key-r
 import { isReadLookup } from '../../base/readable-blobs.js';
 import { WholeBlobs } from '../../base/whole-blobs.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
-import { decodeTarget, encodeAlias } from './target.js';
+import { decodeTarget, encodeAlias, isAlias } from './target.js';
 
 export interface Sha256StoreDeps {
   readonly store: NamedBlobs;
@@ -41,7 +41,7 @@ export interface Sha256StoreDeps {
   readonly durability: Durability;
 }
 
-const emptyHash = parseHash('e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855');
+export const emptySha256 = parseHash('e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855');
 
 const smallBlobs = new WholeBlobs();
 
@@ -78,7 +78,7 @@ export class Sha256Store implements NamedBlobs {
 
   readNow(hash: BlobHash, target: Uint8Array): number | undefined {
     const alias = this.deps.keyRecords.readNow?.(hash);
-    return alias && this.deps.store.readNow?.(decodeTarget(alias).hash, target);
+    return alias && isAlias(alias) ? this.deps.store.readNow?.(decodeTarget(alias).hash, target) : undefined;
   }
 
   /** Requires `expect`, the SHA-256 under which the blob is stored. */
@@ -115,9 +115,9 @@ export class Sha256Store implements NamedBlobs {
       pieces.interrupt(new CairnError('already_exists', 'a concurrent upload stored the blob first'));
     };
     // If the check fails, this upload simply runs to completion.
-    watchForConcurrentWrite().catch(() => {});
+    if (!options.readsAll) watchForConcurrentWrite().catch(() => {});
     try {
-      const { digest, ...result } = await store.write(checked(pieces, expect), {
+      const { digest, ...result } = await store.write(checkedSha256(pieces, expect), {
         ...options,
         expect: undefined,
         size: expect.size,
@@ -144,7 +144,7 @@ export class Sha256Store implements NamedBlobs {
     const named = good.map(({ bytes }) => ({ digest: digestBlob(bytes), bytes }));
     const names = good
       .map(({ digest }, index): KeyRecord => ({ key: digest.hash, bytes: encodeAlias(named[index]!.digest) }))
-      .filter(({ key }) => !hashesEqual(key, emptyHash));
+      .filter(({ key }) => !hashesEqual(key, emptySha256));
     // Write both concurrently, so that they wait for the disk only once.
     const [results] = await Promise.all([
       store.writeMany(named, { ...options, areVerified: true }),
@@ -168,13 +168,14 @@ export async function findAliased(
   options?: KeyReadOptions,
 ): Promise<(Digest | undefined)[]> {
   // The empty blob needs no alias.
-  const stored = hashes.filter((hash) => !hashesEqual(hash, emptyHash));
+  const stored = hashes.filter((hash) => !hashesEqual(hash, emptySha256));
   const records = await keyRecords.read(stored, options);
   let next = 0;
   return hashes.map((hash) => {
     if (hash !== stored[next]) return emptyDigest;
     const record = records[next++];
-    return record && decodeTarget(record);
+    // Anyone can compute where a cache key is stored, and present that as a SHA-256.
+    return record && isAlias(record) ? decodeTarget(record) : undefined;
   });
 }
 
@@ -192,7 +193,7 @@ function refusalOf(expected: Digest, actual: Digest): CairnError | undefined {
 }
 
 /** Yields the pieces, and throws at the end unless they match `expect`. */
-async function* checked(pieces: Interruptible, expect: ExpectedBlob): AsyncGenerator<Uint8Array> {
+export async function* checkedSha256(pieces: Interruptible, expect: ExpectedBlob): AsyncGenerator<Uint8Array> {
   const sha256 = createHash('sha256');
   let size = 0;
   try {

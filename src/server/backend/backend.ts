@@ -7,6 +7,7 @@ import type { BackgroundTime } from '../../base/async/background-time.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import type { KeyRecordStore, ListableKeyRecords, ListedKeyRecord } from '../../base/key-record-store.js';
+import type { LfsAccess } from '../../base/lfs-access.js';
 import { ReferencedBlobs } from '../../names/cache-key/referenced-blobs.js';
 import type { StaleKeyRecords } from '../../names/cache-key/stale-key-records.js';
 import type { SavingsBackend } from '../../savings/savings-backend.js';
@@ -30,6 +31,8 @@ export interface Backend {
   readonly nodeStore: BlobStore;
   /** Undefined for an injected store, which has none. */
   readonly keyRecords: BackendKeyRecords | undefined;
+  /** Only a tier has it, since its own metadata is empty. */
+  readonly upstreamLfsAccess?: LfsAccess;
   /** The store on this machine's disk. Undefined if the blobs are stored elsewhere. */
   readonly disk: LocalStore | undefined;
   /** Undefined if the backend does not support workers. */

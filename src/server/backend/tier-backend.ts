@@ -29,6 +29,7 @@ export function tierBackend(deps: BackendDeps, store: LocalStore, upstream: Upst
       ...{ ...local.keyRecords!, ...forwardKeyRecords(() => keyRecords) },
       ...{ referenced, referencedAnywhere: referenced },
     },
+    upstreamLfsAccess: keyRecords,
     healthChecks: [...local.healthChecks, upstreamCheck(upstream, refusals)],
     metrics: {
       ...local.metrics,

@@ -16,10 +16,13 @@ import type { KeyRecordStore } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
 import { WholeBlobs } from '../../base/whole-blobs.js';
 import { defaultChunking } from '../../format/chunk/chunking.js';
+import { LfsFilter } from '../../names/cache-key/lfs-filter.js';
+import { LfsIndex } from '../../names/cache-key/lfs-index.js';
 import { LfsLocks } from '../../names/cache-key/lfs-locks.js';
 import { LfsObjects } from '../../names/cache-key/lfs-objects.js';
 import { References, type ReferencesDeps } from '../../names/cache-key/references.js';
 import { Sha256Store, type Sha256StoreDeps } from '../../names/cache-key/sha256-store.js';
+import { storedLfsAccess } from '../../names/cache-key/stored-lfs-access.js';
 import type { KeyQuotas } from '../../names/namespace/key-quotas.js';
 import type { Savings } from '../../savings/savings.js';
 import { capacityOf } from '../../store/gc/evictor.js';
@@ -43,7 +46,7 @@ export interface GatewaysDeps extends Foundation, Pick<ReferencesDeps, 'isShared
 
 export interface Gateways {
   /** What the gateways read and write, for the tiers in front of this server. */
-  readonly keys: Pick<GatewayDeps, 'blobs' | 'keyRecords' | 'references'>;
+  readonly keys: Pick<GatewayDeps, 'blobs' | 'keyRecords' | 'references' | 'lfsAccess'>;
   /** What workers need from the main thread. */
   readonly shared: SharedGateways;
   readonly routes: readonly Route[];
@@ -98,6 +101,15 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
   const uploads = { own: openUploads(config, clock), all: new AllUploads() };
   uploads.all.add(uploads.own);
   deps.closers.add(() => uploads.own.close());
+  const { kv, logger } = deps;
+  const filter = new LfsFilter(deps.numbers.lfsFilter);
+  const index = new LfsIndex({
+    kv,
+    filter,
+    onFailed: (err) => logger.warn({ err }, 'watching git-lfs objects failed'),
+  });
+  deps.closers.add(() => index.close());
+  const lfsAccess = deps.backend.upstreamLfsAccess ?? storedLfsAccess({ kv, index, filter, clock, random });
   const gatewayDeps: GatewayDeps = {
     ...gatewayBlobs({ store, keyRecords, durability: config.durability }, wholeBlobs),
     ...{ keyRecords, countLookup, references, uploads, wholeBlobs },
@@ -107,23 +119,24 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
       deps.tier || config.cache === undefined
         ? limits.blobBytesMax
         : Math.min(limits.blobBytesMax, capacityOf(config.cache.bytesMax)),
-    lfsObjects: new LfsObjects({ keyRecords, store, retention, kv: deps.kv, rules }),
-    lfsLocks: new LfsLocks({ kv: deps.kv, clock, random }),
-    chunks: gatewayChunks(deps),
+    lfsObjects: new LfsObjects({ keyRecords, store, retention, kv, index, rules }),
+    lfsAccess,
+    lfsLocks: new LfsLocks({ kv, clock, random }),
+    chunks: gatewayChunks(deps, lfsAccess),
     random,
     isEncrypted: config.tls !== undefined,
   };
   const gateways = enabledGateways(config.gateways);
   return {
     keys: gatewayDeps,
-    shared: { putValue: gatewayDeps.putValue, uploads: uploads.all },
+    shared: { putValue: gatewayDeps.putValue, uploads: uploads.all, lfsAccess },
     routes: gateways.routes(gatewayDeps),
     services: (rpc) => gateways.services(gatewayDeps, rpc),
     fastPathMethods: (rpc) => gateways.fastPathMethods(gatewayDeps, rpc),
   };
 }
 
-function gatewayChunks(deps: GatewaysDeps): GatewayChunks {
+function gatewayChunks(deps: GatewaysDeps, lfsAccess: GatewayDeps['lfsAccess']): GatewayChunks {
   const { savings, store, config } = deps;
   return {
     averageChunkBytes: savings?.averageChunkBytes ?? defaultChunking.averageBytes,
@@ -141,7 +154,11 @@ function gatewayChunks(deps: GatewaysDeps): GatewayChunks {
           return written;
         },
       };
-      return { blobs: splicing, sha256: new Sha256Store({ ...deps, store: splicing, durability: config.durability }) };
+      return {
+        lfsAccess,
+        blobs: splicing,
+        sha256: new Sha256Store({ ...deps, store: splicing, durability: config.durability }),
+      };
     },
   };
 }

@@ -42,6 +42,7 @@ import { limits } from '../../base/limits.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
 import { WholeBlobs } from '../../base/whole-blobs.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
+import { LfsFilter } from '../../names/cache-key/lfs-filter.js';
 import { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { WorkerStore } from '../../store/cas/worker-store.js';
 import type { Leases } from '../../store/gc/leases.js';
@@ -183,6 +184,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   const reading: GatewayReading = {
     ...gatewayBlobs({ store, keyRecords, durability: config.durability }, new WholeBlobs(budget)),
     ...{ keyRecords, uploads, putValue: channel.proxy('values').put },
+    lfsAccess: lfsAccessProxy(channel, new LfsFilter(numbers.lfsFilter)),
     countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
   };
   const unreplicated = handlersOver(
@@ -248,6 +250,11 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       };
     },
   };
+}
+
+function lfsAccessProxy(channel: WorkerChannel, filter: LfsFilter): GatewayReading['lfsAccess'] {
+  const { readersOf, addUploader } = channel.proxy('lfs');
+  return { readersOf, addUploader, mayBeRecorded: (oid) => filter.mayHave(oid) };
 }
 
 function isBlobPath(path: string | undefined): boolean {

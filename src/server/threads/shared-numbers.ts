@@ -1,5 +1,6 @@
 // The counters and flags that all threads share. Each is in a `SharedArrayBuffer`, so a worker reads it without a message.
 
+import { shareLfsFilter } from '../../names/cache-key/lfs-filter.js';
 import { type SharedHolds, shareHolds } from '../../store/gc/holds.js';
 import type { SharedLeases } from '../../store/gc/leases.js';
 
@@ -21,6 +22,8 @@ export interface SharedNumbers {
   /** Undefined unless the server is a cache. */
   readonly leases: SharedLeases | undefined;
   readonly holds: SharedHolds;
+  /** See `LfsFilter`. */
+  readonly lfsFilter: Int32Array;
 }
 
 /** One worker's share of each budget, which the main thread reclaims if the worker dies. */
@@ -36,5 +39,6 @@ export function newSharedNumbers(leases?: SharedLeases): SharedNumbers {
   return {
     ...{ ...newBudgetShares(), accountsExist: number(), credentialGeneration: number(), keyGeneration: number() },
     ...{ isReplicated: number(), pendingDeletes: number(), leases, holds: shareHolds() },
+    lfsFilter: shareLfsFilter(),
   };
 }

@@ -48,9 +48,10 @@ interface MainThreadServices {
   readonly auth: AuthService;
   /** Exists only with an audit log. */
   readonly audit: { record: RecordAudit };
-  /** This and the next service exist only with gateways. */
+  /** This and the next two services exist only with gateways. */
   readonly values: { put(name: ReferenceName, value: Uint8Array): Promise<void> };
   readonly uploads: UploadHolder;
+  readonly lfs: Omit<GatewayReading['lfsAccess'], 'mayBeRecorded'>;
   /** Exists only in a cache. */
   readonly leases: { unrecord: Unrecord };
   /** This and the next two services exist only in a cluster. */
@@ -104,7 +105,7 @@ export interface Sharing {
   readonly cluster: SharedCluster | undefined;
 }
 
-export interface SharedGateways extends Pick<GatewayReading, 'putValue'> {
+export interface SharedGateways extends Pick<GatewayReading, 'putValue' | 'lfsAccess'> {
   readonly uploads: AllUploads;
 }
 
@@ -143,7 +144,8 @@ export function shareWithWorker(sharing: Sharing): SharedWithWorker {
     channel.expose('auth', authService(sharing));
     if (sharing.audit !== undefined) channel.expose('audit', { record: sharing.audit });
     if (sharing.gateways !== undefined) {
-      const { putValue, uploads } = sharing.gateways;
+      const { putValue, uploads, lfsAccess } = sharing.gateways;
+      channel.expose('lfs', lfsAccess);
       channel.expose('values', { put: putValue });
       channel.expose('uploads', uploads);
       exited.signal.addEventListener('abort', uploads.add(channel.proxy('uploads')));

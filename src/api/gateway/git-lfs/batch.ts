@@ -6,7 +6,8 @@ import { Semaphore } from '../../../base/async/semaphore.js';
 import { type BlobHash, parseHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
-import { authorizeName } from '../../auth/principal.js';
+import { forCaller } from '../../auth/object-access.js';
+import { authorizeName, type Principal } from '../../auth/principal.js';
 import type { Exchange } from '../../http/exchange.js';
 import { type HttpResponse, Refusal } from '../../http/response.js';
 import type { GatewayDeps } from '../gateway-deps.js';
@@ -38,7 +39,7 @@ export async function serveBatch(deps: GatewayDeps, exchange: Exchange, reposito
     throw unprocessable(errors[0].message);
   }
   const oids = objects.filter((_, index) => errors[index] === undefined).map(({ oid }) => parseHash(oid));
-  const sizes = await sizesOf(deps, repository, operation, oids);
+  const sizes = await sizesOf(deps, exchange.principal, repository, operation, oids);
   const objectsUrl = `${baseUrl(exchange, deps.isEncrypted)}${exchange.path.slice(0, -'batch'.length)}`;
   const authorization = exchange.header('authorization');
   const header = authorization === undefined ? {} : { header: { authorization } };
@@ -71,13 +72,15 @@ function errorOf({ oid, size }: Batch['objects'][number], algorithm: string): Ob
 
 /** Returns the size of each object that can be downloaded or needs no upload, and undefined for the others. */
 async function sizesOf(
-  { sha256, lfsObjects }: GatewayDeps,
+  deps: GatewayDeps,
+  principal: Principal,
   repository: string,
   operation: Batch['operation'],
   oids: readonly BlobHash[],
 ): Promise<(number | undefined)[]> {
+  const { sha256, lfsObjects } = deps;
   // An object's row also retains a blob that was stored again as collectable.
-  const stats = await sha256.stat(
+  const stats = await forCaller(deps, principal).sha256.stat(
     oids,
     operation === 'upload' ? { intent: 'keep' } : { intent: 'hold', protection: 'reader' },
   );
@@ -85,7 +88,7 @@ async function sizesOf(
   const sizeOf = async (oid: BlobHash, size: number | undefined) => {
     // A blob that another client stored may be evicted. Only an upload, which needs write permission, records the root.
     if (operation === 'upload') return size !== undefined && (await lfsObjects.has(repository, oid)) ? size : undefined;
-    if (size !== undefined || !(await lfsObjects.repairAlias(repository, oid))) return size;
+    if (size !== undefined || !(await lfsObjects.confirm(repository, oid))) return size;
     return (await sha256.stat([oid], { intent: 'hold' }))[0]?.size;
   };
   return allDone(oids.map((oid, index) => lookups.run(() => sizeOf(oid, stats[index]?.size))));

@@ -8,9 +8,12 @@
 // | DELETE `/lfs/REPOSITORY/objects/SHA256` | removes the root, so that the blob can be deleted or evicted |
 // | `/lfs/REPOSITORY/locks…` | file locks; see `lock-routes.ts` |
 
+import { Interruptible } from '../../../base/async/interruptible.js';
 import { type BlobHash, hashHex, parseHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
+import { checkedSha256 } from '../../../names/cache-key/sha256-store.js';
 import type { DataOperation } from '../../auth/grants.js';
+import { forCaller } from '../../auth/object-access.js';
 import { authorizeName, operationOf } from '../../auth/principal.js';
 import type { Exchange } from '../../http/exchange.js';
 import { consume } from '../../http/request-body.js';
@@ -80,9 +83,10 @@ async function readObject(
   repository: string,
   oid: BlobHash,
 ): Promise<HttpResponse> {
-  const serve = () => serveIfPresent(deps, deps.sha256, exchange, oid);
+  const serve = ({ sha256 }: GatewayDeps) => serveIfPresent(deps, sha256, exchange, oid);
   const response =
-    (await serve()) ?? ((await deps.lfsObjects.repairAlias(repository, oid)) ? await serve() : undefined);
+    (await serve(forCaller(deps, exchange.principal))) ??
+    ((await deps.lfsObjects.confirm(repository, oid)) ? await serve(deps) : undefined);
   if (response === undefined) throw new CairnError('not_found', `there is no object sha256:${hashHex(oid)}`);
   return response;
 }
@@ -96,7 +100,9 @@ async function writeObject(
 ): Promise<void> {
   const { size, pieces } = uploadedValue(exchange);
   const [present] = await sha256.stat([oid], { intent: 'keep' });
-  if (present !== undefined) await consume(pieces);
-  else await sha256.write(pieces, { expect: { hash: oid, size }, signal: exchange.signal });
+  // The row lets the repository's readers read the object, so knowing its ID must not be enough to create one.
+  const expect = { hash: oid, size };
+  if (present !== undefined) await consume(checkedSha256(new Interruptible(pieces), expect));
+  else await sha256.write(pieces, { expect, readsAll: true, signal: exchange.signal });
   await lfsObjects.add(repository, oid);
 }

@@ -10,6 +10,7 @@ import { createHasher, hashBytes } from '../../../lib/blake3/hasher.js';
 import { type ReferenceName, readReference } from '../../../names/cache-key/reference.js';
 import { sha256Digest } from '../../../names/cache-key/sha256-store.js';
 import { encodeAlias } from '../../../names/cache-key/target.js';
+import { recordUploads } from '../../auth/object-access.js';
 import type { Exchange } from '../../http/exchange.js';
 import { serveBlob } from '../../http/read-blob.js';
 import { consume } from '../../http/request-body.js';
@@ -96,7 +97,9 @@ export async function writeHashed(deps: GatewayDeps, exchange: Exchange, hash: B
   });
   if (writing !== undefined) return writing;
   const { digest } = await deps.blobs.write(checked(pieces, hash), { size, signal });
-  if (!hashesEqual(digest.hash, hash)) await deps.keyRecords.keep([{ key: hash, bytes: encodeAlias(digest) }]);
+  if (hashesEqual(digest.hash, hash)) return;
+  await deps.keyRecords.keep([{ key: hash, bytes: encodeAlias(digest) }]);
+  await recordUploads(deps.lfsAccess, exchange.principal, [hash]);
 }
 
 /** Yields the pieces, and throws instead of ending unless one of their two hashes matches. */

@@ -9,6 +9,7 @@
 import { type BlobHash, parseHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { authorizeKey } from '../../auth/key-access.js';
+import { forCaller } from '../../auth/object-access.js';
 import type { HttpResponse } from '../../http/response.js';
 import type { Route } from '../../http/router.js';
 import type { GatewayDeps } from '../gateway-deps.js';
@@ -35,13 +36,14 @@ export function httpCacheRoutes(deps: GatewayDeps): Route[] {
           handle(exchange, namespace, key) {
             const name = nameOf(namespace, key);
             const hash = hashIn(key);
+            const visible = forCaller(deps, exchange.principal);
             if (hash === undefined) {
               return readValue(deps, exchange, name, {
-                isUsable: (key) => hasNamedBlobs(deps, key, key.blob, exchange),
+                isUsable: (key) => hasNamedBlobs(visible, key, key.blob, exchange),
               });
             }
             authorizeKey(exchange.principal, 'read', name);
-            return countedLookup(deps, exchange, name.namespace, () => readHashed(deps, exchange, hash, name));
+            return countedLookup(deps, exchange, name.namespace, () => readHashed(visible, exchange, hash, name));
           },
         },
         PUT: {
@@ -52,7 +54,7 @@ export function httpCacheRoutes(deps: GatewayDeps): Route[] {
             const written =
               hash === undefined
                 ? writeValue(deps, exchange, nameOf(namespace, key))
-                : writeHashed(deps, exchange, hash);
+                : writeHashed(forCaller(deps, exchange.principal), exchange, hash);
             await written.catch(refuseWhenFull);
             return done;
           },

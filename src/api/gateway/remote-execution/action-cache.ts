@@ -12,6 +12,7 @@ import {
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { type LiveReference, type ReferenceName, readReference } from '../../../names/cache-key/reference.js';
 import { authorizeKey, keysToRead } from '../../auth/key-access.js';
+import { forCaller } from '../../auth/object-access.js';
 import type { Principal } from '../../auth/principal.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { orFinalRefusal } from './final-refusal.js';
@@ -34,7 +35,7 @@ export async function getActionResult(
   call: Cancelable & { readonly principal: Principal },
 ): Promise<Uint8Array> {
   const name = nameOf(request);
-  const store = storeFor(deps, request.digestFunction);
+  const store = storeFor(forCaller(deps, call.principal), request.digestFunction);
   let result: Uint8Array | undefined;
   for (const key of keysToRead(call.principal, name)) {
     const reference = await readReference(deps.keyRecords, key);
@@ -66,13 +67,13 @@ async function readComplete(blobs: NamedBlobs, outputs: NamedBlobs, blob: Digest
 
 /** Returns the encoded result. Throws `invalid_argument` for one that could never be a hit. */
 export async function updateActionResult(
-  deps: Pick<GatewayReading, 'blobs' | 'sha256' | 'putValue'>,
+  deps: Pick<GatewayReading, 'blobs' | 'sha256' | 'lfsAccess' | 'putValue'>,
   request: UpdateActionResultRequest,
   principal: Principal,
 ): Promise<Uint8Array> {
   const name = nameOf(request);
   authorizeKey(principal, 'write', name);
-  const store = storeFor(deps, request.digestFunction);
+  const store = storeFor(forCaller(deps, principal), request.digestFunction);
   const { actionResult } = request;
   if (actionResult === undefined) throw new CairnError('invalid_argument', 'action_result is required');
   const result = toBinary(ActionResultSchema, actionResult);

@@ -20,6 +20,8 @@ import {
 import { digestBlob } from '../../../lib/blake3/hasher.js';
 import { findAliased, sha256Digest } from '../../../names/cache-key/sha256-store.js';
 import { encodeAlias } from '../../../names/cache-key/target.js';
+import { forCaller } from '../../auth/object-access.js';
+import type { Principal } from '../../auth/principal.js';
 import { refuseTooMany } from '../../rpc/blobs/missing-digests.js';
 import type { GatewayDeps } from '../gateway-deps.js';
 import { fromRemoteDigest, storeFor } from './remote-digest.js';
@@ -100,6 +102,7 @@ async function copyChunks(
 export async function spliceBlob(
   deps: BlobChunksDeps,
   { blobDigest, chunkDigests, digestFunction }: SpliceBlobRequest,
+  principal: Principal,
   signal: AbortSignal,
 ) {
   refuseTooMany(chunkDigests.length, limits.remoteChunksCountMax, 'chunks');
@@ -127,7 +130,8 @@ export async function spliceBlob(
       }
     }
   };
-  await storeFor(deps.chunks.splicing(lengths), digestFunction).write(pieces(), { expect: digest, signal });
+  const splicing = forCaller(deps.chunks.splicing(lengths), principal);
+  await storeFor(splicing, digestFunction).write(pieces(), { expect: digest, signal });
   return { blobDigest: blobDigest! };
 }
 

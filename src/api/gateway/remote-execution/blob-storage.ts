@@ -1,6 +1,6 @@
 // The ContentAddressableStorage service of the Remote Execution API.
 
-import type { ServiceImpl } from '@connectrpc/connect';
+import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import { concurrently } from '../../../base/async/concurrently.js';
 import type { NamedBlob, Protection } from '../../../base/blob-store.js';
 import { CairnError } from '../../../base/errors.js';
@@ -17,13 +17,14 @@ import {
 import type { ItemStatus } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { compressIfSmaller } from '../../../lib/zstd/compress-in-steps.js';
 import { allowsAnywhere } from '../../auth/grants.js';
+import { forCaller } from '../../auth/object-access.js';
 import { type BatchCall, batchCall } from '../../rpc/blobs/batch-call.js';
 import { type BatchReadDeps, findBlobs, type Planned, readPlanned } from '../../rpc/blobs/batch-read.js';
 import { checkedBlob, writeBatch } from '../../rpc/blobs/batch-write.js';
 import type { BlobDeps } from '../../rpc/blobs/blob-deps.js';
 import { itemFailure, itemSuccess } from '../../rpc/blobs/item-status.js';
 import { type MissingDigestsDeps, missingIndexes } from '../../rpc/blobs/missing-digests.js';
-import { principalKey, protectionOf } from '../../rpc/call/call-state.js';
+import { principalOf, protectionOf } from '../../rpc/call/call-state.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { type BlobChunksDeps, spliceBlob, splitBlob } from './blob-chunks.js';
 import { decompressedWhole } from './compressed-blobs.js';
@@ -36,14 +37,20 @@ export function blobStorageService(
   deps: GatewayReading & BlobChunksDeps,
   rpc: Pick<BlobDeps, 'lookups' | 'negotiateConcurrency' | 'logger'>,
 ): ServiceImpl<typeof ContentAddressableStorage> {
+  const visible = (context: HandlerContext) => forCaller(deps, principalOf(context));
   return {
-    findMissingBlobs: (request, context) => findMissingBlobs(deps, rpc, request, context.signal, protectionOf(context)),
-    batchUpdateBlobs: (request, context) => batchUpdateBlobs(deps, request, batchCall(rpc, context)),
-    batchReadBlobs: (request, context) => batchReadBlobs(deps, rpc, request, batchCall(rpc, context)),
-    getTree: (request, { signal }) => walkTree(storeFor(deps, request.digestFunction), request, signal),
-    splitBlob: (request, { signal, values }) =>
-      splitBlob(deps, request, { signal, mayWrite: allowsAnywhere(values.get(principalKey), 'write') }),
-    spliceBlob: (request, { signal }) => spliceBlob(deps, request, signal),
+    findMissingBlobs: (request, context) =>
+      findMissingBlobs(visible(context), rpc, request, context.signal, protectionOf(context)),
+    batchUpdateBlobs: (request, context) => batchUpdateBlobs(visible(context), request, batchCall(rpc, context)),
+    batchReadBlobs: (request, context) => batchReadBlobs(visible(context), rpc, request, batchCall(rpc, context)),
+    getTree: (request, context) =>
+      walkTree(storeFor(visible(context), request.digestFunction), request, context.signal),
+    splitBlob: (request, context) =>
+      splitBlob(visible(context), request, {
+        signal: context.signal,
+        mayWrite: allowsAnywhere(principalOf(context), 'write'),
+      }),
+    spliceBlob: (request, context) => spliceBlob(visible(context), request, principalOf(context), context.signal),
   };
 }
 

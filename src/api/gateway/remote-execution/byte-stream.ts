@@ -1,18 +1,19 @@
 // google.bytestream.ByteStream: transfers single blobs. `write-resource.ts` has the uploads.
 
-import type { ServiceImpl } from '@connectrpc/connect';
+import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import type { BlobHandle } from '../../../base/blob-store.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { ByteRange } from '../../../base/range.js';
 import type { ByteStream, ReadRequest, WriteRequest } from '../../../gen/google/bytestream/bytestream_pb.js';
 import { rawFrame } from '../../../lib/zstd/zstd.js';
+import { forCaller } from '../../auth/object-access.js';
 import { compressedPieces } from '../../flow/compressed-pieces.js';
 import { blobBlocks } from '../../rpc/blobs/blob-blocks.js';
 import type { BlobDeps } from '../../rpc/blobs/blob-deps.js';
 import { openRange } from '../../rpc/blobs/download.js';
 import { type ChunkSource, refuseExcess } from '../../rpc/blobs/upload.js';
-import { callStateKey } from '../../rpc/call/call-state.js';
+import { callStateKey, principalKey } from '../../rpc/call/call-state.js';
 import { untilAborted } from '../../rpc/call/until-aborted.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { storeFor } from './remote-digest.js';
@@ -24,9 +25,10 @@ export function byteStreamService(
   deps: GatewayReading,
   flow: Pick<BlobDeps, 'budget' | 'clock'>,
 ): ServiceImpl<typeof ByteStream> {
+  const visible = (values: HandlerContext['values']) => forCaller(deps, values.get(principalKey));
   return {
-    async *read(request, { signal }) {
-      const opened = await openResource(deps, request, parseResourceName(request.resourceName, 'read'));
+    async *read(request, { signal, values }) {
+      const opened = await openResource(visible(values), request, parseResourceName(request.resourceName, 'read'));
       for await (const block of resourceBlocks(opened, signal, flow)) {
         for (let start = 0; start < block.length; start += limits.downloadMessageBytesMax) {
           yield { data: block.subarray(start, start + limits.downloadMessageBytesMax) };
@@ -39,10 +41,10 @@ export function byteStreamService(
       const { value: first } = await messages.next();
       const sequence = new WriteSequence(first);
       const call = { signal, held: values.get(callStateKey)?.held };
-      return writeResource(deps, sequence, new WrittenData(first!, messages, sequence), call);
+      return writeResource(visible(values), sequence, new WrittenData(first!, messages, sequence), call);
     },
 
-    queryWriteStatus: ({ resourceName }) => queryWriteStatus(deps, resourceName),
+    queryWriteStatus: ({ resourceName }, { values }) => queryWriteStatus(visible(values), resourceName),
   };
 }
 

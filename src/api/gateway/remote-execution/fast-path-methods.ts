@@ -18,6 +18,7 @@ import {
   WriteRequestSchema,
   WriteResponseSchema,
 } from '../../../gen/google/bytestream/bytestream_pb.js';
+import { forCaller } from '../../auth/object-access.js';
 import { BatchBuffers } from '../../flow/batch-buffers.js';
 import { missingIndexes } from '../../rpc/blobs/missing-digests.js';
 import type { MessageCost } from '../../rpc/call/message-limits.js';
@@ -67,8 +68,9 @@ function encodeWriteResponse(response: MessageInitShape<typeof WriteResponseSche
   return [envelopeOf(toBinary(WriteResponseSchema, create(WriteResponseSchema, response)))];
 }
 
-export function remoteMethods(deps: GatewayReading, lookups: Lookups): FastPathMethod[] {
+export function remoteMethods(all: GatewayReading, lookups: Lookups): FastPathMethod[] {
   const read: Serve = async (call, messages) => {
+    const deps = forCaller(all, call.principal);
     const request = await messages.only('server-streaming', readReadRequest);
     const resource = parseResourceName(request.resourceName, 'read');
     const isPlain = !resource.isCompressed && request.readOffset === 0n && request.readLimit === 0n;
@@ -84,6 +86,7 @@ export function remoteMethods(deps: GatewayReading, lookups: Lookups): FastPathM
     return [];
   };
   const write: Serve = async (call, messages) => {
+    const deps = forCaller(all, call.principal);
     const first = await messages.next(readWriteRequest);
     const sequence = new WriteSequence(first);
     const { resource, sent } = sequence;
@@ -99,6 +102,7 @@ export function remoteMethods(deps: GatewayReading, lookups: Lookups): FastPathM
     }
   };
   const findMissing: Serve = async (call, messages) => {
+    const deps = forCaller(all, call.principal);
     const request = await messages.only('unary', readFindMissing);
     try {
       if (!(request instanceof RemoteDigestList)) {
@@ -114,12 +118,12 @@ export function remoteMethods(deps: GatewayReading, lookups: Lookups): FastPathM
   };
   const getResult: Serve = async (call, messages) => {
     const request = await messages.only('unary', readGetActionResult);
-    return [envelopeOf(await getActionResult(deps, request, call))];
+    return [envelopeOf(await getActionResult(all, request, call))];
   };
   const updateResult: Serve = async (call, messages) => {
     // Copy the bytes, because inlined outputs are views of them.
     const request = await messages.only('unary', (bytes, cost) => readUpdateActionResult(new Uint8Array(bytes), cost));
-    return [envelopeOf(await updateActionResult(deps, request, call.principal))];
+    return [envelopeOf(await updateActionResult(all, request, call.principal))];
   };
   const storage = ContentAddressableStorage.method;
   return [
@@ -128,7 +132,11 @@ export function remoteMethods(deps: GatewayReading, lookups: Lookups): FastPathM
     fastPathMethod(ActionCache.method.getActionResult, getResult),
     fastPathMethod(ActionCache.method.updateActionResult, updateResult),
     fastPathMethod(storage.findMissingBlobs, findMissing),
-    unaryMethod(storage.batchUpdateBlobs, (request, call) => batchUpdateBlobs(deps, request, call)),
-    unaryMethod(storage.batchReadBlobs, (request, call) => batchReadBlobs(deps, lookups, request, call)),
+    unaryMethod(storage.batchUpdateBlobs, (request, call, principal) =>
+      batchUpdateBlobs(forCaller(all, principal), request, call),
+    ),
+    unaryMethod(storage.batchReadBlobs, (request, call, principal) =>
+      batchReadBlobs(forCaller(all, principal), lookups, request, call),
+    ),
   ];
 }

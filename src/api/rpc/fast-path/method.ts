@@ -10,6 +10,7 @@ import {
   toBinary,
 } from '@bufbuild/protobuf';
 import { envelopeOf } from '../../../base/envelope.js';
+import type { Principal } from '../../auth/principal.js';
 import type { BatchCall } from '../blobs/batch-call.js';
 import type { MessageLimitTable } from '../call/message-limits.js';
 import type { FastPathCall } from './call.js';
@@ -41,7 +42,11 @@ export function fastPathMethod({ parent, name, methodKind }: DescMethod, serve: 
 /** A unary method that calls the general handler's implementation directly, without Connect's overhead. */
 export function unaryMethod<Input extends DescMessage, Output extends DescMessage>(
   method: DescMethodUnary<Input, Output>,
-  implementation: (request: MessageShape<Input>, call: BatchCall) => Promise<MessageInitShape<Output>>,
+  implementation: (
+    request: MessageShape<Input>,
+    call: BatchCall,
+    principal: Principal,
+  ) => Promise<MessageInitShape<Output>>,
 ): FastPathMethod {
   const { input, output } = method;
   const read = messageReader(input);
@@ -50,6 +55,6 @@ export function unaryMethod<Input extends DescMessage, Output extends DescMessag
     // buffer.
     const request = await messages.only('unary', (bytes, cost) => read(new Uint8Array(bytes), cost));
     messages.release();
-    return [envelopeOf(toBinary(output, create(output, await implementation(request, call.batch))))];
+    return [envelopeOf(toBinary(output, create(output, await implementation(request, call.batch, call.principal))))];
   });
 }

@@ -6,19 +6,21 @@ import type { ServiceImpl } from '@connectrpc/connect';
 import { concurrently } from '../../../base/async/concurrently.js';
 import { blobPieces } from '../../../base/blob-pieces.js';
 import type { Durability, NamedBlobs } from '../../../base/blob-store.js';
-import { hashesEqual, hashHex, toHash } from '../../../base/digest.js';
+import { type BlobHash, hashesEqual, hashHex, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import type { KeyRecord, KeyRecordStore } from '../../../base/key-record-store.js';
+import type { LfsAccess } from '../../../base/lfs-access.js';
 import { limits } from '../../../base/limits.js';
 import { holdBlob, withReadable } from '../../../base/readable-blobs.js';
 import type { TierService } from '../../../gen/cairn/v1/tier_service_pb.js';
 import { refuseMalformed } from '../../../names/cache-key/merge-key-records.js';
 import { decodeReference, deletedAt, nameOfKey, type Reference } from '../../../names/cache-key/reference.js';
 import type { References } from '../../../names/cache-key/references.js';
-import { decodeTarget, encodeAlias } from '../../../names/cache-key/target.js';
+import { decodeTarget, encodeAlias, isAlias } from '../../../names/cache-key/target.js';
 import type { Authorizer } from '../../auth/authorizer.js';
 import { allows, allowsAnywhere, type DataOperation } from '../../auth/grants.js';
 import { authorizeKey } from '../../auth/key-access.js';
+import { isUploaderId, mayReadObject, recordUploads } from '../../auth/object-access.js';
 import { needsName, operations, type Principal } from '../../auth/principal.js';
 import { refuseTooMany } from '../blobs/missing-digests.js';
 import { callerKey, principalKey } from '../call/call-state.js';
@@ -28,6 +30,7 @@ import { toWireGrants } from './account-messages.js';
 export interface TierServiceDeps {
   readonly blobs: NamedBlobs;
   readonly keyRecords: KeyRecordStore;
+  readonly lfsAccess: LfsAccess;
   readonly references: Pick<References, 'set' | 'delete'>;
   readonly authorizer: Pick<Authorizer, 'admit' | 'isOpen'>;
   readonly gateways: readonly string[];
@@ -79,30 +82,67 @@ export function tierService(deps: TierServiceDeps): ServiceImpl<typeof TierServi
     },
     async readKeys({ keys }, { values }) {
       refuseTooMany(keys.length, limits.keyRecordsInResponseCountMax, 'keys');
-      const found = await keyRecords.read(keys.map(toHash));
+      const principal = values.get(principalKey);
+      const hashes = keys.map(toHash);
+      const found = await keyRecords.read(hashes);
       const { isCutOff } = deps.describe();
-      const live = found.map((record) => (record && isServed(record, values.get(principalKey)) ? record : undefined));
+      const objects = await findLfsObjects(deps, principal, hashes, found);
+      const live = found.map((record) => (record && isServed(record, principal) ? record : undefined));
+      for (const object of objects) if (!mayReadObject(principal, object)) live[object.index] = undefined;
       const targets = live.flatMap((record) => (record ? [decodeTarget(record).hash] : []));
       const held = await blobs.stat(targets, { intent: 'hold', protection: 'use' });
       const stats = (await withReadable(targets, held, (some) => blobs.stat(some))).values();
-      return { values: live.map((record) => (record && stats.next().value ? record : none)), isCutOff };
+      return {
+        values: live.map((record) => (record && stats.next().value ? record : none)),
+        isCutOff,
+        lfsReaders: objects.filter(({ index }) => live[index] !== undefined),
+      };
     },
     async writeKeys(request, { values, signal }) {
       refuseTooMany(request.records.length, limits.keyRecordsInResponseCountMax, 'records');
       const records = request.records.map(({ key, value }) => ({ key: toHash(key), bytes: value }));
       refuseMalformed(records);
+      const { uploader } = request;
+      if (uploader !== '' && !isUploaderId(uploader)) {
+        throw new CairnError('invalid_argument', 'uploader must be 32 lower-case hex digits');
+      }
+      const principal = values.get(principalKey);
       const written = await concurrently(records, limits.batchConcurrencyMax, signal, (record) => {
         const reference = decodeReference(record.bytes);
-        return reference
-          ? writeKey(deps, record, reference, values.get(principalKey))
-          : writeAlias(deps, record, signal);
+        return reference ? writeKey(deps, record, reference, principal) : writeAlias(deps, record, signal);
       });
-      return { values: written.map((record) => record ?? none) };
+      const keys = records.map(({ key }) => key);
+      const findObjects = () => findLfsObjects(deps, principal, keys, written);
+      // An alias has the blob's BLAKE3 hash, which is as good as its bytes.
+      const oids = (await findObjects()).map(({ index }) => keys[index]!);
+      await recordUploads(deps.lfsAccess, principal, oids);
+      if (uploader !== '') for (const oid of oids) await deps.lfsAccess.addUploader(oid, uploader);
+      return {
+        values: written.map((record) => record ?? none),
+        lfsReaders: oids.length > 0 ? await findObjects() : [],
+      };
     },
   };
 }
 
-/** A key that the caller may not read looks absent. An alias follows from its blob, and is no secret. */
+/** Returns an `LfsReaders` message for each record that is the alias of a recorded object. */
+async function findLfsObjects(
+  { lfsAccess, authorizer }: TierServiceDeps,
+  principal: Principal,
+  keys: readonly BlobHash[],
+  records: readonly (Uint8Array | undefined)[],
+) {
+  const indexes = records.flatMap((record, index) => (record && isAlias(record) ? [index] : []));
+  if (indexes.length === 0 || authorizer.isOpen()) return [];
+  const found = await lfsAccess.readersOf(indexes.map((index) => keys[index]!));
+  return found.flatMap((readers, at) => {
+    if (readers === undefined) return [];
+    const repositories = readers.repositories.filter((name) => allows(principal, 'read', name));
+    return [{ index: indexes[at]!, repositories, uploaders: [...readers.uploaders] }];
+  });
+}
+
+/** A key that the caller may not read looks absent. */
 function isServed(record: Uint8Array, principal: Principal): boolean {
   if (deletedAt(record) !== undefined) return false;
   const reference = needsName(principal, 'read') ? decodeReference(record) : undefined;

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/tier_service.proto.
  */
 export const file_cairn_v1_tier_service: GenFile = /*@__PURE__*/
-  fileDesc("ChtjYWlybi92MS90aWVyX3NlcnZpY2UucHJvdG8SCGNhaXJuLnYxIhIKEExpc3RUaWVyc1JlcXVlc3QiJQoRTGlzdFRpZXJzUmVzcG9uc2USEAoIdGllcl9pZHMYASADKAkiGAoWR2V0VXBzdHJlYW1JbmZvUmVxdWVzdCLkAQoXR2V0VXBzdHJlYW1JbmZvUmVzcG9uc2USEgoKY2x1c3Rlcl9pZBgBIAEoCRIUCgxoYXNfYWNjb3VudHMYAiABKAgSGwoTY3JlZGVudGlhbHNfdmVyc2lvbhgDIAEoCRISCgpvcGVyYXRpb25zGAQgAygJEhAKCGdhdGV3YXlzGAUgAygJEhUKDWxlYXNlX3NlY29uZHMYBiABKA0SEgoKaXNfZHVyYWJsZRgHIAEoCBISCgppc19jdXRfb2ZmGAggASgIEh0KFWhhc19wdWJsaWNfbmFtZXNwYWNlcxgJIAEoCCIpChBHZXRDYWxsZXJSZXF1ZXN0EhUKDWF1dGhvcml6YXRpb24YASABKAkihwIKEUdldENhbGxlclJlc3BvbnNlEhQKDHJlZnVzYWxfY29kZRgBIAEoCRIXCg9yZWZ1c2FsX21lc3NhZ2UYAiABKAkSDwoHYWNjb3VudBgDIAEoCRINCgVyb2xlcxgEIAMoCRISCgpvcGVyYXRpb25zGAUgAygJEhQKDHNlc3Npb25fa2luZBgGIAEoCRISCgpzZXNzaW9uX2lkGAcgASgJEhUKDWV4cGlyZXNfYXRfbXMYCCABKAMSHwoGZ3JhbnRzGAkgAygLMg8uY2Fpcm4udjEuR3JhbnQSLQoIc2V0dGluZ3MYCiADKAsyGy5jYWlybi52MS5OYW1lc3BhY2VTZXR0aW5ncyIfCg9SZWFkS2V5c1JlcXVlc3QSDAoEa2V5cxgBIAMoDCI2ChBSZWFkS2V5c1Jlc3BvbnNlEg4KBnZhbHVlcxgBIAMoDBISCgppc19jdXRfb2ZmGAIgASgIImwKEFdyaXRlS2V5c1JlcXVlc3QSMgoHcmVjb3JkcxgBIAMoCzIhLmNhaXJuLnYxLldyaXRlS2V5c1JlcXVlc3QuUmVjb3JkGiQKBlJlY29yZBILCgNrZXkYASABKAwSDQoFdmFsdWUYAiABKAwiIwoRV3JpdGVLZXlzUmVzcG9uc2USDgoGdmFsdWVzGAEgAygMMvoCCgtUaWVyU2VydmljZRJECglMaXN0VGllcnMSGi5jYWlybi52MS5MaXN0VGllcnNSZXF1ZXN0GhsuY2Fpcm4udjEuTGlzdFRpZXJzUmVzcG9uc2USVgoPR2V0VXBzdHJlYW1JbmZvEiAuY2Fpcm4udjEuR2V0VXBzdHJlYW1JbmZvUmVxdWVzdBohLmNhaXJuLnYxLkdldFVwc3RyZWFtSW5mb1Jlc3BvbnNlEkQKCUdldENhbGxlchIaLmNhaXJuLnYxLkdldENhbGxlclJlcXVlc3QaGy5jYWlybi52MS5HZXRDYWxsZXJSZXNwb25zZRJBCghSZWFkS2V5cxIZLmNhaXJuLnYxLlJlYWRLZXlzUmVxdWVzdBoaLmNhaXJuLnYxLlJlYWRLZXlzUmVzcG9uc2USRAoJV3JpdGVLZXlzEhouY2Fpcm4udjEuV3JpdGVLZXlzUmVxdWVzdBobLmNhaXJuLnYxLldyaXRlS2V5c1Jlc3BvbnNlQh5aHGNhaXJuL3Byb3RvL2NhaXJuL3YxO2NhaXJudjFiBnByb3RvMw", [file_cairn_v1_access_service, file_cairn_v1_account_service]);
+  fileDesc("ChtjYWlybi92MS90aWVyX3NlcnZpY2UucHJvdG8SCGNhaXJuLnYxIhIKEExpc3RUaWVyc1JlcXVlc3QiJQoRTGlzdFRpZXJzUmVzcG9uc2USEAoIdGllcl9pZHMYASADKAkiGAoWR2V0VXBzdHJlYW1JbmZvUmVxdWVzdCLkAQoXR2V0VXBzdHJlYW1JbmZvUmVzcG9uc2USEgoKY2x1c3Rlcl9pZBgBIAEoCRIUCgxoYXNfYWNjb3VudHMYAiABKAgSGwoTY3JlZGVudGlhbHNfdmVyc2lvbhgDIAEoCRISCgpvcGVyYXRpb25zGAQgAygJEhAKCGdhdGV3YXlzGAUgAygJEhUKDWxlYXNlX3NlY29uZHMYBiABKA0SEgoKaXNfZHVyYWJsZRgHIAEoCBISCgppc19jdXRfb2ZmGAggASgIEh0KFWhhc19wdWJsaWNfbmFtZXNwYWNlcxgJIAEoCCIpChBHZXRDYWxsZXJSZXF1ZXN0EhUKDWF1dGhvcml6YXRpb24YASABKAkihwIKEUdldENhbGxlclJlc3BvbnNlEhQKDHJlZnVzYWxfY29kZRgBIAEoCRIXCg9yZWZ1c2FsX21lc3NhZ2UYAiABKAkSDwoHYWNjb3VudBgDIAEoCRINCgVyb2xlcxgEIAMoCRISCgpvcGVyYXRpb25zGAUgAygJEhQKDHNlc3Npb25fa2luZBgGIAEoCRISCgpzZXNzaW9uX2lkGAcgASgJEhUKDWV4cGlyZXNfYXRfbXMYCCABKAMSHwoGZ3JhbnRzGAkgAygLMg8uY2Fpcm4udjEuR3JhbnQSLQoIc2V0dGluZ3MYCiADKAsyGy5jYWlybi52MS5OYW1lc3BhY2VTZXR0aW5ncyIfCg9SZWFkS2V5c1JlcXVlc3QSDAoEa2V5cxgBIAMoDCJhChBSZWFkS2V5c1Jlc3BvbnNlEg4KBnZhbHVlcxgBIAMoDBISCgppc19jdXRfb2ZmGAIgASgIEikKC2xmc19yZWFkZXJzGAMgAygLMhQuY2Fpcm4udjEuTGZzUmVhZGVycyJECgpMZnNSZWFkZXJzEg0KBWluZGV4GAEgASgNEhQKDHJlcG9zaXRvcmllcxgCIAMoCRIRCgl1cGxvYWRlcnMYAyADKAkifgoQV3JpdGVLZXlzUmVxdWVzdBIyCgdyZWNvcmRzGAEgAygLMiEuY2Fpcm4udjEuV3JpdGVLZXlzUmVxdWVzdC5SZWNvcmQSEAoIdXBsb2FkZXIYAiABKAkaJAoGUmVjb3JkEgsKA2tleRgBIAEoDBINCgV2YWx1ZRgCIAEoDCJOChFXcml0ZUtleXNSZXNwb25zZRIOCgZ2YWx1ZXMYASADKAwSKQoLbGZzX3JlYWRlcnMYAiADKAsyFC5jYWlybi52MS5MZnNSZWFkZXJzMvoCCgtUaWVyU2VydmljZRJECglMaXN0VGllcnMSGi5jYWlybi52MS5MaXN0VGllcnNSZXF1ZXN0GhsuY2Fpcm4udjEuTGlzdFRpZXJzUmVzcG9uc2USVgoPR2V0VXBzdHJlYW1JbmZvEiAuY2Fpcm4udjEuR2V0VXBzdHJlYW1JbmZvUmVxdWVzdBohLmNhaXJuLnYxLkdldFVwc3RyZWFtSW5mb1Jlc3BvbnNlEkQKCUdldENhbGxlchIaLmNhaXJuLnYxLkdldENhbGxlclJlcXVlc3QaGy5jYWlybi52MS5HZXRDYWxsZXJSZXNwb25zZRJBCghSZWFkS2V5cxIZLmNhaXJuLnYxLlJlYWRLZXlzUmVxdWVzdBoaLmNhaXJuLnYxLlJlYWRLZXlzUmVzcG9uc2USRAoJV3JpdGVLZXlzEhouY2Fpcm4udjEuV3JpdGVLZXlzUmVxdWVzdBobLmNhaXJuLnYxLldyaXRlS2V5c1Jlc3BvbnNlQh5aHGNhaXJuL3Byb3RvL2NhaXJuL3YxO2NhaXJudjFiBnByb3RvMw", [file_cairn_v1_access_service, file_cairn_v1_account_service]);
 
 /**
  * @generated from message cairn.v1.ListTiersRequest
@@ -261,6 +261,11 @@ export type ReadKeysResponse = Message<"cairn.v1.ReadKeysResponse"> & {
    * @generated from field: bool is_cut_off = 2;
    */
   isCutOff: boolean;
+
+  /**
+   * @generated from field: repeated cairn.v1.LfsReaders lfs_readers = 3;
+   */
+  lfsReaders: LfsReaders[];
 };
 
 /**
@@ -269,6 +274,41 @@ export type ReadKeysResponse = Message<"cairn.v1.ReadKeysResponse"> & {
  */
 export const ReadKeysResponseSchema: GenMessage<ReadKeysResponse> = /*@__PURE__*/
   messageDesc(file_cairn_v1_tier_service, 7);
+
+/**
+ * Marks an alias in a response as that of a git-lfs object, and says which callers without a role may use it.
+ *
+ * @generated from message cairn.v1.LfsReaders
+ */
+export type LfsReaders = Message<"cairn.v1.LfsReaders"> & {
+  /**
+   * The position of the alias in `values`.
+   *
+   * @generated from field: uint32 index = 1;
+   */
+  index: number;
+
+  /**
+   * Those of the object's repositories that the tier may read.
+   *
+   * @generated from field: repeated string repositories = 2;
+   */
+  repositories: string[];
+
+  /**
+   * Opaque IDs of the callers that have uploaded the object's bytes.
+   *
+   * @generated from field: repeated string uploaders = 3;
+   */
+  uploaders: string[];
+};
+
+/**
+ * Describes the message cairn.v1.LfsReaders.
+ * Use `create(LfsReadersSchema)` to create a new message.
+ */
+export const LfsReadersSchema: GenMessage<LfsReaders> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_tier_service, 8);
 
 /**
  * @generated from message cairn.v1.WriteKeysRequest
@@ -280,6 +320,13 @@ export type WriteKeysRequest = Message<"cairn.v1.WriteKeysRequest"> & {
    * @generated from field: repeated cairn.v1.WriteKeysRequest.Record records = 1;
    */
   records: WriteKeysRequest_Record[];
+
+  /**
+   * Unless empty, it is added to the uploaders of the git-lfs objects among the aliases. 32 lower-case hex digits.
+   *
+   * @generated from field: string uploader = 2;
+   */
+  uploader: string;
 };
 
 /**
@@ -287,7 +334,7 @@ export type WriteKeysRequest = Message<"cairn.v1.WriteKeysRequest"> & {
  * Use `create(WriteKeysRequestSchema)` to create a new message.
  */
 export const WriteKeysRequestSchema: GenMessage<WriteKeysRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tier_service, 8);
+  messageDesc(file_cairn_v1_tier_service, 9);
 
 /**
  * @generated from message cairn.v1.WriteKeysRequest.Record
@@ -309,7 +356,7 @@ export type WriteKeysRequest_Record = Message<"cairn.v1.WriteKeysRequest.Record"
  * Use `create(WriteKeysRequest_RecordSchema)` to create a new message.
  */
 export const WriteKeysRequest_RecordSchema: GenMessage<WriteKeysRequest_Record> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tier_service, 8, 0);
+  messageDesc(file_cairn_v1_tier_service, 9, 0);
 
 /**
  * @generated from message cairn.v1.WriteKeysResponse
@@ -321,6 +368,11 @@ export type WriteKeysResponse = Message<"cairn.v1.WriteKeysResponse"> & {
    * @generated from field: repeated bytes values = 1;
    */
   values: Uint8Array[];
+
+  /**
+   * @generated from field: repeated cairn.v1.LfsReaders lfs_readers = 2;
+   */
+  lfsReaders: LfsReaders[];
 };
 
 /**
@@ -328,7 +380,7 @@ export type WriteKeysResponse = Message<"cairn.v1.WriteKeysResponse"> & {
  * Use `create(WriteKeysResponseSchema)` to create a new message.
  */
 export const WriteKeysResponseSchema: GenMessage<WriteKeysResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tier_service, 9);
+  messageDesc(file_cairn_v1_tier_service, 10);
 
 /**
  * What a tier (`cairn serve --upstream`) needs from its upstream, besides the blob services.

@@ -30,6 +30,7 @@ it('evicts the oldest results without delay, and retains all outputs of a hit', 
     const deps: Omit<GatewayReading, 'uploads'> = {
       ...{ blobs: store, keyRecords, sha256: new Sha256Store({ store, keyRecords, durability: 'disk' }) },
       putValue: (name, value) => references.put(name, value),
+      lfsAccess: { mayBeRecorded: () => false, readersOf: async () => [], async addUploader() {} },
       countLookup() {},
     };
     const random = seededRandom(1);

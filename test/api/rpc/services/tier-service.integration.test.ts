@@ -24,16 +24,14 @@ it('verifies an alias before it stores it', async () => {
   const aliasOf = (text: string) => ({ key: sha256Digest(Buffer.from(text)).hash, bytes: encodeAlias(digest) });
   await expect(as(writer).writeKeys([aliasOf('other')])).rejects.toMatchObject({ code: 'digest_mismatch' });
   await as(writer).writeKeys([aliasOf('value')]);
-  expect((await as(writer).readKeys([aliasOf('other').key, aliasOf('value').key])).values).toEqual([
-    undefined,
-    encodeAlias(digest),
-  ]);
+  const found = await as(writer).readKeys([aliasOf('other').key, aliasOf('value').key]);
+  expect(found.records.map(({ value }) => value)).toEqual([undefined, encodeAlias(digest)]);
 });
 
 it('stamps a key with its own time, and refuses one that no gateway could have written', async () => {
   const { as, writer, digest } = await setUp();
   const [stored] = await as(writer).writeKeys([keyRecord(digest)]);
-  expect(timeOf(stored!)).toBeLessThan(2 ** 50);
+  expect(timeOf(stored!.value!)).toBeLessThan(2 ** 50);
   for (const [record, code] of [
     [keyRecord(toDigest(digest.hash, 99)), 'not_found'],
     [keyRecord(digest, 'bazel/main'), 'failed_precondition'],

@@ -1,0 +1,32 @@
+// A Bloom filter with one hash function over the IDs of recorded git-lfs objects, in memory that all threads share. Only
+// the main thread writes it. The first word says whether the filter is complete; until then every ID passes.
+
+import type { BlobHash } from '../../base/digest.js';
+import { limits } from '../../base/limits.js';
+import { hashWord } from '../../store/gc/hash-set.js';
+
+export function shareLfsFilter(): Int32Array {
+  return new Int32Array(new SharedArrayBuffer(limits.lfsFilterBytes));
+}
+
+export class LfsFilter {
+  constructor(private readonly words: Int32Array) {}
+
+  setComplete(isComplete: boolean): void {
+    Atomics.store(this.words, 0, Number(isComplete));
+  }
+
+  add(oid: BlobHash): void {
+    Atomics.or(this.words, this.#wordOf(oid), bitOf(oid));
+  }
+
+  mayHave(oid: BlobHash): boolean {
+    return Atomics.load(this.words, 0) === 0 || (Atomics.load(this.words, this.#wordOf(oid)) & bitOf(oid)) !== 0;
+  }
+
+  #wordOf(oid: BlobHash): number {
+    return 1 + (hashWord(oid, 0) % (this.words.length - 1));
+  }
+}
+
+const bitOf = (oid: BlobHash) => 1 << (oid[4]! & 31);
