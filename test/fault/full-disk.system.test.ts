@@ -17,6 +17,7 @@ import { openStores } from '../../src/server/open/open-stores.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';
 import { openStoreIn } from '../support/local-store.js';
 import { seededRandom } from '../support/random.js';
+import { serve } from '../support/served.js';
 import { describeWith } from '../support/shared.js';
 import { makeSmallDisk, type SmallDisk, smallDisks } from '../support/small-disk.js';
 import { readWhole } from './blobs.js';
@@ -97,6 +98,19 @@ describeWith('a small real disk', 'root and unshare', smallDisks, () => {
     for (const [key, value] of put) expect(String(Buffer.from((await kv.get(textKey(key)))!.value))).toBe(value);
     expect(await kv.count(everyKey)).toBe(put.size);
   }
+
+  it('fails the health probe of an idle server while no byte is free', async () => {
+    const { server, url } = await serve(undefined, { data: join(disk.directory, 'server') });
+    const health = () => expect.poll(async () => (await fetch(`${url}/healthz`)).json(), { timeout: 15_000 });
+    try {
+      await fill(0);
+      await health().toMatchObject({ status: 'read_only', reason: 'no_space' });
+      await rm(filler());
+      await health().toMatchObject({ status: 'serving' });
+    } finally {
+      await server.close();
+    }
+  });
 
   it('starts on a full disk, reads and deletes, and accepts writes again after a delete', async () => {
     await putOnce('key', 'value');
