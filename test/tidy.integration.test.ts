@@ -19,7 +19,7 @@ import {
 /** The modules that each module may import. */
 const moduleTable = readModuleTable();
 
-const fileSystemModules = ['lib/log', 'lib/leveldb', 'lib/zstd', 'store/cas', 'meta', 'server', 'cli'];
+const fileSystemModules = ['lib/log', 'lib/leveldb', 'lib/zstd', 'store/cas', 'store/trust', 'meta', 'server', 'cli'];
 const fileSystemFolders = /^src\/(base\/node|client\/(local|sync|checkout))\//;
 /** The metadata engines that talk to other machines. */
 const isRemoteEngine = (path: string) => /^src\/meta\/(etcd|raft\/|session-manager)/.test(path);

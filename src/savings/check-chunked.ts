@@ -2,17 +2,19 @@
 //   - a blob that lacks a chunk is marked as damaged, so that clients store it again;
 //   - a damaged blob whose chunks are all back is verified, and loses the mark;
 //   - a cache evicts a blob whose manifest is lost, because that would stop all eviction;
-//   - a claim that the metadata has lost, as after a restore, is written again.
+//   - a claim that the metadata has lost, as after a restore, is written again;
+//   - a record that the log has lost is written again from its claim.
 
 import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobStore } from '../base/blob-store.js';
-import { type BlobHash, type Digest, formatHash, hashesEqual } from '../base/digest.js';
+import { type BlobHash, type Digest, formatHash, hashesEqual, toDigest } from '../base/digest.js';
 import { CairnError, damagedContent, errorCode } from '../base/errors.js';
 import type { Manifest } from '../format/chunk/manifest-builder.js';
 import { manifestNodes } from '../format/chunk/manifest-nodes.js';
 import { createHasher } from '../lib/blake3/hasher.js';
 import { ChunkedBlob } from '../store/cas/encoding/chunked-blob.js';
 import type { ChunkSource, Pause } from '../store/cas/encoding/encodable-store.js';
+import type { StoreTrust } from '../store/trust/store-trust.js';
 import type { ChunkClaims } from './chunk-claims.js';
 import type { SavingsBackend } from './savings-backend.js';
 
@@ -21,8 +23,7 @@ export interface CheckChunkedDeps {
   /** All blobs of the deployment. */
   readonly blobs: Pick<BlobStore, 'stat'>;
   readonly claims: ChunkClaims;
-  /** False while the metadata may have lost rows. */
-  isMetadataTrusted(): boolean;
+  readonly trust: Pick<StoreTrust, 'state'>;
   /** Deletes a blob unless something references it, and returns whether it did. Only a cache has this. */
   readonly evict?: ((hash: BlobHash) => Promise<boolean>) | undefined;
 }
@@ -56,10 +57,27 @@ export function checkChunked(deps: CheckChunkedDeps, hash: BlobHash, pause: Paus
     }
     // An old copy of a node's directory has records of blobs that were collected since, together with their chunks.
     const replicas = backend.replicas();
-    if (replicas === undefined || claimed.length > 0 || !deps.isMetadataTrusted()) return false;
+    if (replicas === undefined || claimed.length > 0 || deps.trust.state !== 'trusted') return false;
     const [elsewhere] = await deps.blobs.stat([hash]);
     if (elsewhere === undefined) await replicas.drop(hash);
     return elsewhere === undefined;
+  });
+}
+
+/** After a loss in the log: brings back a blob that this store claims but lacks, as a standalone one, if its chunks form it. */
+export function restoreChunked({ backend, claims }: CheckChunkedDeps, hash: BlobHash, pause: Pause): Promise<void> {
+  const { store } = backend;
+  return claims.whileLocked(hash, async () => {
+    for (const { manifest, writer } of await claims.of(hash)) {
+      if (backend.writerStatus(writer) !== 'own' || store.findStored(hash)?.isDamaged === false) continue;
+      const digest = toDigest(hash, manifest.bytes);
+      try {
+        await verifyChunks(backend.chunks, digest, manifest, pause);
+        await store.storeChunked(digest, manifest, { writer, creates: true });
+      } catch (error) {
+        if (errorCode(error) !== 'corrupt') throw error;
+      }
+    }
   });
 }
 

@@ -8,7 +8,7 @@ import { type BlobHash, hashesEqual, hashKey, hashOfKey } from '../base/digest.j
 import { limits } from '../base/limits.js';
 import type { KvStore } from '../meta/kv.js';
 import type { Pause } from '../store/cas/encoding/encodable-store.js';
-import { type CheckChunkedDeps, checkChunked } from './check-chunked.js';
+import { type CheckChunkedDeps, checkChunked, restoreChunked } from './check-chunked.js';
 import { allClaims } from './claim-rows.js';
 import type { Pacer } from './pacer.js';
 
@@ -115,7 +115,9 @@ export class ClaimTracker {
         const isOurs = ['own', 'departed'].includes(this.deps.backend.writerStatus(writer));
         if (!isOurs || (previous !== undefined && hashesEqual(previous, blob))) continue;
         previous = blob;
-        await attempt(this.#release(blob));
+        // After a loss, a missing record shows a delete only if this process has seen that delete.
+        const mayBeLost = this.deps.trust.state === 'log-lost' && !this.#unchunked.has(hashKey(blob));
+        await attempt(mayBeLost ? restoreChunked(this.deps, blob, pause) : this.#release(blob));
       }
       this.deps.claims.count = count;
       if (failures.length > 0) throw failures[0];

@@ -6,7 +6,7 @@ import type { NodeSavings, SavingStep, SavingsBackend, StepOptions, StepResult }
 import { savedBytes } from './space-saver.js';
 
 export interface CollectAndSaveDeps {
-  readonly collector: Pick<Collector, 'collectAll'>;
+  readonly collector: Pick<Collector, 'collectAll' | 'accept'>;
   readonly self: NodeSavings;
   readonly backend: Pick<SavingsBackend, 'replicas'>;
   hasClaims(): boolean;
@@ -29,12 +29,17 @@ export async function collectAndSave(
   options: CollectAndSaveOptions,
 ): Promise<Collected & { readonly space?: SpaceReport }> {
   const { collector, hasClaims } = deps;
-  const { trustMetadata, saveSpace, signal } = options;
+  const { trustMetadata, acceptLoss, saveSpace, signal } = options;
   const steps = new Steps(deps, options);
+  if (acceptLoss) {
+    // The last chance for the claims to bring their blobs back. The next check releases the others.
+    await deps.self.runStep('check-claims', options);
+    await collector.accept({ acceptLoss });
+  }
   // Restored metadata lacks claims. Every store must write its own again before any chunk counts as garbage.
   await steps.run('check-claims', trustMetadata);
   const hadClaims = hasClaims();
-  const collected = await collector.collectAll(options);
+  const collected = await collector.collectAll({ ...options, acceptLoss: false });
   const before = await steps.run('release-claims');
   // The chunks of a collected blob become garbage only now. Their bytes were counted with the blob.
   if (hadClaims && collected.blobs > 0) await collector.collectAll({ signal });

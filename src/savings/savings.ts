@@ -12,6 +12,7 @@ import type { Chunking } from '../format/chunk/chunking.js';
 import type { Manifest } from '../format/chunk/manifest-builder.js';
 import type { KvStore } from '../meta/kv.js';
 import type { RetainingStore } from '../store/gc/retaining-store.js';
+import type { StoreTrust } from '../store/trust/store-trust.js';
 import { ChunkClaims } from './chunk-claims.js';
 import { ChunkSharing } from './chunk-sharing.js';
 import { ClaimTracker } from './claim-tracker.js';
@@ -42,7 +43,7 @@ export interface SavingsDeps extends Pick<SpaceSaverDeps, 'space' | 'onSaved' | 
   readonly background: BackgroundTime;
   /** Why the store must not get compressed or chunked records now, such as a server of an older release. */
   obstacle(): Promise<string | undefined>;
-  isMetadataTrusted(): boolean;
+  readonly trust: Pick<StoreTrust, 'state'>;
 }
 
 export class Savings implements NodeSavings {
@@ -95,10 +96,12 @@ export class Savings implements NodeSavings {
   }
 
   async #obstacleTo(conversion: Conversion): Promise<string | undefined> {
-    const { backend, config, obstacle, isMetadataTrusted } = this.deps;
+    const { backend, config, obstacle, trust } = this.deps;
+    // A conversion removes the file that a lost record may refer to.
+    if (trust.state === 'log-lost') return 'conversions are suspended until the loss in the log is accepted';
     const general = (await obstacle()) ?? backend.obstacle?.();
     if (general !== undefined || conversion === 'compress') return general;
-    if (!isMetadataTrusted()) return 'chunk sharing is suspended until the metadata is trusted';
+    if (trust.state !== 'trusted') return 'chunk sharing is suspended until the metadata is trusted';
     const replicas = backend.replicas();
     if (replicas !== undefined && replicas.required === undefined) return 'chunk sharing waits for a missing replica';
     // A node can sync its own chunks before it gives up its plain copy, but not those on other nodes.

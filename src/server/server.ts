@@ -137,13 +137,13 @@ export async function startServer(config: ServerConfig): Promise<RunningServer> 
   };
 }
 
-/** Without TLS, peers are not authenticated, so a non-loopback peer listener requires `insecure`. */
-function refuseExposedPeers({ meta, raft, insecure }: ServerConfig): void {
-  if (meta === 'raft' && raft.tls === undefined && !insecure && !isLoopback(raft.listen.host)) {
+/** Without TLS, peers are not authenticated, so a non-loopback peer listener requires `peerInsecure` or `insecure`. */
+function refuseExposedPeers({ meta, raft, insecure, peerInsecure }: ServerConfig): void {
+  if (meta === 'raft' && raft.tls === undefined && !insecure && !peerInsecure && !isLoopback(raft.listen.host)) {
     throw new CairnError(
       'failed_precondition',
       `${raft.listen.host} can be reached from other machines, and peers would not be authenticated: ` +
-        'pass --peer-tls-cert, --peer-tls-key and --peer-tls-ca, or --insecure to trust any peer',
+        'pass --peer-tls-cert, --peer-tls-key and --peer-tls-ca, or --peer-insecure to trust any peer',
     );
   }
 }

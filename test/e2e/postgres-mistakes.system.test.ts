@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { readReachedRevision } from '../../src/server/open/metadata-progress.js';
+import { readReachedRevision } from '../../src/store/trust/metadata-progress.js';
 import { runCairn, startCairnServer } from '../support/cairn-process.js';
 import { type Postgres, postgresPrograms, startPostgres } from '../support/postgres.js';
 import { describeWith } from '../support/shared.js';

@@ -1,5 +1,5 @@
-// A simulated on-disk index: the list of applied batches. A crash may drop any suffix of it, which is more than LevelDB
-// should lose. Tests can delay or fail the applying of a batch.
+// A simulated on-disk index: the list of applied batches. A crash may drop any of the last ones, which is more than
+// LevelDB should lose, but leaves the first. Tests can delay or fail the applying of a batch.
 
 import type { CairnError } from '../../src/base/errors.js';
 import type { LogPosition } from '../../src/lib/log/record.js';
@@ -19,7 +19,11 @@ export class IndexDisk {
   inject: () => CairnError | undefined = () => undefined;
   #batches: Batch[];
 
-  constructor(batches: readonly Batch[] = []) {
+  /** `isStale`: a crash has dropped batches. */
+  constructor(
+    batches: readonly Batch[] = [],
+    readonly isStale = false,
+  ) {
     this.#batches = [...batches];
   }
 
@@ -30,7 +34,7 @@ export class IndexDisk {
   /** A state that a crash could leave now. */
   crash(random: SeededRandom): IndexDisk {
     const kept = random.chance(0.5) ? this.#batches.length : random.between(0, this.#batches.length);
-    return new IndexDisk(this.#batches.slice(0, kept));
+    return new IndexDisk(this.#batches.slice(0, Math.max(1, kept)), this.isStale || kept < this.#batches.length);
   }
 
   /** Prevents further writes through the open index. */

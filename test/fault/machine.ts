@@ -71,7 +71,11 @@ export class Machine {
       random,
       report: (level, message, details) => machine.reports.push({ level, message, details }),
     });
-    return machine;
+    if (!disk.index.isStale || machine.store.loss === undefined) return machine;
+    // To an index that has missed a compaction, the removed segment looks lost.
+    await machine.store.acceptLoss();
+    await machine.store.close();
+    return Machine.start(disk, durability, random);
   }
 
   get store(): LocalStore {

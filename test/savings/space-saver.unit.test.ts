@@ -76,7 +76,11 @@ it.each<{ name: string; options: Partial<SavingServerOptions>; want: string[]; i
   },
   {
     name: 'the metadata is distrusted',
-    ...{ options: { isMetadataTrusted: () => false }, want: ['compressed', 'compressed'], isObstacle: true },
+    ...{
+      options: { trust: { state: 'metadata-distrusted' as const } },
+      want: ['compressed', 'compressed'],
+      isObstacle: true,
+    },
   },
   {
     name: 'a replica is missing',

@@ -10,7 +10,7 @@ export const cheapPasswords = {
   /** Must run before Vite's own plugins rewrite the imports. */
   enforce: 'pre' as const,
   transform(code: string, id: string) {
-    if (!/\/server\/(compose\/main-thread|offline\/offline-accounts)\.[jt]s$/.test(id)) return undefined;
+    if (!/\/server\/(compose\/accounts|offline\/offline-accounts)\.[jt]s$/.test(id)) return undefined;
     if (!code.includes(dear)) throw new Error(`${id} does not import passwordCost`);
     return { code: code.replace(dear, `const passwordCost = ${JSON.stringify(cheapCost)};`), map: null };
   },

@@ -26,15 +26,12 @@ import { MarksFile } from '../../src/server/open/marks-file.js';
 import { MemoryStaging } from '../../src/store/cas/memory-staging.js';
 import { Collector, type CollectorDeps } from '../../src/store/gc/collector.js';
 import { Holds, type SharedHolds, shareHolds } from '../../src/store/gc/holds.js';
-import {
-  type KnownMetadata,
-  type KnownMetadataStorage,
-  MetadataRollbackGuard,
-} from '../../src/store/gc/known-metadata.js';
 import { LeasingStore } from '../../src/store/gc/leasing-store.js';
 import { Reachability } from '../../src/store/gc/reachability.js';
 import { RetainingStore, type RetainingStoreDeps } from '../../src/store/gc/retaining-store.js';
 import { UsageMeter } from '../../src/store/gc/usage.js';
+import type { KnownMetadata, KnownMetadataStorage } from '../../src/store/trust/known-metadata.js';
+import { StoreTrust } from '../../src/store/trust/store-trust.js';
 import { MemoryStore } from './memory-store.js';
 
 /** Chunks are small, so that small files have many. */
@@ -67,12 +64,10 @@ export function openRetained(deps: Partial<RetainedDeps<MemoryStore>> = {}) {
 /** An in-memory `KnownMetadataStorage`. */
 export function memoryStorage(): KnownMetadataStorage {
   let known: KnownMetadata | undefined;
-  return {
-    read: async () => known,
-    async write(next: KnownMetadata) {
-      known = next;
-    },
+  const write = async (next: KnownMetadata) => {
+    known = next;
   };
+  return { read: async () => known, write, advance: write };
 }
 
 export async function openMemoryKv(rows: RowDb = new MemoryRowDb()): Promise<LevelKv> {
@@ -95,25 +90,32 @@ export async function openRetainedOver<Plain extends BlobStore>({
 }: RetainedDeps<Plain>) {
   const kv: KvStore = given ?? (await openMemoryKv(rows));
   const kinds = dataKinds.roots({ store: plain, kv }).filter(({ prefix }) => !(forgets && prefix.startsWith('tree/')));
+  const trust = new StoreTrust({
+    kv,
+    clusterId: 'test',
+    nodeId: 'test',
+    isExternal: false,
+    witness: { knownMetadata: storage, log: { loss: undefined, acceptLoss: async () => {} } },
+    tables: { refuseDamaged: async () => {} },
+  });
   const file =
     marksFs &&
     new MarksFile({
       ...{ fs: marksFs, directory: '/data', kv, random, kinds, release: 'test' },
-      verifyMetadata: () => rollbackGuard.verify(),
+      verifyMetadata: () => trust.verify(),
       onIgnored: () => {},
     });
   const reachability = new Reachability({ kv, clock, kinds, file });
   const shared = shareHolds(64);
   const holds = new Holds(shared, (need) => collector.release(need));
   const store = new RetainingStore({
-    ...{ store: adapt(plain, shared), reachability: adaptReachability(reachability), holds, clock, kv },
+    ...{ store: adapt(plain, shared), reachability: adaptReachability(reachability), holds, clock, kv, trust },
     onReleased: (need) => collector.release(need),
   });
-  const rollbackGuard = new MetadataRollbackGuard({ kv, id: 'test', storage });
   const collector: Collector = new Collector({
-    ...{ store: plain, retaining: store, clock, background: new BackgroundTime(clock), rollbackGuard },
+    ...{ store: plain, retaining: store, clock, background: new BackgroundTime(clock), trust },
     scansAll: () => true,
-    isSuspended: () => rollbackGuard.refusal !== undefined,
+    onAccepted: () => reachability.forget(),
     onCollected: () => {},
     onFailed: () => {},
     ...callbacks,

@@ -14,13 +14,14 @@ import type { SavingsBackend } from '../../src/savings/savings-backend.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';
 import type { LocalStoreOptions } from '../../src/store/cas/open-local-store.js';
 import { Evictor } from '../../src/store/gc/evictor.js';
-import type { KnownMetadataStorage } from '../../src/store/gc/known-metadata.js';
 import { Leases, shareLeases } from '../../src/store/gc/leases.js';
 import { LeasingStore } from '../../src/store/gc/leasing-store.js';
+import type { KnownMetadataStorage } from '../../src/store/trust/known-metadata.js';
 import type { Disk } from '../fault/machine.js';
 import { named, openStoreOn } from './converted-blobs.js';
 import type { SeededRandom } from './random.js';
 import { openRetainedOver } from './retained.js';
+import { trusted } from './trusted.js';
 
 /** With the smallest chunks that sharing uses, the server cuts blobs of more than 512 KiB. */
 export const savingsSettings: SavingsSettings = {
@@ -52,7 +53,7 @@ export function localSavingsBackend(store: LocalStore): SavingsBackend {
 /** The dependencies of a server that has plenty of space, and nothing in its way. */
 export const unhindered = {
   obstacle: async () => undefined,
-  isMetadataTrusted: () => true,
+  trust: trusted,
   space: async () => ({ isShort: false, workingBytes: Number.POSITIVE_INFINITY }),
   onSaved: () => {},
 } satisfies Partial<SavingsDeps>;

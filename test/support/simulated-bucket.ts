@@ -39,6 +39,7 @@ import type { SeededRandom } from './random.js';
 import { openMemoryKv } from './retained.js';
 import { ConvertingNode } from './simulated-conversions.js';
 import type { NamingNode } from './simulated-names.js';
+import { trusted } from './trusted.js';
 import { TurnClock } from './turn-clock.js';
 
 /**
@@ -199,6 +200,7 @@ export class SimulatedBucket {
     const shared = shareHolds(64);
     const holds = new Holds(shared, () => {});
     retaining = new RetainingStore({
+      trust: trusted,
       store: new LeasingStore({ store, leases: undefined, holds: shared }),
       reachability: new Reachability({ kv, clock, kinds: [pinRoots(store), claimRoots({ store, kv })] }),
       ...{ clock, holds, kv, shared: () => store },

@@ -38,6 +38,7 @@ import { ReplicatedStore } from '../../src/store/replicated/replicated-store.js'
 import { readEach } from './memory-cluster.js';
 import { MemoryStore } from './memory-store.js';
 import { randomSplit, type SeededRandom } from './random.js';
+import { trusted } from './trusted.js';
 import { TurnClock } from './turn-clock.js';
 
 const replicationFactor = 3;
@@ -197,6 +198,7 @@ export class SimulatedCluster {
     await recordStoreId(kv, self, storeId);
     machine.isKilled = false;
     const generation = await StoreGeneration.open({
+      hasLostRecords: false,
       ...{ kv, clock, onFailed, clusterId: 'simulated', nodeId: self, storeId },
       file: {
         read: async () => machine.generation,
@@ -298,6 +300,7 @@ export class SimulatedCluster {
     const sharedHolds = shareHolds();
     const holds = new Holds(sharedHolds, () => {});
     const retaining = new RetainingStore({
+      trust: trusted,
       store: new LeasingStore({ store: replicated, leases: undefined, holds: sharedHolds }),
       reachability: new Reachability({
         kv,

@@ -15,6 +15,7 @@ import type { RetainingStore } from '../../src/store/gc/retaining-store.js';
 import { noPause, thirdsOf } from './bucket-chunks.js';
 import type { SeededRandom } from './random.js';
 import type { SimulatedBucket } from './simulated-bucket.js';
+import { trusted } from './trusted.js';
 
 export class ConvertingNode {
   readonly claims: ChunkClaims;
@@ -30,7 +31,7 @@ export class ConvertingNode {
     const claims = new ChunkClaims({ ...deps, retention: retaining });
     this.claims = claims;
     this.sharing = new ChunkSharing({ ...deps, store: retaining, claims, chunking: defaultChunking, onUnused() {} });
-    this.check = ({ hash }) => checkChunked({ ...deps, claims, isMetadataTrusted: () => true }, hash, noPause);
+    this.check = ({ hash }) => checkChunked({ ...deps, claims, trust: trusted }, hash, noPause);
   }
 
   /** Returns how many chunks it has deleted. */

@@ -10,6 +10,7 @@ import { RetainingStore } from '../../src/store/gc/retaining-store.js';
 import { openStoreIn, withDirectory } from './local-store.js';
 import { ManualClock } from './manual-clock.js';
 import { openMemoryKv } from './retained.js';
+import { trusted } from './trusted.js';
 
 /** The lease duration. */
 export const keepSeconds = 60;
@@ -58,6 +59,7 @@ async function openCache(
     findUnreachable: async (blobs: readonly BlobHash[]) => blobs.filter((hash) => !needed.has(hashHex(hash))),
   };
   const store = new RetainingStore({
+    trust: trusted,
     store: new LeasingStore({ store: local, leases: new Leases(shared), holds: shareHolds() }),
     reachability: roots,
     findReferenced: async (blobs) => blobs.filter((hash) => values.has(hashHex(hash))),

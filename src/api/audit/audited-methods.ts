@@ -26,7 +26,7 @@ const auditedMethods: Readonly<Record<string, Audited>> = {
   'RetentionService/ClearNamespace': ['delete', ['namespace']],
   'RetentionService/DeleteCacheKey': ['delete', ['namespace', 'key']],
   'RetentionService/RemovePins': ['delete', ['name', 'hash']],
-  'RetentionService/CollectParts': ['delete', ['trust_metadata', 'evict_unclassified']],
+  'RetentionService/CollectParts': ['delete', ['trust_metadata', 'accept_loss', 'evict_unclassified']],
   'BlockService/PruneVersions': ['delete', ['ino', 'dry_run']],
   'BlockService/DeleteNumberedFile': ['delete', ['ino']],
   'StreamService/DeleteStream': ['delete', ['stream_key']],

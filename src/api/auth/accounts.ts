@@ -3,6 +3,7 @@
 // metadata store, and must close it after the accounts.
 
 import { type Clock, sleep } from '../../base/clock.js';
+import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
 import type { NamespaceSettings } from '../../base/namespace.js';
@@ -30,6 +31,8 @@ export interface AccountsDeps {
   readonly random: Random;
   readonly logger: Logger;
   readonly passwordCost: PasswordCost;
+  /** Whether a server without accounts refuses callers, instead of admitting all. */
+  readonly areRequired?: boolean | undefined;
   readonly issuers?: readonly IssuerSettings[] | undefined;
   /** See `AuthenticatorDeps`. */
   readonly namespaces?: (() => readonly NamespaceSettings[]) | undefined;
@@ -56,6 +59,8 @@ export interface Accounts {
   rotateKey(overlapSeconds: number): Promise<void>;
   /** Whether any account exists, in which case callers need credentials. */
   exist(): boolean;
+  /** Whether accounts are required and none exists. The server then serves only the creation of the first. */
+  awaitsFirst(): boolean;
   /** Stops the watch. The metadata store may be closed once this resolves. */
   close(): Promise<void>;
 }
@@ -136,8 +141,18 @@ export async function openAccounts(deps: AccountsDeps): Promise<Accounts> {
       authenticator.setFollowing(false);
     },
   });
+  const awaitsFirst = () => !exist && deps.areRequired === true;
+  const authorizer = createAuthorizer({ authenticator, clock, isClosed: () => exist || awaitsFirst() });
   return {
-    authorizer: createAuthorizer({ authenticator, clock, isClosed: () => exist }),
+    authorizer: {
+      ...authorizer,
+      admit(caller, permission) {
+        if (!awaitsFirst() || permission === 'public') return authorizer.admit(caller, permission);
+        const advice = 'create the first with `cairn user add NAME --role admin`';
+        throw new CairnError('unauthenticated', `this server requires accounts, and has none yet: ${advice}`);
+      },
+    },
+    awaitsFirst,
     accountStore,
     logins,
     hasher,

@@ -3,6 +3,7 @@
 // only if it is a UUID. A caller that presents only a transport token acts as the account that obtained it.
 
 import { CairnError } from '../../base/errors.js';
+import { AccountService } from '../../gen/cairn/v1/account_service_pb.js';
 import { Transport } from '../../gen/zako/v1/transport/transport_pb.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { permissionOfMethod } from '../auth/method-permissions.js';
@@ -15,6 +16,8 @@ export interface AdmissionDeps {
   readonly tokens: TransportTokens;
   readonly tokenHolders: TokenHolders;
   readonly authorizer: Authorizer;
+  /** See `Accounts.awaitsFirst`. */
+  awaitsFirstAccount(): boolean;
   /** `required` refuses Transport calls without a valid token. `optional` ignores and counts invalid tokens. */
   readonly transportTokens: 'optional' | 'required';
 }
@@ -23,6 +26,7 @@ type Header = Pick<Headers, 'get'>;
 
 const tokenHeader = 'x-cairn-transport-token';
 const transportPrefix = `${Transport.typeName}/`;
+const createUser = `${AccountService.typeName}/${AccountService.method.createUser.name}`;
 
 /** Throws what the authorizer throws, and also `unauthenticated` or `overloaded` for transport tokens. */
 export function admission(deps: AdmissionDeps): Admission {
@@ -30,6 +34,7 @@ export function admission(deps: AdmissionDeps): Admission {
   return (method, header, caller, session) => {
     const presentsNothing = caller.authorization === undefined && header.get(tokenHeader) === null;
     if (presentsNothing && transportTokens === 'optional' && authorizer.isOpen()) return unrestrictedPrincipal;
+    if (deps.awaitsFirstAccount() && method === createUser) return unrestrictedPrincipal;
     return admit(deps, method, header, caller, session);
   };
 }

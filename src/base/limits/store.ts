@@ -103,4 +103,6 @@ export const storeLimits = {
   recentKeyRecordsMemoryFraction: 1 / 4,
   /** Segment headers read concurrently when a log is opened. */
   segmentOpensCountMax: 64,
+  /** After a loss, the log skips this many segment ids: the lost part may have had segments that the index never saw. */
+  segmentsSkippedAfterLossCount: 256,
 } as const;

@@ -74,7 +74,7 @@ export function addBackupCommand(program: Command): void {
   );
 }
 
-/** False if the server's metadata was rolled back: a backup of it must not displace backups with newer names. */
+/** False if the server has lost metadata or log records: a backup of it must not displace backups that have them. */
 async function mayPrune({ client, signal, fail }: CommandContext): Promise<boolean> {
   try {
     await (await client.retention()).checkMetadata({ signal });

@@ -7,6 +7,7 @@ import { formatBytes } from '../terminal/format.js';
 
 interface GcFlags {
   readonly trustMetadata?: boolean;
+  readonly acceptLoss?: boolean;
   readonly evictUnclassified?: boolean;
   readonly forgetPaths?: boolean;
 }
@@ -25,6 +26,10 @@ export function addGcCommand(program: Command): void {
       'collect even though the metadata was restored or replaced; deletes the data of all files and trees that it does not list',
     )
     .option(
+      '--accept-loss',
+      'collect even though the log has lost records; backups then prune the blobs that are still missing',
+    )
+    .option(
       '--evict-unclassified',
       'allow a cache to evict blobs that version 0.2.0 stored under a SHA-256, including git-lfs objects not pushed since',
     )
@@ -36,8 +41,8 @@ export function addGcCommand(program: Command): void {
 }
 
 async function gc({ client, signal, json, output }: CommandContext, flags: GcFlags): Promise<void> {
-  const { trustMetadata, evictUnclassified, forgetPaths } = flags;
-  const options = { trustMetadata, evictUnclassified, forgetPaths, saveSpace: true, signal };
+  const { trustMetadata, acceptLoss, evictUnclassified, forgetPaths } = flags;
+  const options = { trustMetadata, acceptLoss, evictUnclassified, forgetPaths, saveSpace: true, signal };
   let collected: CollectedBlobs = { blobs: 0, bytes: 0 };
   for await (const step of (await client.retention()).collect(options)) collected = step;
   if (json) return output.line(JSON.stringify(collected));

@@ -171,6 +171,10 @@ export function addServerFlags(command: Command): void {
   command.option('--tls-key <file>', 'private key for --tls-cert');
   command.option('--tls-client-ca <file>', 'require client certificates signed by a CA in this bundle');
   command.option('--insecure', 'allow unauthenticated access on non-loopback addresses while there are no accounts');
+  command.option(
+    '--require-accounts',
+    'while there are no accounts, serve only the creation of the first; also starts a store that has lost its accounts',
+  );
   command.addOption(
     new Option('--allow-registration [role]', 'allow users to create their own accounts, with this role')
       .choices(['reader', 'writer'])
@@ -250,6 +254,7 @@ export function addServerFlags(command: Command): void {
   command.option('--peer-tls-cert <file>', 'certificate for mutual TLS between nodes (PEM, with OU=node)');
   command.option('--peer-tls-key <file>', 'private key for --peer-tls-cert');
   command.option('--peer-tls-ca <file>', 'CA that signs the certificates of all nodes');
+  command.option('--peer-insecure', 'allow a non-loopback peer address without TLS; --insecure implies it');
   repeated('--etcd <url>', `etcd endpoint; repeatable (default: ${defaults.etcd[0]})`, (text) => text);
   command.option('--etcd-user <name>', 'log in to etcd as this user');
   command.option('--etcd-password-file <file>', 'password of --etcd-user; read again for each login');

@@ -53,6 +53,8 @@ export interface CollectPartsOptions {
   readonly forgetPaths?: boolean | undefined;
   /** Trusts the current metadata even if it was replaced or rolled back since the store last saw it. */
   readonly trustMetadata?: boolean | undefined;
+  /** Accepts that the server's log has lost records, which has suspended garbage collection. */
+  readonly acceptLoss?: boolean | undefined;
   /** From now on, lets a cache evict unreferenced blobs that 0.2.0 stored under their SHA-256. */
   readonly evictUnclassified?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -164,13 +166,15 @@ export class RetentionClient {
    */
   async *collect({
     trustMetadata = false,
+    acceptLoss = false,
     evictUnclassified = false,
     saveSpace = false,
     forgetPaths = false,
     signal,
   }: CollectPartsOptions = {}): AsyncGenerator<CollectedBlobs> {
     const collecting = streamed(
-      (options) => this.#service.collectParts({ trustMetadata, evictUnclassified, saveSpace, forgetPaths }, options),
+      (options) =>
+        this.#service.collectParts({ trustMetadata, acceptLoss, evictUnclassified, saveSpace, forgetPaths }, options),
       signal,
     );
     for await (const { blobCount, blobBytes, space } of collecting) {
@@ -298,7 +302,7 @@ export class RetentionClient {
     }
   }
 
-  /** Throws `failed_precondition` while the server distrusts its metadata because it was rolled back or replaced. */
+  /** Throws `failed_precondition` while the server distrusts its metadata, or its log has lost records. */
   async checkMetadata({ signal }: CallOptions = {}): Promise<void> {
     await called(this.#service.checkMetadata({}, signal && { signal }));
   }

@@ -42,6 +42,8 @@ export class Appender {
   #nextSegment: number;
   #rollsNext: boolean;
   #hasRejectedTail = false;
+  /** The next segment's header must not record the end of the current one. */
+  #isDetached = false;
   readonly #encoder = new BatchEncoder();
   #queue: PendingAppend[] = [];
   #queuedBytes = 0;
@@ -104,6 +106,13 @@ export class Appender {
 
   roll(): void {
     this.#rollsNext ||= this.#current !== undefined && !this.#current.isEmpty;
+  }
+
+  detach(nextSegment: number): Promise<void> {
+    this.#nextSegment = Math.max(this.#nextSegment, nextSegment);
+    this.#isDetached = true;
+    this.#rollsNext = true;
+    return this.seal();
   }
 
   async seal(): Promise<void> {
@@ -283,11 +292,12 @@ export class Appender {
       await this.#syncInTurn(previous);
     }
     const id = this.#nextSegment++;
+    const ended = this.#isDetached ? undefined : previous;
     const header: SegmentHeader = {
       segment: id,
       salt: random.bytes(saltBytes),
-      previousSegment: previous?.id ?? 0,
-      previousEnd: previous?.end ?? 0,
+      previousSegment: ended?.id ?? 0,
+      previousEnd: ended?.end ?? 0,
       durability,
       created: clock.now(),
     };
@@ -309,6 +319,7 @@ export class Appender {
     this.#current = segment;
     this.#rollsNext = false;
     this.#hasRejectedTail = false;
+    this.#isDetached = false;
     return segment;
   }
 

@@ -36,8 +36,10 @@ export interface LogDeps {
   readonly onSyncFailure?: (error: CairnError) => void;
   /** Called with the id of each segment that has been removed. */
   readonly onRemoved?: (segment: number) => void;
-  /** Called for every damaged run of bytes that an open or a scan had to skip. */
+  /** Called for every damaged run of bytes that an open or a scan had to skip. If it throws, they fail. */
   readonly onDamage?: (stretch: DamagedStretch) => void;
+  /** Called for a torn tail that has valid records after the torn one. Damage looks the same. */
+  readonly onDoubtfulTail?: ((stretch: DamagedStretch) => void) | undefined;
 }
 
 export class Log {
@@ -62,9 +64,9 @@ export class Log {
     from: LogPosition | undefined,
     visit: (record: ScannedRecord) => void | Promise<void>,
   ): Promise<Log> {
-    const { fs, directory, durableTo, onDamage = () => {}, onSyncFailure = () => {} } = deps;
+    const { fs, directory, durableTo, onDoubtfulTail, onDamage = () => {}, onSyncFailure = () => {} } = deps;
     await fs.makeDirectory(directory);
-    const recovered = await recoverLog({ fs, directory, durableTo, onDamage }, from, visit);
+    const recovered = await recoverLog({ fs, directory, durableTo, onDamage, onDoubtfulTail }, from, visit);
     const { segments } = recovered;
     return new Log(deps, segments, new Appender({ ...deps, onSyncFailure, segments }, recovered));
   }
@@ -147,6 +149,14 @@ export class Log {
   /** Like `roll`, but starts the new segment immediately. On a full disk, the next append tries again. */
   seal(): Promise<void> {
     return this.#appender.seal();
+  }
+
+  /**
+   * Like `seal`, for a log that has lost its end. The new segment has at least this id, and does not record where the
+   * previous one ends. So the lost files can be put back beside it.
+   */
+  detach(nextSegment: number): Promise<void> {
+    return this.#appender.detach(nextSegment);
   }
 
   /** Durably removes a sealed segment; open readers keep it. After a failure it may remain, or return on restart. */

@@ -8,7 +8,7 @@ import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { FileSystem, OpenFile } from './file-system.js';
 import type { LogPosition, ScannedRecord } from './record.js';
-import { type DamagedStretch, scanSealed, scanTail } from './scanner.js';
+import { type DamagedStretch, findRecord, scanSealed, scanTail } from './scanner.js';
 import { parseSegmentFileName, Segment, segmentFileName } from './segment.js';
 import { decodeSegmentHeader, type SegmentHeader, segmentHeaderAreaBytes } from './segment-header.js';
 
@@ -18,6 +18,7 @@ export interface RecoveryDeps {
   /** Everything before this position was once durable, so damage there is not treated as a torn tail. */
   readonly durableTo: LogPosition | undefined;
   readonly onDamage: (stretch: DamagedStretch) => void;
+  readonly onDoubtfulTail: ((stretch: DamagedStretch) => void) | undefined;
 }
 
 export interface RecoveredLog {
@@ -51,8 +52,13 @@ export async function recoverLog(
     const last = [...segments.values()].at(-1);
     checkStart(from, last);
     let continues = false;
-    for (const segment of segments.values()) {
+    for (const { id, header, size } of found) {
+      const segment = segments.get(id)!;
       const start = startIn(segment, from);
+      // This damage is plain without a scan, also in the part that is not replayed.
+      const readable = header === undefined ? segmentHeaderAreaBytes : Math.max(size, segmentHeaderAreaBytes);
+      const skipped = Math.min(start ?? segment.end, segment.end);
+      if (readable < skipped) deps.onDamage({ segment: id, start: readable, end: skipped });
       if (start === undefined) continue;
       if (segment !== last || segment.header === undefined) await scanSealed(segment, start, visit, deps.onDamage);
       else continues = await replayLast(deps, segment, start, from, visit);
@@ -150,7 +156,7 @@ function startIn(segment: Segment, from: LogPosition | undefined): number | unde
 
 /** Replays the last segment, finds its end and syncs it. Returns whether appends may continue in it. */
 async function replayLast(
-  { durableTo, onDamage }: RecoveryDeps,
+  { durableTo, onDamage, onDoubtfulTail }: RecoveryDeps,
   last: Segment,
   start: number,
   from: LogPosition | undefined,
@@ -159,7 +165,11 @@ async function replayLast(
   const size = last.end;
   const tail = durableTo?.segment === last.id ? Math.max(start, Math.min(durableTo.offset, size)) : start;
   if (tail > start) await scanSealed(last, start, visit, onDamage, tail);
-  last.end = await scanTail(last, tail, visit, onDamage);
+  const end = await scanTail(last, tail, visit, onDamage);
+  if (onDoubtfulTail !== undefined && (await findRecord(last, end + 1)) !== undefined) {
+    onDoubtfulTail({ segment: last.id, start: end, end: size });
+  }
+  last.end = end;
   await writeAgain(last, Math.max(start, segmentHeaderAreaBytes));
   await last.file.sync();
   const isKnownEnd = from?.segment === last.id && from.offset === size;

@@ -5,6 +5,7 @@ import type { Clock } from '../../base/clock.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
 import type { FoundKeyRecord, LocalKeyRecordStore } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
+import type { StoreTrust } from '../../store/trust/store-trust.js';
 import { deletedAt, timeOf } from './reference.js';
 import { decodeTarget } from './target.js';
 
@@ -37,14 +38,15 @@ export class StaleKeyRecords {
 
   constructor(private readonly deps: StaleKeyRecordsDeps) {}
 
-  start(): void {
+  /** Scans wait while the store is not trusted, because a missing blob may come back. */
+  start(trust: Pick<StoreTrust, 'state'>): void {
     const { clock, keyRecords, deletedCount, onFailed, mayScan = () => true } = this.deps;
     this.#cancel = clock.after(limits.staleKeyRecordsPauseMilliseconds, () => {
       const isDue =
         keyRecords.count > 0 && deletedCount() - this.#deletedAtLastScan > deletedFractionMin * keyRecords.count;
-      if (isDue && mayScan()) this.#scanning = this.scan().catch(onFailed);
+      if (isDue && trust.state === 'trusted' && mayScan()) this.#scanning = this.scan().catch(onFailed);
       void this.#scanning.then(() => {
-        if (!this.#isClosed) this.start();
+        if (!this.#isClosed) this.start(trust);
       });
     });
   }

@@ -11,13 +11,12 @@ import type { LfsAccess } from '../../base/lfs-access.js';
 import { ReferencedBlobs } from '../../names/cache-key/referenced-blobs.js';
 import type { StaleKeyRecords } from '../../names/cache-key/stale-key-records.js';
 import type { SavingsBackend } from '../../savings/savings-backend.js';
-import type { BucketStore } from '../../store/bucket/bucket-store.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
 import type { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { Scrubber } from '../../store/cas/scrub/scrubber.js';
 import type { EvictableStore } from '../../store/gc/eviction-scan.js';
-import type { KnownMetadataStorage } from '../../store/gc/known-metadata.js';
 import type { SharedBlobs } from '../../store/gc/shared-blobs.js';
+import type { Witness } from '../../store/trust/store-trust.js';
 import type { ServerConfig } from '../config/config.js';
 import type { Runtime } from '../config/runtime.js';
 import type { HealthCheck } from '../health/health-monitor.js';
@@ -77,10 +76,7 @@ export interface BackendGc {
    * What the evictor deletes from, if the server runs as a cache. Undefined only for a store passed to `startServer`.
    */
   readonly evictable: EvictableStore | undefined;
-  /** Records which metadata belongs to the blobs, so that the server detects a rollback of the metadata. */
-  readonly knownMetadata: KnownMetadataStorage;
-  /** Only a bucket has this: other servers share its `knownMetadata`, and it can hold objects that the metadata lacks. */
-  readonly inventory?: Pick<BucketStore, 'isMetadataIncomplete' | 'throwIfMetadataIncomplete'>;
+  readonly witness: Witness;
 }
 
 export interface Scrubbing {

@@ -12,13 +12,12 @@ import { bucketInventoryCheck, indexLoadCheck, sortedRunsCheck } from '../health
 import { bucketDirectory } from '../open/data-directory.js';
 import type { OpenedBucket } from '../open/open-bucket.js';
 import { type Backend, type BackendDeps, keyRecordsOf, type Scrubbing } from './backend.js';
-import { fencedKnownMetadata } from './fenced-known-metadata.js';
 import { keyRecordCleaner } from './local-backend.js';
 import { sweptOutboards } from './outboards.js';
 
 export function bucketBackend(
   { config, random, serving, clock, logger }: BackendDeps,
-  { store, metadata, knownMetadata: storage }: OpenedBucket,
+  { store, knownMetadata }: OpenedBucket,
 ): Backend {
   const cleaner = keyRecordCleaner(
     { clock, logger },
@@ -34,8 +33,8 @@ export function bucketBackend(
     gc: {
       twoPhaseDelete: () => store,
       listCandidates: (options) => store.list(options),
-      ...{ evictable: evictableBucket(store), inventory: store },
-      knownMetadata: fencedKnownMetadata({ storage, store, kv: metadata.kv, nodeId: config.nodeId }),
+      evictable: evictableBucket(store),
+      witness: { knownMetadata, bucket: store },
     },
     healthChecks: [
       diskSpaceCheck(serving, config.data, undefined),

@@ -15,8 +15,8 @@ import type { LocalStore } from '../../store/cas/local-store.js';
 import { Outboards } from '../../store/cas/outboards/outboards.js';
 import { Scrubber } from '../../store/cas/scrub/scrubber.js';
 import { scrubFile } from '../../store/cas/scrub-record.js';
+import { knownMetadataFile } from '../../store/trust/known-metadata.js';
 import { diskSpaceCheck } from '../health/node-checks.js';
-import { knownMetadataFile } from '../open/known-metadata-file.js';
 import { type Backend, type BackendDeps, keyRecordsOf } from './backend.js';
 import { localOutboards } from './outboards.js';
 
@@ -33,7 +33,7 @@ export function localBackend(deps: BackendDeps, store: LocalStore): Backend & { 
       twoPhaseDelete: () => undefined,
       listCandidates: (options) => store.list(options),
       evictable: store,
-      knownMetadata: knownMetadataFile(config.data),
+      witness: { knownMetadata: knownMetadataFile(config.data), log: store },
     },
     savings: {
       store: store.encodings,
@@ -81,7 +81,10 @@ export function injectedBackend(store: BlobStore): Backend {
       twoPhaseDelete: () => undefined,
       listCandidates: (options) => store.list(options),
       evictable: undefined,
-      knownMetadata: { read: async () => undefined, write: async () => {} },
+      witness: {
+        knownMetadata: { read: async () => undefined, write: async () => {}, advance: async () => {} },
+        log: { loss: undefined, acceptLoss: async () => {} },
+      },
     },
     healthChecks: [],
     metrics: {},

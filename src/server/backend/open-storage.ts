@@ -4,6 +4,7 @@ import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import type { Tracer } from '../../base/tracer.js';
 import type { RetainingStore } from '../../store/gc/retaining-store.js';
+import { type AccountsMark, accountsMarkFile } from '../../store/trust/accounts-mark.js';
 import type { Upstream } from '../../tier/upstream.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
 import { openBucket } from '../open/open-bucket.js';
@@ -33,6 +34,9 @@ export interface Storage {
   readonly metadata: OpenedMetadata;
   /** The store that was opened. The caller closes it after the metadata. */
   readonly store: Pick<BlobStore, 'close'>;
+  readonly accountsMark: AccountsMark;
+  /** Whether the local log has a loss that no operator has accepted. */
+  readonly hasLostRecords: boolean;
   /** A second step, because a replica needs the other nodes, which are read from the metadata. */
   openBackend(nodeView: ThisNode): Promise<Backend>;
 }
@@ -43,11 +47,18 @@ export async function openStorage(deps: StorageDeps): Promise<Storage> {
   const findHeld = (blobs: readonly BlobHash[]) => voter.findHeld(blobs);
   if (bucket !== undefined) {
     const opened = await openBucket({ ...deps, bucket, findHeld, use: cache?.use });
-    return { ...opened, openBackend: async () => bucketBackend(deps, opened) };
+    return { ...opened, hasLostRecords: false, openBackend: async () => bucketBackend(deps, opened) };
   }
   if (injected !== undefined) {
     const metadata = await openMetadataFor(injected, deps);
-    return { store: injected, metadata, openBackend: async () => injectedBackend(injected) };
+    const accountsMark = { isSet: async () => false, set: async () => {}, clear: async () => {} };
+    return {
+      store: injected,
+      metadata,
+      accountsMark,
+      hasLostRecords: false,
+      openBackend: async () => injectedBackend(injected),
+    };
   }
   const { store, metadata } = await openServedStores({ ...deps, quota: cache?.evictor });
   const openBackend = async (nodeView: ThisNode) => {
@@ -61,7 +72,13 @@ export async function openStorage(deps: StorageDeps): Promise<Storage> {
     });
     return replicatedBackend(deps, store, replication, nodeView);
   };
-  return { store, metadata, openBackend };
+  return {
+    store,
+    metadata,
+    accountsMark: accountsMarkFile(config.data),
+    hasLostRecords: store.loss !== undefined,
+    openBackend,
+  };
 }
 
 /**

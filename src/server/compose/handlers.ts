@@ -167,7 +167,13 @@ function rpcDepsOf(deps: HandlersDeps) {
   const { kv, members } = metadata;
   const { transportTokens, advertise, recommendedConcurrency, negotiateConcurrency, nodeId } = config;
   const tokenHolders = new TokenHolders();
-  const admit = admission({ authorizer: accounts.authorizer, tokens, tokenHolders, transportTokens });
+  const admit = admission({
+    authorizer: accounts.authorizer,
+    awaitsFirstAccount: accounts.awaitsFirst,
+    tokens,
+    tokenHolders,
+    transportTokens,
+  });
   return {
     ...{ logger, clock, serving, kv, members, treeNames, numberedFiles, streams, tokens, tokenHolders, budget },
     ...{ advertise, recommendedConcurrency, negotiateConcurrency },

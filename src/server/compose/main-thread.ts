@@ -2,8 +2,7 @@
 // paragraph. It opens no listener, and has no defaults (see `config/config.ts`). Resources are closed in reverse order,
 // also when a later step fails.
 
-import { type Accounts, openAccounts } from '../../api/auth/accounts.js';
-import { passwordCost } from '../../api/auth/password-hasher.js';
+import type { Accounts } from '../../api/auth/accounts.js';
 import { ServingState } from '../../api/common/serving-state.js';
 import { connectionsIn, createMetrics, type Snapshot } from '../../api/metrics/metrics.js';
 import { TransportTokens } from '../../api/rpc/call/transport-tokens.js';
@@ -24,6 +23,7 @@ import { openThisNode } from '../open/this-node.js';
 import { newSharedNumbers } from '../threads/shared-numbers.js';
 import type { Sharing } from '../threads/worker-services.js';
 import { openTier } from '../tier/open-tier.js';
+import { composeAccounts } from './accounts.js';
 import { type CacheKeysComposition, composeCacheKeys, keyScanner } from './cache-keys.js';
 import { composeGateways, keepsKeyValues } from './gateways.js';
 import { composeHandlers, type Handlers } from './handlers.js';
@@ -34,6 +34,7 @@ import { openNamespaces } from './namespaces.js';
 import { composeRetention } from './retention.js';
 import { encodesBlobs } from './savings.js';
 import { composeTierCalls } from './tier-calls.js';
+import { composeTrust } from './trust.js';
 
 export interface ComposeDeps extends Runtime {
   readonly config: ServerConfig;
@@ -100,16 +101,10 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   // Namespaces, accounts, and the keys that sign the tokens of users and nodes.
   for (const warning of accessWarnings(config)) logger.warn(warning);
   const namespaces = await openNamespaces({ ...common, kv }, closers);
-  const ownAccounts = await openAccounts({
-    ...{ kv, clock, random, logger, passwordCost, audit, issuers: config.issuers },
-    namespaces: () => namespaces.catalog.all,
-    onExist: () => Atomics.store(numbers.accountsExist, 0, 1),
-    onInvalidate: () => Atomics.add(numbers.credentialGeneration, 0, 1),
-    onKeysRead: () => Atomics.add(numbers.keyGeneration, 0, 1),
-  });
-  closers.add(() => ownAccounts.close());
-  namespaces.onChange(() => ownAccounts.authenticator.forgetAll());
-  if (config.issuers.length > 0 && !ownAccounts.exist()) logger.warn('--oidc has no effect until an account exists');
+  const ownAccounts = await composeAccounts(
+    { ...common, kv, numbers, namespaces, audit, closers },
+    storage.accountsMark,
+  );
   const accounts = {
     ...ownAccounts,
     ...(tier && { authorizer: tier.authorizer, exist: () => !tier.authorizer.isOpen() }),
@@ -117,7 +112,13 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
 
   // The other nodes, and the backend. The node leaves its cluster only after replication has stopped.
   const keyGeneration = () => Atomics.load(numbers.keyGeneration, 0);
-  const nodeView = await openThisNode({ ...common, kv, signed: accounts.signed, keyGeneration });
+  const nodeView = await openThisNode({
+    ...common,
+    kv,
+    signed: accounts.signed,
+    keyGeneration,
+    hasLostRecords: storage.hasLostRecords,
+  });
   const { nodes } = nodeView;
   closers.add(() => nodeView.close());
   const clusterClosers = closers.reserve();
@@ -169,7 +170,8 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const { keyRecords } = backend;
   const keyQuotas = keyRecords && namespaces.openKeyQuotas({ keys: keyScanner(base, keyRecords), refuseWrites });
   closers.add(() => keyQuotas?.close());
-  const retention = await composeRetention({ ...base, metrics, background, cache, keyQuotas });
+  const trust = await composeTrust(base);
+  const retention = await composeRetention({ ...base, trust, metrics, background, cache, keyQuotas });
   const { store, retaining } = retention;
   voter.attach(retention);
   stackClosers.add(() => retaining.close());
@@ -198,7 +200,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     keyRecords &&
     composeCacheKeys({ ...base, keyRecords, references: gateways!.keys.references, background, metrics, scansAll });
   const retentionCalls = { ...collectorCalls, cacheKeys };
-  keyRecords?.cleaner?.start();
+  keyRecords?.cleaner?.start(trust);
   closers.add(() => keyRecords?.cleaner?.close());
   const { http, shutdown, listenersFor, admit, verifyNode } = composeHandlers({
     ...{ ...base, metrics, tokens, budget, accounts, scrub },

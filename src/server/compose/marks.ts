@@ -6,11 +6,11 @@ import { MarksSaver } from '../../store/gc/marks-saver.js';
 import { Reachability } from '../../store/gc/reachability.js';
 import type { RetainingStore } from '../../store/gc/retaining-store.js';
 import type { RootKind } from '../../store/gc/root.js';
+import type { StoreTrust } from '../../store/trust/store-trust.js';
 import type { Closers } from '../open/closers.js';
 import { MarksFile } from '../open/marks-file.js';
 import { version } from '../version.js';
 import type { Foundation } from './foundation.js';
-import type { MetadataGuard } from './metadata-guard.js';
 
 export interface MarksComposition {
   readonly reachability: Reachability;
@@ -21,12 +21,12 @@ export interface MarksComposition {
 export function composeMarks(
   deps: Foundation & { readonly background: BackgroundTime },
   kinds: readonly RootKind[],
-  guard: MetadataGuard,
+  trust: Pick<StoreTrust, 'verify'>,
 ): MarksComposition {
   const { config, logger, kv, clock, random, background } = deps;
   const file = new MarksFile({
     ...{ fs: nodeFileSystem, directory: config.data, kv, random, kinds, release: version },
-    verifyMetadata: () => guard.verify(),
+    verifyMetadata: () => trust.verify(),
     onIgnored: (reason) => logger.info({ reason }, 'ignoring the saved GC marks'),
   });
   const reachability = new Reachability({ kv, clock, kinds, file: config.store === undefined ? file : undefined });

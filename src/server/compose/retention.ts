@@ -23,17 +23,18 @@ import { Holds } from '../../store/gc/holds.js';
 import { RetainingStore } from '../../store/gc/retaining-store.js';
 import type { Referrer } from '../../store/gc/root.js';
 import { UsageMeter } from '../../store/gc/usage.js';
+import type { StoreTrust } from '../../store/trust/store-trust.js';
 import { dataKinds } from '../data-kinds.js';
-import { collectionCheck, metadataTrustCheck, unclassifiedCheck } from '../health/retention-checks.js';
+import { collectionCheck, unclassifiedCheck } from '../health/retention-checks.js';
 import type { Cache } from '../open/open-cache.js';
 import type { Foundation } from './foundation.js';
 import { composeMarks } from './marks.js';
-import { composeMetadataGuard } from './metadata-guard.js';
 import { composeSavings, olderNodes } from './savings.js';
 import { storeStack } from './store-stack.js';
 import { composeWriteOnce } from './write-once.js';
 
 export interface RetentionDeps extends Foundation {
+  readonly trust: StoreTrust;
   readonly background: BackgroundTime;
   readonly metrics: Metrics;
   readonly cache: Cache | undefined;
@@ -65,23 +66,15 @@ const unclassifiedAdvice =
   'blobs that Cairn 0.2.0 stored under their SHA-256 may be git-lfs objects, and are kept until `cairn gc --evict-unclassified`';
 
 export async function composeRetention(deps: RetentionDeps): Promise<RetentionComposition> {
-  const { config, logger, kv, clock, backend, cache, numbers, monitor } = deps;
+  const { config, logger, kv, clock, backend, cache, numbers, monitor, trust } = deps;
   const { blobs, keyRecords, gc } = backend;
   const closers = deps.closers.reserve();
 
   const kinds = dataKinds.roots({ store: blobs, kv });
-  const guard = await composeMetadataGuard(deps);
-  const { reachability: byMetadata, keepMarks } = composeMarks(deps, kinds, guard);
+  const { reachability: byMetadata, keepMarks } = composeMarks(deps, kinds, trust);
   const reachability = keyRecords === undefined ? byMetadata : withReferences(byMetadata, keyRecords.referenced);
   const findReferenced = async (candidates: readonly BlobHash[]) =>
     ((await keyRecords?.referencedAnywhere.find(candidates)) ?? []).map(({ blob }) => blob);
-
-  /** Another server may have suspended or resumed GC. Without `rechecks`, this notices only a resumption. */
-  const distrust = async (rechecks = guard.isClusterWide) => {
-    if (guard.refusal !== undefined || rechecks) await guard.verify().catch(() => {});
-    return guard.refusal;
-  };
-  monitor.add(metadataTrustCheck((isOnDemand) => distrust(isOnDemand && gc.inventory !== undefined)));
 
   const released = new Listeners<[Referrer]>();
   const onReleased = (referrer: Referrer) => released.emit(referrer);
@@ -91,7 +84,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     ...{ ...deps, backend: blobs, leases: cache?.leases, isRemote: deps.tier !== undefined },
     guardDeletes: (store) =>
       new RetainingStore({
-        ...{ store, reachability, findReferenced, holds, clock, kv, onReleased, distrust },
+        ...{ store, reachability, findReferenced, holds, clock, kv, onReleased, trust },
         shared: gc.twoPhaseDelete,
         findLeased: cache && ((some) => cache.use.findUsed(some, Number.NEGATIVE_INFINITY)),
         onForced: () => forced.emit(),
@@ -100,8 +93,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
 
   keepMarks(retaining, closers);
 
-  const isMetadataTrusted = () => guard.refusal === undefined && gc.inventory?.isMetadataIncomplete !== true;
-  const savings = backend.savings && composeSavings({ ...deps, store, retaining, isMetadataTrusted }, backend.savings);
+  const savings = backend.savings && composeSavings({ ...deps, store, retaining }, backend.savings);
   const chunked = savings && { backend: backend.savings!, claims: savings.claims, tracker: savings.tracker };
   forced.add(() => savings?.tracker.scheduleCheck());
   closers.add(() => savings?.close());
@@ -112,12 +104,12 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   if (cache !== undefined && gc.evictable !== undefined) {
     await cache.start({
       ...{ store: gc.evictable, retaining },
-      protectedBlobs: () => guard.verify().then(() => unclassified.find()),
+      protectedBlobs: () => trust.verify().then(() => unclassified.find()),
       reservedBlobs: async () => deps.keyQuotas?.reserved(),
       evictCollectable: async (candidates) =>
         candidates.length === 0 ? [] : retaining.sweep(await findReferenced(candidates), { evicts: true }),
       ...(chunked && { withChunks: (...batch) => evictWithChunks({ ...chunked, retaining, clock }, ...batch) }),
-      obstacle: () => guard.refusal?.message ?? (unclassified.bytes > 0 ? unclassifiedAdvice : undefined),
+      obstacle: () => trust.refusal?.message ?? (unclassified.bytes > 0 ? unclassifiedAdvice : undefined),
     });
     closers.add(() => cache.close());
     monitor.add(unclassifiedCheck(unclassified, cache.evictor));
@@ -147,7 +139,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     },
     fingerprints: (signal) => fingerprintsOf({ store: blobs, kv, kinds: dataKinds, listKeyRecords: listNotes }, signal),
     changeToken: () => changeToken.current(),
-    checkMetadata: () => guard.verify(),
+    checkMetadata: () => trust.verify(),
     async beginHold(ofAll) {
       const ends = [holds.begin(ofAll), await backend.replication?.shareHold()];
       return () => {
@@ -159,14 +151,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   const startCollector = (scansAll: () => boolean) => {
     const collector = new Collector({
       ...{ ...deps, store: blobs, listCandidates: gc.listCandidates, retaining, scansAll },
-      rollbackGuard: {
-        check: guard.check,
-        trust() {
-          byMetadata.forget();
-          return guard.trust();
-        },
-      },
-      isSuspended: () => !isMetadataTrusted(),
+      onAccepted: () => byMetadata.forget(),
       onCollected: (collected) => logger.info(collected, 'garbage collection deleted unreferenced blobs'),
       onFailed: (err) => logger.warn({ err }, 'garbage collection failed'),
     });
@@ -181,9 +166,10 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
         : collectAndSave({ ...chunked, collector, self: savings!, hasClaims: () => chunked.claims.count > 0 }, options);
     return { ...calls, collect };
   };
+  const isMetadataWhole = () => trust.metadataDoubt === undefined && trust.state !== 'metadata-incomplete';
   const hasChunkedBlobs = () => (backend.savings?.store.chunkedCount ?? 0) > 0;
   /** Whether another server's collector may not see this store's claims: it is too old, or the metadata has lost them. */
-  const mayMissClaims = () => config.meta !== 'level' && (olderNodes(deps).length > 0 || !isMetadataTrusted());
+  const mayMissClaims = () => config.meta !== 'level' && (olderNodes(deps).length > 0 || !isMetadataWhole());
   const guardWriteOnce = composeWriteOnce(deps);
   return {
     store: guardWriteOnce(store),
@@ -193,10 +179,11 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     savings,
     startCollector,
     findHeld: async (blobs) =>
-      guard.vetoesDeletes() || (hasChunkedBlobs() && mayMissClaims()) ? [...blobs] : retaining.findHeld(blobs),
+      trust.vetoesDeletes || (hasChunkedBlobs() && mayMissClaims()) ? [...blobs] : retaining.findHeld(blobs),
     async beforeJoin() {
       // With other metadata than before, this store's chunks have no claims, and other nodes would collect them.
-      if (isMetadataTrusted() || !hasChunkedBlobs()) return;
+      // After a loss in the log, the claims bring the chunked blobs back.
+      if (trust.state !== 'log-lost' && (isMetadataWhole() || !hasChunkedBlobs())) return;
       await savings
         ?.runStep('check-claims', {})
         .catch((err: unknown) => logger.warn({ err }, 'claiming chunks failed'));

@@ -7,6 +7,7 @@ import { diskSpaceOf } from '../../base/node/disk-space.js';
 import { Savings } from '../../savings/savings.js';
 import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { RetainingStore } from '../../store/gc/retaining-store.js';
+import type { StoreTrust } from '../../store/trust/store-trust.js';
 import type { Foundation } from './foundation.js';
 
 /** The capability of a node that reads compressed and chunked blobs, and whose collector knows chunk claims. */
@@ -16,7 +17,7 @@ export interface SavingsComposeDeps extends Foundation {
   readonly background: BackgroundTime;
   readonly store: BlobStore;
   readonly retaining: RetainingStore;
-  isMetadataTrusted(): boolean;
+  readonly trust: StoreTrust;
 }
 
 export function composeSavings(deps: SavingsComposeDeps, backend: SavingsBackend): Savings {

@@ -117,7 +117,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   ]);
   const budget = new ByteBudget(limits.streamBudgetBytes, numbers.budgetBytes, shares.budgetBytes);
   const anonymous = new AnonymousRequests();
-  const hasAccounts = () => Atomics.load(numbers.accountsExist, 0) !== 0;
+  const hasAccounts = () => Atomics.load(numbers.needsCredentials, 0) !== 0;
   const auth = channel.proxy('auth');
   const readmit: Readmit = async (principal, permission) => {
     if (hasAccounts()) await auth.readmit(principal, permission);

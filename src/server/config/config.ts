@@ -166,6 +166,10 @@ export interface ServerConfig {
   readonly auditLog: string | undefined;
   /** Allows serving non-loopback addresses without accounts, and peers without TLS. */
   readonly insecure: boolean;
+  /** Allows only the latter. */
+  readonly peerInsecure: boolean;
+  /** Without accounts, the server serves only the creation of the first. This also lets a store that has lost them start. */
+  readonly requireAccounts: boolean;
   readonly ui: boolean;
   readonly logLevel: LogLevel;
   /** Calls that take longer are logged. */
@@ -230,6 +234,8 @@ export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig
     issuers: [],
     auditLog: undefined,
     insecure: false,
+    peerInsecure: false,
+    requireAccounts: false,
     ui: true,
     logLevel: 'info',
     slowCallMilliseconds: 10_000,
@@ -248,4 +254,9 @@ export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig
  */
 export function defaultWorkers(processors: number = availableParallelism()): number {
   return processors > 1 && canPassSockets() ? Math.min(processors, limits.defaultWorkersCountMax) : 0;
+}
+
+/** Whether the metadata is in a database outside the data directory. */
+export function isExternalEngine({ meta }: Pick<ServerConfig, 'meta'>): boolean {
+  return meta === 'etcd' || meta === 'postgres';
 }

@@ -1,21 +1,31 @@
 // Health checks of conditions that suspend GC and eviction until an operator acts.
 
-import type { CairnError } from '../../base/errors.js';
 import type { UnclassifiedBlobs } from '../../names/cache-key/unclassified-blobs.js';
 import type { Collector } from '../../store/gc/collector.js';
 import type { Evictor } from '../../store/gc/evictor.js';
-import type { HealthCheck } from './health-monitor.js';
+import type { StoreTrust } from '../../store/trust/store-trust.js';
+import type { Finding, HealthCheck } from './health-monitor.js';
 
-export function metadataTrustCheck(distrust: (isOnDemand: boolean) => Promise<CairnError | undefined>): HealthCheck {
+export function trustCheck(trust: Pick<StoreTrust, 'refresh' | 'loss' | 'metadataDoubt'>): HealthCheck {
   return {
     part: 'gc',
     async read(isOnDemand) {
-      if ((await distrust(isOnDemand)) === undefined) return [];
-      const message =
-        'the metadata was rolled back or replaced: newer names are missing, and garbage collection and eviction are suspended';
-      const advice =
-        'restore the correct metadata if it exists; then run `cairn gc --trust-metadata` against this node, which deletes the collectable blobs that the metadata does not reference';
-      return [{ code: 'metadata_distrusted', state: 'degraded', message, advice }];
+      await trust.refresh(isOnDemand ? 'operator' : 'probe');
+      const found: Finding[] = [];
+      if (trust.loss !== undefined) {
+        const message = `the log has lost records (${trust.loss}): blobs may be missing, and garbage collection, eviction and backup pruning are suspended`;
+        const advice =
+          'put the files of log/ back and restart, or restore the missing blobs from a backup; then run `cairn gc --accept-loss` against this node';
+        found.push({ code: 'log_lost', state: 'degraded', message, advice });
+      }
+      if (trust.metadataDoubt !== undefined) {
+        const message =
+          'the metadata was rolled back or replaced: newer names are missing, and garbage collection and eviction are suspended';
+        const advice =
+          'restore the correct metadata if it exists; then run `cairn gc --trust-metadata` against this node, which deletes the collectable blobs that the metadata does not reference';
+        found.push({ code: 'metadata_distrusted', state: 'degraded', message, advice });
+      }
+      return found;
     },
   };
 }

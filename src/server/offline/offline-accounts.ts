@@ -23,6 +23,7 @@ import type {
 } from '../../client/services/account-client.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { openStoreFile } from '../../store/cas/store-file.js';
+import { accountsMarkFile, recordAccountsRemoved } from '../../store/trust/accounts-mark.js';
 import { serverConfig } from '../config/config.js';
 import { createLogger } from '../config/logger.js';
 import { isRaftDirectory, openMetadata } from '../open/open-metadata.js';
@@ -60,7 +61,11 @@ async function withAccounts<T>(data: string, work: (admin: AccountAdmin) => Prom
     const deps = { kv: metadata.kv, clock: systemClock, random: systemRandom, logger, passwordCost };
     const accounts = await openAccounts(deps);
     try {
-      return await work(new OfflineAccounts(accounts));
+      const existed = accounts.exist();
+      const result = await work(new OfflineAccounts(accounts));
+      if (!(await accounts.accountStore.isEmpty())) await accountsMarkFile(data).set();
+      else if (existed) await recordAccountsRemoved(metadata.kv);
+      return result;
     } finally {
       await accounts.close();
     }

@@ -7,7 +7,7 @@ import { CairnError } from '../../base/errors.js';
 import { systemRandom } from '../../base/random.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import type { IndexHome } from '../../store/cas/rows/index-db.js';
-import { distrustMetadata } from '../../store/gc/known-metadata.js';
+import { distrustMetadata } from '../../store/trust/known-metadata.js';
 import { type ServerConfig, serverConfig } from '../config/config.js';
 import { createLogger } from '../config/logger.js';
 import { openDataDirectory, refuseBucket } from '../open/data-directory.js';

@@ -13,7 +13,9 @@ import { levelIndexHome } from '../../store/cas/rows/level-index.js';
 import type { ServerConfig } from '../config/config.js';
 import type { Runtime } from '../config/runtime.js';
 
-export interface DataDirectoryDeps extends Runtime, Pick<LocalStoreOptions, 'onSyncFailure' | 'onFull' | 'quota'> {
+export interface DataDirectoryDeps
+  extends Runtime,
+    Pick<LocalStoreOptions, 'onSyncFailure' | 'onFull' | 'quota' | 'keepsKeyRecords'> {
   readonly config: Pick<ServerConfig, 'data' | 'durability' | 'indexMemoryBytes' | 'maintenanceIntervalMilliseconds'>;
   /** The default creates files that other users can read, as far as the umask allows. */
   readonly fs?: FileSystem | undefined;

@@ -16,14 +16,14 @@ import type { BlobUse } from '../../store/bucket/delete/blob-use.js';
 import { openBucketStore } from '../../store/bucket/open-bucket-store.js';
 import { levelIndexHome } from '../../store/cas/rows/level-index.js';
 import { openStoreFile } from '../../store/cas/store-file.js';
-import type { KnownMetadataStorage } from '../../store/gc/known-metadata.js';
 import { areBlobsOnNodes } from '../../store/replicated/placement/lost-store.js';
+import { type AccountsMark, accountsMarkObject } from '../../store/trust/accounts-mark.js';
+import { type KnownMetadataStorage, knownMetadataObject } from '../../store/trust/known-metadata.js';
 import type { BucketConfig } from '../config/config.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
 import { watchBucket } from '../health/watched-bucket.js';
 import { closingOnFailure } from './closers.js';
 import { bucketDirectory } from './data-directory.js';
-import { knownMetadataObject } from './known-metadata-object.js';
 import { refuseNestedPrefix } from './nested-prefix.js';
 import { type OpenedMetadata, openMetadata } from './open-metadata.js';
 import type { OpenStoresDeps } from './open-stores.js';
@@ -48,6 +48,7 @@ export interface OpenedBucket {
   readonly store: BucketStore;
   readonly metadata: OpenedMetadata;
   readonly knownMetadata: KnownMetadataStorage;
+  readonly accountsMark: AccountsMark;
 }
 
 /** Closing the metadata closes the store first. */
@@ -99,6 +100,7 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
       store,
       metadata: { ...metadata, close: () => closers.close() },
       knownMetadata: knownMetadataObject(objects, clock),
+      accountsMark: accountsMarkObject(objects, () => store.untilCurrent()),
     };
   });
 }

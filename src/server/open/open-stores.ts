@@ -8,13 +8,16 @@ import { limits } from '../../base/limits.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import type { Quota } from '../../base/quota.js';
 import type { Tracer } from '../../base/tracer.js';
+import { textKey } from '../../meta/keys.js';
 import { refuseWithoutBucket } from '../../store/bucket/format/store-id.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
 import type { IndexHome } from '../../store/cas/rows/index-db.js';
 import { lateIndexHome } from '../../store/cas/rows/late-index.js';
-import type { ServerConfig } from '../config/config.js';
+import { generationsPrefix } from '../../store/replicated/placement/store-generation.js';
+import { trackProgress } from '../../store/trust/metadata-progress.js';
+import { isExternalEngine, type ServerConfig } from '../config/config.js';
 import { type DataDirectoryDeps, openDataDirectory } from './data-directory.js';
-import { trackProgress } from './metadata-progress.js';
+import { refuseMissingMetadata } from './lost-accounts.js';
 import { type MetadataDeps, type OpenedMetadata, openMetadata } from './open-metadata.js';
 import { refuseUnfinishedRestore } from './unfinished-restore.js';
 
@@ -34,12 +37,16 @@ export interface OpenedStores {
 
 /** Like `openStores`, but refuses a half-restored directory and detects a rollback of the metadata. */
 export async function openServedStores(deps: OpenStoresDeps): Promise<OpenedStores> {
-  const { config, logger } = deps;
+  const { config, logger, clock } = deps;
   await refuseUnfinishedRestore(config.data);
+  await refuseMissingMetadata(config);
   const opened = await openStores(deps);
   const onFailed = (err: unknown) => logger.warn({ err }, 'recording the metadata revision failed');
   try {
-    return { ...opened, metadata: await trackProgress(deps, opened.metadata, onFailed) };
+    const { store, metadata } = opened;
+    const ownKey = isExternalEngine(config) ? textKey(generationsPrefix + config.nodeId) : undefined;
+    const { kv, stop } = await trackProgress({ data: config.data, kv: metadata.kv, clock, ownKey, onFailed });
+    return { store, metadata: { ...metadata, kv, close: () => metadata.close().finally(stop) } };
   } catch (error) {
     await opened.metadata.close().finally(() => opened.store.close());
     throw error;
@@ -66,6 +73,7 @@ async function open(deps: OpenStoresDeps, adaptIndex?: (home: IndexHome) => Inde
   const { config, logger, clock, random, quota, fs, setReadOnly } = deps;
   const store = await openDataDirectory({
     ...{ config, logger, clock, random, quota, fs, ...(adaptIndex && { adaptIndex }) },
+    keepsKeyRecords: config.meta === 'level' && quota === undefined,
     onSyncFailure: () => setReadOnly('store', 'storage'),
     onFull: (isFull) => setReadOnly('disk', isFull ? 'no_space' : undefined),
   });

@@ -18,6 +18,7 @@ import { followNodes, type NodeView } from './follow-nodes.js';
 import { refuseDuplicateNode } from './refuse-duplicate-node.js';
 
 export interface ThisNodeDeps extends Omit<NodeTokenDeps, 'nodeId' | 'clock'>, Runtime {
+  readonly hasLostRecords: boolean;
   readonly config: Pick<ServerConfig, 'data' | 'nodeId' | 'meta' | 'durability' | 'raft' | 'bucket'>;
   readonly kv: KvStore;
   readonly tracer: Tracer | undefined;
@@ -47,10 +48,11 @@ export async function openThisNode(deps: ThisNodeDeps): Promise<ThisNode> {
     }
     generation = await StoreGeneration.open({
       ...{ kv, clock, clusterId, storeId, nodeId: config.nodeId, file: generationFile(config.data) },
+      hasLostRecords: deps.hasLostRecords,
       onRolledBack: (generations) =>
         logger.warn(
           generations,
-          'the data directory is an old copy, or a clone of it has run: this node is not a replica until it is backfilled',
+          'the data directory is an old copy or has lost records, or a clone of it has run: this node is not a replica until it is backfilled',
         ),
       onFailed: (err) => logger.warn({ err }, "recording the store's generation failed; retrying"),
     });

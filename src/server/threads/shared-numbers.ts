@@ -9,8 +9,8 @@ export interface SharedNumbers {
   readonly budgetBytes: Int32Array;
   /** Bytes taken from the memory budget of RPC messages. */
   readonly messageBytes: Int32Array;
-  /** 1 once an account exists. From then on workers must authorize every request. */
-  readonly accountsExist: Int32Array;
+  /** 1 once an account exists or is required. From then on workers must authorize every request. */
+  readonly needsCredentials: Int32Array;
   /** Incremented whenever cached credentials may have become invalid: see `TokenCache`. */
   readonly credentialGeneration: Int32Array;
   /** Incremented whenever the key that signs tokens may have been rotated. */
@@ -37,7 +37,7 @@ export function newBudgetShares(): BudgetShares {
 
 export function newSharedNumbers(leases?: SharedLeases): SharedNumbers {
   return {
-    ...{ ...newBudgetShares(), accountsExist: number(), credentialGeneration: number(), keyGeneration: number() },
+    ...{ ...newBudgetShares(), needsCredentials: number(), credentialGeneration: number(), keyGeneration: number() },
     ...{ isReplicated: number(), pendingDeletes: number(), leases, holds: shareHolds() },
     lfsFilter: shareLfsFilter(),
   };

@@ -17,6 +17,7 @@ import type { Log } from '../../lib/log/log.js';
 import type { LogPosition, NewRecord, ScannedRecord } from '../../lib/log/record.js';
 import type { SegmentInfo } from '../../lib/log/segment.js';
 import { segmentHeaderAreaBytes } from '../../lib/log/segment-header.js';
+import type { LogLoss } from './log-loss.js';
 import {
   decodeBlobRecord,
   largeBlobRecord,
@@ -45,6 +46,10 @@ export interface CompactorDeps {
   readonly quota?: Quota | undefined;
   /** The minimum gain that justifies compacting a segment when space is scarce. */
   readonly gainBytesMin: number;
+  /** While a loss is pending, all segments stay: their tombstones apply to the segments that may be put back. */
+  readonly loss: Pick<LogLoss, 'pending'>;
+  /** The segments in which recovery skipped damage. They come first, so that no later start finds that loss again. */
+  readonly damagedSegments: ReadonlySet<number>;
 }
 
 export class Compactor {
@@ -77,7 +82,7 @@ export class Compactor {
    */
   async compactOne(isThorough = false): Promise<number | undefined> {
     const { log, catalog, reserve } = this.deps;
-    if (this.#stopped) return undefined;
+    if (this.#stopped || this.deps.loss.pending !== undefined) return undefined;
     const { freeBytes, allBytes } = await reserve.freeSpace();
     const segment = this.#choose(await this.isSpaceScarce(), isThorough, copiedFractionMax * allBytes);
     if (segment === undefined || this.#stopped) return undefined;
@@ -94,6 +99,8 @@ export class Compactor {
     const live = ({ id }: SegmentInfo) => usage.liveBytes(id);
     const dead = (segment: SegmentInfo) => 1 - live(segment) / segment.bytes;
     const possible = segments.filter((segment) => !this.#damaged.has(segment.id) && live(segment) <= liveBytesMax);
+    const damaged = possible.find(({ id }) => this.deps.damagedSegments.has(id));
+    if (damaged !== undefined) return damaged;
     const sealed = possible.filter(({ sealed }) => sealed);
     // When space is scarce, small gains count too, and the active segment is a candidate.
     const worthwhile =

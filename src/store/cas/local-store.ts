@@ -24,17 +24,20 @@ import { TurnBudget } from '../../base/node/turn-budget.js';
 import { refuseMoreReplicas } from '../../base/replicas-min.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import type { LogPosition, RecordPlace } from '../../lib/log/record.js';
+import { segmentFileName } from '../../lib/log/segment.js';
 import { BlobDeletions, type BlobDeletionsDeps } from './blob-deletions.js';
 import { BlobPaths } from './blob-paths.js';
 import type { ChunkSource } from './encoding/encodable-store.js';
 import type { Exemptions } from './exempt-blobs.js';
-import { type BlobLocator, isEmptyBlob, openBlob, readBlobNow } from './files/open-blob.js';
+import { type BlobLocator, isEmptyBlob, isSameRow, openBlob, readBlobNow } from './files/open-blob.js';
 import { LocalKeyRecords } from './key-records/local-key-records.js';
 import type { RecentKeyRecords } from './key-records/recent-key-records.js';
 import { LocalEncodings } from './local-encodings.js';
+import type { LogLoss } from './log-loss.js';
 import type { SharedChange, StoreShare } from './main-thread-store.js';
-import { quarantine } from './quarantine.js';
+import { liftQuarantine, quarantine } from './quarantine.js';
 import type { BlobRow, ShardBuffer } from './rows/blob-table.js';
+import type { CatalogListOptions } from './rows/catalog.js';
 import { isHidden, unlessKeyRecord } from './rows/table-slot.js';
 import { serveThreads } from './serve-threads.js';
 import { recordsFor } from './store-file.js';
@@ -50,6 +53,9 @@ export interface LocalStoreDeps extends BlobCommitsDeps, BlobDeletionsDeps {
   readonly directory: string;
   readonly logDirectory: string;
   readonly report: StoreReport;
+  readonly loss: LogLoss;
+  /** See `LocalStoreOptions`. */
+  readonly keepsKeyRecords: boolean;
   readonly recentKeyRecords: RecentKeyRecords;
   /** The store id in the file `CAIRN`. */
   readonly id: string;
@@ -222,7 +228,29 @@ export class LocalStore implements BlobStore {
   }
 
   async #quarantine(hash: BlobHash, copy: LogPosition, err: unknown): Promise<void> {
-    if (this.#closing === undefined) await this.#tracked(quarantine(this.deps, hash, copy, err));
+    if (this.#closing !== undefined) return;
+    const { catalog, log, loss, keepsKeyRecords, report } = this.deps;
+    const row = catalog.find(hash);
+    // The record was all that referenced the key's value, and no count of damaged blobs shows it.
+    if (keepsKeyRecords && row?.keyRecord && !row.damaged && isSameRow(row, copy)) {
+      const what = `a key record in log/${segmentFileName(copy.segment)} is damaged`;
+      const recording = this.#tracked(loss.record({ what, end: log.end }));
+      await recording.catch((err: unknown) => report('error', 'recording a loss failed', { err }));
+    }
+    await this.#tracked(quarantine(this.deps, hash, copy, err));
+  }
+
+  /** Describes how the log has lost records, until `acceptLoss`. */
+  get loss(): string | undefined {
+    return this.deps.loss.pending?.what;
+  }
+
+  /** Takes the log for complete again, and compacts its damaged segments. */
+  async acceptLoss(): Promise<void> {
+    if (this.loss === undefined) return;
+    this.#refuseWhenClosed();
+    await this.#tracked(this.deps.loss.accept());
+    await this.deps.keepUp(true);
   }
 
   delete(hashes: readonly BlobHash[], { collectableOnly, isHeld }: DeleteOptions = {}): Promise<boolean[]> {
@@ -260,20 +288,23 @@ export class LocalStore implements BlobStore {
     return this.deps.catalog.usage.damaged;
   }
 
-  /** The blobs that `damagedCount` counts, in order of hash. Reads the whole index. */
-  async listDamaged(options: ListOptions): Promise<Digest[]> {
+  /** The blobs that `damagedCount` counts, in order of hash. Reads the index up to `end`, or else all of it. */
+  async listDamaged(options: ListOptions & Pick<CatalogListOptions, 'end'>): Promise<Digest[]> {
     this.#refuseWhenClosed();
     return this.deps.catalog.list({ ...options, damagedOnly: true });
   }
 
-  /** Reads a whole blob and verifies its hash. Bypasses the open-file cache. */
-  verify(hash: BlobHash, onRead: OnRead): Promise<BlobCondition> {
+  /** Reads a whole blob and verifies its hash. Bypasses the open-file cache. An intact blob leaves its quarantine. */
+  async verify(hash: BlobHash, onRead: OnRead): Promise<BlobCondition> {
     const { openFiles } = this.deps;
     const apart: BlobLocator['openFiles'] = {
       find: () => undefined,
       add: (file, row, _isCurrent, damaged) => openFiles.add(file, row, false, damaged),
     };
-    return verifyBlob({ ...this.#locator, openFiles: apart }, hash, onRead);
+    const row = this.damagedCount > 0 ? this.#findBlob(hash) : undefined;
+    const condition = await verifyBlob({ ...this.#locator, openFiles: apart }, hash, onRead);
+    if (condition === 'whole' && row?.damaged) await this.#tracked(liftQuarantine(this.deps, this.#commits, hash, row));
+    return condition;
   }
 
   /** The stored size of all blobs and key records. */

@@ -18,6 +18,7 @@ import { LargeFiles } from './files/large-files.js';
 import { OpenLargeFiles } from './files/open-large-files.js';
 import { RecentKeyRecords, shareRecentKeyRecords } from './key-records/recent-key-records.js';
 import { LocalStore } from './local-store.js';
+import { LogLoss } from './log-loss.js';
 import type { SharedChange } from './main-thread-store.js';
 import { type Recovered, recover, tablePath } from './recovery.js';
 import type { IndexHome } from './rows/index-db.js';
@@ -47,6 +48,8 @@ export interface LocalStoreOptions {
   readonly onFull?: ((isFull: boolean) => void) | undefined;
   /** Limits the store's size. If undefined, only the disk does. */
   readonly quota?: Quota | undefined;
+  /** Whether a damaged key record is a loss. It is none in a cache, which may evict it, or if it has other replicas. */
+  readonly keepsKeyRecords?: boolean | undefined;
   readonly report: StoreReport;
 }
 
@@ -85,14 +88,15 @@ export async function openLocalStore(options: LocalStoreOptions): Promise<LocalS
       onSyncFailure: (error: CairnError) => syncFailure.set(error),
       onDamage: (stretch: DamagedStretch) => report('error', 'a range of the log is damaged', { ...stretch }),
     };
-    const recovered = await recover({ ...options, files, log, syncFailure, reserve });
+    const loss = await LogLoss.open(fs, directory);
+    const recovered = await recover({ ...options, files, log, syncFailure, reserve, loss });
     const release = async () => {
       await reserve.close();
       await storeFile.release();
     };
     const allow = (records: NewerRecords) => storeFile.allow(records);
     const { id } = storeFile;
-    return assemble(options, { id, files, openFiles, syncFailure, reserve, watchers, recovered, allow, release });
+    return assemble(options, { id, files, openFiles, syncFailure, reserve, loss, watchers, recovered, allow, release });
   } catch (error) {
     await storeFile.release();
     throw error;
@@ -118,6 +122,7 @@ interface Assembly {
   readonly openFiles: OpenLargeFiles;
   readonly syncFailure: SyncFailure;
   readonly reserve: DiskReserve;
+  readonly loss: LogLoss;
   readonly watchers: Listeners<[SharedChange]>;
   readonly recovered: Recovered;
   readonly allow: (records: NewerRecords) => Promise<void>;
@@ -125,8 +130,8 @@ interface Assembly {
 }
 
 function assemble(options: LocalStoreOptions, assembly: Assembly): LocalStore {
-  const { id, files, openFiles, syncFailure, reserve, watchers, recovered, allow, release } = assembly;
-  const { index, log, catalog, lagging } = recovered;
+  const { id, files, openFiles, syncFailure, reserve, loss, watchers, recovered, allow, release } = assembly;
+  const { index, log, catalog, lagging, damagedSegments } = recovered;
   const { directory, fs, durability, clock, quota, report } = options;
   const stop = async () => {
     await upkeep.stop();
@@ -175,6 +180,8 @@ function assemble(options: LocalStoreOptions, assembly: Assembly): LocalStore {
     lagging,
     syncFailure,
     reserve,
+    loss,
+    keepsKeyRecords: options.keepsKeyRecords ?? false,
     quota,
     report,
     allow,
@@ -188,7 +195,16 @@ function assemble(options: LocalStoreOptions, assembly: Assembly): LocalStore {
   });
   // Scale the threshold down for small segments, which could never reach it.
   const gainBytesMin = Math.min(limits.compactionGainBytesMin, options.segmentBytesTarget / 16);
-  const compactor = new Compactor({ log, catalog, commits: store.commits, reserve, quota, gainBytesMin });
+  const compactor = new Compactor({
+    log,
+    catalog,
+    commits: store.commits,
+    reserve,
+    quota,
+    gainBytesMin,
+    loss,
+    damagedSegments,
+  });
   const upkeep = new Upkeep({
     catalog,
     compactor,

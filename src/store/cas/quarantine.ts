@@ -1,12 +1,14 @@
-// Quarantines a damaged copy of a blob: the blob counts as missing until it is stored again, which replaces the copy.
-// Its intact blocks stay readable until then.
+// Quarantines a damaged copy of a blob: the blob counts as missing until it is stored again, which replaces the copy,
+// or a scrub finds it intact. Its intact blocks stay readable until then.
 
 import { type BlobHash, formatHash } from '../../base/digest.js';
 import type { Log } from '../../lib/log/log.js';
 import type { LogPosition } from '../../lib/log/record.js';
-import { quarantineRecord, quarantineRecordBytes } from './rows/blob-records.js';
+import { isSameRow } from './files/open-blob.js';
+import { blobRecordBytes, quarantineRecord, quarantineRecordBytes } from './rows/blob-records.js';
 import type { Catalog } from './rows/catalog.js';
 import type { StoreReport } from './store-report.js';
+import type { BlobCommits } from './writes/blob-commits.js';
 
 export interface QuarantineDeps {
   readonly log: Log;
@@ -31,5 +33,35 @@ export async function quarantine(
     );
   } catch (err) {
     report('warn', 'recording a damaged blob failed; after a restart it may be reported as present', { blob, err });
+  }
+}
+
+/**
+ * Call this when a quarantined copy has proved intact. A quarantine applies to one record, so a copy of that record ends
+ * it. Never rejects: the next scrub tries again.
+ */
+export async function liftQuarantine(
+  { log, report }: QuarantineDeps,
+  commits: Pick<BlobCommits, 'rewrite' | 'append'>,
+  hash: BlobHash,
+  copy: LogPosition,
+): Promise<void> {
+  const blob = formatHash(hash);
+  try {
+    const isLifted = await commits.rewrite(hash, {
+      appliesTo: (row) => isSameRow(row, copy),
+      async commit(row) {
+        const record = await log.openRecord(copy, blobRecordBytes(row!));
+        try {
+          const { type, version, meta, payloadBytes: end } = record;
+          await commits.append({ type, version, meta, payload: await record.read({ start: 0, end }) }, true);
+        } finally {
+          await record.close();
+        }
+      },
+    });
+    if (isLifted) report('info', 'a blob that was marked as damaged is intact', { blob });
+  } catch (err) {
+    report('warn', 'clearing the damage mark of an intact blob failed', { blob, err });
   }
 }

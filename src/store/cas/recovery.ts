@@ -1,29 +1,40 @@
 // Crash recovery: rebuilds the catalog when a store is opened. It loads the table's checkpoint or, without one, the
-// rows of the index, and replays the log from their position. The log is the source of truth: if the index is damaged
-// or ahead of the log, it is deleted and the whole log is replayed. Finally, recovery drops rows that cannot be valid:
-// those that point into segments which compaction removed while the index lost its last writes, and those of large
-// files that were acknowledged in `memory` durability and never reached the disk.
+// rows of the index, and replays the log from their position. The log is the source of truth: if the index is damaged,
+// it is deleted and the whole log is replayed.
+//
+// The index and the checkpoint also show how much log there was. If some of that is missing or damaged, recovery records
+// a loss (`log-loss.ts`) before it changes anything else. While the loss is pending, every start replays the whole log,
+// because an operator may have put its files back.
 //
 // The checkpoint may be older than the index. Records between the two positions update only the table. Later records
 // update both, starting from the index's row, so that the index's totals stay correct.
 
 import { basename, join } from 'node:path';
-import { type Digest, formatHash, hashKey } from '../../base/digest.js';
-import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
+import { type BlobHash, type Digest, formatHash, hashKey } from '../../base/digest.js';
+import { errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
 import type { DiskReserve } from '../../lib/log/disk-reserve.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
-import { Log, type LogDeps, type RecordReader } from '../../lib/log/log.js';
-import { isBefore, type LogPosition, type ScannedRecord } from '../../lib/log/record.js';
-import { parseSegmentFileName } from '../../lib/log/segment.js';
+import { Log, type LogDeps } from '../../lib/log/log.js';
+import { isBefore, isSamePosition, type LogPosition, type ScannedRecord } from '../../lib/log/record.js';
+import type { DamagedStretch } from '../../lib/log/scanner.js';
+import { parseSegmentFileName, segmentFileName } from '../../lib/log/segment.js';
 import { LaggingFiles } from './files/lagging-files.js';
-import { LargeFile } from './files/large-file.js';
 import type { LargeFileName, LargeFiles } from './files/large-files.js';
-import { isSameRow, recordAt } from './files/open-blob.js';
+import { isSameRow } from './files/open-blob.js';
+import type { LogLoss, Loss } from './log-loss.js';
+import {
+  adoptFiles,
+  findUnrecorded,
+  quarantineWithoutFile,
+  type ReconcileDeps,
+  removeOrphans,
+  settleUnsynced,
+} from './reconcile-files.js';
 import { BlobFilter } from './rows/blob-filter.js';
-import { blobRecordBytes, decodeBlobRecord, rowOf } from './rows/blob-records.js';
-import { type BlobRow, BlobTable } from './rows/blob-table.js';
+import { decodeBlobRecord, rowOf } from './rows/blob-records.js';
+import { BlobTable } from './rows/blob-table.js';
 import { Catalog } from './rows/catalog.js';
 import type { IndexDb, IndexHome } from './rows/index-db.js';
 import { MemoryRows, sharesOf } from './rows/memory-rows.js';
@@ -47,6 +58,7 @@ export interface RecoveryDeps {
   readonly log: LogDeps;
   readonly syncFailure: SyncFailure;
   readonly reserve: DiskReserve;
+  readonly loss: LogLoss;
   readonly report: StoreReport;
 }
 
@@ -55,6 +67,8 @@ export interface Recovered {
   readonly log: Log;
   readonly catalog: Catalog;
   readonly lagging: LaggingFiles;
+  /** The segments in which the replay skipped damage. */
+  readonly damagedSegments: ReadonlySet<number>;
 }
 
 /** The path of the table's checkpoint, as written while the store runs or by a clean shutdown. */
@@ -63,22 +77,55 @@ export function tablePath(directory: string, stop: 'clean' | 'none'): string {
 }
 
 export async function recover(deps: RecoveryDeps): Promise<Recovered> {
+  const { loss, report } = deps;
   const known = await loadKnown(deps);
+  const { durableTo = logStart } = known;
+  if (loss.pending !== undefined) await known.index.close();
+  else {
+    try {
+      return await replayOrRebuild(deps, known);
+    } catch (error) {
+      if (!(error instanceof LogGap)) throw error;
+      await loss.record({ what: error.message, end: later(durableTo, error.end) });
+    }
+  }
+  const { what, end } = loss.pending!;
+  report('error', 'the log has lost records; replaying all of it, and verifying the files that have none', { what });
+  const isIndexOfThisLog = (await segmentIds(deps)).includes(durableTo.segment);
+  return replay(deps, await startOver(deps, isIndexOfThisLog ? later(end, durableTo) : end));
+}
+
+/** Ends a replay that has found evidence of a loss. `end` is a position that the log had reached. */
+class LogGap extends Error {
+  constructor(
+    what: string,
+    readonly end?: LogPosition,
+  ) {
+    super(what);
+  }
+}
+
+function damageGap({ segment, start, end }: DamagedStretch): LogGap {
+  return new LogGap(`log/${segmentFileName(segment)} is damaged at byte ${start}`, { segment, offset: end });
+}
+
+function segmentGap(segment: number, present: readonly number[]): LogGap {
+  return new LogGap(`log/${segmentFileName(segment)} is ${present.includes(segment) ? 'too short' : 'missing'}`);
+}
+
+function later(one: LogPosition, other: LogPosition | undefined): LogPosition {
+  return other !== undefined && isBefore(one, other) ? other : one;
+}
+
+async function replayOrRebuild(deps: RecoveryDeps, known: Known): Promise<Recovered> {
   try {
     return await replay(deps, known);
   } catch (err) {
-    const reason = reasonsToStartOver[errorCode(err)];
-    if (known.indexedTo === undefined || reason === undefined) throw err;
-    deps.report('warn', reason, { err });
+    if (known.indexedTo === undefined || errorCode(err) !== 'corrupt') throw err;
+    deps.report('warn', 'the index is damaged; rebuilding it', { err });
   }
   return replay(deps, await startOver(deps, known.durableTo));
 }
-
-/** The log fails with `out_of_range` if the position is after its end. */
-const reasonsToStartOver: Readonly<Partial<Record<ErrorCode, string>>> = {
-  out_of_range: 'the index is ahead of the log; rebuilding it',
-  corrupt: 'the index is damaged; rebuilding it',
-};
 
 /** What is known before the log is replayed. */
 interface Known {
@@ -93,15 +140,18 @@ interface Known {
   readonly durableTo: LogPosition | undefined;
   /** Whether a clean shutdown wrote the checkpoint. With nothing to replay, there are then no orphaned files. */
   readonly clean: boolean;
+  /** The checkpoint that was discarded with the index: its position, and a missing segment in which it had rows. */
+  readonly discarded?: { readonly position: LogPosition; readonly missing: number | undefined } | undefined;
 }
 
 async function loadKnown(deps: RecoveryDeps): Promise<Known> {
   const clean = await takeCleanTable(deps);
   let index: IndexDb | undefined;
+  let indexedTo: LogPosition | undefined;
   try {
     index = await openIndex(deps);
-    const indexedTo = await index.position();
-    if (indexedTo !== undefined) {
+    indexedTo = await index.position();
+    if (indexedTo !== undefined && deps.loss.pending === undefined) {
       const usage = await index.usage();
       const saved = await loadTable(deps.fs, tablePath(deps.directory, 'none'));
       if (saved !== undefined && isUsable(deps, saved, usage, indexedTo)) {
@@ -110,7 +160,15 @@ async function loadKnown(deps: RecoveryDeps): Promise<Known> {
       }
       await removeTable(deps);
       const memory = await walkIndex(deps, index, usage);
-      return { index, memory, usage, indexedTo, from: indexedTo, durableTo: indexedTo, clean: false };
+      return {
+        index,
+        memory,
+        usage,
+        indexedTo,
+        from: indexedTo,
+        durableTo: later(indexedTo, saved?.indexedTo),
+        clean: false,
+      };
     }
   } catch (error) {
     await index?.close();
@@ -124,10 +182,10 @@ async function loadKnown(deps: RecoveryDeps): Promise<Known> {
         err: error,
       },
     );
-    return startOver(deps);
+    return startOver(deps, indexedTo);
   }
   await index.close();
-  return startOver(deps);
+  return startOver(deps, indexedTo);
 }
 
 function openIndex({ index, reserve }: RecoveryDeps): Promise<IndexDb> {
@@ -202,20 +260,41 @@ async function walkIndex(
   return new MemoryRows(shares, table, filter, isComplete);
 }
 
-/** Discards the index and the checkpoint. `reached` is the index's position; by default the checkpoint supplies it. */
-async function startOver(deps: RecoveryDeps, reached?: LogPosition): Promise<Known> {
-  const durableTo = reached ?? (await loadTable(deps.fs, tablePath(deps.directory, 'none')))?.indexedTo;
+/** Discards the index and the checkpoint. `reached` is the index's position, if it is known. */
+async function startOver(deps: RecoveryDeps, reached: LogPosition | undefined): Promise<Known> {
+  const saved = await loadTable(deps.fs, tablePath(deps.directory, 'none'));
+  const durableTo = reached === undefined ? saved?.indexedTo : later(reached, saved?.indexedTo);
+  const discarded = saved && { position: saved.position, missing: await missingSegmentOf(deps, saved.table) };
   await removeTable(deps);
   await deps.index.destroy();
   const index = await openIndex(deps);
   const memory = new MemoryRows(sharesOf(deps.indexMemoryBytes), BlobTable.create(deps.random), undefined, true);
-  return { index, memory, usage: new SegmentUsage(), indexedTo: undefined, from: undefined, durableTo, clean: false };
+  return {
+    index,
+    memory,
+    usage: new SegmentUsage(),
+    indexedTo: undefined,
+    from: undefined,
+    durableTo,
+    clean: false,
+    discarded,
+  };
 }
 
-/** Closes the index on failure. */
+async function missingSegmentOf(deps: RecoveryDeps, table: BlobTable): Promise<number | undefined> {
+  const present = new Set(await segmentIds(deps));
+  for (let shard = 0; shard < shardCount; shard++) {
+    const [hash] = table.hashesInto(shard, (segment) => !present.has(segment));
+    if (hash !== undefined) return table.get(hash)!.segment;
+  }
+  return undefined;
+}
+
+/** Closes the index on failure. Throws a `LogGap` unless a loss is pending already. */
 async function replay(deps: RecoveryDeps, known: Known): Promise<Recovered> {
   const { files, syncFailure } = deps;
-  const { index, indexedTo } = known;
+  const { index, indexedTo, durableTo } = known;
+  const loss = deps.loss.pending;
   const lagging = new LaggingFiles();
   let log: Log | undefined;
   let replayed = 0;
@@ -232,7 +311,10 @@ async function replay(deps: RecoveryDeps, known: Known): Promise<Recovered> {
       },
     },
   });
-  const lastSegment = Math.max(0, ...(await segmentIds(deps)));
+  const present = await segmentIds(deps);
+  const lastSegment = Math.max(0, ...present);
+  const damagedSegments = new Set<number>();
+  const tombstones = indexedTo === undefined && lastSegment > 0 ? BlobTable.create(deps.random) : undefined;
   const inMemory = new Map<string, { digest: Digest; name: LargeFileName }>();
   let isFull = false;
   /** On a full disk, the changes stay in memory until the index can be written. */
@@ -263,6 +345,7 @@ async function replay(deps: RecoveryDeps, known: Known): Promise<Recovered> {
     const key = hashKey(hash);
     inMemory.delete(key);
     const row = blob.kind === 'tombstone' ? undefined : rowOf(blob, record.place);
+    if (row === undefined) tombstones?.set(hash, { size: 0, large: false, ...record.place });
     if (isIndexed) {
       catalog.catchUp(hash, row);
     } else {
@@ -274,8 +357,15 @@ async function replay(deps: RecoveryDeps, known: Known): Promise<Recovered> {
       inMemory.set(key, { digest: blob.digest, name: { hash, file: blob.file } });
     }
   };
+  const onDamage = (stretch: DamagedStretch) => {
+    if (log === undefined && loss === undefined) throw damageGap(stretch);
+    if (log === undefined) damagedSegments.add(stretch.segment);
+    deps.log.onDamage?.(stretch);
+  };
+  // A crash leaves the index. Without it, nothing shows that the last records were never acknowledged.
+  const onDoubtfulTail = durableTo === undefined ? onDamage : undefined;
   try {
-    log = await Log.open({ ...deps.log, durableTo: known.durableTo }, known.from, (record) => {
+    log = await Log.open({ ...deps.log, durableTo, onDamage, onDoubtfulTail }, known.from, (record) => {
       const { segment, offset } = record.place;
       // The index must not advance past unverified large files or into the last segment: after another crash, recovery
       // would skip them.
@@ -284,18 +374,25 @@ async function replay(deps: RecoveryDeps, known: Known): Promise<Recovered> {
       appliedTo = { segment, offset };
       return keepUp().then(() => take(record));
     });
-    if (indexedTo !== undefined && isBefore(log.end, indexedTo)) {
-      throw new CairnError('out_of_range', 'the index is ahead of the end of the log');
+    const reconciling = {
+      ...deps,
+      log,
+      catalog,
+      hasTombstone: (hash: BlobHash) => tombstones?.get(hash) !== undefined,
+    };
+    if (loss === undefined) await refuseGaps(reconciling, known);
+    for (const { digest, name } of inMemory.values()) {
+      if (!(await settleUnsynced(reconciling, digest, name))) await dropUnsynced(deps, catalog, digest.hash);
     }
-    await dropGoneSegments(deps, catalog, log);
-    await dropLostFiles(deps, log, catalog, inMemory.values());
+    if (loss !== undefined) await salvage(reconciling, loss, damagedSegments);
     await keepUp();
-    if (!known.clean || replayed > 0) await sweepFiles(deps, log, catalog);
-    return { index, log, catalog, lagging };
+    if (loss === undefined && (!known.clean || replayed > 0)) await removeOrphans(reconciling);
+    return { index, log, catalog, lagging, damagedSegments };
   } catch (error) {
     await log?.close();
     await index.close();
-    throw error;
+    // The log reports this if it ends before the replay's start.
+    throw errorCode(error) === 'out_of_range' ? segmentGap(durableTo!.segment, present) : error;
   }
 }
 
@@ -303,75 +400,41 @@ async function segmentIds({ fs, log }: RecoveryDeps): Promise<number[]> {
   return (await fs.list(log.directory)).map(parseSegmentFileName).filter((id) => id !== undefined);
 }
 
-/** Drops rows that point into removed segments. Compaction had moved all live blobs out of those. */
-async function dropGoneSegments(deps: RecoveryDeps, catalog: Catalog, log: Log): Promise<void> {
+/** Throws a `LogGap` if the replayed log lacks something that the index, the checkpoint or `large/` knows of. */
+async function refuseGaps(deps: ReconcileDeps, { indexedTo, durableTo, discarded }: Known): Promise<void> {
+  const { log, catalog } = deps;
   const { usage } = catalog;
-  const present = new Set(log.segments().map(({ id }) => id));
-  const isGone = (segment: number) => !present.has(segment);
-  if (!usage.segmentIds().some((id) => isGone(id) && usage.blobBytes(id) > 0)) return;
-  await removeTable(deps);
-  await catalog.dropRowsInto(isGone);
+  const present = log.segments().map(({ id }) => id);
+  if (durableTo !== undefined && isBefore(log.end, durableTo)) throw segmentGap(durableTo.segment, present);
+  // Compaction moves all rows out of a segment before it removes it, and the replay has repeated those moves.
+  const isPresent = new Set(present);
+  const missing =
+    usage.segmentIds().find((id) => !isPresent.has(id) && usage.blobBytes(id) > 0) ??
+    (discarded && isSamePosition(discarded.position, log.end) ? discarded.missing : undefined);
+  if (missing !== undefined) throw segmentGap(missing, present);
+  const unrecorded = indexedTo === undefined ? await findUnrecorded(deps) : undefined;
+  if (unrecorded !== undefined) throw new LogGap(`the file of ${formatHash(unrecorded)} has no record`, log.end);
 }
 
-/** Verifies the large files that were acknowledged unsynced, and drops the blobs whose files are incomplete. */
-async function dropLostFiles(
-  deps: RecoveryDeps,
-  log: Log,
-  catalog: Catalog,
-  candidates: Iterable<{ readonly digest: Digest; readonly name: LargeFileName }>,
-): Promise<void> {
-  const { files, report } = deps;
-  for (const { digest, name } of candidates) {
-    const row = catalog.find(digest.hash)!;
-    try {
-      await readAll(files, name, digest, await log.openRecord(row, blobRecordBytes(row)));
-      await files.sync(name);
-    } catch (error) {
-      if (errorCode(error) !== 'corrupt') throw error;
-      report('warn', 'a blob stored with memory durability was lost in an unclean shutdown', {
-        blob: formatHash(digest.hash),
-      });
-      // No tombstone records the loss, so an older checkpoint must not be used again.
-      await removeTable(deps);
-      catalog.drop(digest.hash);
-    }
-  }
-}
-
-/** Closes the record. */
-async function readAll(files: LargeFiles, name: LargeFileName, digest: Digest, record: RecordReader): Promise<void> {
-  let opened: { close(): Promise<void> } = record;
-  try {
-    const file = await files.acquire(name, digest);
-    const large = new LargeFile({ digest, file, record, closeFile: () => files.release(file) });
-    opened = large;
-    for (let start = 0; start < digest.size; start += limits.readBytesMax) {
-      await large.read({ start, end: Math.min(start + limits.readBytesMax, digest.size) }, undefined);
-    }
-  } finally {
-    await opened.close();
-  }
-}
-
-/** Removes large files that no record refers to. */
-async function sweepFiles({ files, report }: RecoveryDeps, log: Log, catalog: Catalog): Promise<void> {
-  const removed = await files.sweep(async (copies) => {
-    const { hash } = copies[0]!;
-    const row = catalog.find(hash);
-    if (row === undefined || !row.large) return undefined;
-    if (copies.length === 1) return copies[0]!.file;
-    return fileOf(log, row);
+async function dropUnsynced(deps: RecoveryDeps, catalog: Catalog, hash: BlobHash): Promise<void> {
+  deps.report('warn', 'a blob stored with memory durability was lost in an unclean shutdown', {
+    blob: formatHash(hash),
   });
-  if (removed > 0) report('info', 'removed files of unfinished writes', { removed });
+  // No tombstone records this, so an older checkpoint must not be used again.
+  await removeTable(deps);
+  catalog.drop(hash);
 }
 
-/** The number of the file that a large blob's record names; `all`, to keep every copy, if the record is damaged. */
-async function fileOf(log: Log, row: BlobRow): Promise<number | 'all' | undefined> {
-  try {
-    const blob = await recordAt(log, row);
-    return blob?.kind === 'large' ? blob.file : undefined;
-  } catch (error) {
-    if (errorCode(error) === 'corrupt') return 'all';
-    throw error;
+async function salvage(deps: ReconcileDeps, { end }: Loss, damagedSegments: Set<number>): Promise<void> {
+  const { log, files } = deps;
+  const nextSegment = end.segment + limits.segmentsSkippedAfterLossCount;
+  if (log.end.segment < nextSegment) {
+    // No header will record where this segment ends, so a torn tail would look like damage.
+    damagedSegments.add(log.end.segment);
+    await log.detach(nextSegment);
   }
+  await adoptFiles(deps);
+  await quarantineWithoutFile(deps);
+  // The first start after the loss is accepted removes the remaining files.
+  files.markOrphaned();
 }

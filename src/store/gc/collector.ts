@@ -3,7 +3,7 @@
 //   - a full scan, shortly after startup, once a day and on `collectAll`, which also finds garbage left by a crash.
 //
 // GC roots are rows of the metadata. With lost or foreign metadata every collectable blob would look like garbage, so
-// each run first checks the metadata with the rollback guard.
+// each run first asks `StoreTrust`.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BackgroundTime } from '../../base/async/background-time.js';
@@ -14,7 +14,7 @@ import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, hashKey } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { MetadataRollbackGuard } from './known-metadata.js';
+import type { StoreTrust } from '../trust/store-trust.js';
 import { CallbackMarks } from './marks.js';
 import type { RetainingStore, SweepOptions } from './retaining-store.js';
 import type { Referrer } from './root.js';
@@ -32,22 +32,23 @@ export interface CollectorDeps {
   readonly retaining: Pick<RetainingStore, 'sweep'>;
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
   readonly background: BackgroundTime;
-  readonly rollbackGuard: Pick<MetadataRollbackGuard, 'trust'> & {
-    /** Like `MetadataRollbackGuard.check`. A long check awaits `pause` periodically. */
-    check(pause: () => Promise<void>): Promise<void>;
-  };
+  readonly trust: Pick<StoreTrust, 'state' | 'check' | 'acceptMetadata' | 'acceptLoss'>;
+  /** Called when an operator accepts other metadata or a loss, which outdates the marks. */
+  onAccepted(): void;
   /** Whether this server runs the periodic full scans. Of the servers that share blobs, only one does. */
   scansAll(): boolean;
-  /** True while the metadata is distrusted, which is reported elsewhere. GC fails until an operator acts. */
-  isSuspended(): boolean;
   readonly onCollected: (collected: Collected) => void;
   /** Called when a background run fails, unless the previous run failed with the same message. */
   readonly onFailed: (error: unknown) => void;
 }
 
-export interface CollectOptions {
-  /** Accept the current metadata even if the rollback guard distrusts it. */
+/** An operator's decisions, which end the distrust of `StoreTrust`. */
+interface Acceptance {
   readonly trustMetadata?: boolean | undefined;
+  readonly acceptLoss?: boolean | undefined;
+}
+
+export interface CollectOptions extends Acceptance {
   readonly signal?: AbortSignal | undefined;
   readonly onProgress?: ((collected: Collected) => void) | undefined;
 }
@@ -119,15 +120,31 @@ export class Collector {
   }
 
   /** Runs a full scan now, unthrottled. Fails with `failed_precondition` if reachability cannot be determined. */
-  async collectAll({ trustMetadata, signal, onProgress }: CollectOptions = {}): Promise<Collected> {
+  async collectAll({ signal, onProgress, ...acceptance }: CollectOptions = {}): Promise<Collected> {
+    return this.#forCaller(async () => {
+      await this.#accept(acceptance);
+      const collected = await this.#fullScan(undefined, signal, onProgress);
+      this.#failures.clear();
+      return collected;
+    });
+  }
+
+  /** Like `collectAll`, without the scan. */
+  accept(acceptance: Acceptance): Promise<void> {
+    return this.#forCaller(() => this.#accept(acceptance));
+  }
+
+  async #accept({ trustMetadata, acceptLoss }: Acceptance): Promise<void> {
+    const { trust, onAccepted } = this.deps;
+    if (trustMetadata || acceptLoss) onAccepted();
+    if (trustMetadata) await trust.acceptMetadata();
+    if (acceptLoss) await trust.acceptLoss();
+  }
+
+  async #forCaller<T>(work: () => Promise<T>): Promise<T> {
     this.#callersCount++;
     try {
-      return await this.#lock.run(async () => {
-        if (trustMetadata) await this.deps.rollbackGuard.trust();
-        const collected = await this.#fullScan(undefined, signal, onProgress);
-        this.#failures.clear();
-        return collected;
-      });
+      return await this.#lock.run(work);
     } finally {
       this.#callersCount--;
     }
@@ -147,7 +164,8 @@ export class Collector {
     } catch (error) {
       if (this.#isClosed) return;
       if (!this.#failures.isRepeat(error as Error)) this.deps.onFailed(error);
-      if (this.deps.isSuspended()) return this.#failures.clear();
+      // That has a health condition of its own, and lasts until an operator acts.
+      if (this.deps.trust.state !== 'trusted') return this.#failures.clear();
       this.#failures.add(error as Error);
       // The failed work is still due, so a successful retry proves that the cause is gone.
       this.#scheduleRun(limits.gcRetryMilliseconds);
@@ -157,7 +175,7 @@ export class Collector {
   async #collectDue(): Promise<Collected> {
     if (!this.#isFullScanDue) {
       const pause = this.#pauser(limits.gcPauseMillisecondsMax);
-      await this.deps.rollbackGuard.check(() => pause(false));
+      await this.deps.trust.check(() => pause(false));
       this.#report(await this.#collectReleased(false));
     }
     return this.#isFullScanDue ? this.#fullScan(limits.gcPauseMillisecondsMax) : nothing;
@@ -210,9 +228,9 @@ export class Collector {
     signal?: AbortSignal,
     onProgress: (collected: Collected) => void = () => {},
   ): Promise<Collected> {
-    const { store, rollbackGuard, listCandidates = (options) => store.list(options) } = this.deps;
+    const { store, trust, listCandidates = (options) => store.list(options) } = this.deps;
     const pause = this.#pauser(pauseMax, signal);
-    await rollbackGuard.check(() => pause(false));
+    await trust.check(() => pause(false));
     let collected = nothing;
     let after: BlobHash | undefined;
     for (let more = true; more; ) {

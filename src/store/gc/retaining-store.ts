@@ -28,6 +28,7 @@ import { type BlobHash, hashKey } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
 import { ForwardingStore } from '../../base/forwarding-store.js';
 import type { KvStore } from '../../meta/kv.js';
+import type { StoreTrust } from '../trust/store-trust.js';
 import { DeletionEpoch, type RootWriter } from './deletion-epoch.js';
 import { ExplicitDeletes } from './explicit-deletes.js';
 import { GcBarrier } from './gc-barrier.js';
@@ -82,8 +83,8 @@ export interface RetainingStoreDeps {
   readonly shared?: (() => SharedBlobs | undefined) | undefined;
   /** Undefined if clients cannot open holds. */
   readonly holds?: Pick<Holds, 'isHeld'> | undefined;
-  /** Returns an error if the metadata may lack roots. Only forced deletes are allowed then. */
-  readonly distrust?: (() => Promise<CairnError | undefined>) | undefined;
+  /** While it refuses, only forced deletes are allowed. */
+  readonly trust: Pick<StoreTrust, 'refresh' | 'refuseDeletes'>;
   readonly onReleased?: ((referrer: Referrer) => void) | undefined;
   /** Called after a forced delete, which may have removed a referenced blob. */
   readonly onForced?: (() => void) | undefined;
@@ -91,6 +92,7 @@ export interface RetainingStoreDeps {
 
 export class RetainingStore extends ForwardingStore implements Retention {
   readonly #reachability: RetainingStoreDeps['reachability'];
+  readonly #trust: RetainingStoreDeps['trust'];
   readonly #findReferenced: RetainingStoreDeps['findReferenced'];
   readonly #findLeased: RetainingStoreDeps['findLeased'];
   readonly #onReleased: (referrer: Referrer) => void;
@@ -104,11 +106,12 @@ export class RetainingStore extends ForwardingStore implements Retention {
   #sweep: Sweep | undefined;
 
   constructor(deps: RetainingStoreDeps) {
-    const { store, reachability, clock, kv, holds, distrust, shared = () => undefined, onReleased = () => {} } = deps;
+    const { store, reachability, clock, kv, holds, trust, shared = () => undefined, onReleased = () => {} } = deps;
     super(store);
     this.#epoch = new DeletionEpoch(kv);
     this.#barrier = new GcBarrier(this.#epoch, (vetoed) => this.release(referrerOf(vetoed)));
     this.#shared = shared;
+    this.#trust = trust;
     this.#isHeldByClient = holds && ((collectable) => holds.isHeld(collectable));
     this.#onReleased = onReleased;
     this.#onForced = deps.onForced;
@@ -116,8 +119,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
     this.#findReferenced = deps.findReferenced;
     this.#findLeased = deps.findLeased;
     const find: Reachability['find'] = async (blobs) => {
-      const refusal = blobs.length > 0 ? await distrust?.() : undefined;
-      if (refusal !== undefined) throw refusal;
+      if (blobs.length > 0) await trust.refresh('deletion').then(() => trust.refuseDeletes());
       return reachability.find(blobs);
     };
     this.#deletions = new ExplicitDeletes({
@@ -208,6 +210,8 @@ export class RetainingStore extends ForwardingStore implements Retention {
         const left = await this.#findUnreachable(unreachable, evicts);
         // Replication may have begun since the first check, and remote clients may rely on the blobs. Retry later.
         if (this.#shared() !== undefined) return;
+        // The query itself may have found a key record damaged.
+        this.#trust.refuseDeletes();
         const existed = await remove(left);
         deleted = left.filter((_, index) => existed[index]);
       } finally {
@@ -236,6 +240,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
   ): Promise<BlobHash[]> {
     const unreachable = await this.#deletions.runExclusive(() => this.#findCandidates(blobs, evicts, pause));
     if (unreachable.length === 0) return [];
+    this.#trust.refuseDeletes();
     const prepared = await shared.prepare(unreachable, cause);
     const check = (some: readonly BlobHash[]) =>
       this.#deletions.runExclusive(() => this.#findUnreachable(some, evicts));

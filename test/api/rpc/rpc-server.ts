@@ -57,7 +57,7 @@ export function testDeps({
     outboards: new Outboards(store),
     logger: { error: (fields) => void errors.push(fields), warn: () => {} },
     clock: systemClock,
-    admit: admission({ authorizer, tokens, tokenHolders, transportTokens }),
+    admit: admission({ awaitsFirstAccount: () => false, authorizer, tokens, tokenHolders, transportTokens }),
     tokens,
     tokenHolders,
     serving: new ServingState(),

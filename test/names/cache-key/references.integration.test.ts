@@ -16,6 +16,7 @@ import { dropStaleLocally, StaleKeyRecords } from '../../../src/names/cache-key/
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
 import { openStoreIn } from '../../support/local-store.js';
 import { ManualClock } from '../../support/manual-clock.js';
+import { trusted } from '../../support/trusted.js';
 
 let directory: string;
 let store: LocalStore;
@@ -173,7 +174,7 @@ it('drops stale key records after many deletions', async () => {
   });
   await stale.scan();
   const before = store.keyRecords.count;
-  stale.start();
+  stale.start(trusted);
   await store.delete(all.slice(5).map((bytes) => digestBlob(bytes).hash));
   clock.advance(limits.staleKeyRecordsPauseMilliseconds);
   await expect.poll(() => store.keyRecords.count).toBe(before - 15);

@@ -7,6 +7,7 @@ import { encodeTarget } from '../../../src/names/cache-key/target.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { MemoryKeyRecords } from '../../support/memory-key-records.js';
 import { seededRandom } from '../../support/random.js';
+import { trusted } from '../../support/trusted.js';
 
 const random = seededRandom(1);
 const randomHash = () => toHash(random.bytes(32));
@@ -33,7 +34,7 @@ it('scans all key records after a start, and keeps tombstones for a while', asyn
     },
     onFailed: (error) => rounds.push(String(error)),
   });
-  stale.start();
+  stale.start(trusted);
   clock.advance(limits.staleKeyRecordsPauseMilliseconds);
   await expect.poll(() => rounds).toEqual(['name']);
   clock.advance(limits.deletedKeyMilliseconds);

@@ -17,14 +17,18 @@ function openCollector() {
   const state = { code: undefined as ErrorCode | undefined, isSuspended: false, loggedCount: 0 };
   const collector = new Collector({
     ...{ clock, background: new BackgroundTime(clock), store: new MemoryStore(), retaining: { sweep: async () => [] } },
-    rollbackGuard: {
-      async trust() {},
+    trust: {
+      get state() {
+        return state.isSuspended ? 'metadata-distrusted' : 'trusted';
+      },
+      async acceptMetadata() {},
+      async acceptLoss() {},
       async check() {
         if (state.code !== undefined) throw new CairnError(state.code, 'the cause');
       },
     },
     scansAll: () => true,
-    isSuspended: () => state.isSuspended,
+    onAccepted() {},
     onCollected() {},
     onFailed: () => state.loggedCount++,
   });

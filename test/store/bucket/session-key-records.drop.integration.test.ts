@@ -16,6 +16,7 @@ import type { BucketStore } from '../../../src/store/bucket/bucket-store.js';
 import { sessionKey } from '../../../src/store/bucket/format/commit-log-rows.js';
 import { type BucketNodes, withTurningNodes } from '../../support/bucket-nodes.js';
 import { MemoryObjectStore } from '../../support/memory-object-store.js';
+import { trusted } from '../../support/trusted.js';
 
 const digestOf = (text: string) => digestBlob(Buffer.from(text));
 const aliasOf = (text: string) => ({ key: digestOf(`key of ${text}`).hash, bytes: encodeAlias(digestOf(text)) });
@@ -53,7 +54,7 @@ it('drops the keys of deleted blobs in the background, for all nodes and through
       await sleep(clock, 1.5 * limits.staleKeyRecordsPauseMilliseconds);
       return stores.map(({ keyRecords }) => keyRecords.count);
     };
-    for (const cleaner of cleaners) cleaner.start();
+    for (const cleaner of cleaners) cleaner.start(trusted);
     expect(await countsAfterScan()).toEqual([3, 3]);
     await stores.find((store) => !store.dropsKeyRecords)!.delete([digestOf('deleted').hash]);
     expect(await countsAfterScan()).toEqual([2, 2]);

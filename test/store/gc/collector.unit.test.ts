@@ -304,7 +304,7 @@ it('distrusts rolled-back metadata even after its revision has caught up', async
   const { files, collector, plain, storage } = await openRetained();
   await collector.collectAll();
   const { id, revision } = (await storage.read())!;
-  await storage.write({ id, revision: revision + 1 });
+  await storage.write({ id, revision: Number(revision) + 1 });
   const refused = () => expect(collector.collectAll()).rejects.toThrow('is older than the last one used');
   await refused();
   const { fileId } = await files.upload('film', first);

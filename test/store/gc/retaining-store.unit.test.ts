@@ -17,6 +17,7 @@ import { MemoryStore } from '../../support/memory-store.js';
 import { seededRandom } from '../../support/random.js';
 import { openMemoryKv, openRetained } from '../../support/retained.js';
 import { file, sorted } from '../../support/trees.js';
+import { trusted } from '../../support/trusted.js';
 
 const bytes = seededRandom(5).bytes(20_000);
 const hashOf = (content: string) => digestBlob(Buffer.from(content)).hash;
@@ -164,6 +165,7 @@ it('checks reachability again behind the barrier', async () => {
   const root: Root = { mark: async () => true, describe: async () => 'the root' };
   const roots = new Map<string, Root>();
   const store: RetainingStore = new RetainingStore({
+    trust: trusted,
     store: plain,
     clock: systemClock,
     kv: await openMemoryKv(),
@@ -227,7 +229,13 @@ it('a sweep checks reachability again behind the barrier', async () => {
   // A file that references the blob is committed between the two checks.
   const looks = [[digest.hash], []];
   const reachability = { find: async () => new Map(), findUnreachable: async () => looks.shift() ?? [] };
-  const store = new RetainingStore({ store: plain, reachability, clock: new ManualClock(), kv: await openMemoryKv() });
+  const store = new RetainingStore({
+    trust: trusted,
+    store: plain,
+    reachability,
+    clock: new ManualClock(),
+    kv: await openMemoryKv(),
+  });
   expect(await store.sweep([digest.hash])).toEqual([]);
   expect(await plain.stat([digest.hash])).toEqual([{ size: bytes.length }]);
 });
@@ -245,7 +253,13 @@ it('keeps the blobs of an upload that finishes during the root scan', async () =
       return [...parts];
     },
   };
-  const store = new RetainingStore({ store: plain, reachability, clock: new ManualClock(), kv: await openMemoryKv() });
+  const store = new RetainingStore({
+    trust: trusted,
+    store: plain,
+    reachability,
+    clock: new ManualClock(),
+    kv: await openMemoryKv(),
+  });
   const release = store.hold({
     async mark(marks) {
       // The upload reaches the blob after the first check.
@@ -265,6 +279,7 @@ it("rechecks a root's blobs when another server deletes, and vetoes its deletes 
     findUnreachable: async (parts: readonly BlobHash[]) => [...parts],
   };
   const store = new RetainingStore({
+    trust: trusted,
     ...{ store: plain, reachability, clock: new ManualClock(), kv },
     onReleased(referrer) {
       void referrer.mark({ enter: () => true, add: (blob) => void release.push(formatHash(blob)) });
@@ -315,7 +330,14 @@ it('a refused delete does not affect the others in its batch', async () => {
     }),
   };
   const kv = await openMemoryKv();
-  const store = new RetainingStore({ store: plain, reachability, clock: new ManualClock(), kv, shared: () => shared });
+  const store = new RetainingStore({
+    trust: trusted,
+    store: plain,
+    reachability,
+    clock: new ManualClock(),
+    kv,
+    shared: () => shared,
+  });
   // The first request runs alone, and the others form a batch.
   const deletions = [[hashOf('absent')], [silent!], [free!, refused!], [free!]].map((hashes) => store.delete(hashes));
   const outcomes = await Promise.all(deletions.map((deletion) => deletion.catch(({ code }) => code)));
@@ -336,6 +358,7 @@ it('retries the delete of a blob that is written again, up to a limit', async ()
   });
   const shared = () => ({ preparesExplicitDeletes: true, prepare });
   const store = new RetainingStore({
+    trust: trusted,
     ...{ store: plain, reachability, clock: new ManualClock(), kv: await openMemoryKv(), shared },
   });
   expect(await store.delete([digest.hash])).toEqual([true]);
@@ -363,6 +386,7 @@ it('uses the two-phase delete if replication begins during the reachability chec
     findUnreachable: async () => [],
   };
   const store = new RetainingStore({
+    trust: trusted,
     ...{ store: plain, reachability, clock: new ManualClock(), kv: await openMemoryKv(), shared: () => shared },
   });
   expect(await store.delete([digest.hash])).toEqual([true]);
@@ -381,6 +405,7 @@ it('prepares no delete of blobs whose replicas are known to be unreachable', asy
   const prepare = () => Promise.reject(new Error('a deletion was begun'));
   const shared = () => ({ preparesExplicitDeletes: true, refusals, prepare });
   const store = new RetainingStore({
+    trust: trusted,
     ...{ store: plain, reachability, clock: new ManualClock(), kv: await openMemoryKv(), shared },
   });
   await expect(store.delete([digest.hash])).rejects.toMatchObject({ code: 'too_few_replicas' });
@@ -399,6 +424,7 @@ it('a sweep deletes nothing if replication begins during the reachability check'
     },
   };
   const store = new RetainingStore({
+    trust: trusted,
     ...{ store: plain, reachability, clock: new ManualClock(), kv: await openMemoryKv(), shared: () => shared },
   });
   expect(await store.sweep([digest.hash])).toEqual([]);
@@ -421,7 +447,13 @@ it('a lookup of a blob that is being swept waits for the outcome', async () => {
     find: async () => new Map(),
     findUnreachable: async (parts: readonly BlobHash[]) => [...parts],
   };
-  const store = new RetainingStore({ store: plain, reachability, clock: new ManualClock(), kv: await openMemoryKv() });
+  const store = new RetainingStore({
+    trust: trusted,
+    store: plain,
+    reachability,
+    clock: new ManualClock(),
+    kv: await openMemoryKv(),
+  });
   expect(await store.sweep([digest.hash])).toEqual([digest.hash]);
   await Promise.all(stats);
   expect(order).toEqual(['deleted', 'absent']);
@@ -434,7 +466,13 @@ it('a write of a blob that is being swept stores it again', async () => {
     find: async () => new Map(),
     findUnreachable: async (parts: readonly BlobHash[]) => [...parts],
   };
-  const store = new RetainingStore({ store: plain, reachability, clock: new ManualClock(), kv: await openMemoryKv() });
+  const store = new RetainingStore({
+    trust: trusted,
+    store: plain,
+    reachability,
+    clock: new ManualClock(),
+    kv: await openMemoryKv(),
+  });
   for (const write of [
     () => store.write(bytes, { expect: digest, collectable: true }),
     () => store.writeMany([{ digest, bytes }], { collectable: true }),

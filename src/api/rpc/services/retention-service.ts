@@ -57,13 +57,13 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
     },
     extendLease: (request, context) =>
       findMissing(deps, { ...request, protection: protectionOf(context) }, context.signal),
-    async *collectParts({ trustMetadata, evictUnclassified, saveSpace, forgetPaths }, { signal }) {
+    async *collectParts({ trustMetadata, acceptLoss, evictUnclassified, saveSpace, forgetPaths }, { signal }) {
       if (evictUnclassified) await deps.unclassified.allowEviction();
       let latest: Collected = { blobs: 0, bytes: 0 };
       const onProgress = (collected: Collected) => {
         latest = collected;
       };
-      const collecting = deps.collect({ trustMetadata, saveSpace, forgetPaths, signal, onProgress });
+      const collecting = deps.collect({ trustMetadata, acceptLoss, saveSpace, forgetPaths, signal, onProgress });
       const counts = ({ blobs, bytes }: Collected) => ({ blobCount: BigInt(blobs), blobBytes: BigInt(bytes) });
       for await (const done of untilDone(collecting, clock)) if (!done) yield counts(latest);
       const { space, ...collected } = await collecting;

@@ -1,6 +1,7 @@
 // Opens a backup repository, which is a dedicated data directory or a bucket.
 
 import { join } from 'node:path';
+import { accountPrefix } from '../../../api/auth/account-records.js';
 import { BackupRepository, type RepositoryStore } from '../../../backup/repository.js';
 import { systemClock } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
@@ -11,19 +12,21 @@ import { ensureClusterId } from '../../../cluster/cluster-id.js';
 import { copyLevelFiles } from '../../../lib/leveldb/level-files.js';
 import type { FileSystem } from '../../../lib/log/file-system.js';
 import { nodeFileSystem, privateFileSystem } from '../../../lib/log/node-file-system.js';
+import { currentRevision } from '../../../meta/current-revision.js';
+import { prefixRange } from '../../../meta/keys.js';
 import type { KvStore } from '../../../meta/kv.js';
 import { KvState } from '../../../meta/kv-state.js';
 import { LevelKv } from '../../../meta/level-kv.js';
 import { openLevelRowDb } from '../../../meta/level-row-db.js';
 import { openReadOnlyStore } from '../../../store/cas/fsck/read-only-store.js';
-import { MetadataRollbackGuard } from '../../../store/gc/known-metadata.js';
+import { accountsMarkFile } from '../../../store/trust/accounts-mark.js';
+import { knownMetadataFile } from '../../../store/trust/known-metadata.js';
+import { forgetReachedRevision } from '../../../store/trust/metadata-progress.js';
 import { serverConfig } from '../../config/config.js';
 import { createLogger } from '../../config/logger.js';
 import { dataKinds } from '../../data-kinds.js';
 import { closingOnFailure } from '../../open/closers.js';
 import { isReadOnly } from '../../open/data-directory.js';
-import { knownMetadataFile } from '../../open/known-metadata-file.js';
-import { forgetReachedRevision } from '../../open/metadata-progress.js';
 import { openObjects } from '../../open/open-bucket.js';
 import { openStores } from '../../open/open-stores.js';
 import { makePrivateDirectory, warnIfOpen } from '../../open/private-directory.js';
@@ -84,6 +87,8 @@ export async function openStopped(
     ...{ store, kv: metadata.kv, keyRecords: store.keyRecords },
     listDamaged: async (options) => (store.damagedCount > 0 ? store.listDamaged(options) : []),
     async compact() {
+      // A repository compacts only after it has read the references of all its snapshots.
+      await store.acceptLoss();
       // Each compaction reclaims one segment.
       for (let before = Number.POSITIVE_INFINITY; store.deadBytes() < before; await store.compact())
         before = store.deadBytes();
@@ -95,6 +100,7 @@ export async function openStopped(
 /** Marks this metadata as trusted for GC, even if the directory belonged to other metadata before. */
 export async function trustMetadata(data: string, kv: KvStore): Promise<void> {
   const id = await ensureClusterId(kv, systemRandom);
+  if ((await kv.count(prefixRange(accountPrefix))) > 0) await accountsMarkFile(data).set();
   await forgetReachedRevision(data);
-  await new MetadataRollbackGuard({ kv, id, storage: knownMetadataFile(data) }).trust();
+  await knownMetadataFile(data).write({ id, revision: await currentRevision(kv) });
 }

@@ -19,9 +19,9 @@ import { openLevelRowDb } from '../../../meta/level-row-db.js';
 import { decodeUploadRow, uploadKeys } from '../../../names/file/upload-rows.js';
 import { CallbackMarks } from '../../../store/gc/marks.js';
 import { Reachability } from '../../../store/gc/reachability.js';
+import { knownMetadataFile } from '../../../store/trust/known-metadata.js';
+import { readReachedRevision } from '../../../store/trust/metadata-progress.js';
 import { dataKinds } from '../../data-kinds.js';
-import { knownMetadataFile } from '../../open/known-metadata-file.js';
-import { readReachedRevision } from '../../open/metadata-progress.js';
 import type { BlobsToCheck, CheckDeps } from './finding.js';
 import { withLevelView } from './level-view.js';
 
@@ -109,7 +109,9 @@ async function checkKnown({ data, report }: CheckDeps, kv: LevelKv): Promise<voi
     const isSame = known?.id === (await ensureClusterId(kv, systemRandom));
     // A member of a Raft group may have stopped before it applied all that it acknowledged.
     const reached = (await fs.list(data)).includes('raft') ? 0 : (readReachedRevision(data) ?? 0);
-    if (known === undefined || (isSame && Math.max(known.revision, reached) <= (await kv.status()).revision)) return;
+    if (known === undefined) return;
+    const { revision } = await kv.status();
+    if (isSame && known.revision !== 'distrusted' && Math.max(known.revision, reached) <= revision) return;
     const advice = 'restore a backup, or accept the current metadata with `cairn gc --trust-metadata`';
     report({ where, what: 'the metadata was rolled back or replaced', advice });
   } catch (error) {

@@ -13,20 +13,20 @@ import { checkLog, type LogFlaw } from '../../../lib/log/check-log.js';
 import { nodeFileSystem as fs } from '../../../lib/log/node-file-system.js';
 import type { LogPosition } from '../../../lib/log/record.js';
 import { type CheckedBlobs, checkBlobs, compareRow } from '../../../store/cas/fsck/check-blobs.js';
+import { LogLoss, logLossFile } from '../../../store/cas/log-loss.js';
 import { tablePath } from '../../../store/cas/recovery.js';
 import type { IndexDb } from '../../../store/cas/rows/index-db.js';
 import { levelIndexHome } from '../../../store/cas/rows/level-index.js';
 import { loadTable } from '../../../store/cas/rows/table-file.js';
 import { scrubFile } from '../../../store/cas/scrub-record.js';
 import { lockStore, readStoreId } from '../../../store/cas/store-file.js';
-import { distrustMetadata } from '../../../store/gc/known-metadata.js';
+import { distrustMetadata, knownMetadataFile } from '../../../store/trust/known-metadata.js';
+import { readReachedRevision } from '../../../store/trust/metadata-progress.js';
 import { serverConfig } from '../../config/config.js';
 import { createLogger } from '../../config/logger.js';
 import { dataKinds } from '../../data-kinds.js';
 import { isReadOnly, openDataDirectory, refuseBucket } from '../../open/data-directory.js';
-import { knownMetadataFile } from '../../open/known-metadata-file.js';
 import { readLeases } from '../../open/leases-file.js';
-import { readReachedRevision } from '../../open/metadata-progress.js';
 import { unfinishedRestoreFile } from '../../open/unfinished-restore.js';
 import { rebuildIndex } from '../rebuild.js';
 import { checkMetadata, type ReferencedDamage } from './check-metadata.js';
@@ -80,6 +80,7 @@ export async function fsck({ data, repair, cutMetadata, onFinding, progress }: F
     if (names.includes(unfinishedRestoreFile)) {
       report({ where: unfinishedRestoreFile, what: 'a restore has not finished', advice: 'run `cairn restore` again' });
     }
+    await checkLoss(deps);
     await checkSavedTables(deps, names);
     await checkScrubRecord(deps);
     await checkLeasesFile(deps, names);
@@ -93,7 +94,7 @@ export async function fsck({ data, repair, cutMetadata, onFinding, progress }: F
       await reportDamagedBlobs(deps, blobs, names);
       await checkOutboards(deps, blobs);
       usage = blobs.usage;
-      damaged = [...blobs.damaged.values()].map(({ hash }) => hash).filter((hash) => !blobs.table.get(hash)?.damaged);
+      damaged = [...blobs.damaged.values()].map(({ hash }) => hash);
     } finally {
       blobs.close();
     }
@@ -114,7 +115,7 @@ export async function fsck({ data, repair, cutMetadata, onFinding, progress }: F
   return usage;
 }
 
-/** Marks damaged blobs as missing, so that the next upload or backup of their bytes replaces them. */
+/** Marks damaged blobs as missing, so that the next upload or backup of their bytes replaces them. Clears wrong marks. */
 async function markDamaged(data: string, blobs: readonly BlobHash[]): Promise<void> {
   const machine = { clock: systemClock, random: systemRandom, logger: createLogger('silent') };
   const store = await openDataDirectory({ ...machine, config: serverConfig({ data }) });
@@ -148,6 +149,13 @@ async function checkStoreFile({ data, report }: CheckDeps): Promise<void> {
     if (errorCode(error) !== 'corrupt') throw error;
     report({ where: 'CAIRN', what: 'the file is damaged', advice: 'copy it from a backup, or from any other store' });
   }
+}
+
+async function checkLoss({ data, report }: CheckDeps): Promise<void> {
+  const { pending } = await LogLoss.open(fs, data);
+  if (pending === undefined) return;
+  const advice = 'put the files of log/ back if you have them, start the server, and run `cairn gc --accept-loss`';
+  report({ where: logLossFile, what: `the log has lost records (${pending.what})`, advice });
 }
 
 async function checkSavedTables({ data, report }: CheckDeps, names: readonly string[]): Promise<void> {

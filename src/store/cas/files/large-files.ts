@@ -191,27 +191,14 @@ export class LargeFiles {
     else await this.#remove(path);
   }
 
-  /**
-   * Removes orphaned files after an unclean shutdown, before any write. `survivor` gets all files of one hash and
-   * returns the number of the live one, if any, or `all` if that is unknown. Returns the number of files removed.
-   */
-  async sweep(survivor: (copies: readonly LargeFileName[]) => Promise<number | 'all' | undefined>): Promise<number> {
-    let removed = 0;
+  /** Lists all files for recovery, before any write. Each group has the files of one hash. */
+  async *copies(): AsyncGenerator<readonly LargeFileName[]> {
     for (const prefix of await this.#fs.list(this.#root)) {
       if (!directoryName.test(prefix)) continue;
       // The killed process may have removed files without syncing the directory. A power failure would still bring them back.
       this.#removedFrom.add(join(this.#root, prefix));
-      const byHash = groupByHash(await this.#namesIn(prefix));
-      for (const copies of byHash.values()) {
-        const kept = await survivor(copies);
-        for (const name of copies) {
-          if (kept === 'all' || name.file === kept) continue;
-          await this.removeWhenUnused(name);
-          removed++;
-        }
-      }
+      yield* groupByHash(await this.#namesIn(prefix)).values();
     }
-    return removed;
   }
 
   async #namesIn(prefix: string): Promise<LargeFileName[]> {

@@ -23,7 +23,7 @@ import {
 import type { StoreReport } from '../store-report.js';
 
 export interface ScrubberDeps {
-  readonly store: Pick<LocalStore, 'list' | 'verify' | 'damagedCount'>;
+  readonly store: Pick<LocalStore, 'list' | 'listDamaged' | 'verify' | 'damagedCount'>;
   readonly place: ScrubRecordStorage;
   readonly clock: Clock;
   readonly background: BackgroundTime;
@@ -188,6 +188,7 @@ export class Scrubber {
       unreadable: 0,
     };
     const rest = this.#throttle(signal);
+    await this.#recheckDamaged(range, rest);
     for (let isLast = false; !isLast; ) {
       this.#refuseWhenStopped(signal);
       const listed = await store.list({ after: at.after ?? hashBeforeRange(range), limit: limits.scrubListCountMax });
@@ -213,6 +214,23 @@ export class Scrubber {
       inProgress: undefined,
     });
     await this.#saveSometimes();
+  }
+
+  /** A blob may have been marked while its file, or a chunk's, was away only for a moment. */
+  async #recheckDamaged(range: number, rest: (bytes: number) => Promise<void>): Promise<void> {
+    const { store } = this.deps;
+    const [limit, end] = [limits.scrubListCountMax, hashBeforeRange(range + 1)];
+    for (let after = hashBeforeRange(range); store.damagedCount > 0; ) {
+      const digests = (await store.listDamaged({ after, limit, end })).filter(({ hash }) => hash[0] === range);
+      for (const { hash } of digests) {
+        await store.verify(hash, rest).catch((error: unknown) => {
+          if (errorCode(error) !== 'storage') throw error;
+        });
+        await rest(0);
+      }
+      if (digests.length < limit) return;
+      after = digests.at(-1)!.hash;
+    }
   }
 
   async #check({ hash, size }: Digest, unreadable: number, rest: (bytes: number) => Promise<void>): Promise<Scrubbed> {

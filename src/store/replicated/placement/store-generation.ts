@@ -37,6 +37,8 @@ export interface StoreGenerationDeps {
   readonly clusterId: string;
   readonly nodeId: string;
   readonly storeId: string;
+  /** A store whose log has lost records counts as rolled back, whatever its file says. */
+  readonly hasLostRecords: boolean;
   onRolledBack(generations: { readonly found: number; readonly expected: number }): void;
   /** Called for the first of a series of failures to increment the generation. */
   onFailed(error: unknown): void;
@@ -74,7 +76,7 @@ export class StoreGeneration {
     remembered: number,
   ) {
     this.#key = textKey(generationsPrefix + deps.nodeId);
-    this.#generation = found?.generation ?? 0;
+    this.#generation = deps.hasLostRecords ? 0 : (found?.generation ?? 0);
     this.#isReplica = found?.isReplica ?? false;
     // A higher generation means that the metadata was rolled back, and may have lost stale marks.
     this.needsComparison = found !== undefined && (!found.isClean || found.generation > remembered);

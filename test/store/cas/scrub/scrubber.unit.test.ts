@@ -37,6 +37,10 @@ class AskedStore {
     return this.digests.filter(({ hash }) => !after || Buffer.compare(hash, after) > 0).slice(0, limit);
   }
 
+  async listDamaged(): Promise<Digest[]> {
+    return [];
+  }
+
   async verify(hash: BlobHash, onRead: OnRead): Promise<BlobCondition> {
     this.read.push(hashHex(hash));
     const { size } = this.digests.find((digest) => digest.hash === hash)!;

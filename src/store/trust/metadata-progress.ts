@@ -17,13 +17,9 @@ import { limits } from '../../base/limits.js';
 import { crc32Text } from '../../base/node/crc32.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { currentRevision } from '../../meta/current-revision.js';
-import { compareKeys, textKey } from '../../meta/keys.js';
+import { compareKeys } from '../../meta/keys.js';
 import type { KvStore, Operation } from '../../meta/kv.js';
-import { distrustMetadata } from '../../store/gc/known-metadata.js';
-import { generationsPrefix } from '../../store/replicated/placement/store-generation.js';
-import type { ServerConfig } from '../config/config.js';
-import { knownMetadataFile } from './known-metadata-file.js';
-import type { OpenedMetadata } from './open-metadata.js';
+import { distrustMetadata, knownMetadataFile } from './known-metadata.js';
 
 const reachedPath = (data: string) => join(data, 'metadata-reached');
 const writtenPath = (data: string) => join(data, 'metadata-written');
@@ -55,19 +51,23 @@ export async function forgetReachedRevision(data: string): Promise<void> {
   await nodeFileSystem.remove(writtenPath(data));
 }
 
+export interface ProgressDeps {
+  readonly data: string;
+  readonly kv: KvStore;
+  readonly clock: Clock;
+  /** With an external database: the row that only this server writes. */
+  readonly ownKey: Uint8Array | undefined;
+  /** Called once if recording fails. */
+  onFailed(error: unknown): void;
+}
+
 /**
- * Suspends GC and eviction if the metadata was rolled back, and returns a wrapper that records each new revision.
- * `onFailed` is called once if recording fails.
+ * Distrusts the metadata if it was rolled back, and returns a wrapper that records each new revision. Call `stop` after
+ * the last transaction.
  */
-export async function trackProgress(
-  { config, clock }: { readonly config: Pick<ServerConfig, 'data' | 'meta' | 'nodeId'>; readonly clock: Clock },
-  metadata: OpenedMetadata,
-  onFailed: (error: unknown) => void,
-): Promise<OpenedMetadata> {
-  const { kv } = metadata;
-  const { data, meta, nodeId } = config;
-  const isExternal = meta === 'etcd' || meta === 'postgres';
-  const ownKey = textKey(generationsPrefix + nodeId);
+export async function trackProgress(deps: ProgressDeps): Promise<{ readonly kv: KvStore; stop(): void }> {
+  const { data, kv, clock, ownKey, onFailed } = deps;
+  const isExternal = ownKey !== undefined;
   const opened = await currentRevision(kv);
   const ownRow = isExternal ? await kv.get(ownKey) : undefined;
   const reached = readReachedRevision(data);
@@ -77,7 +77,7 @@ export async function trackProgress(
   const file = new ProgressFile(reachedPath(data), onFailed);
   const written = new ProgressFile(writtenPath(data), onFailed);
   file.record(opened);
-  const putsOwnRow = (operation: Operation) => operation.kind === 'put' && compareKeys(operation.key, ownKey) === 0;
+  const putsOwnRow = (operation: Operation) => operation.kind === 'put' && compareKeys(operation.key, ownKey!) === 0;
   const tracked: KvStore = {
     get: (...request) => kv.get(...request),
     range: (...request) => kv.range(...request),
@@ -95,14 +95,12 @@ export async function trackProgress(
   };
   const closing = new AbortController();
   if (isExternal) void recordPeriodically(kv, file, clock, closing.signal);
-  const close = () => {
+  const stop = () => {
     closing.abort();
-    return metadata.close().finally(() => {
-      file.close();
-      written.close();
-    });
+    file.close();
+    written.close();
   };
-  return { ...metadata, kv: tracked, close };
+  return { kv: tracked, stop };
 }
 
 /** Lets whichever server starts first after a restore notice it, even one that had no writes of its own. Never rejects. */

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { limits } from '../../../src/base/limits.js';
-import { knownMetadataObject } from '../../../src/server/open/known-metadata-object.js';
+import { knownMetadataObject } from '../../../src/store/trust/known-metadata.js';
 import { MemoryObjectStore } from '../../support/memory-object-store.js';
 
 it('stores the latest revision in a single object, and skips unnecessary writes', async () => {
@@ -10,14 +10,14 @@ it('stores the latest revision in a single object, and skips unnecessary writes'
   const place = open();
   expect(await place.read()).toBeUndefined();
   await place.write({ id: 'cairn-1', revision: 7 });
-  await place.write({ id: 'cairn-1', revision: 8 }, true);
+  await place.advance({ id: 'cairn-1', revision: 8 });
   expect(await open().read()).toEqual({ id: 'cairn-1', revision: 7 });
   now += limits.bucketRevisionMarkerMilliseconds;
-  await place.write({ id: 'cairn-1', revision: 9 }, true);
+  await place.advance({ id: 'cairn-1', revision: 9 });
   expect(await open().read()).toEqual({ id: 'cairn-1', revision: 9 });
   // One server distrusts the metadata, and another one trusts it again.
   for (const [revision, by] of [
-    [Number.MAX_SAFE_INTEGER, open()],
+    ['distrusted', open()],
     [10, place],
   ] as const) {
     await by.write({ id: 'cairn-1', revision });

@@ -5,7 +5,7 @@ import { afterAll, expect, it, vi } from 'vitest';
 import { limits } from '../../../src/base/limits.js';
 import { connect } from '../../../src/client/client.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
-import { CheckedTables } from '../../../src/server/open/checked-tables.js';
+import { CheckedTables } from '../../../src/store/trust/checked-tables.js';
 import { serveDirectory } from '../../support/full-store.js';
 import { ManualClock } from '../../support/manual-clock.js';
 

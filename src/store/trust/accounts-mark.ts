@@ -1,0 +1,63 @@
+// The mark, beside the blobs, that a store has accounts. The accounts themselves are in the metadata, and a server
+// without any admits every caller. So without the mark, losing the metadata would expose the blobs.
+//
+// Only the mark's existence matters. Only an operator's decision, recorded in the metadata, removes it.
+
+import { join } from 'node:path';
+import { nodeFileSystem as fs } from '../../lib/log/node-file-system.js';
+import type { ObjectStore } from '../../lib/object-store/object-store.js';
+import { textKey } from '../../meta/keys.js';
+import type { KvStore } from '../../meta/kv.js';
+
+export interface AccountsMark {
+  isSet(): Promise<boolean>;
+  /** Idempotent, and durable when it resolves. */
+  set(): Promise<void>;
+  clear(): Promise<void>;
+}
+
+const name = 'has-accounts';
+const removedKey = textKey('retain/accounts-removed');
+
+/** The file is empty, so that it fits on a full disk. */
+export function accountsMarkFile(directory: string): AccountsMark {
+  const isSet = async () => (await fs.list(directory)).includes(name);
+  return {
+    isSet,
+    async set() {
+      if (await isSet()) return;
+      await (await fs.create(join(directory, name))).close();
+      await fs.syncDirectory(directory);
+    },
+    clear: () => fs.remove(join(directory, name)).then(() => fs.syncDirectory(directory)),
+  };
+}
+
+/** `untilCurrent` keeps a server that runs on a copy of the metadata from changing the original's mark. */
+export function accountsMarkObject(
+  objects: Pick<ObjectStore, 'get' | 'put' | 'delete'>,
+  untilCurrent: () => Promise<void>,
+): AccountsMark {
+  const isSet = async () => (await objects.get(name)) !== undefined;
+  return {
+    isSet,
+    async set() {
+      // Some object stores do not keep empty objects.
+      if (!(await isSet())) await untilCurrent().then(() => objects.put(name, [Buffer.from('\n')]));
+    },
+    clear: () => untilCurrent().then(() => objects.delete([name])),
+  };
+}
+
+/** Records that an operator has removed the last account. The mark may be in a bucket, so the next start clears it. */
+export async function recordAccountsRemoved(kv: Pick<KvStore, 'txn'>): Promise<void> {
+  await kv.txn({ success: [{ kind: 'put', key: removedKey, value: new Uint8Array() }] });
+}
+
+/** At startup: whether the store had accounts that no operator has removed, although none exists. */
+export async function areAccountsLost(mark: AccountsMark, kv: Pick<KvStore, 'get' | 'txn'>, exist: boolean) {
+  if ((await kv.get(removedKey)) === undefined) return !exist && mark.isSet();
+  if (!exist) await mark.clear();
+  await kv.txn({ success: [{ kind: 'delete', range: { start: removedKey } }] });
+  return false;
+}

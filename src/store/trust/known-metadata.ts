@@ -1,0 +1,100 @@
+// The record, beside the blobs, of the metadata that references them: the file `metadata-known` in a data directory, or
+// an object below `known/` in a bucket, where servers with empty disks can read it.
+
+import { join } from 'node:path';
+import type { Clock } from '../../base/clock.js';
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { crc32Text } from '../../base/node/crc32.js';
+import { nodeFileSystem } from '../../lib/log/node-file-system.js';
+import { replaceFile } from '../../lib/log/replace-file.js';
+import type { ObjectStore } from '../../lib/object-store/object-store.js';
+
+export interface KnownMetadata {
+  /** The cluster id. */
+  readonly id: string;
+  /** A revision that the metadata has reached. After a rollback it would reach that again, so distrust is recorded. */
+  readonly revision: number | 'distrusted';
+}
+
+/** Calls must not overlap. */
+export interface KnownMetadataStorage {
+  /** Throws `corrupt` if the record is damaged. */
+  read(): Promise<KnownMetadata | undefined>;
+  write(known: KnownMetadata): Promise<void>;
+  /** Like `write`, for a routine update, which a backend that pays for each write may skip for a while. */
+  advance(known: KnownMetadata): Promise<void>;
+}
+
+/** For a process that finds or causes a rollback before a server runs. */
+export async function distrustMetadata(storage: KnownMetadataStorage): Promise<void> {
+  const known = await storage.read().catch(() => undefined);
+  await storage.write({ id: known?.id ?? 'lost', revision: 'distrusted' });
+}
+
+/** Distrust is stored as a revision that no metadata reaches. */
+const encodeRevision = ({ revision }: KnownMetadata) =>
+  revision === 'distrusted' ? Number.MAX_SAFE_INTEGER : revision;
+const decodeRevision = (digits: string) => (Number(digits) === Number.MAX_SAFE_INTEGER ? 'distrusted' : Number(digits));
+
+export function knownMetadataFile(directory: string): KnownMetadataStorage {
+  const path = join(directory, 'metadata-known');
+  const write = (known: KnownMetadata) => {
+    const lines = `metadata ${known.id}\nrevision ${encodeRevision(known)}\n`;
+    return replaceFile(nodeFileSystem, path, Buffer.from(`${lines}crc ${crc32Text(Buffer.from(lines))}\n`));
+  };
+  return {
+    async read() {
+      const file = await nodeFileSystem.open(path, 'read');
+      if (file === undefined) return undefined;
+      const bytes = Buffer.alloc(limits.storeFileBytesMax);
+      const text = bytes.toString('utf8', 0, await file.read(bytes, 0).finally(() => file.close()));
+      const [, lines, id, digits, checksum] =
+        /^(metadata (\S+)\nrevision (\d{1,16})\n)crc ([0-9a-f]{8})\n$/.exec(text) ?? [];
+      if (lines === undefined || checksum !== crc32Text(Buffer.from(lines))) {
+        throw new CairnError('corrupt', `${path} is damaged`);
+      }
+      return { id: id!, revision: decodeRevision(digits!) };
+    },
+    write,
+    advance: write,
+  };
+}
+
+/** Objects are immutable, so the value is in the name, `known/REVISION-ID`, and the greatest name wins. */
+export function knownMetadataObject(
+  objects: Pick<ObjectStore, 'list' | 'put' | 'delete'>,
+  clock: Pick<Clock, 'monotonic'>,
+): KnownMetadataStorage {
+  let written: { readonly known: KnownMetadata; readonly at: number } | undefined;
+  async function readNames(): Promise<string[]> {
+    const names: string[] = [];
+    for await (const { name } of objects.list('known/')) names.push(name);
+    return names;
+  }
+  async function write(known: KnownMetadata): Promise<void> {
+    const at = clock.monotonic();
+    const name = `known/${String(encodeRevision(known)).padStart(16, '0')}-${known.id}`;
+    const others = (await readNames()).filter((other) => other !== name);
+    // Some object stores do not keep empty objects.
+    await objects.put(name, [Buffer.from('\n')]);
+    if (others.length > 0) await objects.delete(others);
+    written = { known, at };
+  }
+  return {
+    async read() {
+      const name = (await readNames()).sort().at(-1);
+      if (name === undefined) return undefined;
+      const [, digits, id] = /^known\/(\d{16})-(.+)$/.exec(name) ?? [];
+      if (id === undefined)
+        throw new CairnError('corrupt', `the bucket has an object ${name} that Cairn did not write`);
+      return { id, revision: decodeRevision(digits!) };
+    },
+    write,
+    async advance(known) {
+      const follows = known.id === written?.known.id && encodeRevision(known) >= encodeRevision(written.known);
+      // Requests cost money, and a revision that is an hour old is recent enough.
+      if (!follows || clock.monotonic() - written!.at >= limits.bucketRevisionMarkerMilliseconds) await write(known);
+    },
+  };
+}
