@@ -49,6 +49,8 @@ export default defineConfig({
         execArgv: ['--max-semi-space-size=64'],
         // A process per file would load the same modules hundreds of times.
         isolate: false,
+        // Otherwise Vite transforms the compiled code again, and every import in it becomes a slow getter.
+        server: { deps: { external: [/\/dist\//] } },
       },
     })),
   },
