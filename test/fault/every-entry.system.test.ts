@@ -52,7 +52,7 @@ async function store(url: string, name: string, large: readonly Uint8Array[]): P
   const [file, item, value] = [random.bytes(2000), random.bytes(500), random.bytes(500)];
   contents.set(`/api/v1/files/${(await files.upload(name, file)).file_id}`, file);
   await (await client.namedTrees()).set(name, parseHash(await uploadTree(client, { item })));
-  contents.set(`/trees/${name}/item`, item);
+  contents.set(`/trees/@${name}/item`, item);
   await fetch(`${url}/cache/team/${name}`, { method: 'PUT', headers, body: value });
   contents.set(`/cache/team/${name}`, value);
   files.close();
