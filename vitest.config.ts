@@ -44,7 +44,7 @@ export default defineConfig({
         testTimeout: timeout,
         hookTimeout: timeout,
         // A condition that holds immediately on an idle machine may take long on a busy one.
-        expect: { poll: { timeout: 4 * minute } },
+        expect: { poll: { timeout: process.env.CI === undefined && name !== 'system' ? minute : 4 * minute } },
         // Tests allocate many short-lived objects. With the default of 16 MiB, garbage collection takes a tenth of their time.
         execArgv: ['--max-semi-space-size=64'],
         // A process per file would load the same modules hundreds of times.

@@ -1,4 +1,4 @@
-// Restores a whole snapshot into an empty store. A retry skips what an interrupted restore has copied.
+// Restores a whole snapshot into an empty store, or only its blobs into any store. A retry skips what an interrupted restore has copied.
 
 import type { BlobStore } from '../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash, toHash } from '../base/digest.js';
@@ -38,12 +38,33 @@ export interface RestoreDeps {
 
 /** Returns an error for each loss in the snapshot. Throws `failed_precondition` if the target has other data. */
 export async function restoreAll(deps: RestoreDeps): Promise<CairnError[]> {
-  const { snapshot, kinds, from, to, signal, progress } = deps;
+  const { snapshot, kinds, from, to } = deps;
   const takes = (key: Uint8Array) => !to.isRunning || kinds.isPortable(key);
   for await (const { key, value } of allRows(to.kv)) {
     if (kinds.isContent(key) && takes(key)) await refuseOther(snapshot, key, value);
   }
   await to.onBegin?.();
+  const { present, losses } = await restoreBlobs(deps);
+  // Write the metadata last, so that no client finds a name whose blobs are not yet stored.
+  const writer = new TxnWriter(to.kv);
+  for await (const { key, value } of allRows(snapshot.rows))
+    if (takes(key)) await writer.add({ kind: 'put', key, value });
+  await writer.end();
+
+  const incomplete: IncompleteRoot[] = [];
+  await findReachable({
+    store: from,
+    kv: snapshot.rows,
+    kinds,
+    present,
+    onIncomplete: (root) => void incomplete.push(root),
+  });
+  for (const root of incomplete) losses.push(await describeIncomplete(root, 'is only partly restored'));
+  return losses;
+}
+
+/** Copies the blobs and key records that the target lacks. A running server keeps its newer key records. */
+export async function restoreBlobs({ snapshot, from, to, signal, progress }: RestoreDeps) {
   const [listed, lost] = [new HashSet(), new HashSet()];
   const lostNames: string[] = [];
   const onLost = ({ hash }: Digest) => {
@@ -56,24 +77,9 @@ export async function restoreAll(deps: RestoreDeps): Promise<CairnError[]> {
   for await (const page of pagesOf(allRows(snapshot.keyRecords))) {
     await to.keyRecords.write(page.map(({ key, value }) => ({ key: toHash(key), bytes: value })));
   }
-  // Write the metadata last, so that no client finds a name whose blobs are not yet stored.
-  const writer = new TxnWriter(to.kv);
-  for await (const { key, value } of allRows(snapshot.rows))
-    if (takes(key)) await writer.add({ kind: 'put', key, value });
-  await writer.end();
-
-  const incomplete: IncompleteRoot[] = [];
   const present = { has: (hash: BlobHash) => listed.has(hash) && !lost.has(hash) };
-  await findReachable({
-    store: from,
-    kv: snapshot.rows,
-    kinds,
-    present,
-    onIncomplete: (root) => void incomplete.push(root),
-  });
   const losses = lostNames.length > 0 ? [damagedInBackup(lostNames)] : [];
-  for (const root of incomplete) losses.push(await describeIncomplete(root, 'is only partly restored'));
-  return losses;
+  return { present, losses };
 }
 
 function damagedInBackup(blobs: readonly string[]): CairnError {

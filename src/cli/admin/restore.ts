@@ -23,6 +23,7 @@ import { isRecordedAt } from './damaged-blobs.js';
 interface RestoreFlags {
   readonly data?: string;
   readonly at?: string;
+  readonly missing?: boolean;
   readonly withoutAccounts?: boolean;
 }
 
@@ -41,9 +42,17 @@ export function addRestoreCommand(program: Command): void {
     )
     .option('--data <directory>', 'restore into this data directory instead of a running server')
     .option('--at <backup>', atHelp)
+    .option('--missing', 'copy the blobs and cache keys that a running server lacks, and leave its names as they are')
     .option('--without-accounts', 'do not fail if the running server lacks accounts of the backup; it keeps its own')
     .action(
-      withContext(async (context, place: string, names: string[], { data, at, withoutAccounts }: RestoreFlags) => {
+      withContext(async (context, place: string, names: string[], flags: RestoreFlags) => {
+        const { data, at, missing, withoutAccounts } = flags;
+        if (missing && (data !== undefined || names.length > 0)) {
+          throw new CairnError(
+            'invalid_argument',
+            '--missing restores all blobs into a running server: omit --data and the names',
+          );
+        }
         if (data !== undefined && names.length > 0) {
           throw new CairnError('invalid_argument', 'single items are restored into a running server: omit --data');
         }
@@ -51,6 +60,8 @@ export function addRestoreCommand(program: Command): void {
         await withRepository(place, false, async (opened) => {
           const snapshot = await BackupSnapshot.open(opened.store, await opened.find(at));
           if (names.length > 0) await restoreNames(context, opened, snapshot, names);
+          else if (missing)
+            await intoServer(context, (to) => restoreEverything(context, opened, snapshot, to, 'blobs'));
           else if (data !== undefined)
             await intoDirectory(data, (to) => restoreEverything(context, opened, snapshot, to));
           else {
@@ -67,13 +78,14 @@ async function restoreEverything(
   { store }: BackupRepository,
   snapshot: BackupSnapshot,
   to: RestoreTarget,
+  only?: 'blobs',
 ): Promise<void> {
-  const { restoreAll } = await import('../../backup/restore-all.js');
+  const { restoreAll, restoreBlobs } = await import('../../backup/restore-all.js');
   const { dataKinds: kinds } = await import('../../server/data-kinds.js');
   const progress = startProgress('restoring');
-  const losses = await restoreAll({ snapshot, kinds, from: store, to, signal, progress }).finally(() =>
-    progress.stop(),
-  );
+  const deps = { snapshot, kinds, from: store, to, signal, progress };
+  const restoring = only ? restoreBlobs(deps).then(({ losses }) => losses) : restoreAll(deps);
+  const losses = await restoring.finally(() => progress.stop());
   for (const loss of losses) fail(loss);
 }
 

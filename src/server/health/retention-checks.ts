@@ -15,7 +15,7 @@ export function trustCheck(trust: Pick<StoreTrust, 'refresh' | 'loss' | 'metadat
       if (trust.loss !== undefined) {
         const message = `the log has lost records (${trust.loss}): blobs may be missing, and garbage collection, eviction and backup pruning are suspended`;
         const advice =
-          'put the files of log/ back and restart, or restore the missing blobs from a backup; then run `cairn gc --accept-loss` against this node';
+          'put the files of log/ back and restart, or run `cairn restore REPOSITORY --missing --at BACKUP` with a backup from before the loss (a replica is backfilled instead); then run `cairn gc --accept-loss` against this node';
         found.push({ code: 'log_lost', state: 'degraded', message, advice });
       }
       if (trust.metadataDoubt !== undefined) {

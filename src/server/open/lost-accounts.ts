@@ -10,7 +10,7 @@ export function accountsLost({ data, meta }: Pick<ServerConfig, 'data' | 'meta'>
   const addAdmin = `${commandName()} user add NAME --role admin`;
   const remedy =
     meta === 'level'
-      ? `put ${data}/meta back, restore a backup, or create a new admin with \`${addAdmin} --data ${data}\``
+      ? `check --meta, put ${data}/meta back, restore a backup, or create a new admin with \`${addAdmin} --data ${data}\``
       : `check the flags that name the metadata, restore it, or start on loopback with --require-accounts and run \`${addAdmin}\``;
   const message = `this store had accounts, but its metadata has none, so the server would admit every caller: ${remedy}`;
   return new CairnError('failed_precondition', message);
