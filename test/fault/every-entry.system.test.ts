@@ -65,7 +65,7 @@ async function unreadable(url: string): Promise<string[]> {
   const wrong: string[] = [];
   for (const [path, bytes] of contents) {
     const read = await fetch(url + path, { headers })
-      .then((response) => (response.ok ? response.arrayBuffer() : response.body?.cancel()))
+      .then(async (response) => (response.ok ? response.arrayBuffer() : response.body?.cancel()))
       .catch(() => undefined);
     if (read instanceof ArrayBuffer) expect(Buffer.from(read).equals(bytes), `wrong bytes of ${path}`).toBe(true);
     else wrong.push(path);

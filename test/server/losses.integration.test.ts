@@ -76,7 +76,7 @@ describe('a store that had accounts', () => {
 
 it('with an OIDC issuer and no account, serves only the creation of the first', () =>
   withDirectory((data) => {
-    const issuers = [{ url: silentUrl, audience: 'cairn', rules: [] }];
+    const issuers = [{ url: silentUrl, audience: 'cairn', rules: [], tokenSeconds: 60 }];
     return serving({ data, issuers, workers: 1 }, async (server) => {
       expect([await upload(server), await upload(server, 'x', { authorization: 'Bearer any' })]).toEqual([401, 401]);
       expect((await runCairn(['ls'], { server })).stderr).toContain('user add NAME --role admin');

@@ -46,7 +46,8 @@ export async function serveBatch(deps: GatewayDeps, exchange: Exchange, reposito
   let next = 0;
   const described = objects.map(({ oid, size }, index) => {
     if (errors[index] !== undefined) return { oid, size, error: errors[index] };
-    const isHere = sizes[next++] === size;
+    const found = sizes[next++];
+    const isHere = found === size || found === 'recorded';
     if (isHere && operation === 'upload') return { oid, size };
     if (!isHere && operation === 'download') return { oid, size, error: { code: 404, message: 'object not found' } };
     return { oid, size, authenticated: true, actions: { [operation]: { href: objectsUrl + oid, ...header } } };
@@ -70,14 +71,17 @@ function errorOf({ oid, size }: Batch['objects'][number], algorithm: string): Ob
   return { code: 422, message: `size must be an integer from 0 to ${limits.blobBytesMax}` };
 }
 
-/** Returns the size of each object that can be downloaded or needs no upload, and undefined for the others. */
+/**
+ * Returns the size of each object that can be downloaded or needs no upload, and undefined for the others. An object is
+ * `recorded` if the repository has it but the store does not find it. Its download then says whether it is lost.
+ */
 async function sizesOf(
   deps: GatewayDeps,
   principal: Principal,
   repository: string,
   operation: Batch['operation'],
   oids: readonly BlobHash[],
-): Promise<(number | undefined)[]> {
+): Promise<(number | 'recorded' | undefined)[]> {
   const { sha256, lfsObjects } = deps;
   // An object's row also retains a blob that was stored again as collectable.
   const stats = await forCaller(deps, principal).sha256.stat(
@@ -88,8 +92,9 @@ async function sizesOf(
   const sizeOf = async (oid: BlobHash, size: number | undefined) => {
     // A blob that another client stored may be evicted. Only an upload, which needs write permission, records the root.
     if (operation === 'upload') return size !== undefined && (await lfsObjects.has(repository, oid)) ? size : undefined;
-    if (size !== undefined || !(await lfsObjects.confirm(repository, oid))) return size;
-    return (await sha256.stat([oid], { intent: 'hold' }))[0]?.size;
+    if (size !== undefined) return size;
+    const [stat] = (await lfsObjects.confirm(repository, oid)) ? await sha256.stat([oid], { intent: 'hold' }) : [];
+    return stat?.size ?? ((await lfsObjects.has(repository, oid)) ? ('recorded' as const) : undefined);
   };
   return allDone(oids.map((oid, index) => lookups.run(() => sizeOf(oid, stats[index]?.size))));
 }

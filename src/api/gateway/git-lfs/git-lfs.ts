@@ -10,7 +10,7 @@
 
 import { Interruptible } from '../../../base/async/interruptible.js';
 import { type BlobHash, hashHex, parseHash } from '../../../base/digest.js';
-import { CairnError } from '../../../base/errors.js';
+import { CairnError, lostContent } from '../../../base/errors.js';
 import { checkedSha256 } from '../../../names/cache-key/sha256-store.js';
 import type { DataOperation } from '../../auth/grants.js';
 import { forCaller } from '../../auth/object-access.js';
@@ -87,8 +87,10 @@ async function readObject(
   const response =
     (await serve(forCaller(deps, exchange.principal))) ??
     ((await deps.lfsObjects.confirm(repository, oid)) ? await serve(deps) : undefined);
-  if (response === undefined) throw new CairnError('not_found', `there is no object sha256:${hashHex(oid)}`);
-  return response;
+  if (response !== undefined) return response;
+  const object = `object sha256:${hashHex(oid)}`;
+  if (await deps.lfsObjects.has(repository, oid)) throw lostContent(`the server has lost the ${object}: push it again`);
+  throw new CairnError('not_found', `there is no ${object}`);
 }
 
 /** Throws `digest_mismatch` if the body has a different SHA-256. */
