@@ -6,9 +6,9 @@ import { keyText, prefixRange } from '../meta/keys.js';
 import type { KeyValue } from '../meta/kv.js';
 import { blockRoots } from '../names/block/block-roots.js';
 import { blockKeys, decodeBlockVersion } from '../names/block/block-rows.js';
+import { decodeCacheKey, isCacheKey } from '../names/cache-key/cache-key.js';
 import { decodeLfsLock, lfsLockPrefix } from '../names/cache-key/lfs-locks.js';
 import { decodeLfsObject, lfsKeys, lfsPrefix, lfsRoots } from '../names/cache-key/lfs-rows.js';
-import { decodeReference, isReference } from '../names/cache-key/reference.js';
 import { decodeTarget } from '../names/cache-key/target.js';
 import { fileRoots, uploadRoots } from '../names/file/file-roots.js';
 import { decodeFileRow } from '../names/file/file-rows.js';
@@ -151,11 +151,11 @@ const key: DataKind = {
   name: 'key',
   evictable: true,
   prefixes: [],
-  referenceIn: (value) => decodeReference(value)?.blob?.hash,
+  referenceIn: (value) => decodeCacheKey(value)?.blob?.hash,
   async *list(store) {
     for await (const { value } of store.keyRecords()) {
-      const reference = decodeReference(value);
-      if (reference?.blob !== undefined) yield `${reference.namespace}/${reference.key}`;
+      const cacheKey = decodeCacheKey(value);
+      if (cacheKey?.blob !== undefined) yield `${cacheKey.namespace}/${cacheKey.key}`;
     }
   },
 };
@@ -167,13 +167,13 @@ const alias: DataKind = {
   prefixes: [],
   async *list(store) {
     for await (const record of store.keyRecords())
-      if (!isReference(record.value.length)) yield hashHex(toHash(record.key));
+      if (!isCacheKey(record.value.length)) yield hashHex(toHash(record.key));
   },
   async select(store, name) {
     const hash = hashIn(name);
     if (hash === undefined) return undefined;
     for await (const record of store.keyRecords()) {
-      if (Buffer.compare(record.key, hash) !== 0 || isReference(record.value.length)) continue;
+      if (Buffer.compare(record.key, hash) !== 0 || isCacheKey(record.value.length)) continue;
       return { keyRecords: [{ key: hash, bytes: record.value }], blobs: [decodeTarget(record.value).hash] };
     }
     return undefined;

@@ -63,7 +63,7 @@ it('keeps the value of a key that was written after the last garbage collection'
     const group = await RaftProcesses.start(directory, 3, { flags: ['--gateway', 'all'] });
     try {
       const [server] = group.urls as [string];
-      // The first collection makes every node index its references. The second must find the new key in that index.
+      // The first collection makes every node index its cache keys. The second must find the new key in that index.
       for (const value of ['first', 'second']) {
         await put(server, `/cache/team/${value}`, value);
         expect((await runCairn(['gc'], { server })).code).toBe(0);

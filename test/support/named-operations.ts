@@ -17,7 +17,7 @@ import { StreamService } from '../../src/gen/cairn/v1/stream_service_pb.js';
 import { TierService } from '../../src/gen/cairn/v1/tier_service_pb.js';
 import { TreeService } from '../../src/gen/cairn/v1/tree_service_pb.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { encodeReference, referenceKey } from '../../src/names/cache-key/reference.js';
+import { encodeCacheKey, recordKeyOf } from '../../src/names/cache-key/cache-key.js';
 import { LmofClient } from './lmof-client.js';
 import { formHeaders, formOf } from './multipart.js';
 import type { RawResponse, TeamCaller } from './teams.js';
@@ -515,7 +515,7 @@ const rows: readonly Row[] = [
       allowed(
         caller
           .rpc(TierService)
-          .readKeys({ keys: [referenceKey(turboKey(name))] })
+          .readKeys({ keys: [recordKeyOf(turboKey(name))] })
           .then(({ values }) => values[0]!.length > 0),
       ),
   ],
@@ -524,8 +524,8 @@ const rows: readonly Row[] = [
     'write',
     nothing,
     (caller, name) => {
-      const value = encodeReference({ ...turboKey(name), blob, details: {}, writtenAt: 1 });
-      return allowed(caller.rpc(TierService).writeKeys({ records: [{ key: referenceKey(turboKey(name)), value }] }));
+      const value = encodeCacheKey({ ...turboKey(name), blob, details: {}, writtenAt: 1 });
+      return allowed(caller.rpc(TierService).writeKeys({ records: [{ key: recordKeyOf(turboKey(name)), value }] }));
     },
   ],
   // git-lfs.

@@ -1,11 +1,11 @@
 // Applies the rights and the fallbacks of namespaces to cache keys.
 
 import { matchedNamespace } from '../../base/namespace.js';
-import { keyNamed, nameOfKey, type ReferenceName } from '../../names/cache-key/reference.js';
+import { type CacheKeyName, keyNamed, nameOfKey } from '../../names/cache-key/cache-key.js';
 import { allows, type DataOperation } from './grants.js';
 import { authorizeName, type Principal } from './principal.js';
 
-export function authorizeKey(principal: Principal, operation: DataOperation, key: ReferenceName): void {
+export function authorizeKey(principal: Principal, operation: DataOperation, key: CacheKeyName): void {
   authorizeName(principal, operation, nameOfKey(key));
 }
 
@@ -13,7 +13,7 @@ export function authorizeKey(principal: Principal, operation: DataOperation, key
  * Authorizes a lookup, and returns the keys to try in order: the key itself, and the same key in its namespace's fallback,
  * if the caller may read that too. The innermost fallback applies, and a fallback's own does not.
  */
-export function keysToRead(principal: Principal, key: ReferenceName): ReferenceName[] {
+export function keysToRead(principal: Principal, key: CacheKeyName): CacheKeyName[] {
   const name = nameOfKey(key);
   authorizeName(principal, 'read', name);
   let matched = '';

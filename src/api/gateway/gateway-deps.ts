@@ -1,5 +1,5 @@
 // The interface and dependencies of gateways. A gateway implements a build tool's protocol on top of blobs and
-// references.
+// cache keys.
 
 import type { NamedBlobs } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
@@ -8,10 +8,10 @@ import type { LfsAccess } from '../../base/lfs-access.js';
 import type { Random } from '../../base/random.js';
 import type { WholeBlobs } from '../../base/whole-blobs.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
+import type { CacheKeyName } from '../../names/cache-key/cache-key.js';
+import type { CacheKeyWriter } from '../../names/cache-key/cache-key-writer.js';
 import type { LfsLocks } from '../../names/cache-key/lfs-locks.js';
 import type { LfsObjects } from '../../names/cache-key/lfs-objects.js';
-import type { ReferenceName } from '../../names/cache-key/reference.js';
-import type { References } from '../../names/cache-key/references.js';
 import type { Route } from '../http/router.js';
 import type { BlobDeps } from '../rpc/blobs/blob-deps.js';
 import type { RpcService } from '../rpc/call/rpc-service.js';
@@ -25,11 +25,11 @@ export interface GatewayReading {
   /** The same blobs by SHA-256. A handler must narrow them with `forCaller`. */
   readonly sha256: NamedBlobs;
   readonly lfsAccess: LfsAccess;
-  /** Stores the references. */
+  /** Stores the cache keys. */
   readonly keyRecords: KeyRecordStore;
   countLookup(namespace: string, isHit: boolean): void;
-  /** As `References.put`, for a value that is in memory. */
-  putValue(name: ReferenceName, value: Uint8Array): Promise<void>;
+  /** As `CacheKeyWriter.put`, for a value that is in memory. */
+  putValue(name: CacheKeyName, value: Uint8Array): Promise<void>;
   /** The resumable uploads of this thread, and those of all threads. */
   readonly uploads: { readonly own: OpenUploads; readonly all: UploadHolder };
 }
@@ -49,7 +49,7 @@ export interface GatewayDeps extends GatewayReading {
   readonly wholeBlobs: WholeBlobs;
   /** The largest blob that the store can take. */
   readonly blobBytesMax: number;
-  readonly references: References;
+  readonly keyWriter: CacheKeyWriter;
   readonly lfsObjects: LfsObjects;
   readonly lfsLocks: LfsLocks;
   readonly random: Random;

@@ -1,13 +1,8 @@
-// Key-value storage for the HTTP gateways. A value is a blob, and a reference maps the build tool's cache key to it.
+// Key-value storage for the HTTP gateways. A value is a blob, and the build tool's cache key points to it.
 
 import { CairnError, errorCode, errorReason } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import {
-  type LiveReference,
-  type Reference,
-  type ReferenceName,
-  readReference,
-} from '../../names/cache-key/reference.js';
+import { type CacheKey, type CacheKeyName, type LiveCacheKey, readCacheKey } from '../../names/cache-key/cache-key.js';
 import { authorizeKey, keysToRead } from '../auth/key-access.js';
 import type { Exchange } from '../http/exchange.js';
 import { serveBlob } from '../http/read-blob.js';
@@ -16,16 +11,16 @@ import type { GatewayDeps, GatewayReading } from './gateway-deps.js';
 import { uploadedValue } from './uploaded-value.js';
 
 interface ValueView {
-  headersOf?(details: Reference['details']): ResponseHeaders;
+  headersOf?(details: CacheKey['details']): ResponseHeaders;
   /** Whether the blobs that the value refers to exist. If not, the lookup is a miss. */
-  isUsable?(reference: LiveReference): Promise<boolean>;
+  isUsable?(cacheKey: LiveCacheKey): Promise<boolean>;
 }
 
 /** Throws `invalid_argument` for a name that is empty or too long. */
-function checkedName(name: ReferenceName): ReferenceName {
+function checkedName(name: CacheKeyName): CacheKeyName {
   const { length } = name.namespace + name.key;
-  if (name.key === '' || length > limits.referenceNameCharactersMax) {
-    throw new CairnError('invalid_argument', `the key must have 1 to ${limits.referenceNameCharactersMax} characters`);
+  if (name.key === '' || length > limits.cacheKeyCharactersMax) {
+    throw new CairnError('invalid_argument', `the key must have 1 to ${limits.cacheKeyCharactersMax} characters`);
   }
   return name;
 }
@@ -34,17 +29,17 @@ function checkedName(name: ReferenceName): ReferenceName {
 export async function readValue(
   deps: Pick<GatewayDeps, 'blobs' | 'keyRecords' | 'random' | 'countLookup'>,
   exchange: Exchange,
-  name: ReferenceName,
+  name: CacheKeyName,
   { headersOf = () => ({}), isUsable = async () => true }: ValueView = {},
 ): Promise<HttpResponse> {
   const keys = keysToRead(exchange.principal, checkedName(name));
-  const serve = async (key: ReferenceName): Promise<HttpResponse> => {
-    const reference = await readReference(deps.keyRecords, key);
-    if (reference === undefined || !(await isUsable(reference))) throw new CairnError('not_found', 'key not found');
-    return serveBlob({ store: deps.blobs, random: deps.random }, exchange, reference.blob.hash, {
+  const serve = async (key: CacheKeyName): Promise<HttpResponse> => {
+    const cacheKey = await readCacheKey(deps.keyRecords, key);
+    if (cacheKey === undefined || !(await isUsable(cacheKey))) throw new CairnError('not_found', 'key not found');
+    return serveBlob({ store: deps.blobs, random: deps.random }, exchange, cacheKey.blob.hash, {
       contentType: 'application/octet-stream',
       // The key may be overwritten.
-      headers: { 'cache-control': 'no-cache', ...headersOf(reference.details) },
+      headers: { 'cache-control': 'no-cache', ...headersOf(cacheKey.details) },
       size: undefined,
     });
   };
@@ -53,8 +48,8 @@ export async function readValue(
 
 /** Tries the keys of `keysToRead` until one is a hit. A value that a tier cannot fetch in an outage is a miss. */
 export async function firstFound<T>(
-  keys: readonly ReferenceName[],
-  find: (key: ReferenceName) => Promise<T>,
+  keys: readonly CacheKeyName[],
+  find: (key: CacheKeyName) => Promise<T>,
 ): Promise<T> {
   try {
     return await find(keys[0]!);
@@ -86,14 +81,14 @@ export async function countedLookup(
 
 /** Stores the request body under the key, replacing any previous value. */
 export async function writeValue(
-  { references }: GatewayDeps,
+  { keyWriter }: GatewayDeps,
   exchange: Exchange,
-  name: ReferenceName,
-  details: Reference['details'] = {},
+  name: CacheKeyName,
+  details: CacheKey['details'] = {},
 ): Promise<void> {
   authorizeKey(exchange.principal, 'write', checkedName(name));
   const { size, pieces } = uploadedValue(exchange);
-  await references.put(name, pieces, { signal: exchange.signal, size, details });
+  await keyWriter.put(name, pieces, { signal: exchange.signal, size, details });
 }
 
 /**

@@ -4,7 +4,7 @@ import type { NamedBlobs } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
-import type { LiveReference } from '../../names/cache-key/reference.js';
+import type { LiveCacheKey } from '../../names/cache-key/cache-key.js';
 import { findAliased } from '../../names/cache-key/sha256-store.js';
 import { namedDigests } from './remote-execution/named-digests.js';
 import { readEncoded } from './remote-execution/read-message.js';
@@ -21,7 +21,7 @@ const httpResultKey = /(^|\/)ac\/[0-9a-f]{64}$/;
 /** Returns BLAKE3 hashes, some of which may not exist. A value that is malformed or damaged names nothing. */
 export async function outputsOfValue(
   { blobs, sha256, keyRecords }: OutputsDeps,
-  { namespace, key, blob }: LiveReference,
+  { namespace, key, blob }: LiveCacheKey,
 ): Promise<BlobHash[]> {
   if (!namespace.startsWith('bazel/') && !(namespace.startsWith('http/') && httpResultKey.test(key))) return [];
   try {

@@ -18,7 +18,7 @@ export const gatewayLimits = {
   /** Longest namespace that gets its own counters. Longer ones share a counter. */
   countedNamespaceCharactersMax: 256,
   /** Longest cache key, and longest namespace. */
-  referenceNameCharactersMax: 2048,
+  cacheKeyCharactersMax: 2048,
   /** Keys per Turborepo query. */
   keysRequestedCountMax: 10_000,
   /** Longest ByteStream resource name. */

@@ -66,7 +66,7 @@ export const gcLimits = {
   /** How long the tombstone of a deleted key is kept, in case a node missed the delete. */
   deletedKeyMilliseconds: 7 * 24 * hour,
   /** Cache keys and aliases tracked since the last explicit delete. Beyond this, the next delete reads them all. */
-  referencesRememberedCountMax: 100_000,
+  cacheKeysRememberedCountMax: 100_000,
   /** How often the metadata's LevelDB tables are reread to detect corruption on disk. */
   tableCheckMilliseconds: 24 * hour,
   /** Delay before rereading a LevelDB table that looks damaged, since it may still be being written. */

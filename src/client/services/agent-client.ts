@@ -127,7 +127,7 @@ export class AgentClient {
     return notes.map(({ key, content }) => ({ key: toHash(key), bytes: content }));
   }
 
-  async findReferences(blobs: readonly BlobHash[]) {
+  async findCacheKeys(blobs: readonly BlobHash[]) {
     const pending = this.#service.findReferences({ hashes: [...blobs] });
     const { references } = await orIfUnimplemented(pending, { references: [] });
     return references.map(({ hash, namespace, key }) => ({ blob: toHash(hash), namespace, key }));

@@ -4,7 +4,7 @@ import { hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecord, KeyRecordStore } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
-import { decodeReference, isLater, isReference, referenceKey } from './reference.js';
+import { decodeCacheKey, isCacheKey, isLater, recordKeyOf } from './cache-key.js';
 import { decodeTarget, isAlias } from './target.js';
 
 /** Keeps existing aliases and newer values. Throws `invalid_argument`, before any write, for a malformed record. */
@@ -16,7 +16,7 @@ export async function mergeKeyRecords(
   const known = await store.read(keyRecords.map(({ key }) => key));
   const newer = keyRecords.filter(({ bytes }, index) => {
     const other = known[index];
-    return other === undefined || (isReference(bytes.length) && isLater(bytes, other));
+    return other === undefined || (isCacheKey(bytes.length) && isLater(bytes, other));
   });
   if (newer.length > 0) await store.write(newer);
 }
@@ -29,10 +29,10 @@ export function refuseMalformed(keyRecords: readonly KeyRecord[]): void {
 function isWellFormed({ key, bytes }: KeyRecord): boolean {
   if (bytes.length > limits.keyRecordBytesMax) return false;
   try {
-    const reference = decodeReference(bytes);
-    if (reference === undefined) return isAlias(bytes) && decodeTarget(bytes).size >= 0;
-    const texts = [reference.namespace, reference.key, ...Object.values(reference.details)];
-    return texts.every((text) => typeof text === 'string') && hashesEqual(referenceKey(reference), key);
+    const cacheKey = decodeCacheKey(bytes);
+    if (cacheKey === undefined) return isAlias(bytes) && decodeTarget(bytes).size >= 0;
+    const texts = [cacheKey.namespace, cacheKey.key, ...Object.values(cacheKey.details)];
+    return texts.every((text) => typeof text === 'string') && hashesEqual(recordKeyOf(cacheKey), key);
   } catch {
     return false;
   }

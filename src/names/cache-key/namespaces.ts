@@ -10,16 +10,16 @@ import { type BlobHash, type Digest, hashHex, toDigest } from '../../base/digest
 import type { KeyRecordStore, ListedKeyRecord } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
 import { isWithin } from '../../base/namespace.js';
-import { type NamespacesUsage, NamespaceTally } from './namespace-tally.js';
 import {
   asKeyOf,
-  decodeReference,
-  encodeReference,
-  type LiveReference,
+  type CacheKeyName,
+  decodeCacheKey,
+  encodeCacheKey,
+  type LiveCacheKey,
   nameOfKey,
-  type ReferenceName,
-  referenceKey,
-} from './reference.js';
+  recordKeyOf,
+} from './cache-key.js';
+import { type NamespacesUsage, NamespaceTally } from './namespace-tally.js';
 
 export interface NamespacesDeps {
   readonly keyRecords: Pick<KeyRecordStore, 'write'> & {
@@ -29,7 +29,7 @@ export interface NamespacesDeps {
   readonly store: Pick<BlobStore, 'stat'>;
   readonly clock: Pick<Clock, 'now'>;
   /** Returns the blobs that a key's value names, such as the outputs of an action. Must not count as their use. */
-  outputsOf(reference: LiveReference): Promise<readonly BlobHash[]>;
+  outputsOf(cacheKey: LiveCacheKey): Promise<readonly BlobHash[]>;
 }
 
 export interface ScanOptions {
@@ -42,24 +42,24 @@ export class Namespaces {
   constructor(private readonly deps: NamespacesDeps) {}
 
   /** Yields the keys of a namespace whose values exist, in no useful order. A page may be empty. */
-  async *keys(namespace: string, options: ScanOptions = {}): AsyncGenerator<LiveReference[]> {
+  async *keys(namespace: string, options: ScanOptions = {}): AsyncGenerator<LiveCacheKey[]> {
     for await (const page of this.#pages(options)) {
-      const own = page.flatMap((reference) => asKeyOf(namespace, reference) ?? []);
+      const own = page.flatMap((cacheKey) => asKeyOf(namespace, cacheKey) ?? []);
       yield await this.#withValues(own);
     }
   }
 
   /** Returns the selected keys whose values exist. */
-  async find(isSelected: (key: ReferenceName) => boolean, options: ScanOptions = {}): Promise<LiveReference[]> {
-    const found: LiveReference[] = [];
+  async find(isSelected: (key: CacheKeyName) => boolean, options: ScanOptions = {}): Promise<LiveCacheKey[]> {
+    const found: LiveCacheKey[] = [];
     for await (const page of this.#pages(options)) found.push(...(await this.#withValues(page.filter(isSelected))));
     return found;
   }
 
   /** The key's value, and the existing blobs that it names, each once. */
-  async blobsOf(reference: LiveReference): Promise<Digest[]> {
-    const blobs = [reference.blob];
-    const outputs = await this.deps.outputsOf(reference);
+  async blobsOf(cacheKey: LiveCacheKey): Promise<Digest[]> {
+    const blobs = [cacheKey.blob];
+    const outputs = await this.deps.outputsOf(cacheKey);
     for (let at = 0; at < outputs.length; at += limits.lookupSliceCountMax) {
       const slice = outputs.slice(at, at + limits.lookupSliceCountMax);
       const stats = await this.deps.store.stat(slice);
@@ -72,13 +72,13 @@ export class Namespaces {
   async measure(options: ScanOptions = {}, within?: readonly string[]): Promise<NamespacesUsage> {
     const tally = new NamespaceTally();
     const reads = new Semaphore(limits.namespaceReadsCountMax);
-    const add = async (reference: LiveReference) => {
-      tally.addKey(reference.namespace);
-      for (const { hash, size } of await this.blobsOf(reference)) tally.addBlob(reference.namespace, hash, size);
+    const add = async (cacheKey: LiveCacheKey) => {
+      tally.addKey(cacheKey.namespace);
+      for (const { hash, size } of await this.blobsOf(cacheKey)) tally.addBlob(cacheKey.namespace, hash, size);
     };
     for await (const all of this.#pages(options)) {
-      const page = all.filter((reference) => isWithin(within, nameOfKey(reference)));
-      await allDone((await this.#withValues(page)).map((reference) => reads.run(() => add(reference))));
+      const page = all.filter((cacheKey) => isWithin(within, nameOfKey(cacheKey)));
+      await allDone((await this.#withValues(page)).map((cacheKey) => reads.run(() => add(cacheKey))));
     }
     return tally.read();
   }
@@ -91,16 +91,16 @@ export class Namespaces {
     let count = 0;
     for await (const page of this.#pages(options)) {
       // A key without a value is deleted too, because an upload of the same bytes would revive it.
-      const doomed = page.filter((reference) => asKeyOf(namespace, reference) !== undefined);
+      const doomed = page.filter((cacheKey) => asKeyOf(namespace, cacheKey) !== undefined);
       count += (await this.#withValues(doomed)).length;
       await this.delete(doomed);
       yield count;
     }
   }
 
-  async delete(references: readonly LiveReference[]): Promise<void> {
+  async delete(cacheKeys: readonly LiveCacheKey[]): Promise<void> {
     const { keyRecords, clock } = this.deps;
-    const tombstoneOf = ({ namespace, key, writtenAt }: LiveReference) => {
+    const tombstoneOf = ({ namespace, key, writtenAt }: LiveCacheKey) => {
       const tombstone = {
         namespace,
         key,
@@ -108,32 +108,32 @@ export class Namespaces {
         details: {},
         writtenAt: Math.max(clock.now(), writtenAt + 1),
       };
-      return { key: referenceKey(tombstone), bytes: encodeReference(tombstone) };
+      return { key: recordKeyOf(tombstone), bytes: encodeCacheKey(tombstone) };
     };
     const writes = new Semaphore(limits.namespaceReadsCountMax);
     const written: Promise<void>[] = [];
-    for (let at = 0; at < references.length; at += limits.keyRecordsInResponseCountMax) {
-      const some = references.slice(at, at + limits.keyRecordsInResponseCountMax);
+    for (let at = 0; at < cacheKeys.length; at += limits.keyRecordsInResponseCountMax) {
+      const some = cacheKeys.slice(at, at + limits.keyRecordsInResponseCountMax);
       written.push(writes.run(() => keyRecords.write(some.map(tombstoneOf))));
     }
     await allDone(written);
   }
 
-  async #withValues(references: readonly LiveReference[]): Promise<LiveReference[]> {
-    if (references.length === 0) return [];
-    const stats = await this.deps.store.stat(references.map(({ blob }) => blob.hash));
-    return references.filter((_, index) => stats[index] !== undefined);
+  async #withValues(cacheKeys: readonly LiveCacheKey[]): Promise<LiveCacheKey[]> {
+    if (cacheKeys.length === 0) return [];
+    const stats = await this.deps.store.stat(cacheKeys.map(({ blob }) => blob.hash));
+    return cacheKeys.filter((_, index) => stats[index] !== undefined);
   }
 
   /** Yields the keys of all namespaces, without the deleted ones. */
-  async *#pages({ signal, pause }: ScanOptions): AsyncGenerator<LiveReference[]> {
+  async *#pages({ signal, pause }: ScanOptions): AsyncGenerator<LiveCacheKey[]> {
     for (let after: BlobHash | undefined; ; await pause?.()) {
       throwIfCanceled(signal);
       const records = await this.deps.keyRecords.list(after, limits.namespacePageCountMax);
       if (records.length === 0) return;
       after = records.at(-1)!.key;
-      const references = records.map(({ bytes }) => bytes && decodeReference(bytes));
-      yield references.flatMap((reference) => (reference?.blob ? [{ ...reference, blob: reference.blob }] : []));
+      const cacheKeys = records.map(({ bytes }) => bytes && decodeCacheKey(bytes));
+      yield cacheKeys.flatMap((cacheKey) => (cacheKey?.blob ? [{ ...cacheKey, blob: cacheKey.blob }] : []));
     }
   }
 }

@@ -1,8 +1,8 @@
-// A reverse index from blobs to the references that point to them. A reference protects its blob from GC and from an
+// A reverse index from blobs to the cache keys that point to them. A cache key protects its blob from GC and from an
 // unforced delete, but not from cache eviction.
 //
-// The first query scans all references and keeps, per blob, the 32-bit key prefix of one of them. Later queries read
-// only the records written since. If the indexed reference was overwritten, the blob may have others, so the index is
+// The first query scans all cache keys and keeps, per blob, the 32-bit key prefix of one of them. Later queries read
+// only the records written since. If the indexed cache key was overwritten, the blob may have others, so the index is
 // rebuilt.
 
 import { type BlobHash, type Digest, hashesEqual, hashKey, hashLength, toHash } from '../../base/digest.js';
@@ -11,19 +11,19 @@ import { limits } from '../../base/limits.js';
 import { HashNumbers } from '../../store/gc/hash-set.js';
 import type { Reachability } from '../../store/gc/reachability.js';
 import type { Root } from '../../store/gc/root.js';
-import { decodeReference, isReference, type LiveReference, type ReferenceName } from './reference.js';
+import { type CacheKeyName, decodeCacheKey, isCacheKey, type LiveCacheKey } from './cache-key.js';
 
 type Needed = Pick<Reachability, 'find' | 'findUnreachable'>;
 
-/** A blob and one of the references that point to it. */
-export interface ReferencedBlob extends ReferenceName {
+/** A blob and one of the cache keys that point to it. */
+export interface ReferencedBlob extends CacheKeyName {
   readonly blob: BlobHash;
 }
 
 export class ReferencedBlobs {
   readonly #keyRecords: ListableKeyRecords;
   #marked: HashNumbers | undefined;
-  /** The keys of references written since the index was last updated, by `hashKey`. */
+  /** The record keys of the cache keys written since the index was last updated, by `hashKey`. */
   readonly #unread = new Map<string, BlobHash>();
   /** The most recent query. Queries run one at a time. */
   #last: Promise<unknown> = Promise.resolve();
@@ -34,10 +34,10 @@ export class ReferencedBlobs {
   }
 
   #keyRecordWritten({ hash, size }: Digest): void {
-    if (this.#marked === undefined || !isReference(size)) return;
+    if (this.#marked === undefined || !isCacheKey(size)) return;
     this.#unread.set(hashKey(hash), hash);
     // Too many writes without a query: drop the index, and let the next query rebuild it.
-    if (this.#unread.size > limits.referencesRememberedCountMax) this.#forget();
+    if (this.#unread.size > limits.cacheKeysRememberedCountMax) this.#forget();
   }
 
   #forget(): void {
@@ -60,22 +60,22 @@ export class ReferencedBlobs {
       for (const blob of wanted) {
         const mark = marked.get(blob);
         if (mark === undefined) continue;
-        const reference = await this.#findMarked(blob, mark);
-        if (reference === undefined) stale.push(blob);
-        else found.push(reference);
+        const cacheKey = await this.#findMarked(blob, mark);
+        if (cacheKey === undefined) stale.push(blob);
+        else found.push(cacheKey);
       }
       if (stale.length === 0) return found;
       wanted = stale;
     }
   }
 
-  /** Returns undefined if no reference with this key prefix points to the blob. */
+  /** Returns undefined if no cache key with this key prefix points to the blob. */
   async #findMarked(blob: BlobHash, mark: number): Promise<ReferencedBlob | undefined> {
     for await (const { key: recordKey, bytes } of this.#list(lastBefore(mark), 1)) {
       if (markOf(recordKey) !== mark) return undefined;
-      const reference = liveReferenceIn(bytes);
-      if (reference === undefined || !hashesEqual(reference.blob.hash, blob)) continue;
-      const { namespace, key } = reference;
+      const cacheKey = liveCacheKeyIn(bytes);
+      if (cacheKey === undefined || !hashesEqual(cacheKey.blob.hash, blob)) continue;
+      const { namespace, key } = cacheKey;
       return { blob, namespace, key };
     }
     return undefined;
@@ -119,14 +119,14 @@ export class ReferencedBlobs {
   }
 }
 
-function liveReferenceIn(bytes: Uint8Array | undefined): LiveReference | undefined {
-  const reference = bytes && decodeReference(bytes);
-  return reference?.blob && { ...reference, blob: reference.blob };
+function liveCacheKeyIn(bytes: Uint8Array | undefined): LiveCacheKey | undefined {
+  const cacheKey = bytes && decodeCacheKey(bytes);
+  return cacheKey?.blob && { ...cacheKey, blob: cacheKey.blob };
 }
 
 function addMark(marked: HashNumbers, { key, bytes }: ListedKeyRecord): void {
-  const reference = liveReferenceIn(bytes);
-  if (reference !== undefined) marked.set(reference.blob.hash, markOf(key));
+  const cacheKey = liveCacheKeyIn(bytes);
+  if (cacheKey !== undefined) marked.set(cacheKey.blob.hash, markOf(key));
 }
 
 /** The first four bytes of a key, as a number. */
@@ -142,13 +142,13 @@ function lastBefore(mark: number): BlobHash | undefined {
   return toHash(key);
 }
 
-/** Extends `find` to treat references as GC roots. */
-export function withReferences(needed: Needed, referenced: Pick<ReferencedBlobs, 'find'>): Needed {
+/** Extends `find` to treat cache keys as GC roots. */
+export function withCacheKeys(needed: Needed, referenced: Pick<ReferencedBlobs, 'find'>): Needed {
   return {
     async find(blobs) {
       const found = await referenced.find(blobs);
       return new Map([
-        ...found.map((reference) => [hashKey(reference.blob), rootOf(reference)] as const),
+        ...found.map((cacheKey) => [hashKey(cacheKey.blob), rootOf(cacheKey)] as const),
         ...(await needed.find(blobs)),
       ]);
     },

@@ -6,7 +6,7 @@ import { type BlobHash, hashKey } from '../../base/digest.js';
 import type { FoundKeyRecord, LocalKeyRecordStore } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
 import type { StoreTrust } from '../../store/trust/store-trust.js';
-import { deletedAt, timeOf } from './reference.js';
+import { deletedAt, timeOf } from './cache-key.js';
 import { decodeTarget } from './target.js';
 
 /** A scan is due when the deletions since the last one exceed this fraction of the key records. */

@@ -10,8 +10,8 @@ import type { Digest } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import { covers, type QuotaEvictions } from '../../base/namespace.js';
 import { HashSet } from '../../store/gc/hash-set.js';
+import { type LiveCacheKey, nameOfKey } from '../cache-key/cache-key.js';
 import type { Namespaces } from '../cache-key/namespaces.js';
-import { type LiveReference, nameOfKey } from '../cache-key/reference.js';
 import type { NameQuotas } from './name-quotas.js';
 import type { NamespaceCatalog } from './namespace-catalog.js';
 
@@ -60,7 +60,7 @@ export class KeyQuotas {
   readonly #evicted = new Map<string, QuotaEvictions>();
   #passing: Promise<void> | undefined;
   /** The keys written during the pass, which its scan may miss. Undefined if there were too many. */
-  #overlapping: LiveReference[] | undefined = [];
+  #overlapping: LiveCacheKey[] | undefined = [];
   #pendingCount = 0;
   #isDue = false;
   /** In monotonic time. */
@@ -70,11 +70,11 @@ export class KeyQuotas {
 
   constructor(private readonly deps: KeyQuotasDeps) {}
 
-  onWritten(reference: LiveReference): void {
-    const name = nameOfKey(reference);
+  onWritten(cacheKey: LiveCacheKey): void {
+    const name = nameOfKey(cacheKey);
     if (!this.#quotas().some(({ namespace }) => covers(namespace, name))) return;
-    if (this.#passing === undefined) this.#add(reference);
-    else if ((this.#overlapping?.push(reference) ?? 0) > limits.quotaPendingKeysCountMax) this.#overlapping = undefined;
+    if (this.#passing === undefined) this.#add(cacheKey);
+    else if ((this.#overlapping?.push(cacheKey) ?? 0) > limits.quotaPendingKeysCountMax) this.#overlapping = undefined;
     if (this.#isOld()) this.#request();
   }
 
@@ -115,13 +115,13 @@ export class KeyQuotas {
     return this.#passing === undefined && this.deps.clock.monotonic() - this.#passedAt > limits.quotaCountMilliseconds;
   }
 
-  #add(reference: LiveReference): void {
+  #add(cacheKey: LiveCacheKey): void {
     if (this.#pendingCount >= limits.quotaPendingKeysCountMax) {
       this.#request();
       return;
     }
     this.#pendingCount++;
-    const name = nameOfKey(reference);
+    const name = nameOfKey(cacheKey);
     const count = (blobs: readonly Digest[]) => {
       for (const [namespace, share] of this.#shares) {
         if (!covers(namespace, name)) continue;
@@ -130,7 +130,7 @@ export class KeyQuotas {
       }
     };
     this.deps.keys
-      .blobsOf(reference)
+      .blobsOf(cacheKey)
       .then(count, () => this.#request())
       .finally(() => this.#pendingCount--);
   }
@@ -155,7 +155,7 @@ export class KeyQuotas {
           if (this.#isDue) this.#request();
         });
         if (this.#overlapping === undefined) this.#request();
-        else if (!this.#closing.signal.aborted) for (const reference of this.#overlapping) this.#add(reference);
+        else if (!this.#closing.signal.aborted) for (const cacheKey of this.#overlapping) this.#add(cacheKey);
       });
   }
 
@@ -187,7 +187,7 @@ export class KeyQuotas {
   }
 
   /** Returns the keys if it has deleted them. A failure must not cost any namespace its reservation. */
-  async #trim(namespace: string, keys: readonly LiveReference[]): Promise<readonly LiveReference[]> {
+  async #trim(namespace: string, keys: readonly LiveCacheKey[]): Promise<readonly LiveCacheKey[]> {
     if (keys.length === 0) return [];
     try {
       this.deps.refuseWrites();
@@ -204,8 +204,8 @@ export class KeyQuotas {
   }
 
   /** Adds keys in order until one does not fit, and returns that one and the rest. */
-  async #fill(share: Share, keys: readonly LiveReference[], limit: number) {
-    const left: LiveReference[] = [];
+  async #fill(share: Share, keys: readonly LiveCacheKey[], limit: number) {
+    const left: LiveCacheKey[] = [];
     for (let at = 0; at < keys.length; at += limits.namespaceReadsCountMax) {
       this.#closing.signal.throwIfAborted();
       const some = keys.slice(at, at + limits.namespaceReadsCountMax);

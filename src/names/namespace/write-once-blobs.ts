@@ -8,8 +8,8 @@ import { HashSet } from '../../store/gc/hash-set.js';
 import { CallbackMarks } from '../../store/gc/marks.js';
 import type { Referrer, RootKind } from '../../store/gc/root.js';
 import { rootRows } from '../../store/gc/root-rows.js';
+import { nameOfKey } from '../cache-key/cache-key.js';
 import type { Namespaces } from '../cache-key/namespaces.js';
-import { nameOfKey } from '../cache-key/reference.js';
 
 export interface WriteOnceBlobsDeps {
   readonly kv: Pick<KvStore, 'range'>;

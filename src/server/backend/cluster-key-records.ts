@@ -4,7 +4,7 @@ import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { hashKey } from '../../base/digest.js';
 import type { LocalKeyRecordStore } from '../../base/key-record-store.js';
-import { isLater } from '../../names/cache-key/reference.js';
+import { isLater } from '../../names/cache-key/cache-key.js';
 import { ReferencedBlobs } from '../../names/cache-key/referenced-blobs.js';
 import type { NamingKeyRecord } from '../../names/cache-key/stale-key-records.js';
 import type { NodeKeyRecords } from '../../store/replicated/key-records/node-key-records.js';
@@ -41,7 +41,7 @@ export function clusterKeyRecordsOf(deps: ClusterKeyRecordsDeps): ClusterKeyReco
   const referenced = new ReferencedBlobs(keyRecords);
   const local = new ReplicaKeyRecords({
     ...{ keyRecords, map, clock, isLater },
-    findReferences: (hashes) => referenced.find(hashes),
+    findCacheKeys: (hashes) => referenced.find(hashes),
   });
   const nodes = new NodeStores<NodeKeyRecords>({
     of: (nodeId) => (nodeId === map.self ? local : nodeOf(nodeId)),

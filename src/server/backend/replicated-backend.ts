@@ -19,9 +19,9 @@ export function replicatedBackend(
 ): Backend {
   const base = localBackend(deps, disk);
   const { local, replicated, partitions, dropStale } = replication.clusterKeyRecords;
-  const onDisk = { find: (blobs: readonly BlobHash[]) => local.findReferences(blobs) };
+  const onDisk = { find: (blobs: readonly BlobHash[]) => local.findCacheKeys(blobs) };
   const anywhere = {
-    find: (blobs: readonly BlobHash[]) => (replication.isReplicated ? replicated : local).findReferences(blobs),
+    find: (blobs: readonly BlobHash[]) => (replication.isReplicated ? replicated : local).findCacheKeys(blobs),
   };
   return {
     ...base,

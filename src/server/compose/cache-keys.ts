@@ -14,7 +14,7 @@ import { Throttle } from '../../store/gc/throttle.js';
 import type { BackendKeyRecords } from '../backend/backend.js';
 import type { Foundation } from './foundation.js';
 
-export interface CacheKeysDeps extends Foundation, Pick<CacheKeys, 'references'> {
+export interface CacheKeysDeps extends Foundation, Pick<CacheKeys, 'keyWriter'> {
   readonly keyRecords: BackendKeyRecords;
   readonly background: BackgroundTime;
   readonly metrics: Pick<Metrics, 'lookups'>;
@@ -39,7 +39,7 @@ export function keyScanner({ config, clock, backend }: Foundation, keyRecords: B
 }
 
 export function composeCacheKeys(deps: CacheKeysDeps): CacheKeysComposition {
-  const { config, logger, clock, keyRecords, references, refuseWrites, metrics, background, scansAll } = deps;
+  const { config, logger, clock, keyRecords, keyWriter, refuseWrites, metrics, background, scansAll } = deps;
   const namespaces = keyScanner(deps, keyRecords);
   const meter = new NamespaceMeter({
     ...{ namespaces, clock },
@@ -53,7 +53,7 @@ export function composeCacheKeys(deps: CacheKeysDeps): CacheKeysComposition {
   // On a bucket, each measurement pays for a request for every action result.
   const measuresUnasked = config.gateways.length > 0 && config.bucket === undefined && config.upstream === undefined;
   return {
-    ...{ namespaces, meter, references, refuseWrites, bytesMax: config.cache?.bytesMax },
+    ...{ namespaces, meter, keyWriter, refuseWrites, bytesMax: config.cache?.bytesMax },
     lookups: () => metrics.lookups(),
     usage() {
       if (!measuresUnasked) return meter.latest;

@@ -1,4 +1,4 @@
-// Builds the gateways for build tools, and the SHA-256 index and references that they use.
+// Builds the gateways for build tools, and the SHA-256 index and cache keys that they use.
 
 import type { GatewayChunks, GatewayDeps, GatewayReading, GatewayRpcDeps } from '../../api/gateway/gateway-deps.js';
 import { enabledGateways } from '../../api/gateway/gateways.js';
@@ -16,11 +16,11 @@ import type { KeyRecordStore } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
 import { WholeBlobs } from '../../base/whole-blobs.js';
 import { defaultChunking } from '../../format/chunk/chunking.js';
+import { CacheKeyWriter, type CacheKeyWriterDeps } from '../../names/cache-key/cache-key-writer.js';
 import { LfsFilter } from '../../names/cache-key/lfs-filter.js';
 import { LfsIndex } from '../../names/cache-key/lfs-index.js';
 import { LfsLocks } from '../../names/cache-key/lfs-locks.js';
 import { LfsObjects } from '../../names/cache-key/lfs-objects.js';
-import { References, type ReferencesDeps } from '../../names/cache-key/references.js';
 import { Sha256Store, type Sha256StoreDeps } from '../../names/cache-key/sha256-store.js';
 import { storedLfsAccess } from '../../names/cache-key/stored-lfs-access.js';
 import type { KeyQuotas } from '../../names/namespace/key-quotas.js';
@@ -33,7 +33,7 @@ import type { Foundation } from './foundation.js';
 /** The capability of a node whose GC retains collectable blobs that cache keys reference. */
 export const keepsKeyValues = 'keeps-key-values';
 
-export interface GatewaysDeps extends Foundation, Pick<ReferencesDeps, 'isShared' | 'retention'> {
+export interface GatewaysDeps extends Foundation, Pick<CacheKeyWriterDeps, 'isShared' | 'retention'> {
   readonly keyRecords: KeyRecordStore;
   readonly keyQuotas: KeyQuotas | undefined;
   /** The full store stack, as clients use it. */
@@ -46,7 +46,7 @@ export interface GatewaysDeps extends Foundation, Pick<ReferencesDeps, 'isShared
 
 export interface Gateways {
   /** What the gateways read and write, for the tiers in front of this server. */
-  readonly keys: Pick<GatewayDeps, 'blobs' | 'keyRecords' | 'references' | 'lfsAccess'>;
+  readonly keys: Pick<GatewayDeps, 'blobs' | 'keyRecords' | 'keyWriter' | 'lfsAccess'>;
   /** What workers need from the main thread. */
   readonly shared: SharedGateways;
   readonly routes: readonly Route[];
@@ -82,7 +82,7 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
   const wholeBlobs = new WholeBlobs(deps.budget);
   const sharesLog = () => deps.backend.disk !== undefined && deps.backend.replication === undefined;
   const { rules } = deps.namespaces;
-  const references: References = new References({
+  const keyWriter: CacheKeyWriter = new CacheKeyWriter({
     keyRecords,
     store,
     retention,
@@ -94,8 +94,8 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     wholeBlobs,
     rules: {
       isWriteOnce: (name) => rules.isWriteOnce(name),
-      isHit: (reference) => isHit(gatewayDeps, reference),
-      onWritten: (reference) => deps.keyQuotas?.onWritten(reference),
+      isHit: (cacheKey) => isHit(gatewayDeps, cacheKey),
+      onWritten: (cacheKey) => deps.keyQuotas?.onWritten(cacheKey),
     },
   });
   const uploads = { own: openUploads(config, clock), all: new AllUploads() };
@@ -112,8 +112,8 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
   const lfsAccess = deps.backend.upstreamLfsAccess ?? storedLfsAccess({ kv, index, filter, clock, random });
   const gatewayDeps: GatewayDeps = {
     ...gatewayBlobs({ store, keyRecords, durability: config.durability }, wholeBlobs),
-    ...{ keyRecords, countLookup, references, uploads, wholeBlobs },
-    putValue: (name, value) => references.put(name, value),
+    ...{ keyRecords, countLookup, keyWriter, uploads, wholeBlobs },
+    putValue: (name, value) => keyWriter.put(name, value),
     // A tier also passes on the blobs that it cannot copy.
     blobBytesMax:
       deps.tier || config.cache === undefined

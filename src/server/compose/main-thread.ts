@@ -198,7 +198,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     });
   const cacheKeys: CacheKeysComposition | undefined =
     keyRecords &&
-    composeCacheKeys({ ...base, keyRecords, references: gateways!.keys.references, background, metrics, scansAll });
+    composeCacheKeys({ ...base, keyRecords, keyWriter: gateways!.keys.keyWriter, background, metrics, scansAll });
   const retentionCalls = { ...collectorCalls, cacheKeys };
   keyRecords?.cleaner?.start(trust);
   closers.add(() => keyRecords?.cleaner?.close());

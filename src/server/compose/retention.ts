@@ -11,7 +11,7 @@ import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { mergeKeyRecords } from '../../names/cache-key/merge-key-records.js';
-import { withReferences } from '../../names/cache-key/referenced-blobs.js';
+import { withCacheKeys } from '../../names/cache-key/referenced-blobs.js';
 import { UnclassifiedBlobs } from '../../names/cache-key/unclassified-blobs.js';
 import type { KeyQuotas } from '../../names/namespace/key-quotas.js';
 import { Pins } from '../../names/pin/pins.js';
@@ -72,7 +72,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
 
   const kinds = dataKinds.roots({ store: blobs, kv });
   const { reachability: byMetadata, keepMarks } = composeMarks(deps, kinds, trust);
-  const reachability = keyRecords === undefined ? byMetadata : withReferences(byMetadata, keyRecords.referenced);
+  const reachability = keyRecords === undefined ? byMetadata : withCacheKeys(byMetadata, keyRecords.referenced);
   const findReferenced = async (candidates: readonly BlobHash[]) =>
     ((await keyRecords?.referencedAnywhere.find(candidates)) ?? []).map(({ blob }) => blob);
 

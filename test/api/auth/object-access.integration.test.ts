@@ -18,7 +18,7 @@ import {
 import { TierService } from '../../../src/gen/cairn/v1/tier_service_pb.js';
 import { ByteStream } from '../../../src/gen/google/bytestream/bytestream_pb.js';
 import { hashBytes } from '../../../src/lib/blake3/hasher.js';
-import { referenceKey } from '../../../src/names/cache-key/reference.js';
+import { recordKeyOf } from '../../../src/names/cache-key/cache-key.js';
 import { startCuttingProxy } from '../../support/cutting-proxy.js';
 import { everything, startTeams, type TeamCaller, type Teams } from '../../support/teams.js';
 import { startTier } from '../../support/tiers.js';
@@ -182,7 +182,7 @@ describe.each([{ fastPath: false, workers: 0 }, { workers: 1 }])('with %j', (set
 
   it('does not take the storage key of a cache key for a SHA-256', async () => {
     await mobile.status('PUT /cache/mobile/key', 'value');
-    const oid = hashHex(referenceKey({ namespace: 'http/mobile', key: 'key' }));
+    const oid = hashHex(recordKeyOf({ namespace: 'http/mobile', key: 'key' }));
     const object = { ...newObject(), oid, resourceName: `blobs/${oid}/5` };
     await expectReads(web, object, false, { http: reads.http!, stream: reads.stream! });
   });

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { hashKey, toDigest, toHash } from '../../../src/base/digest.js';
 import { limits } from '../../../src/base/limits.js';
-import { encodeReference } from '../../../src/names/cache-key/reference.js';
+import { encodeCacheKey } from '../../../src/names/cache-key/cache-key.js';
 import { StaleKeyRecords } from '../../../src/names/cache-key/stale-key-records.js';
 import { encodeTarget } from '../../../src/names/cache-key/target.js';
 import { ManualClock } from '../../support/manual-clock.js';
@@ -23,8 +23,8 @@ it('scans all key records after a start, and keeps tombstones for a while', asyn
   const keyRecords = new MemoryKeyRecords();
   await keyRecords.write([
     { key: name, bytes: encodeTarget(blob) },
-    { key: forgotten, bytes: encodeReference(deletion) },
-    { key: future, bytes: encodeReference({ ...deletion, blob, writtenAt: clock.now() + 1e8 }) },
+    { key: forgotten, bytes: encodeCacheKey(deletion) },
+    { key: future, bytes: encodeCacheKey({ ...deletion, blob, writtenAt: clock.now() + 1e8 }) },
   ]);
   const rounds: string[] = [];
   const stale = new StaleKeyRecords({

@@ -7,7 +7,7 @@ import { type BlobHash, hashesEqual, hashHex, toDigest, toHash } from '../../../
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { createHasher, hashBytes } from '../../../lib/blake3/hasher.js';
-import { type ReferenceName, readReference } from '../../../names/cache-key/reference.js';
+import { type CacheKeyName, readCacheKey } from '../../../names/cache-key/cache-key.js';
 import { sha256Digest } from '../../../names/cache-key/sha256-store.js';
 import { encodeAlias } from '../../../names/cache-key/target.js';
 import { recordUploads } from '../../auth/object-access.js';
@@ -40,7 +40,7 @@ export async function readHashed(
   deps: GatewayDeps,
   exchange: Exchange,
   hash: BlobHash,
-  name: ReferenceName,
+  name: CacheKeyName,
 ): Promise<HttpResponse> {
   let inconclusive: unknown;
   // A lookup that cannot decide must not hide a blob that the next one finds.
@@ -61,10 +61,10 @@ async function serveUnverifiedValue(
   deps: GatewayDeps,
   exchange: Exchange,
   hash: BlobHash,
-  name: ReferenceName,
+  name: CacheKeyName,
 ): Promise<HttpResponse | undefined> {
-  const reference = name.key.startsWith('cas/') ? undefined : await readReference(deps.keyRecords, name);
-  const handle = reference && (await deps.blobs.open(reference.blob.hash));
+  const cacheKey = name.key.startsWith('cas/') ? undefined : await readCacheKey(deps.keyRecords, name);
+  const handle = cacheKey && (await deps.blobs.open(cacheKey.blob.hash));
   if (handle === undefined) return undefined;
   const sha256 = createHash('sha256');
   try {

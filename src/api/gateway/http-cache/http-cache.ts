@@ -63,7 +63,7 @@ export function httpCacheRoutes(deps: GatewayDeps): Route[] {
           need: 'delete:name',
           async handle({ principal }, namespace, key) {
             authorizeKey(principal, 'delete', nameOf(namespace, key));
-            const existed = await deps.references.delete(nameOf(namespace, key));
+            const existed = await deps.keyWriter.delete(nameOf(namespace, key));
             if (!existed) throw new CairnError('not_found', 'key not found');
             return { status: 204, headers: {} };
           },

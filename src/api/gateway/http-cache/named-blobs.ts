@@ -6,7 +6,7 @@ import { yieldTurn } from '../../../base/async/interruptible.js';
 import { type Digest, hashHex } from '../../../base/digest.js';
 import { errorCode, errorReason } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
-import { type ReferenceName, readReference } from '../../../names/cache-key/reference.js';
+import { type CacheKeyName, readCacheKey } from '../../../names/cache-key/cache-key.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { readWhole } from '../read-whole.js';
 import { type NamedDigests, namedDigests } from '../remote-execution/named-digests.js';
@@ -18,7 +18,7 @@ const archiveInfoKey = /^(.*\/)?[0-9a-z]{32}\.narinfo$/;
 
 export async function hasNamedBlobs(
   deps: GatewayReading,
-  name: ReferenceName,
+  name: CacheKeyName,
   value: Digest,
   call: Cancelable,
 ): Promise<boolean> {
@@ -33,7 +33,7 @@ export async function hasNamedBlobs(
 /** Tools other than Bazel store arbitrary values under such keys. A value that does not parse counts as complete. */
 async function hasOutputsOfValue(
   deps: GatewayReading,
-  folder: ReferenceName,
+  folder: CacheKeyName,
   value: Digest,
   call: Cancelable,
 ): Promise<boolean> {
@@ -66,7 +66,7 @@ function missInOutage(error: unknown): false {
  */
 async function hasKeyedOutputs(
   deps: GatewayReading,
-  folder: ReferenceName,
+  folder: CacheKeyName,
   { files, trees }: NamedDigests,
   call: Cancelable,
 ): Promise<boolean> {
@@ -81,7 +81,7 @@ async function hasKeyedOutputs(
 /** `folder` is the root of the Nix cache; archive paths are relative to it. */
 async function hasArchive(
   deps: GatewayReading,
-  folder: ReferenceName,
+  folder: CacheKeyName,
   value: Digest,
   call: Cancelable,
 ): Promise<boolean> {
@@ -92,11 +92,11 @@ async function hasArchive(
 
 async function hasValue(
   { blobs, keyRecords }: GatewayReading,
-  name: ReferenceName,
+  name: CacheKeyName,
   { protection }: Cancelable,
 ): Promise<boolean> {
-  const reference = await readReference(keyRecords, name);
-  if (reference === undefined) return false;
-  const [stat] = await blobs.stat([reference.blob.hash], { intent: 'hold', protection });
+  const cacheKey = await readCacheKey(keyRecords, name);
+  if (cacheKey === undefined) return false;
+  const [stat] = await blobs.stat([cacheKey.blob.hash], { intent: 'hold', protection });
   return stat !== undefined;
 }

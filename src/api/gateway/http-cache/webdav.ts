@@ -3,7 +3,7 @@
 
 import { dateAt } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
-import { type ReferenceName, readReference } from '../../../names/cache-key/reference.js';
+import { type CacheKeyName, readCacheKey } from '../../../names/cache-key/cache-key.js';
 import { keysToRead } from '../../auth/key-access.js';
 import type { Exchange } from '../../http/exchange.js';
 import type { HttpResponse } from '../../http/response.js';
@@ -14,7 +14,7 @@ import { firstFound } from '../keyed-values.js';
 export async function findProperties(
   { keyRecords, blobs }: GatewayReading,
   exchange: Exchange,
-  name: ReferenceName,
+  name: CacheKeyName,
 ): Promise<HttpResponse> {
   if (exchange.path.endsWith('/')) {
     if (exchange.header('depth') !== '0') {
@@ -23,11 +23,11 @@ export async function findProperties(
     return multiStatus(exchange.path, 0, '<D:resourcetype><D:collection/></D:resourcetype>');
   }
   return firstFound(keysToRead(exchange.principal, name), async (key) => {
-    const reference = await readReference(keyRecords, key);
-    const [stat] = reference === undefined ? [] : await blobs.stat([reference.blob.hash]);
-    if (reference === undefined || stat === undefined) throw new CairnError('not_found', 'key not found');
+    const cacheKey = await readCacheKey(keyRecords, key);
+    const [stat] = cacheKey === undefined ? [] : await blobs.stat([cacheKey.blob.hash]);
+    if (cacheKey === undefined || stat === undefined) throw new CairnError('not_found', 'key not found');
     const properties = `<D:resourcetype/><D:getcontentlength>${stat.size}</D:getcontentlength>`;
-    return multiStatus(exchange.path, reference.writtenAt, properties);
+    return multiStatus(exchange.path, cacheKey.writtenAt, properties);
   });
 }
 

@@ -8,7 +8,7 @@
 // | the same below `/nx/NAMESPACE` | separates the caches of several workspaces |
 
 import { CairnError, type ErrorCode, errorCode } from '../../../base/errors.js';
-import { readReference } from '../../../names/cache-key/reference.js';
+import { readCacheKey } from '../../../names/cache-key/cache-key.js';
 import { authorizeKey } from '../../auth/key-access.js';
 import type { Exchange } from '../../http/exchange.js';
 import { type DescribeError, describeErrorAsJson, type HttpResponse, Refusal } from '../../http/response.js';
@@ -36,8 +36,8 @@ export function nxRoutes(deps: GatewayDeps): Route[] {
         handle: (exchange, ...path) =>
           reportedAs(exchange, 'permission_denied', 403, async () => {
             authorizeKey(exchange.principal, 'write', nameOf(path));
-            const reference = await readReference(deps.keyRecords, nameOf(path));
-            const [stat] = reference ? await deps.blobs.stat([reference.blob.hash], { intent: 'hold' }) : [];
+            const cacheKey = await readCacheKey(deps.keyRecords, nameOf(path));
+            const [stat] = cacheKey ? await deps.blobs.stat([cacheKey.blob.hash], { intent: 'hold' }) : [];
             if (stat !== undefined) throw new CairnError('already_exists', 'this result is already stored');
             await writeValue(deps, exchange, nameOf(path));
             return { status: 200, headers: {} };

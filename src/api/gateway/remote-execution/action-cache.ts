@@ -10,7 +10,7 @@ import {
   type GetActionResultRequest,
   type UpdateActionResultRequest,
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
-import { type LiveReference, type ReferenceName, readReference } from '../../../names/cache-key/reference.js';
+import { type CacheKeyName, type LiveCacheKey, readCacheKey } from '../../../names/cache-key/cache-key.js';
 import { authorizeKey, keysToRead } from '../../auth/key-access.js';
 import { forCaller } from '../../auth/object-access.js';
 import type { Principal } from '../../auth/principal.js';
@@ -23,7 +23,7 @@ import { type Cancelable, hasOutputs } from './result-outputs.js';
 
 type ActionKey = Pick<GetActionResultRequest, 'instanceName' | 'actionDigest' | 'digestFunction'>;
 
-function nameOf({ instanceName, actionDigest, digestFunction }: ActionKey): ReferenceName {
+function nameOf({ instanceName, actionDigest, digestFunction }: ActionKey): CacheKeyName {
   const { size } = fromRemoteDigest(actionDigest);
   return { namespace: `bazel/${instanceName}`, key: `${digestFunction || 1}/${actionDigest!.hash}/${size}` };
 }
@@ -38,8 +38,8 @@ export async function getActionResult(
   const store = storeFor(forCaller(deps, call.principal), request.digestFunction);
   let result: Uint8Array | undefined;
   for (const key of keysToRead(call.principal, name)) {
-    const reference = await readReference(deps.keyRecords, key);
-    result = reference && (await readComplete(deps.blobs, store, reference.blob, call));
+    const cacheKey = await readCacheKey(deps.keyRecords, key);
+    result = cacheKey && (await readComplete(deps.blobs, store, cacheKey.blob, call));
     if (result !== undefined) break;
   }
   deps.countLookup(name.namespace, result !== undefined);
@@ -48,7 +48,7 @@ export async function getActionResult(
 }
 
 /** Whether a lookup of this key would hit. */
-export async function isCompleteResult(deps: Pick<GatewayReading, 'blobs' | 'sha256'>, { key, blob }: LiveReference) {
+export async function isCompleteResult(deps: Pick<GatewayReading, 'blobs' | 'sha256'>, { key, blob }: LiveCacheKey) {
   return (await readComplete(deps.blobs, storeFor(deps, Number.parseInt(key, 10)), blob)) !== undefined;
 }
 

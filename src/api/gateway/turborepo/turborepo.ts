@@ -11,7 +11,7 @@
 import { Type } from '@sinclair/typebox';
 import { hashKey } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
-import { type Reference, readReference } from '../../../names/cache-key/reference.js';
+import { type CacheKey, readCacheKey } from '../../../names/cache-key/cache-key.js';
 import { keysToRead } from '../../auth/key-access.js';
 import type { Exchange } from '../../http/exchange.js';
 import { readBody } from '../../http/request-body.js';
@@ -112,7 +112,7 @@ const describeError: DescribeError = (code, message) => ({
   body: jsonBody({ code, message, error: { code, message } }),
 });
 
-function detailsOf(exchange: Exchange): Reference['details'] {
+function detailsOf(exchange: Exchange): CacheKey['details'] {
   const details: Record<string, string> = {};
   for (const [name, header] of Object.entries(artifactHeaders)) {
     const value = exchange.header(header);
@@ -121,7 +121,7 @@ function detailsOf(exchange: Exchange): Reference['details'] {
   return details;
 }
 
-function headersOf(details: Reference['details']): ResponseHeaders {
+function headersOf(details: CacheKey['details']): ResponseHeaders {
   const kept = Object.entries(artifactHeaders).filter(([name]) => details[name] !== undefined);
   return Object.fromEntries(kept.map(([name, header]) => [header, details[name]!]));
 }
@@ -129,15 +129,15 @@ function headersOf(details: Reference['details']): ResponseHeaders {
 async function describeMany(
   { keyRecords, blobs }: GatewayDeps,
   hashes: readonly string[],
-  nameOf: (hash: string) => Parameters<typeof readReference>[1],
+  nameOf: (hash: string) => Parameters<typeof readCacheKey>[1],
 ): Promise<Record<string, unknown>> {
-  const found = await Promise.all(hashes.map((hash) => readReference(keyRecords, nameOf(hash))));
-  const known = found.filter((reference) => reference !== undefined);
+  const found = await Promise.all(hashes.map((hash) => readCacheKey(keyRecords, nameOf(hash))));
+  const known = found.filter((cacheKey) => cacheKey !== undefined);
   const stats = await blobs.stat(known.map(({ blob }) => blob.hash));
   const here = new Set(known.filter((_, index) => stats[index] !== undefined).map(({ blob }) => hashKey(blob.hash)));
-  const described = found.map((reference) => {
-    if (reference === undefined || !here.has(hashKey(reference.blob.hash))) return null;
-    const { blob, details } = reference;
+  const described = found.map((cacheKey) => {
+    if (cacheKey === undefined || !here.has(hashKey(cacheKey.blob.hash))) return null;
+    const { blob, details } = cacheKey;
     const { duration = 0, tag, sha, dirtyHash } = details;
     return { size: blob.size, taskDurationMs: Number(duration), tag, sha, dirtyHash };
   });

@@ -154,7 +154,7 @@ export function agentService(deps: AgentDeps & HoldBlobsDeps): ServiceImpl<typeo
       return { notes: found.map(({ key, bytes }) => ({ key, content: bytes })) };
     },
     async findReferences({ hashes }) {
-      const found = await keyRecords().findReferences(checkedHashes(hashes));
+      const found = await keyRecords().findCacheKeys(checkedHashes(hashes));
       return { references: found.map(({ blob, namespace, key }) => ({ hash: blob, namespace, key })) };
     },
   };

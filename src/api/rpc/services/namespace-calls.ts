@@ -6,10 +6,10 @@ import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { isWithin } from '../../../base/namespace.js';
 import type { RetentionService } from '../../../gen/cairn/v1/retention_service_pb.js';
+import { keyNamed, nameOfKey } from '../../../names/cache-key/cache-key.js';
+import type { CacheKeyWriter } from '../../../names/cache-key/cache-key-writer.js';
 import type { NamespaceMeter } from '../../../names/cache-key/namespace-meter.js';
 import type { Namespaces } from '../../../names/cache-key/namespaces.js';
-import { keyNamed, nameOfKey } from '../../../names/cache-key/reference.js';
-import type { References } from '../../../names/cache-key/references.js';
 import { namespacesOf } from '../../auth/grants.js';
 import { authorizeKey } from '../../auth/key-access.js';
 import { toDigestMessage } from '../blobs/digest-message.js';
@@ -19,7 +19,7 @@ import { untilDone } from '../call/until-done.js';
 export interface CacheKeys {
   readonly namespaces: Pick<Namespaces, 'keys' | 'clear'>;
   readonly meter: Pick<NamespaceMeter, 'measure' | 'onCleared'>;
-  readonly references: Pick<References, 'delete'>;
+  readonly keyWriter: Pick<CacheKeyWriter, 'delete'>;
   /** This server's lookups since it started, by namespace. */
   lookups(): Promise<ReadonlyMap<string, { readonly hits: number; readonly misses: number }>>;
   /** Throws during maintenance. */
@@ -90,13 +90,13 @@ export function namespaceCalls({
     },
     async deleteCacheKey({ namespace, key }, context) {
       authorizeKey(principalOf(context), 'delete', { namespace, key });
-      const { references, refuseWrites } = keysOf(namespace);
+      const { keyWriter, refuseWrites } = keysOf(namespace);
       if (key === '') throw new CairnError('invalid_argument', 'key must not be empty');
       refuseWrites();
-      if (await references.delete({ namespace, key })) return { deleted: true };
+      if (await keyWriter.delete({ namespace, key })) return { deleted: true };
       // See `asKeyOf`.
       const stored = keyNamed({ namespace, key }, nameOfKey({ namespace, key }));
-      return { deleted: namespace.startsWith('http/') && stored.key !== key && (await references.delete(stored)) };
+      return { deleted: namespace.startsWith('http/') && stored.key !== key && (await keyWriter.delete(stored)) };
     },
   };
 }

@@ -13,9 +13,9 @@ import type { LfsAccess } from '../../../base/lfs-access.js';
 import { limits } from '../../../base/limits.js';
 import { holdBlob, withReadable } from '../../../base/readable-blobs.js';
 import type { TierService } from '../../../gen/cairn/v1/tier_service_pb.js';
+import { type CacheKey, decodeCacheKey, deletedAt, nameOfKey } from '../../../names/cache-key/cache-key.js';
+import type { CacheKeyWriter } from '../../../names/cache-key/cache-key-writer.js';
 import { refuseMalformed } from '../../../names/cache-key/merge-key-records.js';
-import { decodeReference, deletedAt, nameOfKey, type Reference } from '../../../names/cache-key/reference.js';
-import type { References } from '../../../names/cache-key/references.js';
 import { decodeTarget, encodeAlias, isAlias } from '../../../names/cache-key/target.js';
 import type { Authorizer } from '../../auth/authorizer.js';
 import { allows, allowsAnywhere, type DataOperation } from '../../auth/grants.js';
@@ -31,7 +31,7 @@ export interface TierServiceDeps {
   readonly blobs: NamedBlobs;
   readonly keyRecords: KeyRecordStore;
   readonly lfsAccess: LfsAccess;
-  readonly references: Pick<References, 'set' | 'delete'>;
+  readonly keyWriter: Pick<CacheKeyWriter, 'set' | 'delete'>;
   readonly authorizer: Pick<Authorizer, 'admit' | 'isOpen'>;
   readonly gateways: readonly string[];
   /** The fields of the same names in `ListTiersResponse` and `GetUpstreamInfoResponse`. */
@@ -108,8 +108,8 @@ export function tierService(deps: TierServiceDeps): ServiceImpl<typeof TierServi
       }
       const principal = values.get(principalKey);
       const written = await concurrently(records, limits.batchConcurrencyMax, signal, (record) => {
-        const reference = decodeReference(record.bytes);
-        return reference ? writeKey(deps, record, reference, principal) : writeAlias(deps, record, signal);
+        const cacheKey = decodeCacheKey(record.bytes);
+        return cacheKey ? writeKey(deps, record, cacheKey, principal) : writeAlias(deps, record, signal);
       });
       const keys = records.map(({ key }) => key);
       const findObjects = () => findLfsObjects(deps, principal, keys, written);
@@ -145,28 +145,28 @@ async function findLfsObjects(
 /** A key that the caller may not read looks absent. */
 function isServed(record: Uint8Array, principal: Principal): boolean {
   if (deletedAt(record) !== undefined) return false;
-  const reference = needsName(principal, 'read') ? decodeReference(record) : undefined;
-  return reference === undefined || allows(principal, 'read', nameOfKey(reference));
+  const cacheKey = needsName(principal, 'read') ? decodeCacheKey(record) : undefined;
+  return cacheKey === undefined || allows(principal, 'read', nameOfKey(cacheKey));
 }
 
 async function writeKey(
-  { gateways, references, keyRecords, blobs }: TierServiceDeps,
+  { gateways, keyWriter, keyRecords, blobs }: TierServiceDeps,
   { key }: KeyRecord,
-  reference: Reference,
+  cacheKey: CacheKey,
   principal: Principal,
 ): Promise<Uint8Array | undefined> {
-  const { namespace, blob, details } = reference;
+  const { namespace, blob, details } = cacheKey;
   if (!gateways.some((gateway) => namespace.startsWith(`${gateway}/`))) {
     throw new CairnError('failed_precondition', `no gateway serves the namespace ${JSON.stringify(namespace)}`);
   }
-  authorizeKey(principal, blob === undefined ? 'delete' : 'write', reference);
+  authorizeKey(principal, blob === undefined ? 'delete' : 'write', cacheKey);
   if (blob === undefined) {
-    await references.delete(reference);
+    await keyWriter.delete(cacheKey);
     return undefined;
   }
   const stat = await holdBlob(blobs, blob.hash);
   if (stat?.size !== blob.size) throw new CairnError('not_found', `blob ${hashHex(blob.hash)} not found`);
-  await references.set(reference, blob, details);
+  await keyWriter.set(cacheKey, blob, details);
   const [stored] = await keyRecords.read([key]);
   return stored && deletedAt(stored) === undefined ? stored : undefined;
 }

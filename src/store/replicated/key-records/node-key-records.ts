@@ -3,7 +3,7 @@
 import type { BlobHash } from '../../../base/digest.js';
 import type { KeyRecord } from '../../../base/key-record-store.js';
 
-export interface BlobReference {
+export interface KeyedBlob {
   readonly blob: BlobHash;
   readonly namespace: string;
   readonly key: string;
@@ -15,6 +15,6 @@ export interface NodeKeyRecords {
   mergeNotes(keyRecords: readonly KeyRecord[]): Promise<void>;
   /** The next page in key order; an empty page is the end. An empty record is damaged, or only a page cursor. */
   listNotes(after: BlobHash | undefined): Promise<KeyRecord[]>;
-  /** Returns one reference on this node for each blob that has any. */
-  findReferences(blobs: readonly BlobHash[]): Promise<BlobReference[]>;
+  /** Returns one cache key on this node for each blob that has any. */
+  findCacheKeys(blobs: readonly BlobHash[]): Promise<KeyedBlob[]>;
 }

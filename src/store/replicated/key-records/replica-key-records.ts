@@ -18,7 +18,7 @@ export interface ReplicaKeyRecordsDeps {
   readonly clock: Pick<Clock, 'after'>;
   /** Whether the first of two records with the same key wins. */
   readonly isLater: (keyRecord: Uint8Array, other: Uint8Array) => boolean;
-  readonly findReferences: NodeKeyRecords['findReferences'];
+  readonly findCacheKeys: NodeKeyRecords['findCacheKeys'];
 }
 
 const nothing = new Uint8Array(0);
@@ -72,8 +72,8 @@ export class ReplicaKeyRecords implements NodeKeyRecords {
     return found.map(({ key, bytes = nothing }) => ({ key, bytes }));
   }
 
-  findReferences(blobs: readonly BlobHash[]) {
-    return this.deps.findReferences(blobs);
+  findCacheKeys(blobs: readonly BlobHash[]) {
+    return this.deps.findCacheKeys(blobs);
   }
 
   /**

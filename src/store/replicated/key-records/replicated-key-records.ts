@@ -24,7 +24,7 @@ import {
   writersOf,
 } from '../quorum/replica-set.js';
 import { failureOf, verdictOn } from '../quorum/write-outcome.js';
-import type { BlobReference, NodeKeyRecords } from './node-key-records.js';
+import type { KeyedBlob, NodeKeyRecords } from './node-key-records.js';
 
 export interface ReplicatedKeyRecordsDeps extends QueryReplicasDeps<NodeKeyRecords> {
   readonly map: ClusterMap;
@@ -151,21 +151,21 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
     return this.write(keyRecords);
   }
 
-  /** Queries all nodes. Fails with `unavailable` if so many are unresponsive that a reference could be missed. */
-  async findReferences(blobs: readonly BlobHash[]): Promise<BlobReference[]> {
+  /** Queries all nodes. Fails with `unavailable` if so many are unresponsive that a cache key could be missed. */
+  async findCacheKeys(blobs: readonly BlobHash[]): Promise<KeyedBlob[]> {
     if (blobs.length === 0) return [];
     const { map, nodes, clock } = this.deps;
     // Adjacent partitions are often the same object.
     const partitions = [...new Set(map.placement.partitions)];
-    // A node with pre-existing data may have references that no other node has.
+    // A node with pre-existing data may have cache keys that no other node has.
     const { withPreexistingBlobs } = map;
     const nodeIds = partitions.flatMap(({ replicas, leaving }) => [...replicas, ...leaving]);
     const holders = [...new Set([...nodeIds, ...withPreexistingBlobs])];
     const attempts = holders
       .filter((nodeId) => map.isUp(nodeId))
-      .map((nodeId): NodeCall<BlobReference[]> => {
+      .map((nodeId): NodeCall<KeyedBlob[]> => {
         const run = (stopped: AbortSignal) =>
-          nodes.call(nodeId, (keyRecords) => unlessCanceled(keyRecords.findReferences(blobs), stopped), stopped);
+          nodes.call(nodeId, (keyRecords) => unlessCanceled(keyRecords.findCacheKeys(blobs), stopped), stopped);
         return { nodeId, run };
       });
     const isHidden = ({ done }: Outcomes<unknown>) =>

@@ -11,7 +11,7 @@ import { hashHex } from '../../../../src/base/digest.js';
 import { limits } from '../../../../src/base/limits.js';
 import { ActionResultSchema } from '../../../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { hashBytes } from '../../../../src/lib/blake3/hasher.js';
-import { encodeReference, referenceKey } from '../../../../src/names/cache-key/reference.js';
+import { encodeCacheKey, recordKeyOf } from '../../../../src/names/cache-key/cache-key.js';
 import { openStoreIn } from '../../../support/local-store.js';
 import { type Served, serve } from '../../../support/served.js';
 
@@ -30,8 +30,8 @@ beforeAll(async () => {
   const { digest: blob } = await store.write(earlier.content);
   for (const hash of [sha256(earlier.content), earlier.wrongHash]) {
     const name = { namespace: 'http/team', key: `old/cas/${hash}` };
-    const bytes = encodeReference({ ...name, blob, details: {}, writtenAt: 1 });
-    await store.keyRecords.write([{ key: referenceKey(name), bytes }]);
+    const bytes = encodeCacheKey({ ...name, blob, details: {}, writtenAt: 1 });
+    await store.keyRecords.write([{ key: recordKeyOf(name), bytes }]);
   }
   await store.close();
   served = await serve(undefined, { data, gateways: ['http'] });

@@ -13,7 +13,7 @@ import {
   GetActionResultRequestSchema,
   UpdateActionResultRequestSchema,
 } from '../../../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
-import { References } from '../../../../src/names/cache-key/references.js';
+import { CacheKeyWriter } from '../../../../src/names/cache-key/cache-key-writer.js';
 import { Sha256Store, sha256Digest } from '../../../../src/names/cache-key/sha256-store.js';
 import { seededRandom } from '../../../support/random.js';
 import { keepSeconds, withCache } from '../../../support/small-cache.js';
@@ -24,12 +24,12 @@ const actionOf = (step: number) => ({ actionDigest: toMessage(sha256Digest(Buffe
 it('evicts the oldest results without delay, and retains all outputs of a hit', () =>
   withCache({ bytesMax: 2 * 2 ** 20 }, async ({ store, local, failures, pass }) => {
     const { keyRecords } = local;
-    const references = new References({
+    const keyWriter = new CacheKeyWriter({
       ...{ keyRecords, store, retention: store, isShared: () => false, sharesLog: () => true, clock: { now: () => 1 } },
     });
     const deps: Omit<GatewayReading, 'uploads'> = {
       ...{ blobs: store, keyRecords, sha256: new Sha256Store({ store, keyRecords, durability: 'disk' }) },
-      putValue: (name, value) => references.put(name, value),
+      putValue: (name, value) => keyWriter.put(name, value),
       lfsAccess: { mayBeRecorded: () => false, readersOf: async () => [], async addUploader() {} },
       countLookup() {},
     };

@@ -25,7 +25,7 @@ const clusterRecords: NodeKeyRecords = {
     if (!hashesEqual(keyRecords[0]!.key, record.key)) throw new CairnError('conflict', 'it is kept elsewhere');
   },
   listNotes: async (after) => (after === undefined ? [record] : []),
-  findReferences: async (blobs) => blobs.slice(1).map((blob) => ({ blob, namespace: 'a', key: 'k' })),
+  findCacheKeys: async (blobs) => blobs.slice(1).map((blob) => ({ blob, namespace: 'a', key: 'k' })),
 };
 
 async function withAgent(
@@ -110,7 +110,7 @@ describe('AgentService', () => {
       expect(await client.listNotes(record.key)).toEqual([]);
       await client.mergeNotes([record]);
       await expect(client.mergeNotes([{ ...record, key: other }])).rejects.toMatchObject({ code: 'conflict' });
-      expect(await client.findReferences([record.key, other])).toEqual([{ blob: other, namespace: 'a', key: 'k' }]);
+      expect(await client.findCacheKeys([record.key, other])).toEqual([{ blob: other, namespace: 'a', key: 'k' }]);
     });
   });
 

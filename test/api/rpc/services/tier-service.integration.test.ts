@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest';
 import { type Digest, toDigest } from '../../../../src/base/digest.js';
-import { encodeReference, referenceKey, timeOf } from '../../../../src/names/cache-key/reference.js';
+import { encodeCacheKey, recordKeyOf, timeOf } from '../../../../src/names/cache-key/cache-key.js';
 import { sha256Digest } from '../../../../src/names/cache-key/sha256-store.js';
 import { encodeAlias } from '../../../../src/names/cache-key/target.js';
 import { directoryWithAccounts, startTestServer } from '../../../support/tiers.js';
@@ -16,7 +16,7 @@ async function setUp() {
 
 function keyRecord(blob: Digest | undefined, namespace = 'http/team') {
   const name = { namespace, key: 'key' };
-  return { key: referenceKey(name), bytes: encodeReference({ ...name, blob, details: {}, writtenAt: 2 ** 50 }) };
+  return { key: recordKeyOf(name), bytes: encodeCacheKey({ ...name, blob, details: {}, writtenAt: 2 ** 50 }) };
 }
 
 it('verifies an alias before it stores it', async () => {

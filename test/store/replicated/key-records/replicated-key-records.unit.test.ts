@@ -37,8 +37,8 @@ async function open(names: string, partition: Partial<Partition> = {}): Promise<
   for (const self of names) {
     const map = cluster.mapAt(self);
     const keyRecords = new MemoryKeyRecords();
-    const findReferences = async () => [{ blob, namespace: self, key: 'k' }];
-    const local = new ReplicaKeyRecords({ keyRecords, map, clock: systemClock, isLater, findReferences });
+    const findCacheKeys = async () => [{ blob, namespace: self, key: 'k' }];
+    const local = new ReplicaKeyRecords({ keyRecords, map, clock: systemClock, isLater, findCacheKeys });
     const of = (nodeId: string): NodeKeyRecords => {
       if (cluster.silent.has(nodeId)) throw new CairnError('unavailable', `${nodeId} does not respond`);
       return nodes[nodeId]!.local;
@@ -162,9 +162,9 @@ it('without a quorum, writes fail and reads do not guess', async () => {
   await expect(a!.replicated.write([keyRecord('A')])).rejects.toMatchObject({ code: 'replication_failed' });
   cluster.silent.add('b');
   await expect(a!.replicated.read([key])).rejects.toMatchObject({ code: 'unavailable' });
-  await expect(a!.replicated.findReferences([blob])).rejects.toMatchObject({ code: 'unavailable' });
+  await expect(a!.replicated.findCacheKeys([blob])).rejects.toMatchObject({ code: 'unavailable' });
   cluster.silent.clear();
-  expect((await b!.replicated.findReferences([blob])).map(({ namespace }) => namespace)).toEqual(['b', 'c', 'd']);
+  expect((await b!.replicated.findCacheKeys([blob])).map(({ namespace }) => namespace)).toEqual(['b', 'c', 'd']);
 });
 
 it('a node that is disconnected during a write does not acknowledge it', async () => {
@@ -191,10 +191,10 @@ it('a write also reaches a node that became a replica meanwhile', async () => {
   expect(await heldBy(b!)).toBe('A');
 });
 
-it('finds references without a stalled node, unless it has pre-existing data', async () => {
+it('finds cache keys without a stalled node, unless it has pre-existing data', async () => {
   const { a, c } = await open('abc');
-  const find = async () => (await a!.replicated.findReferences([blob])).map(({ namespace }) => namespace);
-  c!.local.findReferences = () => new Promise(() => {});
+  const find = async () => (await a!.replicated.findCacheKeys([blob])).map(({ namespace }) => namespace);
+  c!.local.findCacheKeys = () => new Promise(() => {});
   expect(await find()).toEqual(['a', 'b']);
   cluster.silent.add('c');
   cluster.withPreexistingBlobs.add('c');

@@ -1,6 +1,6 @@
-// A reference (a cache key, to users) maps a namespace and a key to a blob and a few attributes. It is stored as a key
-// record under a hash of both names; see docs/reference/formats.md. Replicas resolve conflicts by its timestamp (last
-// writer wins). Deleting a key writes a tombstone: a reference without a blob.
+// A cache key maps a namespace and a key to a blob and a few attributes. It is stored as a key record under a hash of
+// both names; see docs/reference/formats.md. Replicas resolve conflicts by its timestamp (last writer wins). Deleting a
+// key writes a tombstone: a cache key without a blob.
 
 import { hash } from 'node:crypto';
 import { type BlobHash, type Digest, hashesEqual, hashLength, hashOfKey, toDigest, toHash } from '../../base/digest.js';
@@ -10,12 +10,12 @@ import { limits } from '../../base/limits.js';
 import { smallBytes } from '../../base/small-bytes.js';
 import { decodeTarget, encodeTarget, targetBytes } from './target.js';
 
-export interface ReferenceName {
+export interface CacheKeyName {
   readonly namespace: string;
   readonly key: string;
 }
 
-export interface Reference extends ReferenceName {
+export interface CacheKey extends CacheKeyName {
   /** Undefined in a tombstone. */
   readonly blob: Digest | undefined;
   /** Milliseconds since the Unix epoch. */
@@ -23,8 +23,8 @@ export interface Reference extends ReferenceName {
   readonly details: Readonly<Record<string, string>>;
 }
 
-/** A reference that is not a tombstone. Its blob may still be missing. */
-export interface LiveReference extends Reference {
+/** A cache key that is not a tombstone. Its blob may still be missing. */
+export interface LiveCacheKey extends CacheKey {
   readonly blob: Digest;
 }
 
@@ -33,12 +33,12 @@ const headBytes = targetBytes + 8;
 const nowhere = toDigest(toHash(new Uint8Array(hashLength)), 0);
 
 /** Uses SHA-512/256, which names no blobs, so that no content hash can collide with the key. */
-export function referenceKey({ namespace, key }: ReferenceName): BlobHash {
+export function recordKeyOf({ namespace, key }: CacheKeyName): BlobHash {
   return hashOfKey(hash('sha512-256', `${namespace}\0${key}`, 'binary'));
 }
 
 /** Throws `invalid_argument` if the record would exceed `keyRecordBytesMax`. */
-export function encodeReference({ blob = nowhere, writtenAt, namespace, key, details }: Reference): Uint8Array {
+export function encodeCacheKey({ blob = nowhere, writtenAt, namespace, key, details }: CacheKey): Uint8Array {
   const text = Buffer.from(JSON.stringify({ namespace, key, details }));
   if (headBytes + text.length > limits.keyRecordBytesMax) {
     throw new CairnError(
@@ -54,21 +54,21 @@ export function encodeReference({ blob = nowhere, writtenAt, namespace, key, det
 }
 
 /** Returns undefined if the record is an alias. */
-export function decodeReference(bytes: Uint8Array): Reference | undefined {
-  if (!isReference(bytes.length)) return undefined;
-  const { namespace, key, details } = JSON.parse(textDecoder.decode(bytes.subarray(headBytes))) as Reference;
+export function decodeCacheKey(bytes: Uint8Array): CacheKey | undefined {
+  if (!isCacheKey(bytes.length)) return undefined;
+  const { namespace, key, details } = JSON.parse(textDecoder.decode(bytes.subarray(headBytes))) as CacheKey;
   const blob = deletedAt(bytes) === undefined ? decodeTarget(bytes) : undefined;
   return { blob, writtenAt: timeOf(bytes), namespace, key, details };
 }
 
 /** Returns a tombstone's timestamp, or undefined for any other record. */
 export function deletedAt(record: Uint8Array): number | undefined {
-  const isTombstone = isReference(record.length) && hashesEqual(record, nowhere.hash);
+  const isTombstone = isCacheKey(record.length) && hashesEqual(record, nowhere.hash);
   return isTombstone ? timeOf(record) : undefined;
 }
 
-/** Distinguishes references from aliases by the size of the record. */
-export function isReference(keyRecordBytes: number): boolean {
+/** Distinguishes cache keys from aliases by the size of the record. */
+export function isCacheKey(keyRecordBytes: number): boolean {
   return keyRecordBytes > headBytes;
 }
 
@@ -78,39 +78,36 @@ export function isLater(record: Uint8Array, other: Uint8Array): boolean {
   return difference === 0 ? Buffer.compare(record, other) > 0 : difference > 0;
 }
 
-/** Returns a reference's timestamp (Unix milliseconds by the writer's clock), or 0 for an alias. */
+/** Returns a cache key's timestamp (Unix milliseconds by the writer's clock), or 0 for an alias. */
 export function timeOf(record: Uint8Array): number {
-  return isReference(record.length)
+  return isCacheKey(record.length)
     ? Number(new DataView(record.buffer, record.byteOffset).getBigUint64(targetBytes, true))
     : 0;
 }
 
 /** Returns the latest record under the name, which may be a tombstone. */
-export async function findReference(keyRecords: KeyRecordStore, name: ReferenceName): Promise<Reference | undefined> {
-  const [record] = await keyRecords.read([referenceKey(name)]);
-  return record && decodeReference(record);
+export async function findCacheKey(keyRecords: KeyRecordStore, name: CacheKeyName): Promise<CacheKey | undefined> {
+  const [record] = await keyRecords.read([recordKeyOf(name)]);
+  return record && decodeCacheKey(record);
 }
 
 /** Returns undefined for a missing or deleted key. Callers must treat a missing blob as a miss too. */
-export async function readReference(
-  keyRecords: KeyRecordStore,
-  name: ReferenceName,
-): Promise<LiveReference | undefined> {
-  const reference = await findReference(keyRecords, name);
-  return reference?.blob && (reference as LiveReference);
+export async function readCacheKey(keyRecords: KeyRecordStore, name: CacheKeyName): Promise<LiveCacheKey | undefined> {
+  const cacheKey = await findCacheKey(keyRecords, name);
+  return cacheKey?.blob && (cacheKey as LiveCacheKey);
 }
 
 /**
  * The name that rights and settings see. A key's own namespace is its gateway and what the tool calls an instance or a
  * team. The `http` gateway takes only one segment for that, so there the key continues the name.
  */
-export function nameOfKey({ namespace, key }: ReferenceName): string {
+export function nameOfKey({ namespace, key }: CacheKeyName): string {
   const name = namespace.slice(namespace.indexOf('/') + 1);
   return namespace.startsWith('http/') ? `${name}/${key}` : name;
 }
 
 /** The key of the same gateway that has this name. */
-export function keyNamed({ namespace, key }: ReferenceName, name: string): ReferenceName {
+export function keyNamed({ namespace, key }: CacheKeyName, name: string): CacheKeyName {
   const gateway = namespace.slice(0, namespace.indexOf('/') + 1);
   if (gateway !== 'http/') return { namespace: gateway + name, key };
   const [first, ...rest] = name.split('/');
@@ -118,10 +115,10 @@ export function keyNamed({ namespace, key }: ReferenceName, name: string): Refer
 }
 
 /** The key as a listing of the namespace shows it, if it is in there: `pr/7/k` of `http/web` is `k` of `http/web/pr/7`. */
-export function asKeyOf<Key extends ReferenceName>(namespace: string, reference: Key): Key | undefined {
-  if (reference.namespace === namespace) return reference;
-  if (!namespace.startsWith('http/') || !namespace.startsWith(`${reference.namespace}/`)) return undefined;
-  const folder = `${namespace.slice(reference.namespace.length + 1)}/`;
-  if (!reference.key.startsWith(folder)) return undefined;
-  return { ...reference, namespace, key: reference.key.slice(folder.length) };
+export function asKeyOf<Key extends CacheKeyName>(namespace: string, cacheKey: Key): Key | undefined {
+  if (cacheKey.namespace === namespace) return cacheKey;
+  if (!namespace.startsWith('http/') || !namespace.startsWith(`${cacheKey.namespace}/`)) return undefined;
+  const folder = `${namespace.slice(cacheKey.namespace.length + 1)}/`;
+  if (!cacheKey.key.startsWith(folder)) return undefined;
+  return { ...cacheKey, namespace, key: cacheKey.key.slice(folder.length) };
 }

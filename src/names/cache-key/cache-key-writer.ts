@@ -1,4 +1,4 @@
-// Writes references, last writer wins. Each timestamp is greater than the one that it replaces, even under clock skew.
+// Writes cache keys, last writer wins. Each timestamp is greater than the one that it replaces, even under clock skew.
 // A write succeeds only if the blob is present, and then protects it; see `referenced-blobs.ts`.
 
 import { allDone } from '../../base/async/all-done.js';
@@ -14,17 +14,17 @@ import { WholeBlobs } from '../../base/whole-blobs.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import { type Retention, referrerOf } from '../../store/gc/retaining-store.js';
 import {
-  encodeReference,
-  findReference,
-  type LiveReference,
+  type CacheKey,
+  type CacheKeyName,
+  encodeCacheKey,
+  findCacheKey,
+  type LiveCacheKey,
   nameOfKey,
-  type Reference,
-  type ReferenceName,
-  readReference,
-  referenceKey,
-} from './reference.js';
+  readCacheKey,
+  recordKeyOf,
+} from './cache-key.js';
 
-export interface ReferencesDeps {
+export interface CacheKeyWriterDeps {
   readonly keyRecords: KeyRecordStore;
   readonly store: Pick<BlobStore, 'stat' | 'write' | 'writeMany'>;
   /** Default: only the smallest values are received into memory. */
@@ -45,15 +45,15 @@ export interface ReferencesDeps {
 /** What the settings of namespaces demand of cache keys. */
 export interface KeyRules extends Pick<WriteRules, 'isWriteOnce'> {
   /** Whether a lookup would hit. A write-once key that misses can be written again, or it would miss forever. */
-  isHit(reference: LiveReference): Promise<boolean>;
-  onWritten(reference: LiveReference): void;
+  isHit(cacheKey: LiveCacheKey): Promise<boolean>;
+  onWritten(cacheKey: LiveCacheKey): void;
 }
 
-type PutOptions = Pick<WriteOptions, 'signal' | 'size'> & Partial<Pick<Reference, 'details'>>;
+type PutOptions = Pick<WriteOptions, 'signal' | 'size'> & Partial<Pick<CacheKey, 'details'>>;
 
-const textOf = ({ namespace, key }: ReferenceName) => `${namespace}\0${key}`;
+const textOf = ({ namespace, key }: CacheKeyName) => `${namespace}\0${key}`;
 
-export class References {
+export class CacheKeyWriter {
   /** Whether the store refused the last value, and so will probably refuse the next. */
   #isRefusing = false;
   /** The number of writes in flight, by name. */
@@ -61,14 +61,14 @@ export class References {
   /** Serializes the writes of a write-once key. */
   readonly #locks = new NameLocks();
 
-  constructor(private readonly deps: ReferencesDeps) {}
+  constructor(private readonly deps: CacheKeyWriterDeps) {}
 
   /** Stores a value, and points the key to it. */
-  put(name: ReferenceName, value: BlobSource, options: PutOptions = {}): Promise<void> {
+  put(name: CacheKeyName, value: BlobSource, options: PutOptions = {}): Promise<void> {
     return this.#counted(name, () => this.#put(name, value, options));
   }
 
-  async #counted(name: ReferenceName, write: () => Promise<void>): Promise<void> {
+  async #counted(name: CacheKeyName, write: () => Promise<void>): Promise<void> {
     const text = textOf(name);
     this.#writers.set(text, (this.#writers.get(text) ?? 0) + 1);
     try {
@@ -80,7 +80,7 @@ export class References {
     }
   }
 
-  async #put(name: ReferenceName, value: BlobSource, { details, ...options }: PutOptions): Promise<void> {
+  async #put(name: CacheKeyName, value: BlobSource, { details, ...options }: PutOptions): Promise<void> {
     const { store, retention, valuesAreCollectable, wholeBlobs = new WholeBlobs() } = this.deps;
     const collectable = valuesAreCollectable?.() || undefined;
     const putting = wholeBlobs.receive(value, options, (bytes) =>
@@ -96,7 +96,7 @@ export class References {
    * A new key shares one group commit with its value. If the value is refused, the key refers to a missing blob, which is
    * a miss. A key that has a record, or another writer, is written only after its value is durable.
    */
-  async #putWhole(name: ReferenceName, bytes: Uint8Array, details: Reference['details'], collectable?: true) {
+  async #putWhole(name: CacheKeyName, bytes: Uint8Array, details: CacheKey['details'], collectable?: true) {
     const { store, keyRecords, retention, sharesLog, rules } = this.deps;
     const digest = digestBlob(bytes);
     const writeValue = async () => {
@@ -106,7 +106,7 @@ export class References {
     };
     const release = retention.hold(referrerOf([digest.hash]));
     try {
-      const known = await findReference(keyRecords, name);
+      const known = await findCacheKey(keyRecords, name);
       const isNew = known === undefined && this.#writers.get(textOf(name)) === 1;
       if (!isNew || rules?.isWriteOnce(nameOfKey(name)) || this.#isRefusing || !sharesLog?.()) {
         await writeValue();
@@ -126,29 +126,29 @@ export class References {
     }
   }
 
-  /** Resolves when the reference is durable. Throws `not_found` if the blob is missing, and `already_exists` for a write-once key with another value. */
-  set(name: ReferenceName, blob: Digest, details: Reference['details'] = {}): Promise<void> {
+  /** Resolves when the cache key is durable. Throws `not_found` if the blob is missing, and `already_exists` for a write-once key with another value. */
+  set(name: CacheKeyName, blob: Digest, details: CacheKey['details'] = {}): Promise<void> {
     const set = () => this.#set(name, blob, details).then(() => this.#onWritten(name, blob));
     if (!this.deps.rules?.isWriteOnce(nameOfKey(name))) return this.#counted(name, set);
     return this.#locks.hold(textOf(name), async () => {
-      const known = await readReference(this.deps.keyRecords, name);
+      const known = await readCacheKey(this.deps.keyRecords, name);
       if (known === undefined || !(await this.deps.rules!.isHit(known))) await this.#counted(name, set);
       else if (!hashesEqual(known.blob.hash, blob.hash)) throw overwriteRefusal('the key');
     });
   }
 
-  #onWritten({ namespace, key }: ReferenceName, blob: Digest): void {
+  #onWritten({ namespace, key }: CacheKeyName, blob: Digest): void {
     this.deps.rules?.onWritten({ namespace, key, blob, details: {}, writtenAt: this.deps.clock.now() });
   }
 
-  async #set(name: ReferenceName, blob: Digest, details: Reference['details']): Promise<void> {
+  async #set(name: CacheKeyName, blob: Digest, details: CacheKey['details']): Promise<void> {
     const { keyRecords, retention, isShared } = this.deps;
     const checkBlobs = () => this.#checkBlob(blob);
     const write = async () =>
-      keyRecords.write([this.#record(name, await findReference(keyRecords, name), blob, details)]);
+      keyRecords.write([this.#record(name, await findCacheKey(keyRecords, name), blob, details)]);
     if (isShared()) {
-      // A deleter hides the blob and then scans the references. Writing before checking ensures that either it sees
-      // this reference or the check fails.
+      // A deleter hides the blob and then scans the cache keys. Writing before checking ensures that either it sees
+      // this cache key or the check fails.
       await write();
       await checkBlobs();
     } else {
@@ -162,21 +162,21 @@ export class References {
   }
 
   /** Returns whether the key existed. Its blob remains at least until the next full GC scan. */
-  async delete(name: ReferenceName): Promise<boolean> {
-    const known = await findReference(this.deps.keyRecords, name);
+  async delete(name: CacheKeyName): Promise<boolean> {
+    const known = await findCacheKey(this.deps.keyRecords, name);
     if (known?.blob === undefined) return false;
     await this.deps.keyRecords.write([this.#record(name, known, undefined, {})]);
     return true;
   }
 
   #record(
-    { namespace, key }: ReferenceName,
-    replaced: Reference | undefined,
+    { namespace, key }: CacheKeyName,
+    replaced: CacheKey | undefined,
     blob: Digest | undefined,
-    details: Reference['details'],
+    details: CacheKey['details'],
   ): KeyRecord {
     const writtenAt = Math.max(this.deps.clock.now(), (replaced?.writtenAt ?? 0) + 1);
-    const bytes = encodeReference({ namespace, key, blob, details, writtenAt });
-    return { key: referenceKey({ namespace, key }), bytes };
+    const bytes = encodeCacheKey({ namespace, key, blob, details, writtenAt });
+    return { key: recordKeyOf({ namespace, key }), bytes };
   }
 }

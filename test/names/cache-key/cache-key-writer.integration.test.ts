@@ -1,4 +1,4 @@
-// References point to blobs, protect them from explicit deletes, and are dropped when their blobs are gone.
+// Cache keys point to blobs, protect them from explicit deletes, and are dropped when their blobs are gone.
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -8,9 +8,9 @@ import { hashKey } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { readReference, referenceKey } from '../../../src/names/cache-key/reference.js';
-import { ReferencedBlobs, withReferences } from '../../../src/names/cache-key/referenced-blobs.js';
-import { References } from '../../../src/names/cache-key/references.js';
+import { readCacheKey, recordKeyOf } from '../../../src/names/cache-key/cache-key.js';
+import { CacheKeyWriter } from '../../../src/names/cache-key/cache-key-writer.js';
+import { ReferencedBlobs, withCacheKeys } from '../../../src/names/cache-key/referenced-blobs.js';
 import { Sha256Store, sha256Digest } from '../../../src/names/cache-key/sha256-store.js';
 import { dropStaleLocally, StaleKeyRecords } from '../../../src/names/cache-key/stale-key-records.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
@@ -21,7 +21,7 @@ import { trusted } from '../../support/trusted.js';
 let directory: string;
 let store: LocalStore;
 let referenced: ReferencedBlobs;
-let references: References;
+let keyWriter: CacheKeyWriter;
 const retention = {
   hold: () => () => {},
   commitRoot: async <T>(scan: () => Promise<void>, write: (writer: never) => Promise<T>) => {
@@ -31,10 +31,10 @@ const retention = {
 };
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-references-'));
+  directory = await mkdtemp(join(tmpdir(), 'cairn-keys-'));
   store = await openStoreIn(directory);
   referenced = new ReferencedBlobs(store.keyRecords);
-  references = new References({
+  keyWriter = new CacheKeyWriter({
     ...{ keyRecords: store.keyRecords, store, retention, isShared: () => false, clock: { now: () => 1234 } },
   });
 });
@@ -45,33 +45,33 @@ afterAll(async () => {
 
 const put = async (text: string) => (await store.write(Buffer.from(text))).digest;
 const needed = () =>
-  withReferences({ find: async () => new Map(), findUnreachable: async (blobs) => [...blobs] }, referenced);
+  withCacheKeys({ find: async () => new Map(), findUnreachable: async (blobs) => [...blobs] }, referenced);
 
 it('the last writer wins, and namespaces are isolated', async () => {
   const [one, two] = [await put('one'), await put('two')];
-  await references.set({ namespace: 'a', key: 'k' }, one, { tag: 'ä' });
-  await references.set({ namespace: 'b', key: 'k' }, one);
-  await references.set({ namespace: 'a', key: 'k' }, two, { tag: 'é' });
-  const found = await readReference(store.keyRecords, { namespace: 'a', key: 'k' });
+  await keyWriter.set({ namespace: 'a', key: 'k' }, one, { tag: 'ä' });
+  await keyWriter.set({ namespace: 'b', key: 'k' }, one);
+  await keyWriter.set({ namespace: 'a', key: 'k' }, two, { tag: 'é' });
+  const found = await readCacheKey(store.keyRecords, { namespace: 'a', key: 'k' });
   expect(found).toEqual({ namespace: 'a', key: 'k', blob: two, details: { tag: 'é' }, writtenAt: 1235 });
-  expect((await readReference(store.keyRecords, { namespace: 'b', key: 'k' }))?.blob).toEqual(one);
-  expect(await readReference(store.keyRecords, { namespace: 'c', key: 'k' })).toBeUndefined();
-  expect(await references.delete({ namespace: 'a', key: 'k' })).toBe(true);
-  expect(await references.delete({ namespace: 'a', key: 'k' })).toBe(false);
-  expect(await readReference(store.keyRecords, { namespace: 'a', key: 'k' })).toBeUndefined();
+  expect((await readCacheKey(store.keyRecords, { namespace: 'b', key: 'k' }))?.blob).toEqual(one);
+  expect(await readCacheKey(store.keyRecords, { namespace: 'c', key: 'k' })).toBeUndefined();
+  expect(await keyWriter.delete({ namespace: 'a', key: 'k' })).toBe(true);
+  expect(await keyWriter.delete({ namespace: 'a', key: 'k' })).toBe(false);
+  expect(await readCacheKey(store.keyRecords, { namespace: 'a', key: 'k' })).toBeUndefined();
 });
 
-it('rejects a reference to a missing blob, and an oversized one', async () => {
-  const setting = references.set({ namespace: 'a', key: 'gone' }, digestBlob(Buffer.from('was never stored')));
+it('rejects a cache key for a missing blob, and an oversized one', async () => {
+  const setting = keyWriter.set({ namespace: 'a', key: 'gone' }, digestBlob(Buffer.from('was never stored')));
   await expect(setting).rejects.toMatchObject({ code: 'not_found' });
   const long = { tag: 'x'.repeat(limits.keyRecordBytesMax) };
-  const oversized = references.set({ namespace: 'a', key: 'long' }, await put('three'), long);
+  const oversized = keyWriter.set({ namespace: 'a', key: 'long' }, await put('three'), long);
   await expect(oversized).rejects.toMatchObject({ code: 'invalid_argument' });
 });
 
 describe('a value that shares a group commit with its key', () => {
   const over = (writeMany: LocalStore['writeMany']) =>
-    new References({
+    new CacheKeyWriter({
       store: { stat: (...blobs) => store.stat(...blobs), write: (...blob) => store.write(...blob), writeMany },
       ...{
         keyRecords: store.keyRecords,
@@ -81,11 +81,11 @@ describe('a value that shares a group commit with its key', () => {
         clock: { now: () => 1 },
       },
     });
-  const read = async (key: string) => (await readReference(store.keyRecords, { namespace: 'group', key }))?.blob;
+  const read = async (key: string) => (await readCacheKey(store.keyRecords, { namespace: 'group', key }))?.blob;
 
   it('replaces no value when the store refuses it, and adds no keys while the store keeps refusing', async () => {
     const old = await put('the old value');
-    await references.set({ namespace: 'group', key: 'known' }, old);
+    await keyWriter.set({ namespace: 'group', key: 'known' }, old);
     const refusing = over(async () => [new CairnError('no_space', 'full')]);
     for (const key of ['known', 'new']) {
       await expect(refusing.put({ namespace: 'group', key }, Buffer.from('refused'))).rejects.toThrow('full');
@@ -101,8 +101,8 @@ describe('a value that shares a group commit with its key', () => {
           : store.writeMany(blobs, options),
       );
     const [deleted, contended] = ['deleted', 'contended'].map((key) => ({ namespace: 'group', key }));
-    await references.set(deleted!, await put('poisoned'));
-    await references.delete(deleted!);
+    await keyWriter.set(deleted!, await put('poisoned'));
+    await keyWriter.delete(deleted!);
     await expect(refusing('poisoned').put(deleted!, Buffer.from('poisoned'))).rejects.toThrow('full');
     const writer = refusing('large');
     await Promise.allSettled(['small', 'large'].map((value) => writer.put(contended!, Buffer.from(value))));
@@ -113,7 +113,7 @@ describe('a value that shares a group commit with its key', () => {
     const name = { namespace: 'group', key: 'dropped' };
     const late = over(async (...blobs) => {
       await expect.poll(() => read(name.key)).toBeDefined();
-      await store.keyRecords.delete([referenceKey(name)]);
+      await store.keyRecords.delete([recordKeyOf(name)]);
       return store.writeMany(...blobs);
     });
     await late.put(name, Buffer.from('late'));
@@ -121,29 +121,29 @@ describe('a value that shares a group commit with its key', () => {
   });
 });
 
-it('finds the reference that protects a blob, until it is overwritten', async () => {
+it('finds the cache key that protects a blob, until it is overwritten', async () => {
   const [old, next] = [await put('old'), await put('next')];
-  await references.set({ namespace: 'needs', key: 'k' }, old);
+  await keyWriter.set({ namespace: 'needs', key: 'k' }, old);
   const what = async () => (await needed().find([old.hash])).get(hashKey(old.hash))?.describe(old.hash);
   expect(await what()).toBe('the reference "k" in "needs"');
-  await references.set({ namespace: 'needs', key: 'k' }, next);
+  await keyWriter.set({ namespace: 'needs', key: 'k' }, next);
   expect(await what()).toBeUndefined();
   expect((await needed().find([next.hash])).size).toBe(1);
-  // A reference does not protect its blob from eviction.
+  // A cache key does not protect its blob from eviction.
   expect(await needed().findUnreachable([next.hash])).toEqual([next.hash]);
 });
 
-it('finds a new reference through every index of the store', async () => {
+it('finds a new cache key through every index of the store', async () => {
   const indexes = [referenced, new ReferencedBlobs(store.keyRecords)];
   // An empty store is not indexed.
-  await references.set({ namespace: 'indexed', key: 'earlier' }, await put('earlier'));
+  await keyWriter.set({ namespace: 'indexed', key: 'earlier' }, await put('earlier'));
   const blob = await put('indexed twice');
   for (const index of indexes) expect(await index.find([blob.hash])).toEqual([]);
-  await references.set({ namespace: 'indexed', key: 'k' }, blob);
+  await keyWriter.set({ namespace: 'indexed', key: 'k' }, blob);
   for (const index of indexes) expect(await index.find([blob.hash])).toHaveLength(1);
 });
 
-it('finds the remaining one of two references to a blob', async () => {
+it('finds the remaining one of two cache keys of a blob', async () => {
   const [blob, other] = [await put('wanted twice'), await put('wanted instead')];
   const [first, second] = ['one', 'two'].map((key) => ({ namespace: 'twice', key }));
   const find = async () => (await referenced.find([blob.hash])).map(({ key }) => key);
@@ -151,10 +151,10 @@ it('finds the remaining one of two references to a blob', async () => {
     [first!, second!],
     [second!, first!],
   ]) {
-    await references.set(leaving!, blob);
-    await references.set(staying!, blob);
+    await keyWriter.set(leaving!, blob);
+    await keyWriter.set(staying!, blob);
     expect(await find()).toHaveLength(1);
-    await references.set(leaving!, other);
+    await keyWriter.set(leaving!, other);
     expect(await find()).toEqual([staying!.key]);
   }
 });
@@ -163,7 +163,7 @@ it('drops stale key records after many deletions', async () => {
   const named = new Sha256Store({ store, keyRecords: store.keyRecords, durability: 'disk' });
   const all = Array.from({ length: 20 }, (_, index) => Buffer.from(`content ${index}`));
   await named.writeMany(all.map((bytes) => ({ digest: sha256Digest(bytes), bytes })));
-  await references.set({ namespace: 'empty', key: 'k' }, (await store.write(new Uint8Array(0))).digest);
+  await keyWriter.set({ namespace: 'empty', key: 'k' }, (await store.write(new Uint8Array(0))).digest);
   const clock = new ManualClock();
   const stale = new StaleKeyRecords({
     ...{ keyRecords: store.keyRecords, clock, deletedCount: () => store.deletedCount },
@@ -180,6 +180,6 @@ it('drops stale key records after many deletions', async () => {
   await expect.poll(() => store.keyRecords.count).toBe(before - 15);
   const stats = await named.stat(all.map((bytes) => sha256Digest(bytes).hash));
   expect(stats.filter((stat) => stat !== undefined)).toHaveLength(5);
-  expect(await readReference(store.keyRecords, { namespace: 'empty', key: 'k' })).toBeDefined();
+  expect(await readCacheKey(store.keyRecords, { namespace: 'empty', key: 'k' })).toBeDefined();
   await stale.close();
 });
