@@ -12,7 +12,6 @@ import { join } from 'node:path';
 import { json, text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { openAuthorizer } from '../../src/api/auth/authorizer.js';
 import { unrestrictedPrincipal } from '../../src/api/auth/principal.js';
 import { systemClock } from '../../src/base/clock.js';
 import { formatHash, hashHex } from '../../src/base/digest.js';
@@ -24,6 +23,7 @@ import { newSharedNumbers } from '../../src/server/threads/shared-numbers.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { openStoreIn, withDirectory } from '../support/local-store.js';
 import { killWorker, mortalWorkers } from '../support/mortal-workers.js';
+import { openAuthorizer } from '../support/open-authorizer.js';
 import { seededRandom } from '../support/random.js';
 import { RawHttp2, request as rawRequest } from '../support/raw-http2.js';
 

@@ -1,6 +1,5 @@
 // Serves file API routes on their own listener, with an injectable clock.
 
-import { openAuthorizer } from '../../src/api/auth/authorizer.js';
 import type { Call } from '../../src/api/common/call-log.js';
 import { httpHandler } from '../../src/api/http/http-handler.js';
 import { type ApiRoute, routerRows } from '../../src/api/http/v1/api-route.js';
@@ -10,6 +9,7 @@ import { type Clock, systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
 import { Outboards } from '../../src/store/cas/outboards/outboards.js';
 import { MemoryStore } from './memory-store.js';
+import { openAuthorizer } from './open-authorizer.js';
 import { listenerDeps, streamMemory } from './stream-memory.js';
 
 export interface ServedRoutes {

@@ -29,14 +29,6 @@ export interface Authorizer {
   readonly watch: RevocationWatch['watch'];
 }
 
-/** Allows everything. For servers that store no accounts. */
-export const openAuthorizer: Authorizer = {
-  isOpen: () => true,
-  admit: () => unrestrictedPrincipal,
-  readmit: async () => {},
-  watch: () => () => {},
-};
-
 export interface AuthorizerDeps {
   readonly authenticator: Pick<Authenticator, 'authenticate' | 'reauthenticate'>;
   readonly clock: Pick<Clock, 'after'>;

@@ -3,7 +3,6 @@
 import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { openAuthorizer } from '../../../src/api/auth/authorizer.js';
 import { unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
 import type { Call } from '../../../src/api/common/call-log.js';
 import type { ServingStatus } from '../../../src/api/common/serving-state.js';
@@ -19,6 +18,7 @@ import { limits } from '../../../src/base/limits.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { Outboards } from '../../../src/store/cas/outboards/outboards.js';
+import { openAuthorizer } from '../../support/open-authorizer.js';
 import { seededRandom } from '../../support/random.js';
 import { ReadyStore } from '../../support/ready-store.js';
 import { listenerDeps, streamMemory } from '../../support/stream-memory.js';

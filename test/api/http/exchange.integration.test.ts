@@ -3,7 +3,6 @@
 import { connect as http2Connect } from 'node:http2';
 import { connect } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { openAuthorizer } from '../../../src/api/auth/authorizer.js';
 import type { Call } from '../../../src/api/common/call-log.js';
 import { httpHandler } from '../../../src/api/http/http-handler.js';
 import { streamRoutes } from '../../../src/api/http/stream-routes.js';
@@ -17,6 +16,7 @@ import type { LiveStreams } from '../../../src/names/stream/live-streams.js';
 import { Outboards } from '../../../src/store/cas/outboards/outboards.js';
 import { ask } from '../../support/http-client.js';
 import { ManualClock } from '../../support/manual-clock.js';
+import { openAuthorizer } from '../../support/open-authorizer.js';
 import { openRetained } from '../../support/retained.js';
 import { WatchedStore } from '../../support/served.js';
 import { listenerDeps, streamMemory } from '../../support/stream-memory.js';

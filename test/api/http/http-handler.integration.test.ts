@@ -1,7 +1,6 @@
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { openAuthorizer } from '../../../src/api/auth/authorizer.js';
 import type { Call } from '../../../src/api/common/call-log.js';
 import type { ServingStatus } from '../../../src/api/common/serving-state.js';
 import { httpHandler } from '../../../src/api/http/http-handler.js';
@@ -12,6 +11,7 @@ import { healthReport } from '../../../src/base/health.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { Outboards } from '../../../src/store/cas/outboards/outboards.js';
 import { ask } from '../../support/http-client.js';
+import { openAuthorizer } from '../../support/open-authorizer.js';
 import { WatchedStore } from '../../support/served.js';
 import { streamMemory } from '../../support/stream-memory.js';
 

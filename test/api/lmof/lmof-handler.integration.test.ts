@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { AnonymousRequests } from '../../../src/api/auth/anonymous-requests.js';
-import { type Authorizer, openAuthorizer } from '../../../src/api/auth/authorizer.js';
+import type { Authorizer } from '../../../src/api/auth/authorizer.js';
 import { unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
 import type { Call } from '../../../src/api/common/call-log.js';
 import type { LmofConnection } from '../../../src/api/lmof/lmof-connection.js';
@@ -23,6 +23,7 @@ import {
 import type { FileService } from '../../../src/names/file/file-service.js';
 import { withFiles } from '../../support/file-service.js';
 import { LmofClient } from '../../support/lmof-client.js';
+import { openAuthorizer } from '../../support/open-authorizer.js';
 import { seededRandom } from '../../support/random.js';
 
 const node = { nodeId: 'node-1', address: '127.0.0.1:9000', roles: ['master', 'datanode'] };

@@ -1,7 +1,6 @@
 // A minimal RPC server with one listener and dependencies of the test's choosing.
 
 import { AnonymousRequests } from '../../../src/api/auth/anonymous-requests.js';
-import { openAuthorizer } from '../../../src/api/auth/authorizer.js';
 import type { CallRecord } from '../../../src/api/common/call-log.js';
 import type { RequestListener } from '../../../src/api/common/request-listener.js';
 import { ServingState } from '../../../src/api/common/serving-state.js';
@@ -21,6 +20,7 @@ import { TurnBudget } from '../../../src/base/node/turn-budget.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { Outboards } from '../../../src/store/cas/outboards/outboards.js';
 import { MemoryStore } from '../../support/memory-store.js';
+import { openAuthorizer } from '../../support/open-authorizer.js';
 
 export interface RpcServer {
   readonly baseUrl: string;

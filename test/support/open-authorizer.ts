@@ -1,0 +1,11 @@
+// An authorizer that allows everything, for testing a handler without accounts.
+
+import type { Authorizer } from '../../src/api/auth/authorizer.js';
+import { unrestrictedPrincipal } from '../../src/api/auth/principal.js';
+
+export const openAuthorizer: Authorizer = {
+  isOpen: () => true,
+  admit: () => unrestrictedPrincipal,
+  readmit: async () => {},
+  watch: () => () => {},
+};
