@@ -24,6 +24,8 @@ export interface ClusterStoreDeps<Local extends BlobStore> {
   localReplica(map: FollowedMap, staleMarks: StaleMarks): Local;
 }
 
+export type ClusterStore<Local extends BlobStore> = ReturnType<typeof clusterStore<Local>>;
+
 export function clusterStore<Local extends BlobStore>(deps: ClusterStoreDeps<Local>) {
   const { config, kv, clock, random } = deps;
   const { rows, nodes, peers } = deps.nodeView;

@@ -1,0 +1,23 @@
+// Extends a client's hold on this node to other nodes, as far as they respond in time.
+
+import { type Clock, sleep } from '../../base/clock.js';
+import { limits } from '../../base/limits.js';
+import type { AgentClient } from '../../client/services/agent-client.js';
+
+/** Returns a function that shares one hold, and resolves to the function that ends it. */
+export function holdSharer(clock: Clock, agents: () => readonly AgentClient[]): () => Promise<() => void> {
+  let sharedHoldsCount = 0;
+  return async () => {
+    // Without a shared hold, a client that continues on another node may have to upload a blob again.
+    if (sharedHoldsCount === limits.holdsSharedCountMax) return () => {};
+    sharedHoldsCount++;
+    const ended = new AbortController();
+    // Failures are ignored: a client cannot write through a node that does not respond.
+    const sharing = Promise.allSettled(agents().map((agent) => agent.shareHold(ended.signal)));
+    await Promise.race([sharing, sleep(clock, limits.holdSharedMillisecondsMax)]);
+    return () => {
+      sharedHoldsCount--;
+      ended.abort();
+    };
+  };
+}
