@@ -3,13 +3,10 @@
 // error thrown by the caller's source.
 
 import type { Transport } from '@connectrpc/connect';
-import { interruptible, throwIfCanceled } from '../base/async/interruptible.js';
-import type { BlobSource, BlobStat, NamedBlob, WriteResult } from '../base/blob-store.js';
-import { type Bytes, concatBytes, slicesOf } from '../base/bytes.js';
-import { type BlobHash, type Digest, digestKey, formatHash, isHashText, toDigest } from '../base/digest.js';
+import type { Bytes } from '../base/bytes.js';
+import { type Digest, digestKey, isHashText, toDigest } from '../base/digest.js';
 import { withFlag2 } from '../base/envelope.js';
-import { CairnError, errorCode } from '../base/errors.js';
-import { checkExpected, type ExpectedBlob } from '../base/expected-blob.js';
+import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { type ByteRange, resolveRange } from '../base/range.js';
 import type { HashEngine } from '../lib/blake3/hash-engine.js';
@@ -21,86 +18,30 @@ import {
   hashArgument,
   isExactDigest,
 } from './arguments.js';
-import { batchRead, batchWrite } from './blobs/batch.js';
-import { asCollectable, packBlobs } from './blobs/blob-pack.js';
-import { download } from './blobs/download.js';
-import { makeStandalone } from './blobs/make-standalone.js';
-import { type MissingOptions, negotiate } from './blobs/negotiate.js';
 import {
-  type PutCalls,
-  type PutItem,
-  type PutManyOptions,
-  type PutPack,
-  type PutSummary,
-  putMany,
-} from './blobs/put-many.js';
+  BlobInventory,
+  type BlobUsage,
+  type DeleteOptions,
+  type ListAfterOptions,
+  type LocatedStat,
+  type StatOptions,
+  type StoredStat,
+} from './blob-inventory.js';
+import { BlobWriter, type PutOptions, type PutResult, type SmallBlob } from './blob-writer.js';
+import { batchRead } from './blobs/batch.js';
+import { collect } from './blobs/collect.js';
+import { download } from './blobs/download.js';
+import { type MissingOptions, negotiate } from './blobs/negotiate.js';
+import type { PutItem, PutManyOptions, PutPack, PutSummary } from './blobs/put-many.js';
 import type { StoredTree } from './blobs/stored-tree.js';
-import { type BytesInput, bytesArgument, type ContentInput, sourceArgument } from './content-argument.js';
+import type { ContentInput } from './content-argument.js';
 import { PendingCalls } from './pending-calls.js';
 import type { NamedTreeClient, ResolvedTree } from './services/named-tree-client.js';
 import type { Services } from './services/services.js';
 import type { BlobConnection } from './transport/blob-connection.js';
 import { called } from './transport/called.js';
-import { type BaseInput, baseArgument, type DeltaUpload, type ReuseOptions } from './transport/delta-calls.js';
-import { isBrokenConnection, sourceError, toCairnError } from './transport/error-codes.js';
 import { decodeTreeCheck, encodeBytes } from './transport/message.js';
 import type { CallOptions, RangeOptions, ReadOptions } from './transport/read-options.js';
-import { decodeDigest, inRunsOf } from './transport/wire.js';
-
-export interface DeleteOptions extends CallOptions {
-  /** Also deletes referenced blobs. The files and trees that reference them become unreadable. */
-  readonly force?: boolean | undefined;
-  /** Deletes only collectable blobs, and skips standalone ones. */
-  readonly partsOnly?: boolean | undefined;
-}
-
-export interface StatOptions extends CallOptions {
-  /** Reports collectable blobs as absent. */
-  readonly withoutParts?: boolean | undefined;
-  /** Reports collectable blobs as present, and adds them to the caller's hold (`RetentionClient.holdParts`). */
-  readonly asParts?: boolean | undefined;
-  /** For calls between nodes: a client depends on the result, so blobs that are being deleted count as absent. */
-  readonly reliedOn?: boolean | undefined;
-  /** For calls between nodes: reports the chunks that the server has cut from blobs as absent. */
-  readonly withoutChunks?: boolean | undefined;
-  /** For calls between nodes: a cache records a use of the blobs, but grants no lease. */
-  readonly asUse?: boolean | undefined;
-  /** For a tier's calls: a cache grants leases only within the budget of read-only callers. */
-  readonly asReader?: boolean | undefined;
-}
-
-export interface ListAfterOptions extends CallOptions {
-  /** Starts the listing after this hash. */
-  readonly after?: HashInput | undefined;
-  /** The size of the first page, for callers that need only a few digests. Later pages have the maximum size. */
-  readonly firstCount?: number | undefined;
-  /** Lists only collectable blobs. */
-  readonly partsOnly?: boolean | undefined;
-}
-
-export interface PutOptions extends CallOptions, ReuseOptions {
-  /** Stored content that resembles this one. Node then sends only the differences, unless the source is a stream. */
-  readonly like?: BaseInput | undefined;
-  /** The expected digest. If it includes the size, a stream is uploaded without being buffered in memory. */
-  readonly expect?: HashInput | ExpectedBlob | undefined;
-  readonly onSent?: ((bytes: number) => void) | undefined;
-  /** Stores a collectable blob, which is garbage-collected once nothing references it. */
-  readonly asPart?: boolean | undefined;
-  /** The minimum number of replicas to wait for. See `UploadOptions.copiesMin`. */
-  readonly copiesMin?: number | undefined;
-}
-
-export type PutResult = Pick<WriteResult, 'digest' | 'existed'>;
-
-export interface StoredStat extends BlobStat {
-  /** The blob was verified at or after this time (Unix milliseconds). Undefined if it has not been scrubbed yet. */
-  readonly checkedSince: number | undefined;
-}
-
-export interface LocatedStat extends StoredStat {
-  /** The blob's file on the server. Set only if the blob has its own file and the caller is on the same machine. */
-  readonly localPath: string | undefined;
-}
 
 export interface TreeCheck {
   /** True if the server has every node and file of the tree. */
@@ -118,12 +59,15 @@ export class BlobClient {
   protected readonly pending = new PendingCalls();
   readonly #connection: BlobConnection;
   readonly #hashEngine: HashEngine;
+  readonly #writer: BlobWriter;
+  readonly #inventory = new BlobInventory(() => this.#blobs());
   #services: Promise<Services> | undefined;
   #verifiedRange: Promise<typeof import('./blobs/proven-range.js')> | undefined;
 
   constructor({ connection, hashEngine }: BlobClientDeps) {
     this.#connection = connection;
     this.#hashEngine = hashEngine;
+    this.#writer = new BlobWriter(connection, hashEngine, this.pending);
   }
 
   /** The generated RPC clients, loaded on first use. */
@@ -172,126 +116,16 @@ export class BlobClient {
    * Stores bytes, a string (as UTF-8), a stream of either, or a `Blob`, which is read incrementally. Throws
    * `digest_mismatch` if the content differs from `expect`, `too_large` if a stream of unknown size exceeds 64 MiB.
    */
-  async put(source: ContentInput, { expect, ...options }: PutOptions = {}): Promise<PutResult> {
-    const content = source instanceof Blob ? source : sourceArgument(source, 'source');
-    const expected = expect === undefined ? undefined : blobArgument(expect, 'expect');
-    // Small in-memory bytes wait only on the connection, which cancels its own calls when it is closed.
-    const isSmall = content instanceof Uint8Array && content.length <= limits.batchedBlobBytesMax;
-    if (isSmall) return this.#hashAndPut(content, expected, options);
-    return this.pending.run(options.signal, (signal) => this.#hashAndPut(content, expected, { ...options, signal }));
-  }
-
-  async #hashAndPut(
-    source: BlobSource | Blob,
-    expect: ExpectedBlob | undefined,
-    options: Omit<PutOptions, 'expect'>,
-  ): Promise<PutResult> {
-    if (source instanceof Blob && source.size <= limits.batchedBlobBytesMax) {
-      return this.#hashAndPut(new Uint8Array(await source.arrayBuffer()), expect, options);
-    }
-    if (expect?.size !== undefined) return this.#put(source, toDigest(expect.hash, expect.size), options);
-    const { signal } = options;
-    const isRereadable = source instanceof Blob || source instanceof Uint8Array;
-    const whole = isRereadable ? source : await collect(interruptible(source, signal), limits.unnamedSourceBytesMax);
-    const digest =
-      whole instanceof Blob
-        ? await this.#digestOfFile(whole, signal)
-        : toDigest(this.#hashEngine.hash(whole), whole.length);
-    checkExpected(expect, digest);
-    return this.#put(whole, digest, options);
-  }
-
-  async #digestOfFile(file: Blob, signal: AbortSignal | undefined): Promise<Digest> {
-    const hasher = this.#hashEngine.createHasher();
-    try {
-      for await (const piece of slicesOf(file)) {
-        throwIfCanceled(signal);
-        hasher.update(piece);
-      }
-    } catch (error) {
-      hasher.discard();
-      throw sourceError(error);
-    }
-    return hasher.digest();
-  }
-
-  async #put(source: BlobSource | Blob, digest: Digest, options: Omit<PutOptions, 'expect'>): Promise<PutResult> {
-    const { asPart, like, onReused, ...how } = options;
-    if (!(source instanceof Uint8Array) || source.length > limits.batchedBlobBytesMax) {
-      const existed = await this.#putWithoutUpload(source, digest, options);
-      return {
-        digest,
-        existed: existed ?? (await this.#connection.upload(digest, source, { ...how, asParts: asPart })),
-      };
-    }
-    const { signal, onSent, copiesMin } = how;
-    const pack = packBlobs([{ digest, bytes: source }]);
-    const wanted = asPart ? asCollectable(pack) : pack;
-    const [outcome] = await batchWrite(this.#connection.call, wanted, { signal, copiesMin });
-    if (outcome instanceof CairnError) throw outcome;
-    onSent?.(source.length);
-    return { digest, existed: outcome! };
-  }
-
-  /** Stores a blob by promotion or as a delta. Resolves to whether it existed, or to undefined if it must be uploaded. */
-  async #putWithoutUpload(
-    source: BlobSource | Blob,
-    digest: Digest,
-    { asPart, like, copiesMin, signal, ...how }: Omit<PutOptions, 'expect'>,
-  ): Promise<boolean | undefined> {
-    const bases = like === undefined ? [] : [baseArgument(like)];
-    const { deltas } = this.#connection;
-    if (deltas === undefined) return undefined;
-    const isStream = !(source instanceof Uint8Array || source instanceof Blob);
-    const hasBase = bases.length > 0 && deltas.isEnabled && !isStream;
-    if (!asPart && (hasBase || digest.size >= limits.promotedPutBytesMin)) {
-      // An upload needs no permission to read.
-      const missing = await makeStandalone(this.#connection, [digest], { copiesMin, signal }).catch(
-        (error: unknown) => {
-          if (errorCode(error) !== 'permission_denied') throw error;
-        },
-      );
-      // A stream is left to the upload, which closes it and which the server now ends immediately.
-      if (missing?.length === 0) return isStream ? undefined : true;
-    }
-    if (!hasBase) return undefined;
-    const open = () => sourceArgument(source, 'source');
-    return (await deltas.client()).uploadBlob(digest, { ...how, bases, open, asParts: asPart, copiesMin, signal });
+  put(source: ContentInput, options: PutOptions = {}): Promise<PutResult> {
+    return this.#writer.put(source, options);
   }
 
   /**
    * Stores in-memory blobs of at most `batchedBlobBytesMax` each, in batches. Returns, in order, whether each already
    * existed or why it was not stored. Throws `unavailable` or `timeout` if the server does not respond.
    */
-  async putSmall(
-    given: readonly { readonly digest: HashInput; readonly bytes: BytesInput }[],
-    { signal, asParts, copiesMin }: MissingOptions = {},
-  ): Promise<(boolean | CairnError)[]> {
-    const blobs = arrayArgument(given, 'blobs', (blob, name): NamedBlob => {
-      if (isExactDigest(blob?.digest) && blob.bytes instanceof Uint8Array) return blob as NamedBlob;
-      const bytes = bytesArgument(blob?.bytes, `${name}.bytes`);
-      const { hash, size = bytes.length } = blobArgument(blob.digest, `${name}.digest`);
-      return { digest: toDigest(hash, size), bytes };
-    });
-    const wasClosed = this.pending.begin();
-    const outcomes: (boolean | CairnError)[] = [];
-    for (let start = 0; start < blobs.length; ) {
-      let end = start;
-      for (let bytes = 0; end < blobs.length && end - start < limits.batchItemsCountMax; end++) {
-        bytes += blobs[end]!.bytes.length;
-        if (bytes > limits.batchWriteBytesMax) break;
-      }
-      const batch = blobs.slice(start, end);
-      const pack = asParts ? asCollectable(packBlobs(batch)) : packBlobs(batch);
-      const written = await batchWrite(this.#connection.call, pack, { signal, copiesMin }).catch((error: unknown) => {
-        const failure = toCairnError(error);
-        if (isBrokenConnection(failure) || wasClosed()) throw failure;
-        return batch.map(() => failure);
-      });
-      outcomes.push(...written);
-      start = end;
-    }
-    return outcomes;
+  putSmall(blobs: readonly SmallBlob[], options: MissingOptions = {}): Promise<(boolean | CairnError)[]> {
+    return this.#writer.putSmall(blobs, options);
   }
 
   /**
@@ -311,22 +145,7 @@ export class BlobClient {
     items: Iterable<Item | Pack> | AsyncIterable<Item | Pack>,
     options: PutManyOptions<Item, Pack> = {},
   ): Promise<PutSummary> {
-    const { asParts, copiesMin } = options;
-    const { deltas } = this.#connection;
-    const uploadDelta = async (digest: Digest, upload: DeltaUpload) =>
-      (await deltas?.client())?.uploadBlob(digest, { ...upload, asParts, copiesMin });
-    const calls: PutCalls = {
-      missing: (digests, signal) =>
-        asParts
-          ? negotiate(this.#connection.call, digests, { signal, asParts, copiesMin })
-          : makeStandalone(this.#connection, digests, { signal, copiesMin }),
-      uploadDelta: deltas?.isEnabled ? uploadDelta : undefined,
-      batchWrite: (pack, signal) =>
-        batchWrite(this.#connection.call, asParts ? asCollectable(pack) : pack, { signal, copiesMin }),
-      upload: (digest, source, how) => this.#connection.upload(digest, source, { ...how, asParts, copiesMin }),
-      concurrency: () => this.#connection.concurrency(),
-    };
-    return this.pending.run(options.signal, (signal) => putMany(calls, items, { ...options, signal }));
+    return this.#writer.putMany(items, options);
   }
 
   /**
@@ -384,11 +203,8 @@ export class BlobClient {
   }
 
   /** Returns a blob's digest (hash and size). Throws `not_found` if the blob does not exist. */
-  async digestOf(blob: HashInput, { signal }: CallOptions = {}): Promise<Digest> {
-    const hash = hashArgument(blob, 'hash');
-    const [found] = await this.#statOnce([hash], false, { signal });
-    if (found === undefined) throw new CairnError('not_found', `blob ${formatHash(hash)} not found`);
-    return decodeDigest({ blake3: hash, sizeBytes: BigInt(found.size) });
+  digestOf(blob: HashInput, options: CallOptions = {}): Promise<Digest> {
+    return this.#inventory.digestOf(blob, options);
   }
 
   /** Reads small blobs in batches. Returns each blob's verified bytes in order, or undefined if it does not exist. */
@@ -421,121 +237,38 @@ export class BlobClient {
     return this.statAll(hashes, false, options);
   }
 
-  protected async statAll(
+  protected statAll(
     hashes: readonly HashInput[],
     withLocalPath: boolean,
     options: StatOptions,
   ): Promise<(LocatedStat | undefined)[]> {
-    const all: (LocatedStat | undefined)[] = [];
-    for (const run of inRunsOf(arrayArgument(hashes, 'hashes', hashArgument), limits.batchItemsCountMax)) {
-      all.push(...(await this.#statOnce(run, withLocalPath, options)));
-    }
-    return all;
-  }
-
-  async #statOnce(
-    hashes: readonly BlobHash[],
-    withLocalPath: boolean,
-    {
-      signal,
-      withoutParts = false,
-      asParts = false,
-      reliedOn = false,
-      withoutChunks = false,
-      asUse = false,
-      asReader = false,
-    }: StatOptions,
-  ): Promise<(LocatedStat | undefined)[]> {
-    const blobs = await this.#blobs();
-    const request = {
-      hashes: [...hashes],
-      withLocalPath,
-      withoutParts,
-      asParts,
-      reliedOn,
-      withoutChunks,
-      asUse,
-      asReader,
-    };
-    const { items } = await called(blobs.stat(request, signal && { signal }), signal);
-    return hashes.map((_, i) => {
-      const item = items[i];
-      if (item?.sizeBytes === undefined) return undefined;
-      const { sizeBytes, localPath, checkedSinceMs } = item;
-      const checkedSince = checkedSinceMs === undefined ? undefined : Number(checkedSinceMs);
-      return {
-        size: Number(sizeBytes),
-        localPath,
-        checkedSince,
-        ...(item.isUnleased && { isUnleased: true as const }),
-      };
-    });
+    return this.#inventory.stat(hashes, withLocalPath, options);
   }
 
   /** Lists blobs in hash order. The listing is not a snapshot: concurrent changes may or may not appear. */
-  async *list({ signal, after: last, firstCount, partsOnly = false }: ListAfterOptions = {}): AsyncGenerator<Digest> {
-    const after = last === undefined ? undefined : hashArgument(last, 'after');
-    const blobs = await this.#blobs();
-    let pageToken = '';
-    let pageSize = Math.min(firstCount ?? limits.listPageCountMax, limits.listPageCountMax);
-    do {
-      const request = { pageSize, pageToken, partsOnly, ...(after && { after }) };
-      const { digests, nextPageToken } = await called(blobs.list(request, signal && { signal }), signal);
-      for (const digest of digests) {
-        // Servers of version 0.1.0 ignore `after` and begin at the first blob.
-        if (after === undefined || isAfter(digest.blake3, after)) yield decodeDigest(digest);
-      }
-      pageToken = nextPageToken;
-      pageSize = limits.listPageCountMax;
-    } while (pageToken !== '');
+  list(options: ListAfterOptions = {}): AsyncGenerator<Digest> {
+    return this.#inventory.list(options);
   }
 
   /**
    * Returns the approximate number and total size of blobs. `bytes` is undefined for 0.1.0 servers. `storedBytes` is what
    * the blobs take after compression and chunk sharing, if that differs.
    */
-  async usage({ signal }: CallOptions = {}): Promise<{
-    readonly blobs: number;
-    readonly bytes: number | undefined;
-    readonly storedBytes?: number;
-  }> {
-    const blobs = await this.#blobs();
-    const { totalCount, totalBytes, storedBytes } = await called(
-      blobs.list({ pageSize: 1 }, signal && { signal }),
-      signal,
-    );
-    return {
-      ...{ blobs: Number(totalCount), bytes: totalBytes === undefined ? undefined : Number(totalBytes) },
-      ...(storedBytes !== undefined && { storedBytes: Number(storedBytes) }),
-    };
+  usage(options: CallOptions = {}): Promise<BlobUsage> {
+    return this.#inventory.usage(options);
   }
 
   /**
    * Deletes blobs and returns, in order, whether each existed. Unless `force` is set, throws `failed_precondition` if a
    * file version, upload, named tree or pin references one of them.
    */
-  async delete(
-    hashes: readonly HashInput[],
-    { signal, force = false, partsOnly = false }: DeleteOptions = {},
-  ): Promise<boolean[]> {
-    const blobs = await this.#blobs();
-    const all: boolean[] = [];
-    for (const run of inRunsOf(arrayArgument(hashes, 'hashes', hashArgument), limits.batchItemsCountMax)) {
-      all.push(
-        ...(await called(blobs.delete({ hashes: [...run], force, partsOnly }, signal && { signal }), signal)).deleted,
-      );
-    }
-    return all;
+  delete(hashes: readonly HashInput[], options: DeleteOptions = {}): Promise<boolean[]> {
+    return this.#inventory.delete(hashes, options);
   }
 
   /** A dry run of `delete` without `force`: returns whether each blob exists, and fails where `delete` would. */
-  async checkDelete(hashes: readonly HashInput[], { signal }: CallOptions = {}): Promise<boolean[]> {
-    const blobs = await this.#blobs();
-    const all: boolean[] = [];
-    for (const run of inRunsOf(arrayArgument(hashes, 'hashes', hashArgument), limits.batchItemsCountMax)) {
-      all.push(...(await called(blobs.checkDelete({ hashes: [...run] }, signal && { signal }), signal)).present);
-    }
-    return all;
+  checkDelete(hashes: readonly HashInput[], options: CallOptions = {}): Promise<boolean[]> {
+    return this.#inventory.checkDelete(hashes, options);
   }
 
   /**
@@ -575,22 +308,4 @@ export class BlobClient {
     this.pending.close();
     this.#connection.close();
   }
-}
-
-function isAfter(hash: Uint8Array, other: Uint8Array): boolean {
-  for (let i = 0; i < hash.length; i++) if (hash[i] !== other[i]) return hash[i]! > other[i]!;
-  return false;
-}
-
-/** Concatenates a stream. Copies each piece with `new Uint8Array`, because `Buffer.slice` does not copy. */
-async function collect(source: AsyncIterable<Uint8Array>, bytesMax: number): Promise<Bytes> {
-  const pieces: Uint8Array[] = [];
-  let length = 0;
-  for await (const piece of source) {
-    length += piece.length;
-    if (length > bytesMax)
-      throw new CairnError('too_large', `a stream with an unknown digest exceeds ${bytesMax} bytes`);
-    pieces.push(new Uint8Array(piece));
-  }
-  return concatBytes(pieces) as Bytes;
 }

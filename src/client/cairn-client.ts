@@ -7,7 +7,7 @@ import { type Random, systemRandom } from '../base/random.js';
 import { hashEngine } from '../lib/blake3/hasher.js';
 import type { KvStore } from '../meta/kv.js';
 import type { HashInput } from './arguments.js';
-import type { LocatedStat } from './blob-client.js';
+import type { LocatedStat } from './blob-inventory.js';
 import { resumed, verifiedWhole } from './blobs/download.js';
 import type { CheckedOutTree, CheckoutOptions } from './checkout/checkout.js';
 import type { GetOptions } from './directory-client.js';

@@ -5,7 +5,9 @@ export { CairnError, type ErrorCode, type ErrorReason } from '../base/errors.js'
 export type { TreeOmissions } from '../base/tree-omissions.js';
 export type { TreeItem } from '../format/tree/tree-item.js';
 export type { DigestInput, HashInput } from './arguments.js';
-export type { PutOptions, PutResult, StoredStat, TreeCheck } from './blob-client.js';
+export type { TreeCheck } from './blob-client.js';
+export type { StoredStat } from './blob-inventory.js';
+export type { PutOptions, PutResult } from './blob-writer.js';
 export type { PutItem, PutSummary } from './blobs/put-many.js';
 export type { StoredTree } from './blobs/stored-tree.js';
 export { CairnClient } from './cairn-client.js';
