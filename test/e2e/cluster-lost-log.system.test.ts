@@ -17,7 +17,7 @@ it.each([
     try {
       const [name, server] = [group.names[0]!, group.urls[0]!];
       const status = async () => (await runCairn(['status'], { server })).stdout;
-      const untilHealthy = () => expect.poll(status, { interval: 500, timeout: 90_000 }).toContain('all is well');
+      const untilHealthy = () => expect.poll(status, { interval: 1000 }).toContain('all is well');
       await untilHealthy();
       const digests: string[] = [];
       for (const size of sizes) {
@@ -31,6 +31,7 @@ it.each([
       expect(await status()).toContain('--accept-loss');
       for (const digest of digests) expect(await runCairn(['get', digest], { server })).toMatchObject({ code: 0 });
       await runCairn(['gc', '--accept-loss'], { server });
+      if (count === 1) await runCairn(['cluster', 'accept-loss', '--yes'], { server });
       await untilHealthy();
       await group.kill(name, 'SIGTERM');
       expect((await runCairn(['rebuild', '--data', join(directory, name)])).stdout).toContain(`${sizes.length} blobs`);

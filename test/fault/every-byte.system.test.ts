@@ -22,6 +22,7 @@ import { fsck } from '../../src/server/offline/fsck/fsck.js';
 import { historyFile } from '../../src/server/open/history-file.js';
 import { readLeases, saveLeases } from '../../src/server/open/leases-file.js';
 import { type CheckedBlobs, checkBlobs } from '../../src/store/cas/fsck/check-blobs.js';
+import { readLogProgress } from '../../src/store/cas/log-progress.js';
 import { loadTable } from '../../src/store/cas/rows/table-file.js';
 import { emptyScrubRecord, scrubFile } from '../../src/store/cas/scrub-record.js';
 import { readStoreId } from '../../src/store/cas/store-file.js';
@@ -118,6 +119,7 @@ const finders: readonly { readonly files: RegExp; readonly finds: (at: number) =
   { files: /^CAIRN$/, finds: () => isCorrupt(() => readStoreId({ fs, directory: data })) },
   { files: /^metadata-known$/, finds: () => isCorrupt(() => knownMetadataFile(data).read()) },
   { files: /^metadata-reached$/, finds: async () => readReachedRevision(data) === undefined },
+  { files: /^log-reached$/, finds: async () => readLogProgress(data) === undefined },
   { files: /^scrub$/, finds: () => isCorrupt(() => scrubFile(fs, data).read()) },
   { files: /^history$/, finds: () => isCorrupt(() => historyFile(fs, data).load()) },
   { files: /^promises$/, finds: async () => (await readLeases(data, leaseCellsCount)) === undefined },

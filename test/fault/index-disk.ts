@@ -1,5 +1,5 @@
-// A simulated on-disk index: the list of applied batches. A crash may drop any of the last ones, which is more than
-// LevelDB should lose, but leaves the first. Tests can delay or fail the applying of a batch.
+// A simulated on-disk index: the list of applied batches. A crash may drop many of the last ones, which is more than
+// LevelDB should lose. Tests can delay or fail the applying of a batch.
 
 import type { CairnError } from '../../src/base/errors.js';
 import type { LogPosition } from '../../src/lib/log/record.js';
@@ -19,11 +19,7 @@ export class IndexDisk {
   inject: () => CairnError | undefined = () => undefined;
   #batches: Batch[];
 
-  /** `isStale`: a crash has dropped batches. */
-  constructor(
-    batches: readonly Batch[] = [],
-    readonly isStale = false,
-  ) {
+  constructor(batches: readonly Batch[] = []) {
     this.#batches = [...batches];
   }
 
@@ -31,10 +27,14 @@ export class IndexDisk {
     return this.#batches.length;
   }
 
-  /** A state that a crash could leave now. */
-  crash(random: SeededRandom): IndexDisk {
+  /**
+   * A state that a crash could leave now. The index stays ahead of `removed`, the last of the segments that are gone from
+   * the start of the log: recovery would otherwise take them for lost.
+   */
+  crash(random: SeededRandom, removed = 0): IndexDisk {
     const kept = random.chance(0.5) ? this.#batches.length : random.between(0, this.#batches.length);
-    return new IndexDisk(this.#batches.slice(0, Math.max(1, kept)), this.isStale || kept < this.#batches.length);
+    const behind = removed === 0 ? [] : this.#batches.filter(({ position }) => (position?.segment ?? 0) <= removed);
+    return new IndexDisk(this.#batches.slice(0, Math.max(kept, behind.length + 1)));
   }
 
   /** Prevents further writes through the open index. */

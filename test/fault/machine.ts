@@ -1,8 +1,9 @@
 // A store on a simulated disk that can crash. The test drives its maintenance.
 
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import type { Durability } from '../../src/base/blob-store.js';
 import type { Clock } from '../../src/base/clock.js';
+import { parseSegmentFileName } from '../../src/lib/log/segment.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';
 import { openLocalStore } from '../../src/store/cas/open-local-store.js';
 import { FaultFileSystem } from '../support/fault-file-system.js';
@@ -28,7 +29,9 @@ export function emptyDisk(seed: number): Disk {
 
 /** The disk as a restart would find it after a power failure now. */
 export function crashDisk({ fs, index }: Disk, seed: number): Disk {
-  return { fs: fs.crash(seed), index: index.crash(seededRandom(seed)) };
+  const segments = fs.paths().flatMap((path) => parseSegmentFileName(basename(path)) ?? []);
+  const removed = segments.length === 0 ? 0 : Math.min(...segments) - 1;
+  return { fs: fs.crash(seed), index: index.crash(seededRandom(seed), removed) };
 }
 
 export interface Report {
@@ -71,11 +74,7 @@ export class Machine {
       random,
       report: (level, message, details) => machine.reports.push({ level, message, details }),
     });
-    if (!disk.index.isStale || machine.store.loss === undefined) return machine;
-    // To an index that has missed a compaction, the removed segment looks lost.
-    await machine.store.acceptLoss();
-    await machine.store.close();
-    return Machine.start(disk, durability, random);
+    return machine;
   }
 
   get store(): LocalStore {

@@ -1,13 +1,15 @@
 // What an operator sees and does when a server has lost its accounts or records of its log.
 // `test/fault/every-entry.system.test.ts` tries every file.
 
-import { readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { hash } from 'node:crypto';
+import { readdir, readFile, rename, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import type { ServerConfig } from '../../src/server/config/config.js';
-import { runCairn } from '../support/cairn-process.js';
+import { readLogProgress } from '../../src/store/cas/log-progress.js';
+import { runCairn, startCairnServer } from '../support/cairn-process.js';
 import { withDirectory } from '../support/local-store.js';
 import { MemoryObjectStore } from '../support/memory-object-store.js';
 import { seededRandom } from '../support/random.js';
@@ -123,3 +125,33 @@ it('recovers a chunked blob from its claim and a small one from a backup, and pr
     });
     expect(await runCairn(['fsck', '--data', data])).toMatchObject({ code: 0 });
   }));
+
+it('notices the loss of records that the index had not reached before a crash', () =>
+  withDirectory(async (data) => {
+    const crashing = await startCairnServer(['--data', data]);
+    await upload(crashing.url);
+    await expect.poll(() => readLogProgress(data)).toBeDefined();
+    await crashing.stop('SIGKILL');
+    await truncate(join(data, 'log/0000000000000001.log'), 4100);
+    const { stdout } = await serving({ data }, (server) => runCairn(['status', '--json'], { server }));
+    expect(stdout).toContain('log_lost');
+  }));
+
+it('reports a git-lfs object whose blob is gone as lost, not as absent', () =>
+  withDirectory((data) =>
+    serving({ data, gateways: ['lfs'] }, async (server) => {
+      const [objects, oid] = [`${server}/lfs/art/objects`, hash('sha256', 'x')];
+      await fetch(`${objects}/${oid}`, { method: 'PUT', body: 'x' });
+      await runCairn(['rm', '--force', formatHash(digestBlob(Buffer.from('x')).hash)], { server });
+      const type = 'application/vnd.git-lfs+json';
+      const body = JSON.stringify({ operation: 'download', objects: [{ oid, size: 1 }] });
+      const batch = await fetch(`${objects}/batch`, {
+        method: 'POST',
+        body,
+        headers: { accept: type, 'content-type': type },
+      });
+      expect(await batch.json()).toMatchObject({ objects: [{ actions: { download: {} } }] });
+      const response = await fetch(`${objects}/${oid}`);
+      expect([response.status, response.headers.get('cairn-error-reason')]).toEqual([500, 'content_lost']);
+    }),
+  ));

@@ -105,4 +105,6 @@ export const storeLimits = {
   segmentOpensCountMax: 64,
   /** After a loss, the log skips this many segment ids: the lost part may have had segments that the index never saw. */
   segmentsSkippedAfterLossCount: 256,
+  /** How far the record of the log's end may lag. */
+  logProgressMilliseconds: 10,
 } as const;

@@ -42,11 +42,20 @@ export function addRestoreCommand(program: Command): void {
     )
     .option('--data <directory>', 'restore into this data directory instead of a running server')
     .option('--at <backup>', atHelp)
-    .option('--missing', 'copy the blobs and cache keys that a running server lacks, and leave its names as they are')
+    .option(
+      '--missing',
+      'with --at: copy the blobs and cache keys that a running server lacks, and leave its names as they are',
+    )
     .option('--without-accounts', 'do not fail if the running server lacks accounts of the backup; it keeps its own')
     .action(
       withContext(async (context, place: string, names: string[], flags: RestoreFlags) => {
         const { data, at, missing, withoutAccounts } = flags;
+        if (missing && at === undefined) {
+          throw new CairnError(
+            'invalid_argument',
+            '--missing needs --at with a backup from before the loss, because later ones lack the blobs too',
+          );
+        }
         if (missing && (data !== undefined || names.length > 0)) {
           throw new CairnError(
             'invalid_argument',

@@ -26,6 +26,7 @@ export interface AppenderDeps {
   readonly random: Random;
   readonly clock: Clock;
   readonly onSyncFailure: (error: CairnError) => void;
+  readonly onCommitted?: ((end: LogPosition) => void) | undefined;
   /** New segments are added at the end. */
   readonly segments: Map<number, Segment>;
 }
@@ -231,6 +232,7 @@ export class Appender {
       return;
     }
     this.#acknowledge(segment, batch, bytes);
+    if (this.deps.durability === 'disk') this.deps.onCommitted?.(this.#end);
   }
 
   /** Takes records from the front of the queue until the commit or the segment is full, but always at least one. */

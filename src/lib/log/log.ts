@@ -38,8 +38,8 @@ export interface LogDeps {
   readonly onRemoved?: (segment: number) => void;
   /** Called for every damaged run of bytes that an open or a scan had to skip. If it throws, they fail. */
   readonly onDamage?: (stretch: DamagedStretch) => void;
-  /** Called for a torn tail that has valid records after the torn one. Damage looks the same. */
-  readonly onDoubtfulTail?: ((stretch: DamagedStretch) => void) | undefined;
+  /** Called after each group commit in 'disk' durability. */
+  readonly onCommitted?: ((end: LogPosition) => void) | undefined;
 }
 
 export class Log {
@@ -64,9 +64,9 @@ export class Log {
     from: LogPosition | undefined,
     visit: (record: ScannedRecord) => void | Promise<void>,
   ): Promise<Log> {
-    const { fs, directory, durableTo, onDoubtfulTail, onDamage = () => {}, onSyncFailure = () => {} } = deps;
+    const { fs, directory, durableTo, onDamage = () => {}, onSyncFailure = () => {} } = deps;
     await fs.makeDirectory(directory);
-    const recovered = await recoverLog({ fs, directory, durableTo, onDamage, onDoubtfulTail }, from, visit);
+    const recovered = await recoverLog({ fs, directory, durableTo, onDamage }, from, visit);
     const { segments } = recovered;
     return new Log(deps, segments, new Appender({ ...deps, onSyncFailure, segments }, recovered));
   }

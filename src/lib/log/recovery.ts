@@ -8,7 +8,7 @@ import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { FileSystem, OpenFile } from './file-system.js';
 import type { LogPosition, ScannedRecord } from './record.js';
-import { type DamagedStretch, findRecord, scanSealed, scanTail } from './scanner.js';
+import { type DamagedStretch, scanSealed, scanTail } from './scanner.js';
 import { parseSegmentFileName, Segment, segmentFileName } from './segment.js';
 import { decodeSegmentHeader, type SegmentHeader, segmentHeaderAreaBytes } from './segment-header.js';
 
@@ -18,7 +18,6 @@ export interface RecoveryDeps {
   /** Everything before this position was once durable, so damage there is not treated as a torn tail. */
   readonly durableTo: LogPosition | undefined;
   readonly onDamage: (stretch: DamagedStretch) => void;
-  readonly onDoubtfulTail: ((stretch: DamagedStretch) => void) | undefined;
 }
 
 export interface RecoveredLog {
@@ -156,7 +155,7 @@ function startIn(segment: Segment, from: LogPosition | undefined): number | unde
 
 /** Replays the last segment, finds its end and syncs it. Returns whether appends may continue in it. */
 async function replayLast(
-  { durableTo, onDamage, onDoubtfulTail }: RecoveryDeps,
+  { durableTo, onDamage }: RecoveryDeps,
   last: Segment,
   start: number,
   from: LogPosition | undefined,
@@ -165,11 +164,7 @@ async function replayLast(
   const size = last.end;
   const tail = durableTo?.segment === last.id ? Math.max(start, Math.min(durableTo.offset, size)) : start;
   if (tail > start) await scanSealed(last, start, visit, onDamage, tail);
-  const end = await scanTail(last, tail, visit, onDamage);
-  if (onDoubtfulTail !== undefined && (await findRecord(last, end + 1)) !== undefined) {
-    onDoubtfulTail({ segment: last.id, start: end, end: size });
-  }
-  last.end = end;
+  last.end = await scanTail(last, tail, visit, onDamage);
   await writeAgain(last, Math.max(start, segmentHeaderAreaBytes));
   await last.file.sync();
   const isKnownEnd = from?.segment === last.id && from.offset === size;

@@ -115,7 +115,7 @@ async function scanWhole(
 }
 
 /** Where the first valid record at or after an offset starts. */
-export async function findRecord(segment: Segment, from: number): Promise<number | undefined> {
+async function findRecord(segment: Segment, from: number): Promise<number | undefined> {
   let offset = Math.ceil(from / recordAlignment) * recordAlignment;
   const window = new ScanWindow(segment.file, offset, segment.end);
   while (offset < segment.end) {

@@ -10,7 +10,7 @@ import { decodeText } from '../../base/decode-text.js';
 import { CairnError } from '../../base/errors.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
-import { readSmallFile } from './small-file.js';
+import { readSmallFile } from '../../lib/log/small-file.js';
 
 /** The header of a `Hello` request that carries the secret. */
 export const secretHeader = 'cairn-group-secret';

@@ -6,8 +6,8 @@ import { CairnError } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
+import { readSmallFile } from '../../lib/log/small-file.js';
 import type { NodeId } from '../../lib/raft/node-id.js';
-import { readSmallFile } from './small-file.js';
 
 export interface NodeIdentity {
   readonly id: NodeId;

@@ -5,8 +5,9 @@ import { join } from 'node:path';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
-import { nodeFileSystem } from '../../lib/log/node-file-system.js';
+import { nodeFileSystem, privateFileSystem } from '../../lib/log/node-file-system.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
+import { logProgress } from '../../store/cas/log-progress.js';
 import { type LocalStoreOptions, openLocalStore } from '../../store/cas/open-local-store.js';
 import type { IndexHome } from '../../store/cas/rows/index-db.js';
 import { levelIndexHome } from '../../store/cas/rows/level-index.js';
@@ -54,6 +55,12 @@ export function openDataDirectory({ config, logger, adaptIndex, fs, ...deps }: D
     directory: config.data,
     fs: fs ?? nodeFileSystem,
     index: adaptIndex?.(index) ?? index,
+    progress: logProgress({
+      directory: config.data,
+      clock: deps.clock,
+      mode: fs === privateFileSystem ? 0o600 : undefined,
+      onFailed: (err) => logger.warn({ err }, "recording the log's end failed"),
+    }),
     durability: config.durability,
     indexMemoryBytes: config.indexMemoryBytes,
     tableSaveChangesMin: limits.tableSaveChangesMin,

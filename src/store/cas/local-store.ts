@@ -233,8 +233,8 @@ export class LocalStore implements BlobStore {
     const row = catalog.find(hash);
     // The record was all that referenced the key's value, and no count of damaged blobs shows it.
     if (keepsKeyRecords && row?.keyRecord && !row.damaged && isSameRow(row, copy)) {
-      const what = `a key record in log/${segmentFileName(copy.segment)} is damaged`;
-      const recording = this.#tracked(loss.record({ what, end: log.end }));
+      const what = `a key record in log/${segmentFileName(copy.segment)} was damaged`;
+      const recording = this.#tracked(loss.record({ what, segment: 0, end: log.end }));
       await recording.catch((err: unknown) => report('error', 'recording a loss failed', { err }));
     }
     await this.#tracked(quarantine(this.deps, hash, copy, err));
@@ -249,8 +249,12 @@ export class LocalStore implements BlobStore {
   async acceptLoss(): Promise<void> {
     if (this.loss === undefined) return;
     this.#refuseWhenClosed();
-    await this.#tracked(this.deps.loss.accept());
-    await this.deps.keepUp(true);
+    const { loss, log, keepUp, report } = this.deps;
+    await this.#tracked(loss.accept());
+    await keepUp(true);
+    if (this.#closing !== undefined) return;
+    const recording = this.#tracked(loss.recordLeft(log.segments().map(({ id }) => id)));
+    await recording.catch((err: unknown) => report('warn', 'recording the remaining log segments failed', { err }));
   }
 
   delete(hashes: readonly BlobHash[], { collectableOnly, isHeld }: DeleteOptions = {}): Promise<boolean[]> {

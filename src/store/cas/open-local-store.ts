@@ -19,6 +19,7 @@ import { OpenLargeFiles } from './files/open-large-files.js';
 import { RecentKeyRecords, shareRecentKeyRecords } from './key-records/recent-key-records.js';
 import { LocalStore } from './local-store.js';
 import { LogLoss } from './log-loss.js';
+import type { LogProgress } from './log-progress.js';
 import type { SharedChange } from './main-thread-store.js';
 import { type Recovered, recover, tablePath } from './recovery.js';
 import type { IndexHome } from './rows/index-db.js';
@@ -32,6 +33,8 @@ export interface LocalStoreOptions {
   readonly directory: string;
   readonly fs: FileSystem;
   readonly index: IndexHome;
+  /** The store closes it. Undefined on a simulated disk. */
+  readonly progress?: LogProgress | undefined;
   readonly durability: Durability;
   readonly segmentBytesTarget: number;
   /** Memory for the rows of blobs; those that do not fit are looked up in the index. */
@@ -55,7 +58,7 @@ export interface LocalStoreOptions {
 
 /** `failed_precondition` when another process has the directory open, or a newer program wrote it. */
 export async function openLocalStore(options: LocalStoreOptions): Promise<LocalStore> {
-  const { directory, fs, random, report } = options;
+  const { directory, fs, random, progress, report } = options;
   await fs.makeDirectory(directory);
   const storeFile = await openStoreFile({ fs, directory, random });
   try {
@@ -86,11 +89,13 @@ export async function openLocalStore(options: LocalStoreOptions): Promise<LocalS
       directory: logDirectory(directory),
       segmentBytesTarget: await segmentBytesFor(options),
       onSyncFailure: (error: CairnError) => syncFailure.set(error),
+      onCommitted: progress?.record,
       onDamage: (stretch: DamagedStretch) => report('error', 'a range of the log is damaged', { ...stretch }),
     };
     const loss = await LogLoss.open(fs, directory);
-    const recovered = await recover({ ...options, files, log, syncFailure, reserve, loss });
+    const recovered = await recover({ ...options, files, log, syncFailure, reserve, loss, reached: progress?.read() });
     const release = async () => {
+      progress?.close();
       await reserve.close();
       await storeFile.release();
     };
@@ -98,6 +103,7 @@ export async function openLocalStore(options: LocalStoreOptions): Promise<LocalS
     const { id } = storeFile;
     return assemble(options, { id, files, openFiles, syncFailure, reserve, loss, watchers, recovered, allow, release });
   } catch (error) {
+    progress?.close();
     await storeFile.release();
     throw error;
   }

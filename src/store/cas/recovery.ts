@@ -2,9 +2,9 @@
 // rows of the index, and replays the log from their position. The log is the source of truth: if the index is damaged,
 // it is deleted and the whole log is replayed.
 //
-// The index and the checkpoint also show how much log there was. If some of that is missing or damaged, recovery records
-// a loss (`log-loss.ts`) before it changes anything else. While the loss is pending, every start replays the whole log,
-// because an operator may have put its files back.
+// The index, the checkpoint and `log-progress.ts` show how much log there was. If some of that is missing or damaged,
+// recovery records a loss (`log-loss.ts`) before it changes the log or `large/`. While the loss is pending, every start
+// replays the whole log, because an operator may have put its files back.
 //
 // The checkpoint may be older than the index. Records between the two positions update only the table. Later records
 // update both, starting from the index's row, so that the index's totals stay correct.
@@ -59,6 +59,8 @@ export interface RecoveryDeps {
   readonly syncFailure: SyncFailure;
   readonly reserve: DiskReserve;
   readonly loss: LogLoss;
+  /** See `log-progress.ts`. */
+  readonly reached: LogPosition | undefined;
   readonly report: StoreReport;
 }
 
@@ -68,7 +70,7 @@ export interface Recovered {
   readonly catalog: Catalog;
   readonly lagging: LaggingFiles;
   /** The segments in which the replay skipped damage. */
-  readonly damagedSegments: ReadonlySet<number>;
+  readonly damagedSegments: Set<number>;
 }
 
 /** The path of the table's checkpoint, as written while the store runs or by a clean shutdown. */
@@ -79,26 +81,40 @@ export function tablePath(directory: string, stop: 'clean' | 'none'): string {
 export async function recover(deps: RecoveryDeps): Promise<Recovered> {
   const { loss, report } = deps;
   const known = await loadKnown(deps);
-  const { durableTo = logStart } = known;
-  if (loss.pending !== undefined) await known.index.close();
+  const durableTo = later(known.durableTo ?? logStart, deps.reached);
+  const present = await segmentIds(deps);
+  const returned = present.find((segment) => loss.wasGivenUp(segment));
+  if (loss.pending !== undefined || returned !== undefined) await known.index.close();
   else {
     try {
-      return await replayOrRebuild(deps, known);
+      return await replayOrRebuild(deps, { ...known, durableTo });
     } catch (error) {
       if (!(error instanceof LogGap)) throw error;
-      await loss.record({ what: error.message, end: later(durableTo, error.end) });
+      await loss.record({ what: error.message, segment: error.segment, end: later(durableTo, error.end) });
     }
   }
-  const { what, end } = loss.pending!;
+  if (returned !== undefined) {
+    // The index does not know its records, so compaction would discard them.
+    await loss.record({ what: `log/${segmentFileName(returned)} was given up`, segment: returned, end: durableTo });
+  }
+  const { what, end, segment } = loss.pending!;
   report('error', 'the log has lost records; replaying all of it, and verifying the files that have none', { what });
-  const isIndexOfThisLog = (await segmentIds(deps)).includes(durableTo.segment);
-  return replay(deps, await startOver(deps, isIndexOfThisLog ? later(end, durableTo) : end));
+  const isOfThisLog = present.includes(durableTo.segment);
+  const recovered = await replay(deps, await startOver(deps, isOfThisLog ? later(end, durableTo) : end));
+  const found = recovered.log.segments().find(({ id }) => id === segment);
+  const isShort = found === undefined || (segment === end.segment && found.bytes < end.offset);
+  if (!isShort && !recovered.damagedSegments.has(segment)) loss.noteReturn();
+  // No header records where the log ended before it was detached, so a torn tail there would later look like damage.
+  const detached = recovered.log.segments().findLast(({ id }) => id < resumedAt(loss.pending!));
+  if (detached !== undefined) recovered.damagedSegments.add(detached.id);
+  return recovered;
 }
 
 /** Ends a replay that has found evidence of a loss. `end` is a position that the log had reached. */
 class LogGap extends Error {
   constructor(
     what: string,
+    readonly segment: number,
     readonly end?: LogPosition,
   ) {
     super(what);
@@ -106,11 +122,14 @@ class LogGap extends Error {
 }
 
 function damageGap({ segment, start, end }: DamagedStretch): LogGap {
-  return new LogGap(`log/${segmentFileName(segment)} is damaged at byte ${start}`, { segment, offset: end });
+  return new LogGap(`log/${segmentFileName(segment)} was damaged at byte ${start}`, segment, { segment, offset: end });
 }
 
 function segmentGap(segment: number, present: readonly number[]): LogGap {
-  return new LogGap(`log/${segmentFileName(segment)} is ${present.includes(segment) ? 'too short' : 'missing'}`);
+  return new LogGap(
+    `log/${segmentFileName(segment)} was ${present.includes(segment) ? 'too short' : 'missing'}`,
+    segment,
+  );
 }
 
 function later(one: LogPosition, other: LogPosition | undefined): LogPosition {
@@ -362,10 +381,8 @@ async function replay(deps: RecoveryDeps, known: Known): Promise<Recovered> {
     if (log === undefined) damagedSegments.add(stretch.segment);
     deps.log.onDamage?.(stretch);
   };
-  // A crash leaves the index. Without it, nothing shows that the last records were never acknowledged.
-  const onDoubtfulTail = durableTo === undefined ? onDamage : undefined;
   try {
-    log = await Log.open({ ...deps.log, durableTo, onDamage, onDoubtfulTail }, known.from, (record) => {
+    log = await Log.open({ ...deps.log, durableTo, onDamage }, known.from, (record) => {
       const { segment, offset } = record.place;
       // The index must not advance past unverified large files or into the last segment: after another crash, recovery
       // would skip them.
@@ -384,7 +401,7 @@ async function replay(deps: RecoveryDeps, known: Known): Promise<Recovered> {
     for (const { digest, name } of inMemory.values()) {
       if (!(await settleUnsynced(reconciling, digest, name))) await dropUnsynced(deps, catalog, digest.hash);
     }
-    if (loss !== undefined) await salvage(reconciling, loss, damagedSegments);
+    if (loss !== undefined) await salvage(reconciling, loss);
     await keepUp();
     if (loss === undefined && (!known.clean || replayed > 0)) await removeOrphans(reconciling);
     return { index, log, catalog, lagging, damagedSegments };
@@ -413,7 +430,7 @@ async function refuseGaps(deps: ReconcileDeps, { indexedTo, durableTo, discarded
     (discarded && isSamePosition(discarded.position, log.end) ? discarded.missing : undefined);
   if (missing !== undefined) throw segmentGap(missing, present);
   const unrecorded = indexedTo === undefined ? await findUnrecorded(deps) : undefined;
-  if (unrecorded !== undefined) throw new LogGap(`the file of ${formatHash(unrecorded)} has no record`, log.end);
+  if (unrecorded !== undefined) throw new LogGap(`the file of ${formatHash(unrecorded)} had no record`, 0, log.end);
 }
 
 async function dropUnsynced(deps: RecoveryDeps, catalog: Catalog, hash: BlobHash): Promise<void> {
@@ -425,14 +442,14 @@ async function dropUnsynced(deps: RecoveryDeps, catalog: Catalog, hash: BlobHash
   catalog.drop(hash);
 }
 
-async function salvage(deps: ReconcileDeps, { end }: Loss, damagedSegments: Set<number>): Promise<void> {
+/** The first segment for the records that follow a loss. */
+function resumedAt({ end }: Loss): number {
+  return end.segment + limits.segmentsSkippedAfterLossCount;
+}
+
+async function salvage(deps: ReconcileDeps, loss: Loss): Promise<void> {
   const { log, files } = deps;
-  const nextSegment = end.segment + limits.segmentsSkippedAfterLossCount;
-  if (log.end.segment < nextSegment) {
-    // No header will record where this segment ends, so a torn tail would look like damage.
-    damagedSegments.add(log.end.segment);
-    await log.detach(nextSegment);
-  }
+  if (log.end.segment < resumedAt(loss)) await log.detach(resumedAt(loss));
   await adoptFiles(deps);
   await quarantineWithoutFile(deps);
   // The first start after the loss is accepted removes the remaining files.

@@ -123,7 +123,11 @@ export class Collector {
   async collectAll({ signal, onProgress, ...acceptance }: CollectOptions = {}): Promise<Collected> {
     return this.#forCaller(async () => {
       await this.#accept(acceptance);
-      const collected = await this.#fullScan(undefined, signal, onProgress);
+      const collected = await this.#fullScan(undefined, signal, onProgress).catch((error: unknown) => {
+        // Background runs turn a lasting failure into a health condition.
+        if (permanentCodes.includes(errorCode(error))) this.#scheduleRun(limits.gcDelayMilliseconds);
+        throw error;
+      });
       this.#failures.clear();
       return collected;
     });

@@ -8,6 +8,7 @@ import { limits } from '../../base/limits.js';
 import { crc32Text } from '../../base/node/crc32.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
+import { readSmallFile } from '../../lib/log/small-file.js';
 import type { ObjectStore } from '../../lib/object-store/object-store.js';
 
 export interface KnownMetadata {
@@ -45,10 +46,8 @@ export function knownMetadataFile(directory: string): KnownMetadataStorage {
   };
   return {
     async read() {
-      const file = await nodeFileSystem.open(path, 'read');
-      if (file === undefined) return undefined;
-      const bytes = Buffer.alloc(limits.storeFileBytesMax);
-      const text = bytes.toString('utf8', 0, await file.read(bytes, 0).finally(() => file.close()));
+      const text = (await readSmallFile(nodeFileSystem, path))?.toString();
+      if (text === undefined) return undefined;
       const [, lines, id, digits, checksum] =
         /^(metadata (\S+)\nrevision (\d{1,16})\n)crc ([0-9a-f]{8})\n$/.exec(text) ?? [];
       if (lines === undefined || checksum !== crc32Text(Buffer.from(lines))) {

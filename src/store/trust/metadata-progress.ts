@@ -1,21 +1,16 @@
 // The file `metadata-reached` in a data directory: the newest metadata revision that this server has acknowledged. At
 // startup the server compares it with the metadata before writing there, and so detects any older copy of `meta/` or
-// `raft/`.
-//
-// Each transaction overwrites the file in place before it is acknowledged, without a sync. That survives a process
-// crash and costs microseconds. After a power loss the file may be stale or torn, which can hide a rollback but never
-// report a false one.
+// `raft/`. Each transaction is recorded before it is acknowledged.
 //
 // With an external database, the server also records the revisions that other servers have reached. After a restore,
 // their writes may overtake that revision before this server starts. So `metadata-written` has the revision of the one
 // row that only this server writes, its generation, which stays old until the server is back.
 
-import { closeSync, constants, fdatasyncSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Clock, sleep } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
-import { crc32Text } from '../../base/node/crc32.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
+import { ProgressFile, readProgress } from '../../lib/log/progress-file.js';
 import { currentRevision } from '../../meta/current-revision.js';
 import { compareKeys } from '../../meta/keys.js';
 import type { KvStore, Operation } from '../../meta/kv.js';
@@ -24,25 +19,9 @@ import { distrustMetadata, knownMetadataFile } from './known-metadata.js';
 const reachedPath = (data: string) => join(data, 'metadata-reached');
 const writtenPath = (data: string) => join(data, 'metadata-written');
 
-/** The result has the same length for every revision. */
-function encode(revision: number): string {
-  const digits = String(revision).padStart(16, '0');
-  return `${digits} ${crc32Text(Buffer.from(digits))}\n`;
-}
-
 /** Undefined if the file is missing or torn. */
 export function readReachedRevision(data: string): number | undefined {
-  return readRevision(reachedPath(data));
-}
-
-function readRevision(path: string): number | undefined {
-  try {
-    const text = readFileSync(path, 'latin1');
-    const revision = Number(text.slice(0, 16));
-    return text === encode(revision) ? revision : undefined;
-  } catch {
-    return undefined;
-  }
+  return readProgress(reachedPath(data))[0];
 }
 
 /** Call this when the metadata is replaced on purpose. No server may have the directory open. */
@@ -71,7 +50,7 @@ export async function trackProgress(deps: ProgressDeps): Promise<{ readonly kv: 
   const opened = await currentRevision(kv);
   const ownRow = isExternal ? await kv.get(ownKey) : undefined;
   const reached = readReachedRevision(data);
-  const isRowOlder = ownRow !== undefined && ownRow.revision < (readRevision(writtenPath(data)) ?? 0);
+  const isRowOlder = ownRow !== undefined && ownRow.revision < (readProgress(writtenPath(data))[0] ?? 0);
   if (isRowOlder || opened < (reached ?? 0)) await distrustMetadata(knownMetadataFile(data));
   if (reached === undefined) await forgetReachedRevision(data);
   const file = new ProgressFile(reachedPath(data), onFailed);
@@ -107,47 +86,7 @@ export async function trackProgress(deps: ProgressDeps): Promise<{ readonly kv: 
 async function recordPeriodically(kv: KvStore, file: ProgressFile, clock: Clock, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
     // The health checks report a database that does not respond.
-    file.record(await currentRevision(kv).catch(() => -1));
+    file.record(await currentRevision(kv).catch(() => 0));
     await sleep(clock, limits.reachedRevisionMilliseconds, signal);
-  }
-}
-
-/** Never throws: a full disk must not prevent the server from starting, nor fail a committed transaction. */
-class ProgressFile {
-  #fd: number | undefined;
-  #revision = -1;
-  #hasFailed = false;
-  #isClosed = false;
-
-  constructor(
-    private readonly path: string,
-    private readonly onFailed: (error: unknown) => void,
-  ) {}
-
-  record(revision: number): void {
-    if (revision <= this.#revision || this.#isClosed) return;
-    this.#attempt(() => {
-      this.#fd ??= openSync(this.path, constants.O_WRONLY | constants.O_CREAT);
-      writeSync(this.#fd, encode(revision), 0);
-      this.#revision = revision;
-    });
-  }
-
-  close(): void {
-    const fd = this.#fd;
-    this.#fd = undefined;
-    this.#isClosed = true;
-    if (fd === undefined) return;
-    this.#attempt(() => fdatasyncSync(fd));
-    this.#attempt(() => closeSync(fd));
-  }
-
-  #attempt(work: () => void): void {
-    try {
-      work();
-    } catch (error) {
-      if (!this.#hasFailed) this.onFailed(error);
-      this.#hasFailed = true;
-    }
   }
 }

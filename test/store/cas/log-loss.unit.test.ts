@@ -3,6 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import type { NamedBlob } from '../../../src/base/blob-store.js';
 import { hashHex } from '../../../src/base/digest.js';
+import type { LogPosition } from '../../../src/lib/log/record.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
 import { crashDisk, type Disk, emptyDisk } from '../../fault/machine.js';
 import { compressibleBytes, named, noPause, openStoreOn, readBlob } from '../../support/converted-blobs.js';
@@ -14,7 +15,13 @@ const small = Array.from({ length: 6 }, () => named(random.bytes(3000)));
 const later = named(random.bytes(100));
 const all = [plain, compressed, ...small];
 
-const open = (disk: Disk) => openStoreOn(disk, { segmentBytesTarget: 12_000, keepsKeyRecords: true });
+const reached = new WeakMap<Disk, LogPosition>();
+const open = (disk: Disk) =>
+  openStoreOn(disk, {
+    segmentBytesTarget: 12_000,
+    keepsKeyRecords: true,
+    progress: { read: () => reached.get(disk), record: (end) => void reached.set(disk, end), close() {} },
+  });
 const below = ({ fs }: Disk, folder: string) => fs.paths().filter((path) => path.startsWith(`/data/${folder}/`));
 const fileOf = (disk: Disk, { digest }: NamedBlob) =>
   below(disk, 'large').find((path) => path.includes(hashHex(digest.hash)))!;
@@ -106,6 +113,24 @@ describe.each(['nothing else', 'the index', 'the index and the checkpoint'])(
     });
   },
 );
+
+it.each(harms)('takes in a file that is put back after the loss was accepted: $name', async ({ segments, change }) => {
+  const disk = await filled();
+  const path = below(disk, 'log')[segments[0]!]!;
+  const bytes = await read(disk, path);
+  await put(disk, path, change(bytes));
+  await disk.index.home().destroy();
+  const first = await open(disk);
+  expect(first.loss).not.toContain('is back');
+  await first.acceptLoss();
+  await first.close();
+  await put(disk, path, bytes);
+  const second = await open(disk);
+  expect(second.loss).toContain('is back');
+  await second.acceptLoss();
+  await expectReadable(second, all);
+  await second.close();
+});
 
 it('adopts neither a deleted blob nor a damaged file, and removes both only after the loss is accepted', async () => {
   const disk = await filled();

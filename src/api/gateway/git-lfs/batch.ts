@@ -92,9 +92,8 @@ async function sizesOf(
   const sizeOf = async (oid: BlobHash, size: number | undefined) => {
     // A blob that another client stored may be evicted. Only an upload, which needs write permission, records the root.
     if (operation === 'upload') return size !== undefined && (await lfsObjects.has(repository, oid)) ? size : undefined;
-    if (size !== undefined) return size;
-    const [stat] = (await lfsObjects.confirm(repository, oid)) ? await sha256.stat([oid], { intent: 'hold' }) : [];
-    return stat?.size ?? ((await lfsObjects.has(repository, oid)) ? ('recorded' as const) : undefined);
+    if (size !== undefined || !(await lfsObjects.confirm(repository, oid))) return size;
+    return (await sha256.stat([oid], { intent: 'hold' }))[0]?.size ?? ('recorded' as const);
   };
   return allDone(oids.map((oid, index) => lookups.run(() => sizeOf(oid, stats[index]?.size))));
 }

@@ -14,6 +14,7 @@ import { nodeFileSystem as fs } from '../../../lib/log/node-file-system.js';
 import type { LogPosition } from '../../../lib/log/record.js';
 import { type CheckedBlobs, checkBlobs, compareRow } from '../../../store/cas/fsck/check-blobs.js';
 import { LogLoss, logLossFile } from '../../../store/cas/log-loss.js';
+import { logProgressFile, readLogProgress } from '../../../store/cas/log-progress.js';
 import { tablePath } from '../../../store/cas/recovery.js';
 import type { IndexDb } from '../../../store/cas/rows/index-db.js';
 import { levelIndexHome } from '../../../store/cas/rows/level-index.js';
@@ -80,7 +81,7 @@ export async function fsck({ data, repair, cutMetadata, onFinding, progress }: F
     if (names.includes(unfinishedRestoreFile)) {
       report({ where: unfinishedRestoreFile, what: 'a restore has not finished', advice: 'run `cairn restore` again' });
     }
-    await checkLoss(deps);
+    await checkLoss(deps, names);
     await checkSavedTables(deps, names);
     await checkScrubRecord(deps);
     await checkLeasesFile(deps, names);
@@ -151,7 +152,10 @@ async function checkStoreFile({ data, report }: CheckDeps): Promise<void> {
   }
 }
 
-async function checkLoss({ data, report }: CheckDeps): Promise<void> {
+async function checkLoss({ data, report }: CheckDeps, names: readonly string[]): Promise<void> {
+  if (names.includes(logProgressFile) && readLogProgress(data) === undefined) {
+    report({ where: logProgressFile, what: "the record of the log's end is damaged", ...derived });
+  }
   const { pending } = await LogLoss.open(fs, data);
   if (pending === undefined) return;
   const advice = 'put the files of log/ back if you have them, start the server, and run `cairn gc --accept-loss`';

@@ -1,6 +1,6 @@
 // Reads a small file whole.
 
-import type { FileSystem } from '../../lib/log/file-system.js';
+import type { FileSystem } from './file-system.js';
 
 /** Undefined if there is no such file. */
 export async function readSmallFile(fs: FileSystem, path: string): Promise<Buffer | undefined> {

@@ -1,0 +1,52 @@
+// The file `log-reached`: the end of the last group commit. The index lags by seconds, and may be deleted. Without this
+// file, damage to the newest records would pass for a torn tail.
+
+import { join } from 'node:path';
+import type { Clock } from '../../base/clock.js';
+import { limits } from '../../base/limits.js';
+import { ProgressFile, readProgress } from '../../lib/log/progress-file.js';
+import type { LogPosition } from '../../lib/log/record.js';
+
+export const logProgressFile = 'log-reached';
+
+export interface LogProgress {
+  read(): LogPosition | undefined;
+  /** The log must be durable up to `end`. Never throws. */
+  record(end: LogPosition): void;
+  close(): void;
+}
+
+/** Undefined if the file is missing or torn. */
+export function readLogProgress(directory: string): LogPosition | undefined {
+  const [segment, offset] = readProgress(join(directory, logProgressFile));
+  return segment === undefined || offset === undefined ? undefined : { segment, offset };
+}
+
+export interface LogProgressDeps {
+  readonly directory: string;
+  readonly clock: Pick<Clock, 'after'>;
+  /** The mode of a new file, if it is not the default. */
+  readonly mode: number | undefined;
+  onFailed(error: unknown): void;
+}
+
+/** Commits in quick succession share one write, and none waits for it. */
+export function logProgress({ directory, clock, mode, onFailed }: LogProgressDeps): LogProgress {
+  const file = new ProgressFile(join(directory, logProgressFile), onFailed, mode);
+  let unwritten: LogPosition | undefined;
+  const write = () => {
+    if (unwritten !== undefined) file.record(unwritten.segment, unwritten.offset);
+    unwritten = undefined;
+  };
+  return {
+    read: () => readLogProgress(directory),
+    record(end) {
+      if (unwritten === undefined) clock.after(limits.logProgressMilliseconds, write);
+      unwritten = end;
+    },
+    close() {
+      write();
+      file.close();
+    },
+  };
+}
