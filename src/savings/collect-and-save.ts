@@ -1,6 +1,6 @@
 // `cairn gc` across all nodes: collects garbage, and then finishes compression and chunk sharing.
 
-import { CairnError, errorCode } from '../base/errors.js';
+import { CairnError, errorCode, withMessage } from '../base/errors.js';
 import type { Collected, CollectOptions, Collector } from '../store/gc/collector.js';
 import type { NodeSavings, SavingStep, SavingsBackend, StepOptions, StepResult } from './savings-backend.js';
 import { savedBytes } from './space-saver.js';
@@ -39,7 +39,10 @@ export async function collectAndSave(
   // Restored metadata lacks claims. Every store must write its own again before any chunk counts as garbage.
   await steps.run('check-claims', trustMetadata);
   const hadClaims = hasClaims();
-  const collected = await collector.collectAll({ ...options, acceptLoss: false });
+  const collected = await collector.collectAll({ ...options, acceptLoss: false }).catch((error: unknown) => {
+    if (!acceptLoss || errorCode(error) !== 'failed_precondition') throw error;
+    throw withMessage(error, `the loss is accepted, but collecting failed: ${(error as Error).message}`);
+  });
   const before = await steps.run('release-claims');
   // The chunks of a collected blob become garbage only now. Their bytes were counted with the blob.
   if (hadClaims && collected.blobs > 0) await collector.collectAll({ signal });

@@ -73,7 +73,7 @@ async function open(deps: OpenStoresDeps, adaptIndex?: (home: IndexHome) => Inde
   const { config, logger, clock, random, quota, fs, setReadOnly } = deps;
   const store = await openDataDirectory({
     ...{ config, logger, clock, random, quota, fs, ...(adaptIndex && { adaptIndex }) },
-    keepsKeyRecords: config.meta === 'level' && quota === undefined,
+    isOnlyCopy: config.meta === 'level' && quota === undefined,
     onSyncFailure: () => setReadOnly('store', 'storage'),
     onFull: (isFull) => setReadOnly('disk', isFull ? 'no_space' : undefined),
   });

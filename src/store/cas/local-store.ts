@@ -24,18 +24,17 @@ import { TurnBudget } from '../../base/node/turn-budget.js';
 import { refuseMoreReplicas } from '../../base/replicas-min.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import type { LogPosition, RecordPlace } from '../../lib/log/record.js';
-import { segmentFileName } from '../../lib/log/segment.js';
 import { BlobDeletions, type BlobDeletionsDeps } from './blob-deletions.js';
 import { BlobPaths } from './blob-paths.js';
 import type { ChunkSource } from './encoding/encodable-store.js';
 import type { Exemptions } from './exempt-blobs.js';
-import { type BlobLocator, isEmptyBlob, isSameRow, openBlob, readBlobNow } from './files/open-blob.js';
+import { type BlobLocator, isEmptyBlob, openBlob, readBlobNow } from './files/open-blob.js';
 import { LocalKeyRecords } from './key-records/local-key-records.js';
 import type { RecentKeyRecords } from './key-records/recent-key-records.js';
 import { LocalEncodings } from './local-encodings.js';
 import type { LogLoss } from './log-loss.js';
 import type { SharedChange, StoreShare } from './main-thread-store.js';
-import { liftQuarantine, quarantine } from './quarantine.js';
+import { liftQuarantine, quarantine, recordLoss } from './quarantine.js';
 import type { BlobRow, ShardBuffer } from './rows/blob-table.js';
 import type { CatalogListOptions } from './rows/catalog.js';
 import { isHidden, unlessKeyRecord } from './rows/table-slot.js';
@@ -55,7 +54,7 @@ export interface LocalStoreDeps extends BlobCommitsDeps, BlobDeletionsDeps {
   readonly report: StoreReport;
   readonly loss: LogLoss;
   /** See `LocalStoreOptions`. */
-  readonly keepsKeyRecords: boolean;
+  readonly isOnlyCopy: boolean;
   readonly recentKeyRecords: RecentKeyRecords;
   /** The store id in the file `CAIRN`. */
   readonly id: string;
@@ -229,15 +228,8 @@ export class LocalStore implements BlobStore {
 
   async #quarantine(hash: BlobHash, copy: LogPosition, err: unknown): Promise<void> {
     if (this.#closing !== undefined) return;
-    const { catalog, log, loss, keepsKeyRecords, report } = this.deps;
-    const row = catalog.find(hash);
-    // The record was all that referenced the key's value, and no count of damaged blobs shows it.
-    if (keepsKeyRecords && row?.keyRecord && !row.damaged && isSameRow(row, copy)) {
-      const what = `a key record in log/${segmentFileName(copy.segment)} was damaged`;
-      const recording = this.#tracked(loss.record({ what, segment: 0, end: log.end }));
-      await recording.catch((err: unknown) => report('error', 'recording a loss failed', { err }));
-    }
-    await this.#tracked(quarantine(this.deps, hash, copy, err));
+    const reporting = this.deps.isOnlyCopy ? recordLoss(this.deps, hash, copy) : undefined;
+    await this.#tracked(Promise.all([reporting, quarantine(this.deps, hash, copy, err)]));
   }
 
   /** Describes how the log has lost records, until `acceptLoss`. */

@@ -7,6 +7,7 @@
 
 import { join } from 'node:path';
 import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import type { LogPosition } from '../../lib/log/record.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
@@ -22,6 +23,11 @@ export interface Loss {
   readonly segment: number;
   /** The log was durable up to here. */
   readonly end: LogPosition;
+}
+
+/** The first segment for the records that follow a loss. */
+export function resumedAt({ end }: Loss): number {
+  return end.segment + limits.segmentsSkippedAfterLossCount;
 }
 
 export class LogLoss {

@@ -51,8 +51,8 @@ export interface LocalStoreOptions {
   readonly onFull?: ((isFull: boolean) => void) | undefined;
   /** Limits the store's size. If undefined, only the disk does. */
   readonly quota?: Quota | undefined;
-  /** Whether a damaged key record is a loss. It is none in a cache, which may evict it, or if it has other replicas. */
-  readonly keepsKeyRecords?: boolean | undefined;
+  /** Whether a record that a read finds damaged is a loss. A cache may evict it, and a replica is repaired by others. */
+  readonly isOnlyCopy?: boolean | undefined;
   readonly report: StoreReport;
 }
 
@@ -187,7 +187,7 @@ function assemble(options: LocalStoreOptions, assembly: Assembly): LocalStore {
     syncFailure,
     reserve,
     loss,
-    keepsKeyRecords: options.keepsKeyRecords ?? false,
+    isOnlyCopy: options.isOnlyCopy ?? false,
     quota,
     report,
     allow,

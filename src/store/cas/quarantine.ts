@@ -2,10 +2,14 @@
 // or a scrub finds it intact. Its intact blocks stay readable until then.
 
 import { type BlobHash, formatHash } from '../../base/digest.js';
+import { errorCode } from '../../base/errors.js';
 import type { Log } from '../../lib/log/log.js';
-import type { LogPosition } from '../../lib/log/record.js';
+import type { LogPosition, NewRecord } from '../../lib/log/record.js';
+import { segmentFileName } from '../../lib/log/segment.js';
 import { isSameRow } from './files/open-blob.js';
+import { type LogLoss, resumedAt } from './log-loss.js';
 import { blobRecordBytes, quarantineRecord, quarantineRecordBytes } from './rows/blob-records.js';
+import type { BlobRow } from './rows/blob-table.js';
 import type { Catalog } from './rows/catalog.js';
 import type { StoreReport } from './store-report.js';
 import type { BlobCommits } from './writes/blob-commits.js';
@@ -50,18 +54,50 @@ export async function liftQuarantine(
   try {
     const isLifted = await commits.rewrite(hash, {
       appliesTo: (row) => isSameRow(row, copy),
-      async commit(row) {
-        const record = await log.openRecord(copy, blobRecordBytes(row!));
-        try {
-          const { type, version, meta, payloadBytes: end } = record;
-          await commits.append({ type, version, meta, payload: await record.read({ start: 0, end }) }, true);
-        } finally {
-          await record.close();
-        }
-      },
+      commit: async (row) => commits.append(await readRecord(log, row!), true),
     });
     if (isLifted) report('info', 'a blob that was marked as damaged is intact', { blob });
   } catch (err) {
     report('warn', 'clearing the damage mark of an intact blob failed', { blob, err });
+  }
+}
+
+/**
+ * Call this just before `quarantine`. It records a loss where a mark is not enough: a key record is all that references
+ * its value, and recovery can replace the record of a large blob whose content is intact. Never rejects.
+ */
+export async function recordLoss(
+  { log, catalog, loss, report }: QuarantineDeps & { readonly loss: LogLoss },
+  hash: BlobHash,
+  copy: LogPosition,
+): Promise<void> {
+  try {
+    const row = catalog.find(hash);
+    if (row === undefined || row.damaged || !isSameRow(row, copy)) return;
+    const isLost = row.keyRecord || ((row.large || row.encoding === 'chunked') && (await isUnreadable(log, row)));
+    if (!isLost || loss.pending !== undefined) return;
+    const what = `a record in log/${segmentFileName(copy.segment)} was damaged; a restart recovers large blobs`;
+    const found = { what, segment: 0, end: log.end };
+    await loss.record(found);
+    await log.detach(resumedAt(found));
+  } catch (err) {
+    report('error', 'recording a loss failed', { err });
+  }
+}
+
+function isUnreadable(log: Log, row: BlobRow): Promise<boolean> {
+  return readRecord(log, row).then(
+    () => false,
+    (error: unknown) => errorCode(error) === 'corrupt',
+  );
+}
+
+async function readRecord(log: Log, row: BlobRow): Promise<NewRecord> {
+  const record = await log.openRecord(row, blobRecordBytes(row));
+  try {
+    const { type, version, meta, payloadBytes: end } = record;
+    return { type, version, meta: meta.slice(), payload: await record.read({ start: 0, end }) };
+  } finally {
+    await record.close();
   }
 }

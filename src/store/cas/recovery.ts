@@ -23,7 +23,7 @@ import { parseSegmentFileName, segmentFileName } from '../../lib/log/segment.js'
 import { LaggingFiles } from './files/lagging-files.js';
 import type { LargeFileName, LargeFiles } from './files/large-files.js';
 import { isSameRow } from './files/open-blob.js';
-import type { LogLoss, Loss } from './log-loss.js';
+import { type LogLoss, type Loss, resumedAt } from './log-loss.js';
 import {
   adoptFiles,
   findUnrecorded,
@@ -440,11 +440,6 @@ async function dropUnsynced(deps: RecoveryDeps, catalog: Catalog, hash: BlobHash
   // No tombstone records this, so an older checkpoint must not be used again.
   await removeTable(deps);
   catalog.drop(hash);
-}
-
-/** The first segment for the records that follow a loss. */
-function resumedAt({ end }: Loss): number {
-  return end.segment + limits.segmentsSkippedAfterLossCount;
 }
 
 async function salvage(deps: ReconcileDeps, loss: Loss): Promise<void> {

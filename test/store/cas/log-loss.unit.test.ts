@@ -19,7 +19,7 @@ const reached = new WeakMap<Disk, LogPosition>();
 const open = (disk: Disk) =>
   openStoreOn(disk, {
     segmentBytesTarget: 12_000,
-    keepsKeyRecords: true,
+    isOnlyCopy: true,
     progress: { read: () => reached.get(disk), record: (end) => void reached.set(disk, end), close() {} },
   });
 const below = ({ fs }: Disk, folder: string) => fs.paths().filter((path) => path.startsWith(`/data/${folder}/`));
@@ -198,6 +198,19 @@ it('takes a damaged key record for a loss', async () => {
   await store.keyRecords.check(later.digest.hash[0]!);
   expect(store.loss).toBeDefined();
   await store.close();
+});
+
+it.each([4120, 4165])('recovers a large blob whose record a scrub finds damaged at byte %i', async (at) => {
+  const disk = await filled();
+  const path = below(disk, 'log')[0]!;
+  await put(disk, path, flipped(at)(await read(disk, path)));
+  const first = await open(disk);
+  expect(await first.verify(plain.digest.hash, noPause)).toBe('damaged');
+  expect(first.loss).toBeDefined();
+  await first.close();
+  const second = await open(disk);
+  await expectReadable(second, all);
+  await second.close();
 });
 
 it('clears the mark of a blob whose file was only away, also for a rebuilt index', async () => {
