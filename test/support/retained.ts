@@ -95,7 +95,7 @@ export async function openRetainedOver<Plain extends BlobStore>({
     clusterId: 'test',
     nodeId: 'test',
     isExternal: false,
-    witness: { knownMetadata: storage, log: { loss: undefined, acceptLoss: async () => {} } },
+    evidence: { knownMetadata: storage, log: { loss: undefined, acceptLoss: async () => {} } },
     tables: { refuseDamaged: async () => {} },
   });
   const file =

@@ -16,7 +16,7 @@ import type { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { Scrubber } from '../../store/cas/scrub/scrubber.js';
 import type { EvictableStore } from '../../store/gc/eviction-scan.js';
 import type { SharedBlobs } from '../../store/gc/shared-blobs.js';
-import type { Witness } from '../../store/trust/store-trust.js';
+import type { Evidence } from '../../store/trust/store-trust.js';
 import type { ServerConfig } from '../config/config.js';
 import type { Runtime } from '../config/runtime.js';
 import type { HealthCheck } from '../health/health-monitor.js';
@@ -76,7 +76,7 @@ export interface BackendGc {
    * What the evictor deletes from, if the server runs as a cache. Undefined only for a store passed to `startServer`.
    */
   readonly evictable: EvictableStore | undefined;
-  readonly witness: Witness;
+  readonly evidence: Evidence;
 }
 
 export interface Scrubbing {

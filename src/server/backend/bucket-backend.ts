@@ -34,7 +34,7 @@ export function bucketBackend(
       twoPhaseDelete: () => store,
       listCandidates: (options) => store.list(options),
       evictable: evictableBucket(store),
-      witness: { knownMetadata, bucket: store },
+      evidence: { knownMetadata, bucket: store },
     },
     healthChecks: [
       diskSpaceCheck(serving, config.data, undefined),

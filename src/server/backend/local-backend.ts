@@ -33,7 +33,7 @@ export function localBackend(deps: BackendDeps, store: LocalStore): Backend & { 
       twoPhaseDelete: () => undefined,
       listCandidates: (options) => store.list(options),
       evictable: store,
-      witness: { knownMetadata: knownMetadataFile(config.data), log: store },
+      evidence: { knownMetadata: knownMetadataFile(config.data), log: store },
     },
     savings: {
       store: store.encodings,
@@ -81,7 +81,7 @@ export function injectedBackend(store: BlobStore): Backend {
       twoPhaseDelete: () => undefined,
       listCandidates: (options) => store.list(options),
       evictable: undefined,
-      witness: {
+      evidence: {
         knownMetadata: { read: async () => undefined, write: async () => {}, advance: async () => {} },
         log: { loss: undefined, acceptLoss: async () => {} },
       },

@@ -15,7 +15,7 @@ export async function composeTrust(deps: Foundation): Promise<StoreTrust> {
     kv,
     clusterId: await ensureClusterId(kv, random),
     nodeId: config.nodeId,
-    witness: backend.gc.witness,
+    evidence: backend.gc.evidence,
     isExternal: isExternalEngine(config),
     tables: new CheckedTables({ clock, directories: () => metadataDirectories(config) }),
   });

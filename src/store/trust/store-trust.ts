@@ -23,18 +23,18 @@ import type { KnownMetadata, KnownMetadataStorage } from './known-metadata.js';
 export type TrustState = 'trusted' | 'log-lost' | 'metadata-distrusted' | 'metadata-incomplete';
 
 /** What a backend knows of its own past. */
-export type Witness = { readonly knownMetadata: KnownMetadataStorage } & (
-  | { readonly log: WitnessedLog; readonly bucket?: undefined }
-  | { readonly bucket: WitnessedBucket; readonly log?: undefined }
+export type Evidence = { readonly knownMetadata: KnownMetadataStorage } & (
+  | { readonly log: LogEvidence; readonly bucket?: undefined }
+  | { readonly bucket: BucketEvidence; readonly log?: undefined }
 );
 
-interface WitnessedLog {
+interface LogEvidence {
   readonly loss: string | undefined;
   acceptLoss(): Promise<void>;
 }
 
 /** All servers of a bucket share one record. */
-interface WitnessedBucket {
+interface BucketEvidence {
   /** False while this server may run on a copy of the metadata, and so must not change the original's record. */
   readonly isCurrent: boolean;
   untilCurrent(): Promise<void>;
@@ -46,7 +46,7 @@ export interface StoreTrustDeps {
   readonly kv: Pick<KvStore, 'get' | 'range' | 'txn'>;
   readonly clusterId: string;
   readonly nodeId: string;
-  readonly witness: Witness;
+  readonly evidence: Evidence;
   /** Whether the metadata is in a database that can be restored under several servers at once. */
   readonly isExternal: boolean;
   readonly tables: Pick<CheckedTables, 'refuseDamaged'>;
@@ -70,12 +70,12 @@ export class StoreTrust {
   get state(): TrustState {
     if (this.loss !== undefined) return 'log-lost';
     if (this.metadataDoubt !== undefined) return 'metadata-distrusted';
-    return this.deps.witness.bucket?.isMetadataIncomplete ? 'metadata-incomplete' : 'trusted';
+    return this.deps.evidence.bucket?.isMetadataIncomplete ? 'metadata-incomplete' : 'trusted';
   }
 
   /** How the log has lost records. */
   get loss(): string | undefined {
-    return this.deps.witness.log?.loss;
+    return this.deps.evidence.log?.loss;
   }
 
   /** Why the metadata is distrusted. Continues the words "the metadata". */
@@ -101,11 +101,11 @@ export class StoreTrust {
 
   /** Whether each server has its own record. One that is new, or was down since before the backup, notices no restore. */
   get #hasPeerRecords(): boolean {
-    return this.deps.isExternal && this.deps.witness.bucket === undefined;
+    return this.deps.isExternal && this.deps.evidence.bucket === undefined;
   }
 
   get #usesRow(): boolean {
-    return this.deps.isExternal || this.deps.witness.bucket !== undefined;
+    return this.deps.isExternal || this.deps.evidence.bucket !== undefined;
   }
 
   /** Throws unless the state is `trusted` and the metadata is intact. Writes nothing, so it works on a full disk. */
@@ -130,15 +130,15 @@ export class StoreTrust {
 
   /** Learns what other servers have found or accepted, if they can matter to this reader. Never rejects. */
   async refresh(reader: 'deletion' | 'operator' | 'probe'): Promise<void> {
-    const { bucket } = this.deps.witness;
+    const { bucket } = this.deps.evidence;
     const mayBeStale = reader === 'deletion' ? this.#hasPeerRecords : reader === 'operator' && bucket !== undefined;
     if (mayBeStale || this.metadataDoubt !== undefined) await this.verify().catch(() => {});
   }
 
   /** Compares the metadata with the record, and writes its revision or the distrust there. */
   async record(): Promise<void> {
-    const { kv, clusterId: id, nodeId, witness } = this.deps;
-    const { knownMetadata, bucket } = witness;
+    const { kv, clusterId: id, nodeId, evidence } = this.deps;
+    const { knownMetadata, bucket } = evidence;
     const { known, revision } = await this.#compare();
     if (this.#ownDoubt === undefined) {
       // An unverified server can skip this: the generation that it begins once verified fences off older metadata.
@@ -164,9 +164,9 @@ export class StoreTrust {
 
   /** An operator's decision that the current metadata is the right one. */
   async acceptMetadata(): Promise<void> {
-    const { kv, clusterId: id, witness } = this.deps;
-    await witness.bucket?.untilCurrent();
-    await witness.knownMetadata.write({ id, revision: await currentRevision(kv) });
+    const { kv, clusterId: id, evidence } = this.deps;
+    await evidence.bucket?.untilCurrent();
+    await evidence.knownMetadata.write({ id, revision: await currentRevision(kv) });
     if (this.#usesRow) await kv.txn({ success: [{ kind: 'delete', range: { start: rolledBackKey } }] });
     this.#forgetOwnDoubt();
     this.#sharedDoubt = undefined;
@@ -175,21 +175,21 @@ export class StoreTrust {
 
   /** An operator's decision that the lost records will not come back. */
   async acceptLoss(): Promise<void> {
-    await this.deps.witness.log?.acceptLoss();
+    await this.deps.evidence.log?.acceptLoss();
   }
 
   async #refuseUnreadable(pause: () => Promise<void>): Promise<void> {
     // A GC root in a damaged table is invisible, so the collector would delete its blobs.
     await this.deps.tables.refuseDamaged(pause);
-    this.deps.witness.bucket?.throwIfMetadataIncomplete();
+    this.deps.evidence.bucket?.throwIfMetadataIncomplete();
   }
 
   async #compare(): Promise<{ readonly known: KnownMetadata | undefined; readonly revision: number }> {
-    const { kv, clusterId, witness } = this.deps;
+    const { kv, clusterId, evidence } = this.deps;
     const acceptsCount = this.#acceptsCount;
     // The row comes first, because another server's `acceptMetadata` deletes it last.
     const row = this.#usesRow ? await kv.get(rolledBackKey) : undefined;
-    const known = await witness.knownMetadata.read().catch((error: unknown) => {
+    const known = await evidence.knownMetadata.read().catch((error: unknown) => {
       if (errorCode(error) !== 'corrupt') throw error;
       this.#ownDoubt = "cannot be compared with the store's record of it, which is damaged";
       this.#isDoubtRecorded = true;
@@ -201,7 +201,7 @@ export class StoreTrust {
     const doubt = known && doubtAbout(known, clusterId, revision);
     if (doubt !== undefined) {
       this.#ownDoubt = doubt;
-      this.#isDoubtRecorded = known?.revision === 'distrusted' || (witness.bucket !== undefined && row !== undefined);
+      this.#isDoubtRecorded = known?.revision === 'distrusted' || (evidence.bucket !== undefined && row !== undefined);
     } else if (this.#isDoubtRecorded) this.#forgetOwnDoubt();
     return { known, revision };
   }

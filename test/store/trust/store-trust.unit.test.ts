@@ -4,7 +4,7 @@ import { CairnError } from '../../../src/base/errors.js';
 import { textKey } from '../../../src/meta/keys.js';
 import type { KvStore } from '../../../src/meta/kv.js';
 import { knownMetadataObject } from '../../../src/store/trust/known-metadata.js';
-import { StoreTrust, type Witness } from '../../../src/store/trust/store-trust.js';
+import { type Evidence, StoreTrust } from '../../../src/store/trust/store-trust.js';
 import { noPause } from '../../support/converted-blobs.js';
 import { MemoryObjectStore } from '../../support/memory-object-store.js';
 import { memoryStorage, openMemoryKv } from '../../support/retained.js';
@@ -12,9 +12,9 @@ import { memoryStorage, openMemoryKv } from '../../support/retained.js';
 const refused = { code: 'failed_precondition' };
 const newer = { id: 'cluster', revision: 5 };
 
-function start(kv: KvStore, witness: Witness): StoreTrust {
+function start(kv: KvStore, evidence: Evidence): StoreTrust {
   const tables = { refuseDamaged: async () => {} };
-  return new StoreTrust({ kv, clusterId: 'cluster', nodeId: 'a', witness, isExternal: true, tables });
+  return new StoreTrust({ kv, clusterId: 'cluster', nodeId: 'a', evidence, isExternal: true, tables });
 }
 
 function disk(loss?: string) {
@@ -43,25 +43,25 @@ it('remembers a rollback across a restart without changing the bucket, until any
     isMetadataIncomplete: false,
     throwIfMetadataIncomplete() {},
   };
-  const witness = { knownMetadata, bucket };
+  const evidence = { knownMetadata, bucket };
 
-  const first = start(kv, witness);
+  const first = start(kv, evidence);
   await expect(first.check(noPause)).rejects.toMatchObject(refused);
   await overtake(kv);
   await expect(first.acceptMetadata()).rejects.toThrow('superseded');
-  await expect(start(kv, witness).check(noPause)).rejects.toMatchObject(refused);
+  await expect(start(kv, evidence).check(noPause)).rejects.toMatchObject(refused);
   expect(await knownMetadata.read()).toEqual(newer);
 
   bucket.isCurrent = true;
-  await start(kv, witness).acceptMetadata();
+  await start(kv, evidence).acceptMetadata();
   await expect(first.verify()).resolves.toBeUndefined();
 });
 
 it('suspends a node without a record when a peer finds a rollback, and lets each node be trusted again', async () => {
   const kv = await openMemoryKv();
-  const witness = disk();
-  await witness.knownMetadata.write(newer);
-  const [finder, added] = [start(kv, witness), start(kv, disk())];
+  const evidence = disk();
+  await evidence.knownMetadata.write(newer);
+  const [finder, added] = [start(kv, evidence), start(kv, disk())];
   await added.check(noPause);
   await finder.record();
   await overtake(kv);
@@ -77,10 +77,10 @@ it('suspends a node without a record when a peer finds a rollback, and lets each
 
 it('keeps a doubt that it could not record, although the revision has caught up', async () => {
   const kv = await openMemoryKv();
-  const witness = disk();
-  await witness.knownMetadata.write(newer);
-  witness.knownMetadata.write = () => Promise.reject(new CairnError('no_space', 'full'));
-  const trust = start(kv, witness);
+  const evidence = disk();
+  await evidence.knownMetadata.write(newer);
+  evidence.knownMetadata.write = () => Promise.reject(new CairnError('no_space', 'full'));
+  const trust = start(kv, evidence);
   await expect(trust.record()).rejects.toMatchObject({ code: 'no_space' });
   await overtake(kv);
   await expect(trust.verify()).rejects.toMatchObject(refused);
@@ -88,14 +88,14 @@ it('keeps a doubt that it could not record, although the revision has caught up'
 });
 
 it('needs one decision for a loss in the log, and another for the metadata', async () => {
-  const witness = disk('a segment is missing');
-  await witness.knownMetadata.write(newer);
-  const trust = start(await openMemoryKv(), witness);
+  const evidence = disk('a segment is missing');
+  await evidence.knownMetadata.write(newer);
+  const trust = start(await openMemoryKv(), evidence);
   await trust.record();
   expect(trust.state).toBe('log-lost');
   await trust.acceptLoss();
   expect(trust.state).toBe('metadata-distrusted');
-  witness.log.loss = 'another segment is missing';
+  evidence.log.loss = 'another segment is missing';
   await trust.acceptMetadata();
   await expect(trust.verify()).rejects.toMatchObject(refused);
 });
