@@ -63,8 +63,12 @@ async function fill(data: string, count: number, filesPerComplete: number): Prom
   await store.close();
   const log = await Log.open(
     {
-      ...{ fs: nodeFileSystem, directory: join(data, 'log'), durability: 'disk', random: systemRandom },
-      ...{ clock: systemClock, segmentBytesTarget: limits.segmentBytesTarget },
+      fs: nodeFileSystem,
+      directory: join(data, 'log'),
+      durability: 'disk',
+      random: systemRandom,
+      clock: systemClock,
+      segmentBytesTarget: limits.segmentBytesTarget,
     },
     undefined,
     () => {},

@@ -197,6 +197,15 @@ describe('files', () => {
     expect([...escapes, ...matchesIn(paths, /@ts-(ignore|expect-error|nocheck)/)]).toEqual([]);
   });
 
+  it('no literal is spread into a literal, which would hide a misspelled property from the type checker', () => {
+    const isLiteralSpread = ({ type, argument }: SyntaxNode) =>
+      type === 'SpreadElement' && (argument as SyntaxNode).type === 'ObjectExpression';
+    const spreads = typeScript.flatMap((file) =>
+      findNodes(file, /\.\.\.\{/, (node) => (isLiteralSpread(node) ? 'spread of a literal' : undefined)),
+    );
+    expect(spreads).toEqual([]);
+  });
+
   it('every test mirrors a source file or is in a themed folder', () => {
     const strays = typeScript
       .map((file) => file.path)

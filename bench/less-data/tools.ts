@@ -37,7 +37,10 @@ export async function openCairnTool(name: string, program: string, directory: st
   };
   let uploadsCount = 0;
   return {
-    ...{ name, data, command, close: () => server.close() },
+    name,
+    data,
+    command,
+    close: () => server.close(),
     upload: (source, tree) => command(`upload-${++uploadsCount}`, 'sync', source, '--name', tree),
     download: (tree, target) => command('downloads', 'checkout', tree, target),
   };
@@ -60,7 +63,9 @@ export async function openRestic(directory: string, link: Link): Promise<Tool> {
   };
   await run('restic', ['init'], { env });
   return {
-    ...{ name: 'restic', data, close: () => server.close() },
+    name: 'restic',
+    data,
+    close: () => server.close(),
     async upload(source, name) {
       await rm(cache, { recursive: true, force: true });
       return run('restic', ['backup', '--quiet', '--tag', name, '.'], { env, cwd: source });
@@ -83,7 +88,9 @@ export async function openRsync(directory: string, link: Link): Promise<Tool> {
   // Files of two versions may have the same size and time, so compare their contents.
   const rsync = (from: string, to: string) => run('rsync', ['-az', '--checksum', '--delete', from, to]);
   return {
-    ...{ name: 'rsync -z', data, close: () => server.close() },
+    name: 'rsync -z',
+    data,
+    close: () => server.close(),
     upload: (source, name) => rsync(`${source}/`, remote(name)),
     download: (name, target) => rsync(remote(name), target),
   };

@@ -82,8 +82,11 @@ export async function buckets(directory: string, work: BucketWork, effort: Effor
     const measured = join(directory, 'measured');
     const servers = await openServers(measured, bucket.url);
     const copies = await openObjectStore(`s3://cairn/${bazelRemoteFolder(measured)}`, {
-      ...{ variables: seaweedVariables(bucket.url), homeDirectory: '/', readTextFile: async () => undefined },
-      ...{ clock: systemClock, random: systemRandom },
+      variables: seaweedVariables(bucket.url),
+      homeDirectory: '/',
+      readTextFile: async () => undefined,
+      clock: systemClock,
+      random: systemRandom,
     });
     const large = makeBigBlob(work.mebibytes);
     const sections = [

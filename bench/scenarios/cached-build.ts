@@ -68,7 +68,10 @@ export async function cachedBuild(directory: string, count: number, effort: Effo
   });
   const scenario = (title: string, about: string, isStoring: boolean): Scenario => ({
     title: `Build: ${count} actions ${title}`,
-    ...{ about, unit: 'actions', baselineCount: 1, missing: missingPrograms([bazelProgram, 'bazel-remote']) },
+    about,
+    unit: 'actions',
+    baselineCount: 1,
+    missing: missingPrograms([bazelProgram, 'bazel-remote']),
     subjects: workspace ? caches.map((cache) => subject(cache, isStoring, workspace)) : [],
     close: async () => {},
   });

@@ -63,7 +63,12 @@ export async function coldReads(
         subject.name === 'plain' && release ? { ...subject, budget: 0.9 } : subject,
       );
       return {
-        ...{ title: `Stored forms: ${title}`, about, unit, missing, baselineCount: 1, close: async () => {} },
+        title: `Stored forms: ${title}`,
+        about,
+        unit,
+        missing,
+        baselineCount: 1,
+        close: async () => {},
         subjects: missing.length > 0 ? [] : subjects,
       };
     };
@@ -76,7 +81,8 @@ export async function coldReads(
       server,
     });
     const download = ({ name, server }: Form, label = name, headers: string[] = []): Subject => ({
-      ...{ name: label, server },
+      name: label,
+      server,
       async run() {
         for (let i = 0; i < size.downloads; i++) await curl(server.url + pathOf(large), undefined, headers);
         return (size.downloads * large.length) / mib;
@@ -86,7 +92,8 @@ export async function coldReads(
     const upload = ({ name, server }: Form): Subject => {
       let path = '';
       return {
-        ...{ name, server },
+        name,
+        server,
         async prepare() {
           const bytes = Buffer.concat([randomBytes(16), large]);
           path = pathOf(bytes);

@@ -53,8 +53,13 @@ async function outcomes(directory: string, chunking: Chunking, original: Buffer)
   const kv = await LevelKv.open({ directory: join(directory, 'meta'), nodeId: 'bench' });
   const budget = new ByteBudget(limits.streamBudgetBytes);
   const files = new FileService({
-    ...{ store, retention: withoutDeletions(kv), kv, budget, chunking },
-    ...{ clock: systemClock, random: systemRandom },
+    store,
+    retention: withoutDeletions(kv),
+    kv,
+    budget,
+    chunking,
+    clock: systemClock,
+    random: systemRandom,
   });
   const found: Outcome[] = [];
   let bytes = original;

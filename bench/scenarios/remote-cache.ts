@@ -61,12 +61,14 @@ function actionWorks(some: (count: number) => number): Work[] {
   };
   return [
     {
-      ...{ title: 'GetActionResult, 3 outputs', width: 16 },
+      title: 'GetActionResult, 3 outputs',
+      width: 16,
       stored: () => [...outputs.map(write), ...actions.map(update)],
       calls: () => many(some(15_000), () => grpcCall(api.getActionResult, [api.getActionResultMessage(pick(actions))])),
     },
     {
-      ...{ title: 'UpdateActionResult, 3 outputs', width: 16 },
+      title: 'UpdateActionResult, 3 outputs',
+      width: 16,
       calls: () => many(some(4000), () => update(buildOutput(100))),
     },
   ];
@@ -82,7 +84,9 @@ function transferWorks(some: (count: number) => number): Work[] {
   const reading = sizes.map(({ name, size, reads, writes, width }): Work => {
     const stored: api.Sha256Digest[] = [];
     return {
-      ...{ title: `ByteStream.Read, ${name}`, width, responseBytesMin: size },
+      title: `ByteStream.Read, ${name}`,
+      width,
+      responseBytesMin: size,
       *stored() {
         for (let i = 0; i < writes; i++) {
           const blob = buildOutput(size);
@@ -94,11 +98,13 @@ function transferWorks(some: (count: number) => number): Work[] {
     };
   });
   const writing = sizes.map(({ name, size, writes, width }) => ({
-    ...{ title: `ByteStream.Write, ${name}`, width },
+    title: `ByteStream.Write, ${name}`,
+    width,
     calls: () => many(writes, () => write(buildOutput(size))),
   }));
   const batches = {
-    ...{ title: 'BatchUpdateBlobs, 100 × 4 KiB', width: 4 },
+    title: 'BatchUpdateBlobs, 100 × 4 KiB',
+    width: 4,
     calls: () => many(some(80), () => batchUpdate(many(100, () => buildOutput(4 * kib)))),
   };
   return [...reading, ...writing, batches];
@@ -109,7 +115,9 @@ function findMissingWork(some: (count: number) => number): Work {
   const absent = many(some(100_000), () => digestOf(buildOutput(16)));
   const asked = () => many(200, (index) => pick(index % 2 === 0 ? stored : absent));
   return {
-    ...{ title: 'FindMissingBlobs, 200 digests, half of them among a million', width: 16, isSlowToStore: true },
+    title: 'FindMissingBlobs, 200 digests, half of them among a million',
+    width: 16,
+    isSlowToStore: true,
     *stored() {
       for (let i = 0; i < some(2000); i++) {
         const blobs = many(500, () => buildOutput(32));

@@ -70,7 +70,10 @@ export async function scopedToken(directory: string, scale: number, effort: Effo
         {
           title: `Scoped token: ${title}`,
           about: `The server runs ${byDefault}. The client is ${program}, with 64 calls in flight.`,
-          ...{ unit: 'calls', baselineCount: 1, missing: missingPrograms([program]), close: async () => {} },
+          unit: 'calls',
+          baselineCount: 1,
+          missing: missingPrograms([program]),
+          close: async () => {},
           subjects: findProgram(program) === undefined ? [] : subjects,
         },
         effort,

@@ -25,7 +25,9 @@ export async function findRedundantChunks(deps: RedundantChunksDeps): Promise<Pi
   let isComplete = true;
   const reachableFrom = (kv: RedundantChunksDeps['kv'], isDerived: boolean) =>
     findReachable({
-      ...{ store, kv, present: { has: () => true } },
+      store,
+      kv,
+      present: { has: () => true },
       kinds: { roots: (from) => kinds.roots(from, (kind) => (kind.isDerived === true) === isDerived) },
       onIncomplete() {
         isComplete &&= isDerived;

@@ -263,7 +263,10 @@ export class BackupRepository {
     for await (const { hash } of allBlobs(store)) present.add(hash);
     const unreadable: Root[] = [];
     const needed = await findReachable({
-      ...{ store, kv, kinds, present },
+      store,
+      kv,
+      kinds,
+      present,
       onIncomplete: ({ root, isUnreadable }) => {
         if (isUnreadable) unreadable.push(root);
       },

@@ -121,7 +121,9 @@ async function copySnapshot(deps: TakeBackupDeps, cluster: string): Promise<Copi
   const copy = { from: source, to: store, collectable: true, signal, progress, onLost } as const;
   const kv = new SnapshotRows(store, metadata);
   const redundant = await findRedundantChunks({
-    ...{ kinds, kv, serverKv: source.kv },
+    kinds,
+    kv,
+    serverKv: source.kv,
     // The repository has most of the nodes of files and trees already, and is faster to read.
     store: { open: async (hash) => (await store.open(hash).catch(() => undefined)) ?? source.open(hash) },
     keyRecords: () => allRows(new SnapshotRows(store, keyRecords)),

@@ -255,7 +255,9 @@ async function get(client: FileClient, context: CommandContext, id: string, flag
   const { file_name: name, file_size: size } = info;
   const meter = new TransferMeter(client, 'received');
   const isFile = await writePieces(context, {
-    ...{ path, label: formatPath(name), bytes: size },
+    path,
+    label: formatPath(name),
+    bytes: size,
     pieces: client.downloadAll(info, { like: path, onReused: meter.onReused, signal: context.signal }),
   });
   if (!isFile) return;
@@ -361,7 +363,8 @@ async function putFiles(
     const meter = new TransferMeter(client, 'sent');
     try {
       const stored = await client.uploadFile(name, path, {
-        ...{ ifExists, copiesMin },
+        ifExists,
+        copiesMin,
         like: manifest === undefined ? rememberedBase(path) : { manifest },
         signal: context.signal,
         onReused: meter.onReused,

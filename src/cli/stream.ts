@@ -125,7 +125,10 @@ function stateOf({ isLive }: StreamStatus): string {
 function fieldsOf(status: StreamStatus): Readonly<Record<string, string | number>> {
   const { key, size, contentType, startedAt, stoppedAt, bitRate, readers, nodeId, blob } = status;
   return {
-    ...{ key, state: stateOf(status), size, started: formatTime(startedAt) },
+    key,
+    state: stateOf(status),
+    size,
+    started: formatTime(startedAt),
     ...(stoppedAt !== undefined && { stopped: formatTime(stoppedAt) }),
     ...(contentType !== '' && { type: contentType }),
     ...(status.isLive && { bitRate, node: nodeId }),

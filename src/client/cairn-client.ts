@@ -54,7 +54,11 @@ export class CairnClient extends ManagingClient {
     try {
       const { read, deltas } = this.#connection;
       const pieces = (await deltas!.client()).download({
-        ...{ content: { kind: 'blob', hash }, size, base, signal, onReused: options.onReused },
+        content: { kind: 'blob', hash },
+        size,
+        base,
+        signal,
+        onReused: options.onReused,
         rest: (start) => resumed(read, digest, { start, end: size }, signal),
       });
       yield* verifiedWhole(pieces, hashEngine, digest) as AsyncGenerator<Bytes>;

@@ -74,8 +74,12 @@ export class MemberCluster implements Cluster {
     }
     const { phase, done, total, startedAt } = task;
     return {
-      ...{ ...task.recovery, taskId, state: phase, startedAt },
-      ...{ totalChunks: total, verifiedChunks: done - task.recovery.lostChunks.length },
+      ...task.recovery,
+      taskId,
+      state: phase,
+      startedAt,
+      totalChunks: total,
+      verifiedChunks: done - task.recovery.lostChunks.length,
     };
   }
 

@@ -64,7 +64,11 @@ export function decodeNodeRow(nodeId: string, value: Uint8Array): NodeRow {
   };
   if (version !== 1) throw new CairnError('corrupt', `cannot decode the metadata row of node ${nodeId}`);
   return {
-    ...{ nodeId, url, zone, capabilities, since },
+    nodeId,
+    url,
+    zone,
+    capabilities,
+    since,
     roles: nodeRoles.filter((role) => roles.includes(role)),
     capacityBytes: row.capacity,
     isOnline: row.online,

@@ -66,11 +66,17 @@ export class Savings implements NodeSavings {
       evict: config.cache ? (hash) => this.#evict(hash) : undefined,
     });
     this.#sharing = new ChunkSharing({
-      ...{ ...deps, store: retaining, claims, chunking: config.chunking },
+      ...deps,
+      store: retaining,
+      claims,
+      chunking: config.chunking,
       onUnused: (blob) => this.tracker.scheduleRelease(blob),
     });
     this.#saver = new SpaceSaver({
-      ...{ ...deps, sharing: this.#sharing, pacer, coldAfterSeconds: config.coldAfterSeconds },
+      ...deps,
+      sharing: this.#sharing,
+      pacer,
+      coldAfterSeconds: config.coldAfterSeconds,
       isEnabled: (conversion) => (conversion === 'share' ? config.chunkSharing : config.compressionAtRest),
       obstacleTo: (conversion) => this.#obstacleTo(conversion),
     });

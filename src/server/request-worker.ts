@@ -72,8 +72,20 @@ async function run(start: WorkerStart): Promise<void> {
   const leases = numbers.leases && new Leases(numbers.leases, channel.proxy('leases').unrecord);
   const own = replica === undefined ? store : new LocalReplicaProxy(replica, channel, numbers, leases);
   const composition = composeWorker({
-    ...{ config, name: String(index + 1), store, own, outboards, numbers, leases, shares },
-    ...{ channel, logger, clock, random, tracer, connections },
+    config,
+    name: String(index + 1),
+    store,
+    own,
+    outboards,
+    numbers,
+    leases,
+    shares,
+    channel,
+    logger,
+    clock,
+    random,
+    tracer,
+    connections,
   });
   channel.expose('worker', {
     changed(change) {
@@ -128,8 +140,14 @@ async function run(start: WorkerStart): Promise<void> {
   while (replication === undefined) {
     try {
       replication = await openWorkerReplication({
-        ...{ localReplica: own, kv: kvProxy(channel.proxy('kv')), token: channel.proxy('cluster').nodeToken },
-        ...{ config, logger, clock, random, tracer },
+        localReplica: own,
+        kv: kvProxy(channel.proxy('kv')),
+        token: channel.proxy('cluster').nodeToken,
+        config,
+        logger,
+        clock,
+        random,
+        tracer,
       });
     } catch (err) {
       logger.warn({ err }, 'a worker cannot reach the other nodes; retrying');

@@ -110,8 +110,14 @@ export class RequestWorkers {
     const { config, sharing, forwardingSockets, logger, script = requestWorkerScript } = this.deps;
     const shared = shareWithWorker(sharing);
     const workerData: WorkerStart = {
-      ...{ index, forwardingSockets, sockets, config: workerConfig(config), held: this.#connectionCounts },
-      ...{ shared: shared.deps, shares: shared.shares, numbers: sharing.numbers },
+      index,
+      forwardingSockets,
+      sockets,
+      config: workerConfig(config),
+      held: this.#connectionCounts,
+      shared: shared.deps,
+      shares: shared.shares,
+      numbers: sharing.numbers,
     };
     const thread = new Worker(script, { workerData, name: `request worker ${index + 1}` });
     const channel: MainThreadChannel = new Channel(thread);

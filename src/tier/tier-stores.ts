@@ -39,7 +39,10 @@ export function tierStores(deps: TierStoresDeps): TierStores {
   const confirmedAliases = new Recent<string>(clock, limits.upstreamPresenceMilliseconds);
   const refusals = new SpaceRefusals(clock);
   const blobs = new TierStore({
-    ...{ ...deps, reads, refusals, copyBytesMax },
+    ...deps,
+    reads,
+    refusals,
+    copyBytesMax,
     onWritten(digest) {
       reads.confirm(digest);
       // An upstream that had lost the blob may have lost its alias too.

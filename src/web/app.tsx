@@ -66,8 +66,16 @@ export function App() {
 
 /** Maps the first segment of a route to its sidebar section. */
 const sectionsOf: Readonly<Record<string, Section>> = {
-  ...{ tree: 'trees', trees: 'trees', changes: 'trees', blob: 'blobs', blobs: 'blobs' },
-  ...{ overview: 'overview', cache: 'cache', store: 'store', cluster: 'cluster', accounts: 'accounts' },
+  tree: 'trees',
+  trees: 'trees',
+  changes: 'trees',
+  blob: 'blobs',
+  blobs: 'blobs',
+  overview: 'overview',
+  cache: 'cache',
+  store: 'store',
+  cluster: 'cluster',
+  accounts: 'accounts',
 };
 
 function sectionOf([name = '']: Route): Section | 'docs' {

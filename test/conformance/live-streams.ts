@@ -28,7 +28,8 @@ async function openOver(kv: KvStore, count = 1, plain = new MemoryStore()) {
 /** One signal per reader, as in a server: Node warns about more than ten listeners on one signal. */
 const never = () => new AbortController().signal;
 const record = (text: string, timestamp = 0, isMetadata = false): StreamRecord => ({
-  ...{ timestamp, isMetadata },
+  timestamp,
+  isMetadata,
   bytes: Buffer.from(text),
 });
 const shown = ({ bytes, timestamp, isMetadata, offset }: PlacedRecord) =>

@@ -133,8 +133,11 @@ async function openShared(decorate: (store: SharedStore, local: LocalStore) => B
   main.expose('store', storeService(mainThread));
   main.expose('disk', mainThread);
   const store = new SharedStore({
-    ...{ shared: deps, mainThread: { ...storeProxy(worker.proxy('store')), ...diskProxy(worker.proxy('disk')) } },
-    ...{ fs: nodeFileSystem, clock: systemClock, random: systemRandom },
+    shared: deps,
+    mainThread: { ...storeProxy(worker.proxy('store')), ...diskProxy(worker.proxy('disk')) },
+    fs: nodeFileSystem,
+    clock: systemClock,
+    random: systemRandom,
   });
   worker.expose('worker', store);
   return {

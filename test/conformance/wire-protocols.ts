@@ -87,7 +87,10 @@ const webText: WireProtocol = {
     const sizes = { readMaxBytes: 2 ** 32 - 1, writeMaxBytes: 2 ** 32 - 1, compressMinBytes: 0 };
     const compression = { acceptCompression: [], sendCompression: null };
     const transport = createTransport({
-      ...{ httpClient, baseUrl, useBinaryFormat: true, interceptors: [] },
+      httpClient,
+      baseUrl,
+      useBinaryFormat: true,
+      interceptors: [],
       ...sizes,
       ...compression,
     });

@@ -22,7 +22,9 @@ describeWith('with SeaweedFS', 'weed', weedProgram, (weed) => {
       const [oldPort, newPort] = await freePorts(2);
       const old = cairnServer(bundledCairn, 'old', { directory, flags: [], port: oldPort! });
       const next = cairnServer(bundledCairn, 'new', {
-        ...{ directory, variables: bucket.variables, port: newPort! },
+        directory,
+        variables: bucket.variables,
+        port: newPort!,
         flags: ['--store', 's3://cairn/move'],
       });
       const storedBytes = async () => {

@@ -126,11 +126,10 @@ describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
       const frames = 'no film '.repeat(2 ** 21 + 1);
       try {
         const hash = await uploadTree(client, {
-          ...{ 'a.txt': '<b>bold</b>', [film]: frames },
-          ...{
-            'index.html': '<img src=dot.svg>',
-            'dot.svg': '<svg xmlns="http://www.w3.org/2000/svg" width="1" height="1"/>',
-          },
+          'a.txt': '<b>bold</b>',
+          [film]: frames,
+          'index.html': '<img src=dot.svg>',
+          'dot.svg': '<svg xmlns="http://www.w3.org/2000/svg" width="1" height="1"/>',
         });
         await (await client.namedTrees()).set(name, (await client.tree(hash)).hash);
         await (await client.accounts()).addAccount({ name: 'ann', roles: ['admin'], password: 'correct horse' });

@@ -27,8 +27,11 @@ function open(disk: Disk, options: Partial<LocalStoreOptions> = {}): Promise<Loc
 function besides(mainThread: LocalStore, { fs }: Disk): SharedStore {
   const { deps, mainThread: asked } = mainThread.share((change) => shared.changed(change));
   const shared: SharedStore = new SharedStore({
-    ...{ shared: deps, mainThread: asked, fs },
-    ...{ clock: systemClock, random: systemRandom },
+    shared: deps,
+    mainThread: asked,
+    fs,
+    clock: systemClock,
+    random: systemRandom,
   });
   return shared;
 }

@@ -59,8 +59,13 @@ let blobs: CheckedBlobs;
 
 const check = (onFlaw: () => void) =>
   checkBlobs({
-    ...{ fs, directory: data, random: systemRandom, wasClosed: true, indexedTo: undefined },
-    ...{ onFlaw, onRead: () => {} },
+    fs,
+    directory: data,
+    random: systemRandom,
+    wasClosed: true,
+    indexedTo: undefined,
+    onFlaw,
+    onRead: () => {},
   });
 
 beforeAll(async () => {

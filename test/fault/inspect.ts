@@ -52,7 +52,11 @@ export async function inspect(machine: Machine, allowed: readonly Allowed[], lab
 export async function inspectLog({ disk, store }: Machine, label: string): Promise<void> {
   const flaws: unknown[] = [];
   const checked = await checkBlobs({
-    ...{ fs: disk.fs, directory: '/data', random: seededRandom(1), wasClosed: false, indexedTo: undefined },
+    fs: disk.fs,
+    directory: '/data',
+    random: seededRandom(1),
+    wasClosed: false,
+    indexedTo: undefined,
     onFlaw: (flaw) => flaw.isLoss && flaws.push(flaw),
     onRead: () => {},
   });

@@ -142,8 +142,14 @@ export function httpSamples({ fileId, manifest }: Fixtures): readonly Sample[] {
 
 export function httpRequest(random: SeededRandom, fixtures: Fixtures, [line, body, headers]: Sample): Request {
   const values: Record<string, string> = {
-    ...{ hash: hex, tree: treeHex, oid: sha256, path: 'a/b.txt', name: 'README.md', version: '1' },
-    ...{ file_id: fixtures.fileId, upload_id: fixtures.uploadId },
+    hash: hex,
+    tree: treeHex,
+    oid: sha256,
+    path: 'a/b.txt',
+    name: 'README.md',
+    version: '1',
+    file_id: fixtures.fileId,
+    upload_id: fixtures.uploadId,
     key: random.pick(['key', `cas/${sha256}`, `ac/${sha256}`]),
   };
   const [method, route] = line.split(' ') as [string, string];
@@ -185,15 +191,13 @@ function withOddValue(random: SeededRandom, object: Record<string, unknown>): Re
 function knownValues({ fileId }: Fixtures, method: Pick<DescMethod, 'name'>): KnownValues {
   const digestPath = `blobs/${sha256}/${blob.length}`;
   const texts: Record<string, string> = {
-    ...{
-      file_id: fileId,
-      file_ids: fileId,
-      path: 'a',
-      name: 'fuzz',
-      key: 'key',
-      file_name: 'fuzz/file',
-      page_token: '',
-    },
+    file_id: fileId,
+    file_ids: fileId,
+    path: 'a',
+    name: 'fuzz',
+    key: 'key',
+    file_name: 'fuzz/file',
+    page_token: '',
     resource_name: method.name === 'Read' ? digestPath : `uploads/1/${digestPath}`,
   };
   Object.assign(texts, { stream_key: 'fuzz', username: 'fuzz', password: 'a password', content_type: 'a/b' });

@@ -80,18 +80,25 @@ const byPath = { read: get, remove };
 
 export const interfaces: readonly PublicInterface[] = [
   {
-    ...{ ...byPath, name: 'blob', isEvictable: true, isByContent: true },
+    ...byPath,
+    name: 'blob',
+    isEvictable: true,
+    isByContent: true,
     write: (server, { bytes }) => put(server, `/blobs/${blake3Of(bytes)}`, bytes),
   },
   {
-    ...{ ...byPath, name: 'blob over RPC', isEvictable: true, isByContent: true },
+    ...byPath,
+    name: 'blob over RPC',
+    isEvictable: true,
+    isByContent: true,
     async write(server, { bytes }) {
       await command(server, ['put', '-'], bytes);
       return `/blobs/${blake3Of(bytes)}`;
     },
   },
   {
-    ...{ ...byPath, name: 'file' },
+    ...byPath,
+    name: 'file',
     async write(server, { name, bytes }) {
       const body = new FormData();
       body.set('file', new Blob([bytes]), name);
@@ -99,7 +106,8 @@ export const interfaces: readonly PublicInterface[] = [
     },
   },
   {
-    ...{ ...byPath, name: 'upload' },
+    ...byPath,
+    name: 'upload',
     async write(server, { name, bytes }) {
       const body = JSON.stringify({ file_name: name, file_size: bytes.length });
       const session = await post(server, '/api/v1/uploads', { body, headers: { 'content-type': 'application/json' } });
@@ -151,15 +159,24 @@ export const interfaces: readonly PublicInterface[] = [
     remove: (server, path) => removeBy(server, ['stream', 'rm', path.slice('/streams/'.length)]),
   },
   {
-    ...{ ...byPath, name: 'cache key', isEvictable: true, gateway: 'http' },
+    ...byPath,
+    name: 'cache key',
+    isEvictable: true,
+    gateway: 'http',
     write: (server, { name, bytes }) => put(server, `/cache/ci/k${name}`, bytes),
   },
   {
-    ...{ name: 'SHA-256 alias', isEvictable: true, isByContent: true, gateway: 'http', read: get },
+    name: 'SHA-256 alias',
+    isEvictable: true,
+    isByContent: true,
+    gateway: 'http',
+    read: get,
     write: (server, { bytes }) => put(server, `/cache/ci/cas/${sha256Of(bytes)}`, bytes),
   },
   {
-    ...{ name: 'git-lfs object', gateway: 'lfs', read: get },
+    name: 'git-lfs object',
+    gateway: 'lfs',
+    read: get,
     write: (server, { name, bytes }) => put(server, `/lfs/team/r${name}/objects/${sha256Of(bytes)}`, bytes),
     async remove(server, path) {
       await remove(server, path);

@@ -57,10 +57,16 @@ class SavingLife {
   async #start(): Promise<SavingServer> {
     const random = seededRandom(this.random.below(1e9));
     const server = await openSavingServer({
-      ...{ disk: this.#disk, rows: this.#rows, storage: this.#storage, clock: this.#clock, random, cache: this.#cache },
+      disk: this.#disk,
+      rows: this.#rows,
+      storage: this.#storage,
+      clock: this.#clock,
+      random,
+      cache: this.#cache,
       settings: { coldAfterSeconds: 3 },
       storeOptions: {
-        ...{ fs: slowFileSystem(this.#disk.fs, random), maintenanceIntervalMilliseconds: 1000 },
+        fs: slowFileSystem(this.#disk.fs, random),
+        maintenanceIntervalMilliseconds: 1000,
         indexMemoryBytes: random.pick([0, 2 ** 30]),
       },
     });

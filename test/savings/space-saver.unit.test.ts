@@ -72,22 +72,23 @@ it.each<{ name: string; options: Partial<SavingServerOptions>; want: string[]; i
   { name: 'sharing is off', options: { settings: { chunkSharing: false } }, want: ['compressed', 'compressed'] },
   {
     name: 'a server is older',
-    ...{ options: { obstacle: async () => 'upgrade b' }, want: ['plain', 'plain'], isObstacle: true },
+    options: { obstacle: async () => 'upgrade b' },
+    want: ['plain', 'plain'],
+    isObstacle: true,
   },
   {
     name: 'the metadata is distrusted',
-    ...{
-      options: { trust: { state: 'metadata-distrusted' as const } },
-      want: ['compressed', 'compressed'],
-      isObstacle: true,
-    },
+    options: { trust: { state: 'metadata-distrusted' as const } },
+    want: ['compressed', 'compressed'],
+    isObstacle: true,
   },
   {
     name: 'a replica is missing',
     options: {
       adaptBackend: (backend) => withReplicas(backend, undefined, []),
     },
-    ...{ want: ['compressed', 'compressed'], isObstacle: true },
+    want: ['compressed', 'compressed'],
+    isObstacle: true,
   },
   {
     name: 'other nodes would have its chunks in memory only',
@@ -95,12 +96,14 @@ it.each<{ name: string; options: Partial<SavingServerOptions>; want: string[]; i
       settings: { durability: 'memory' },
       adaptBackend: (backend) => withReplicas(backend, 1, [idleNode]),
     },
-    ...{ want: ['compressed', 'compressed'], isObstacle: true },
+    want: ['compressed', 'compressed'],
+    isObstacle: true,
   },
   {
     name: 'a copy of the large blob would not fit',
     options: { space: async () => ({ isShort: false, workingBytes: large.digest.size - 1 }) },
-    ...{ want: ['compressed', 'plain'], isObstacle: true },
+    want: ['compressed', 'plain'],
+    isObstacle: true,
   },
 ])('converts what it may if $name', async ({ options, want, isObstacle }) => {
   const server = await serverWithBlobs(options);

@@ -31,7 +31,9 @@ const random = seededRandom(16);
 function peersAt(url: string, token: () => Promise<string>): Peers {
   return new Peers({
     urlOf: (nodeId) => (nodeId === 'other' ? url : undefined),
-    ...{ token, clock: systemClock, durability: 'disk' },
+    token,
+    clock: systemClock,
+    durability: 'disk',
   });
 }
 

@@ -68,7 +68,11 @@ export async function backUp(original: Original, repository: BackupRepository, o
       async *damaged() {},
       holdAll: async () => holds.begin(true),
     }),
-    ...{ repository, kinds: dataKinds, clock: systemClock, host: 'here', signal },
+    repository,
+    kinds: dataKinds,
+    clock: systemClock,
+    host: 'here',
+    signal,
     progress: {
       expect: () => {},
       advance: (bytes) => {

@@ -25,7 +25,11 @@ import { TurnClock } from './turn-clock.js';
 /** With these sizes, a few blobs make several sorted runs, files, blocks and partitions. */
 export const smallRunSizes: RunSizes = {
   ...limits.sortedRuns,
-  ...{ uncoveredEntriesMax: 40, uncoveredObjectsMax: 4, blockEntries: 4, fileBlocksMax: 8, stepPartitions: 2 },
+  uncoveredEntriesMax: 40,
+  uncoveredObjectsMax: 4,
+  blockEntries: 4,
+  fileBlocksMax: 8,
+  stepPartitions: 2,
 };
 
 export class BucketNodes {

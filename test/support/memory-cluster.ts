@@ -99,7 +99,11 @@ export class MemoryCluster {
   ): MoveDeps {
     const map = this.mapAt(self);
     return {
-      ...{ map, staleMarks: this.staleMarks, tombstones: this.tombstones, clock: this.#clock, random: seededRandom(1) },
+      map,
+      staleMarks: this.staleMarks,
+      tombstones: this.tombstones,
+      clock: this.#clock,
+      random: seededRandom(1),
       local: new LocalReplica({ store: this.stores.get(self)!, map, clock: this.#clock, onDeleteLost: async () => {} }),
       nodes: new NodeStores({ of: (nodeId) => this.stores.get(nodeId)!, clock: this.#clock }),
       replicated: this.storeAt(self),

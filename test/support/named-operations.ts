@@ -175,14 +175,16 @@ function route(
 ): Row {
   const attempt: Attempt = async (caller, name, id) => {
     const values: Record<string, string> = {
-      ...{
-        '{repository...}': name,
-        '{namespace...}': name,
-        '{namespace}/{key...}': `${name}/key`,
-        '{key...}': encoded(name),
-        '{name...}': encoded(name),
-      },
-      ...{ '{tree}': `@${encoded(name)}`, '{path...}': 'a.txt', '{hash}': 'key', '{oid}': oid, '{version}': '1' },
+      '{repository...}': name,
+      '{namespace...}': name,
+      '{namespace}/{key...}': `${name}/key`,
+      '{key...}': encoded(name),
+      '{name...}': encoded(name),
+      '{tree}': `@${encoded(name)}`,
+      '{path...}': 'a.txt',
+      '{hash}': 'key',
+      '{oid}': oid,
+      '{version}': '1',
     };
     const path = rule.replace(/\{namespace\}\/\{key\.\.\.\}|\{.*?\}/g, (placeholder) => values[placeholder] ?? id);
     const filled = (text: string) => text.replaceAll('{name}', name).replace('{id}', id);
@@ -541,7 +543,10 @@ const rows: readonly Row[] = [
 ];
 
 export const namedOperations: readonly NamedOperation[] = rows.map(([rule, operation, create, attempt]) => ({
-  ...{ rule, operation, create, attempt },
+  rule,
+  operation,
+  create,
+  attempt,
 }));
 
 export const contentPath = `/blobs/${hashHex(blob.hash)}`;

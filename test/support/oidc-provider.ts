@@ -28,7 +28,9 @@ export async function startIssuer(): Promise<TestIssuer> {
   await once(server, 'listening');
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const issuer = {
-    ...{ url, discoveriesCount: 0, isSilent: false },
+    url,
+    discoveriesCount: 0,
+    isSilent: false,
     async token(resource: string, claims: Record<string, unknown>) {
       extraClaims = claims;
       const response = await fetch(`${url}/token`, {

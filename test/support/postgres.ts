@@ -36,7 +36,10 @@ export async function startPostgres(programs: string): Promise<Postgres> {
   const opened: PostgresKv[] = [];
   const closeEngines = async () => void (await Promise.all(opened.splice(0).map((kv) => kv.close())));
   return {
-    ...{ server, url, closeEngines, data: join(directory, 'server/data') },
+    server,
+    url,
+    closeEngines,
+    data: join(directory, 'server/data'),
     async open(options) {
       const defaults = { url, schema: 'cairn', variables: {}, clock: systemClock, random: systemRandom };
       const kv = await PostgresKv.open({ ...defaults, ...options });

@@ -93,7 +93,9 @@ export class RaftProcesses {
     this.#running.set(
       name,
       await startAlone([...flags, ...others, ...own, ...this.#flags, ...more], {
-        ...{ ...host, program: this.program, env: this.#env },
+        ...host,
+        program: this.program,
+        env: this.#env,
       }),
     );
   }

@@ -101,7 +101,12 @@ export async function openRetainedOver<Plain extends BlobStore>({
   const file =
     marksFs &&
     new MarksFile({
-      ...{ fs: marksFs, directory: '/data', kv, random, kinds, release: 'test' },
+      fs: marksFs,
+      directory: '/data',
+      kv,
+      random,
+      kinds,
+      release: 'test',
       verifyMetadata: () => trust.verify(),
       onIgnored: () => {},
     });
@@ -109,11 +114,20 @@ export async function openRetainedOver<Plain extends BlobStore>({
   const shared = shareHolds(64);
   const holds = new Holds(shared, (need) => collector.release(need));
   const store = new RetainingStore({
-    ...{ store: adapt(plain, shared), reachability: adaptReachability(reachability), holds, clock, kv, trust },
+    store: adapt(plain, shared),
+    reachability: adaptReachability(reachability),
+    holds,
+    clock,
+    kv,
+    trust,
     onReleased: (need) => collector.release(need),
   });
   const collector: Collector = new Collector({
-    ...{ store: plain, retaining: store, clock, background: new BackgroundTime(clock), trust },
+    store: plain,
+    retaining: store,
+    clock,
+    background: new BackgroundTime(clock),
+    trust,
     scansAll: () => true,
     onAccepted: () => reachability.forget(),
     onCollected: () => {},
@@ -123,7 +137,12 @@ export async function openRetainedOver<Plain extends BlobStore>({
   const budget = new ByteBudget(64 << 20);
   const deps = { store, retention: store, kv, clock, random, chunking, budget };
   return {
-    ...{ plain, kv, store, collector, holds, storage },
+    plain,
+    kv,
+    store,
+    collector,
+    holds,
+    storage,
     saveMarks: () => store.runExclusive(() => reachability.save()),
     usage: new UsageMeter({ kv, store: plain, kinds }),
     files: new FileService(deps),
@@ -134,7 +153,10 @@ export async function openRetainedOver<Plain extends BlobStore>({
     /** Opens the live streams of one node that shares this store. The caller closes them. */
     async streamsOf(nodeId: string, special: Partial<LiveStreamsDeps> = {}): Promise<LiveStreams> {
       const streams = new LiveStreams({
-        ...{ ...deps, nodeId, standsInFor: () => false, diskSpace: async () => ({ totalBytes: 0, freeBytes: 0 }) },
+        ...deps,
+        nodeId,
+        standsInFor: () => false,
+        diskSpace: async () => ({ totalBytes: 0, freeBytes: 0 }),
         rows: await FollowedRows.open({ kv, clock, prefix: streamKeys.tailsPrefix, onFailed: () => {} }),
         announce: (change, key) => ({ kind: 'put', key: textKey('announced'), value: Buffer.from(`${change} ${key}`) }),
         onFailed: () => {},

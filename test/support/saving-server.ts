@@ -25,7 +25,11 @@ import { trusted } from './trusted.js';
 
 /** With the smallest chunks that sharing uses, the server cuts blobs of more than 512 KiB. */
 export const savingsSettings: SavingsSettings = {
-  ...{ compressionAtRest: true, chunkSharing: true, coldAfterSeconds: 60, durability: 'disk', nodeId: 'a' },
+  compressionAtRest: true,
+  chunkSharing: true,
+  coldAfterSeconds: 60,
+  durability: 'disk',
+  nodeId: 'a',
   chunking: { kind: 'fastcdc', averageBytes: 128 * 1024 },
 };
 
@@ -87,24 +91,48 @@ export async function openSavingServer(options: SavingServerOptions) {
   const leases = cache && new Leases(shareLeases(cache.keepSeconds, 2 ** 16));
   const evictor = cache && new Evictor({ ...cache, clock, random, leases: leases!, onEvicted: () => {}, onFailed });
   const local = await openStoreOn(disk, {
-    ...{ clock, random, quota: evictor, durability: config.durability, segmentBytesTarget: 2 ** 17 },
+    clock,
+    random,
+    quota: evictor,
+    durability: config.durability,
+    segmentBytesTarget: 2 ** 17,
     ...options.storeOptions,
   });
   const retained = await openRetainedOver({
-    ...{ clock, random, plain: local, rows, storage, chunking: config.chunking, onFailed },
+    clock,
+    random,
+    plain: local,
+    rows,
+    storage,
+    chunking: config.chunking,
+    onFailed,
     adapt: (store, holds) => new LeasingStore({ store, leases, holds }),
   });
   const { store: retaining, kv, collector } = retained;
   const backend = adaptBackend(localSavingsBackend(local));
   const savings = new Savings({
-    ...{ ...unhindered, ...options, config, backend, kv, onFailed },
-    ...{ blobs: local, retaining, store: retaining, background: new BackgroundTime(clock) },
+    ...unhindered,
+    ...options,
+    config,
+    backend,
+    kv,
+    onFailed,
+    blobs: local,
+    retaining,
+    store: retaining,
+    background: new BackgroundTime(clock),
   });
   const chunked = { backend, claims: savings.claims, tracker: savings.tracker, retaining, clock };
   evictor?.start({ store: local, retaining, withChunks: (...batch) => evictWithChunks(chunked, ...batch) });
   savings.start();
   return {
-    ...{ ...retained, disk, local, backend, savings, evictor, failures },
+    ...retained,
+    disk,
+    local,
+    backend,
+    savings,
+    evictor,
+    failures,
     async close() {
       await collector.close();
       await evictor?.close();

@@ -61,8 +61,15 @@ interface Faults extends ObjectFaults {
 }
 
 const calm: Faults = {
-  ...{ usualMilliseconds: 30, slowMilliseconds: 30, lateMilliseconds: 0 },
-  ...{ slow: 0, refused: 0, responseLost: 0, late: 0, repeated: 0, lost: 0 },
+  usualMilliseconds: 30,
+  slowMilliseconds: 30,
+  lateMilliseconds: 0,
+  slow: 0,
+  refused: 0,
+  responseLost: 0,
+  late: 0,
+  repeated: 0,
+  lost: 0,
 };
 
 /** The state that survives a clean restart. */
@@ -129,22 +136,27 @@ export class SimulatedBucket {
     const chance = () => this.#random.below(50) / 1000;
     if (isCalm) return;
     this.#faults = {
-      ...{ usualMilliseconds: 30, slowMilliseconds: 4000, lateMilliseconds: 20_000 },
-      ...{
-        slow: chance(),
-        refused: chance(),
-        responseLost: chance(),
-        late: chance(),
-        repeated: chance(),
-        lost: chance(),
-      },
+      usualMilliseconds: 30,
+      slowMilliseconds: 4000,
+      lateMilliseconds: 20_000,
+      slow: chance(),
+      refused: chance(),
+      responseLost: chance(),
+      late: chance(),
+      repeated: chance(),
+      lost: chance(),
     };
   }
 
   #start(machine: Machine = { fs: new FaultFileSystem(), index: undefined }): Process {
     const process: Process = {
-      ...{ machine, onKilled: () => {} },
-      ...{ isKilled: false, thawed: Promise.resolve(), isFrozen: false, store: undefined, node: undefined },
+      machine,
+      onKilled: () => {},
+      isKilled: false,
+      thawed: Promise.resolve(),
+      isFrozen: false,
+      store: undefined,
+      node: undefined,
     };
     this.#run(process).catch((error: unknown) => {
       if (!process.isKilled) this.errors.push(error);
@@ -158,7 +170,9 @@ export class SimulatedBucket {
     const random = this.#random;
     const clock = this.#clockOf();
     const faulty = new FaultyObjectStore({
-      ...{ random, clock: this.clock, inner: new MemoryObjectStore(this.#objects) },
+      random,
+      clock: this.clock,
+      inner: new MemoryObjectStore(this.#objects),
       get faults() {
         return simulation.#faults;
       },
@@ -174,10 +188,18 @@ export class SimulatedBucket {
     let retaining: RetainingStore | undefined;
     const open = () =>
       openBucketStore({
-        ...{ kv, clock, random, nodeName: 'node', fs: process.machine.fs, directory: '/disk' },
+        kv,
+        clock,
+        random,
+        nodeName: 'node',
+        fs: process.machine.fs,
+        directory: '/disk',
         objects: this.#through(process, faulty),
         index: indexOf(process.machine),
-        ...{ cacheBytesMax: 0, indexMemoryBytes: 2 ** 20, maintenanceIntervalMilliseconds: 2000, remarksMin: 3 },
+        cacheBytesMax: 0,
+        indexMemoryBytes: 2 ** 20,
+        maintenanceIntervalMilliseconds: 2000,
+        remarksMin: 3,
         // With an odd seed, new nodes load their index lazily.
         runSizes: this.#bug === undefined && random.seed % 2 === 1 ? smallRunSizes : undefined,
         use: undefined,
@@ -203,7 +225,10 @@ export class SimulatedBucket {
       trust: trusted,
       store: new LeasingStore({ store, leases: undefined, holds: shared }),
       reachability: new Reachability({ kv, clock, kinds: [pinRoots(store), claimRoots({ store, kv })] }),
-      ...{ clock, holds, kv, shared: () => store },
+      clock,
+      holds,
+      kv,
+      shared: () => store,
     });
     const killed = new Promise<void>((resolve) => {
       process.onKilled = resolve;

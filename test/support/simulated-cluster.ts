@@ -160,16 +160,17 @@ export class SimulatedCluster {
   async #add(): Promise<void> {
     const name = `n${this.#addedCount++}`;
     const machine: Machine = {
-      ...{
-        name,
-        store: await this.disks.open(),
-        storeTurn: 0,
-        isSilent: false,
-        isOnline: true,
-        use: 'open',
-        node: undefined,
-      },
-      ...{ thawed: Promise.resolve(), isFrozen: false, generation: undefined, isKilled: false },
+      name,
+      store: await this.disks.open(),
+      storeTurn: 0,
+      isSilent: false,
+      isOnline: true,
+      use: 'open',
+      node: undefined,
+      thawed: Promise.resolve(),
+      isFrozen: false,
+      generation: undefined,
+      isKilled: false,
     };
     this.machines.set(name, machine);
     await this.#start(machine);
@@ -199,7 +200,12 @@ export class SimulatedCluster {
     machine.isKilled = false;
     const generation = await StoreGeneration.open({
       hasLostRecords: false,
-      ...{ kv, clock, onFailed, clusterId: 'simulated', nodeId: self, storeId },
+      kv,
+      clock,
+      onFailed,
+      clusterId: 'simulated',
+      nodeId: self,
+      storeId,
       file: {
         read: async () => machine.generation,
         async write(record) {
@@ -226,7 +232,9 @@ export class SimulatedCluster {
       },
     });
     const local = new LocalReplica({
-      ...{ store: machine.store, map, clock },
+      store: machine.store,
+      map,
+      clock,
       onDeleteLost: (blobs) => staleMarks.mark(() => holdersOf(map.placement, blobs)),
     });
     const of = (nodeId: string): BlobStore => {
@@ -236,7 +244,8 @@ export class SimulatedCluster {
     };
     const nodes = new NodeStores({ of, clock });
     const staleMarks = new StaleMarks({
-      ...{ map, clock },
+      map,
+      clock,
       kv: through(kv, async (work) => {
         // Simulate a leaderless metadata store that outlasts the caller's timeout.
         if (this.#isTroubled && this.#random.chance(0.1))
@@ -247,7 +256,15 @@ export class SimulatedCluster {
     const tombstones = new Tombstones({ kv, map, random: this.#random });
     const replicated = new ReplicatedStore({ map, nodes, staleMarks, tombstones, clock });
     const mover = new Rebalancer({
-      ...{ map, nodes, local, staleMarks, tombstones, clock, kv, replicated, onFailed },
+      map,
+      nodes,
+      local,
+      staleMarks,
+      tombstones,
+      clock,
+      kv,
+      replicated,
+      onFailed,
       needsComparison: generation.needsComparison,
       random: this.#random,
       throttle: async () => {},
@@ -285,7 +302,12 @@ export class SimulatedCluster {
     });
     const random = this.#random;
     const sweeps = new TwoPhaseDeletes({
-      ...{ map, staleMarks, tombstones, clock, random, changes: replicated.changes },
+      map,
+      staleMarks,
+      tombstones,
+      clock,
+      random,
+      changes: replicated.changes,
       clientNodes: async () =>
         [...this.machines.values()]
           .filter(({ isOnline }) => isOnline && this.#bug !== 'holds are not asked for')
@@ -307,11 +329,15 @@ export class SimulatedCluster {
         clock,
         kinds: [pinRoots(replicated), claimRoots({ store: replicated, kv })],
       }),
-      ...{ clock, holds, shared: () => sweeps },
+      clock,
+      holds,
+      shared: () => sweeps,
       kv: this.#bug === 'roots are stored in any epoch' ? withoutCompares(kv) : kv,
     });
     machine.node = {
-      ...{ replicated, retaining, holds },
+      replicated,
+      retaining,
+      holds,
       pins: new Pins({ store: replicated, retention: retaining, kv, clock }),
       local,
       map,

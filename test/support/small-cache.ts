@@ -48,7 +48,10 @@ async function openCache(
   const shared = shareLeases(keepSeconds, undefined, policy);
   const failures: unknown[] = [];
   const evictor = new Evictor({
-    ...{ clock, random: systemRandom, bytesMax, leases: new Leases(shared) },
+    clock,
+    random: systemRandom,
+    bytesMax,
+    leases: new Leases(shared),
     onEvicted: () => {},
     onFailed: (error) => failures.push(error),
   });

@@ -67,7 +67,8 @@ export class TeamCaller {
     return createClient(
       service,
       createGrpcTransport({
-        ...{ baseUrl: this.url, sessionManager: this.#sessions },
+        baseUrl: this.url,
+        sessionManager: this.#sessions,
         interceptors: [
           (next) => (call) => {
             if (this.token) call.header.set('authorization', `Bearer ${this.token}`);
@@ -109,7 +110,9 @@ export async function startTeams(data: string, settings: Partial<ServerConfig> =
   const root = as(token);
   const accounts = await root.client.accounts();
   return {
-    ...{ url, root, as },
+    url,
+    root,
+    as,
     async add(name, roles, grants) {
       await accounts.addAccount({ name, roles, grants });
       return as((await accounts.createToken({ account: name })).token);

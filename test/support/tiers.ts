@@ -57,7 +57,11 @@ export async function startTestServer(settings: Partial<ServerConfig>): Promise<
     return response.ok ? text : response.status;
   };
   return {
-    ...{ ...served, data, request, status, get },
+    ...served,
+    data,
+    request,
+    status,
+    get,
     put: async (path, body, token = '') => expect(await status(path, { method: 'PUT', body, token })).toBeLessThan(300),
     async metric(name, token) {
       const lines = String(await get('/metrics', token)).split('\n');
@@ -109,7 +113,11 @@ export async function startTiers({ token, ...settings }: TiersOptions = {}) {
   const expectConnected = (isConnected: boolean, caller?: string) =>
     expect.poll(() => tier.metric('cairn_upstream_connected', caller), { timeout: 30_000 }).toBe(Number(isConnected));
   return {
-    ...{ central, tier, link, upstream, expectConnected },
+    central,
+    tier,
+    link,
+    upstream,
+    expectConnected,
     /** The upstream's connections end, as when its process is killed. */
     cut() {
       link.refuses = true;

@@ -59,7 +59,10 @@ export class TraceCollector {
       this.counts.push(spans.length);
       for (const { traceId, spanId, parentSpanId, name, attributes, status, ...span } of spans) {
         this.spans.push({
-          ...{ traceId: hex(traceId), spanId: hex(spanId), parentSpanId: hex(parentSpanId), name },
+          traceId: hex(traceId),
+          spanId: hex(spanId),
+          parentSpanId: hex(parentSpanId),
+          name,
           milliseconds: Number(span.endTimeUnixNano - span.startTimeUnixNano) / 1e6,
           attributes: valuesOf(attributes),
           isFailure: status?.code === Status_Code.ERROR,

@@ -28,18 +28,29 @@ async function openTier(bytesMax = 2 ** 30) {
     gateways: ['http'],
   });
   const upstream = await Upstream.open({
-    ...{ urls: [central.url], id: 'tier', clock: systemClock },
-    ...{ credentials: async () => ({}), accept: () => {} },
+    urls: [central.url],
+    id: 'tier',
+    clock: systemClock,
+    credentials: async () => ({}),
+    accept: () => {},
   });
   const local = await openStoreIn(join(directory, 'tier'), { durability: 'memory' });
   const failures: unknown[] = [];
   const { blobs, keyRecords } = tierStores({
-    ...{ upstream, local, bytesMax, clock: systemClock, onLocalFailure: (error) => failures.push(error) },
+    upstream,
+    local,
+    bytesMax,
+    clock: systemClock,
+    onLocalFailure: (error) => failures.push(error),
     temporary: new TemporaryFiles(nodeFileSystem, systemRandom, join(directory, 'tier')),
   });
   const client = connect(central.url);
   return {
-    ...{ store: blobs, keyRecords, local, failures, client },
+    store: blobs,
+    keyRecords,
+    local,
+    failures,
+    client,
     async close() {
       await blobs.close();
       upstream.close();
@@ -51,8 +62,13 @@ async function openTier(bytesMax = 2 ** 30) {
 }
 
 const supports = {
-  ...{ durability: 'memory' as const, usage: true, allStandalone: true, sourceErrorsAsTheyAre: true },
-  ...{ completesOvertaken: false, existedInRaces: false, cancelIsFinal: false },
+  durability: 'memory' as const,
+  usage: true,
+  allStandalone: true,
+  sourceErrorsAsTheyAre: true,
+  completesOvertaken: false,
+  existedInRaces: false,
+  cancelIsFinal: false,
 } as const;
 blobStoreSuite('TierStore', () => openTier(), { ...supports, localPath: true, readsAfterDelete: true });
 blobStoreSuite('TierStore without copies', () => openTier(1), {

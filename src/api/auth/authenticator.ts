@@ -233,7 +233,12 @@ function principalOf(account: Account, session: Session | undefined, token?: Lon
   };
   const grants = commonGrants(ofAccount, ofToken ?? ofAccount);
   return {
-    ...{ name, roles, operations: new Set(granted), session, isLimited, accountStamp: creationStamp(account) },
+    name,
+    roles,
+    operations: new Set(granted),
+    session,
+    isLimited,
+    accountStamp: creationStamp(account),
     ...(grants.length > 0 && { grants }),
   };
 }

@@ -60,7 +60,9 @@ export async function mintToken(
   const last = 'parent' in origin ? Math.min(wanted, Math.floor(origin.expiresAt / 1000)) : wanted;
   const expiresAt = last === Number.POSITIVE_INFINITY ? undefined : last;
   const token = await accountStore.createToken(name, {
-    ...{ label, operations: rights.operations, expiresAt: expiresAt && expiresAt * 1000 },
+    label,
+    operations: rights.operations,
+    expiresAt: expiresAt && expiresAt * 1000,
     ...(grants.length > 0 && { grants }),
     ...(isLimited && { isLimited }),
     ...('parent' in origin ? { parent: origin.parent } : isSavedLogin({ label }) && origin),

@@ -86,8 +86,12 @@ export function operationsOf(held: readonly Role[]): Operation[] {
 }
 
 const operationsOfPermissions = {
-  ...{ 'read:blob': 'read', 'read:name': 'read', 'read:report': 'read' },
-  ...{ 'write:blob': 'write', 'write:name': 'write', 'delete:name': 'delete' },
+  'read:blob': 'read',
+  'read:name': 'read',
+  'read:report': 'read',
+  'write:blob': 'write',
+  'write:name': 'write',
+  'delete:name': 'delete',
 } as const;
 
 const isForNamespaces = (permission: Permission) => permission in operationsOfPermissions;

@@ -103,7 +103,9 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
   /** A gauge that is read on every scrape. */
   const gauge = (name: string, help: string, read: () => number | Promise<number>) =>
     new Gauge({
-      ...{ name, help, registers },
+      name,
+      help,
+      registers,
       async collect() {
         this.set(await read());
       },

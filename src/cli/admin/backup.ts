@@ -223,7 +223,13 @@ async function backUp(
     const source = await sourceOf(client, signal);
     const damaged: Digest[] = [];
     const taken = await takeBackup({
-      ...{ source, repository, kinds: dataKinds, clock, host: hostname(), signal, progress },
+      source,
+      repository,
+      kinds: dataKinds,
+      clock,
+      host: hostname(),
+      signal,
+      progress,
       onDamaged: (blob) => damaged.push(blob),
       onLoss: fail,
     });

@@ -25,7 +25,10 @@ export async function moveBlobs(
   { signal, progress }: Pick<CopyDeps, 'progress'> & { readonly signal: AbortSignal },
 ): Promise<Copied> {
   const copy = {
-    ...{ from: readerAt(from, signal), to: new RemoteStore({ client: to, durability: 'disk' }), signal, progress },
+    from: readerAt(from, signal),
+    to: new RemoteStore({ client: to, durability: 'disk' }),
+    signal,
+    progress,
     onLost(_: Digest, error: CairnError | undefined) {
       // Without an error, the blob was deleted concurrently.
       if (error !== undefined) throw error;
@@ -41,7 +44,10 @@ async function redundantChunksOf(client: CairnClient, signal: AbortSignal) {
   const { dataKinds: kinds } = await import('../../server/data-kinds.js');
   const [kv, retention] = await Promise.all([client.metadata(), client.retention()]);
   return findRedundantChunks({
-    ...{ kinds, kv, serverKv: kv, store: new RemoteStore({ client, durability: 'disk' }) },
+    kinds,
+    kv,
+    serverKv: kv,
+    store: new RemoteStore({ client, durability: 'disk' }),
     keyRecords: () => retention.notes({ signal }),
     collectableBlobs: () => client.list({ partsOnly: true, signal }),
   });

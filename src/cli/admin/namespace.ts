@@ -57,8 +57,10 @@ export function addNamespaceCommand(program: Command): void {
 
 async function set(context: CommandContext, namespace: string, flags: SetFlags): Promise<void> {
   const changes = {
-    ...{ fallback: flags.fallback === false ? '' : flags.fallback, isWriteOnce: flags.writeOnce },
-    ...{ quotaBytes: flags.quota === false ? 0 : flags.quota, isPublic: flags.public },
+    fallback: flags.fallback === false ? '' : flags.fallback,
+    isWriteOnce: flags.writeOnce,
+    quotaBytes: flags.quota === false ? 0 : flags.quota,
+    isPublic: flags.public,
   };
   if (Object.values(changes).every((value) => value === undefined)) {
     throw new CairnError('invalid_argument', 'name a setting: --fallback, --write-once, --public or --quota');

@@ -63,7 +63,9 @@ async function checkoutAndReport(
   const { client, signal, json, output, log, fail } = context;
   let keptCount = 0;
   const reporting: CheckoutContext = {
-    ...{ client, signal, onReused },
+    client,
+    signal,
+    onReused,
     startProgress: () => context.startProgress('checkout'),
     onProblem: (path, error) => fail(error, { path }),
     onWarning: (message) => log(`warning: ${message}`),

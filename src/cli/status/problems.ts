@@ -64,7 +64,9 @@ function ofError({ code, reason, message }: CairnError, credentialsAdvice: strin
   }
   if (silent.has(code)) {
     return {
-      ...{ ...unknown, part: 'metadata', code: 'no_metadata' },
+      ...unknown,
+      part: 'metadata',
+      code: 'no_metadata',
       message: 'the metadata is unavailable, and the server cannot authenticate callers without it',
       advice: 'start or reconnect PostgreSQL, or the members of the Raft group or of etcd until a majority runs',
     };

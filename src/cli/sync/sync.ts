@@ -79,10 +79,20 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
     const { isExcluded } = excludes ?? {};
     const { times } = flags;
     return {
-      ...{ client, clock, signal, reader, directory, memory, times, copiesMin, isExcluded },
+      client,
+      clock,
+      signal,
+      reader,
+      directory,
+      memory,
+      times,
+      copiesMin,
+      isExcluded,
       // In a watch, later runs start from the previous one.
       like: last === undefined ? like : undefined,
-      ...{ onProblem, onChanged, onWarning },
+      onProblem,
+      onChanged,
+      onWarning,
     };
   };
   const run = async (watch?: Pick<SyncDeps, 'onDirectory' | 'onChanged' | 'isResting'>) => {
@@ -113,7 +123,11 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
         reports.onChanged(file);
       };
       await keepInSync({
-        ...{ clock, signal, log, isExcluded, name: path },
+        clock,
+        signal,
+        log,
+        isExcluded,
+        name: path,
         run: async (onDirectory) => {
           await run({ onDirectory, onChanged, isResting });
           return { isUnfinished: restless.takeResting() };

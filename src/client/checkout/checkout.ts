@@ -28,8 +28,17 @@ export async function checkout(
 ): Promise<CheckedOutTree> {
   const path = resolve(pathArgument(directory, 'directory'));
   checkOptionNames(options, {
-    ...{ delete: true, deleteExcluded: true, force: true, dryRun: true, onPreview: true },
-    ...{ exclude: true, signal: true, onProblem: true, onWarning: true, onProgress: true, onReused: true },
+    delete: true,
+    deleteExcluded: true,
+    force: true,
+    dryRun: true,
+    onPreview: true,
+    exclude: true,
+    signal: true,
+    onProblem: true,
+    onWarning: true,
+    onProgress: true,
+    onReused: true,
   });
   // A value such as 'false' must not destroy files.
   for (const flag of ['delete', 'deleteExcluded', 'force', 'dryRun'] as const) {
@@ -41,7 +50,11 @@ export async function checkout(
   };
   const { onProblem = remember, onWarning = () => {}, onReused = () => {}, onPreview = () => {} } = options;
   const context: CheckoutContext = {
-    ...{ ...deps, onProblem, onWarning, onReused, onPreview },
+    ...deps,
+    onProblem,
+    onWarning,
+    onReused,
+    onPreview,
     startProgress: () => progressOf(options),
     onKept: (entry, isExcluded) => {
       const why = isExcluded

@@ -137,8 +137,12 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
   ): Promise<Session> {
     const sender = uniqueName(this.#deps.random);
     const request = {
-      ...{ file_name: stringArgument(name, 'name'), file_size: size, chunk_size: chunkSize, content_type: contentType },
-      ...{ if_exists: ifExists, sender },
+      file_name: stringArgument(name, 'name'),
+      file_size: size,
+      chunk_size: chunkSize,
+      content_type: contentType,
+      if_exists: ifExists,
+      sender,
     };
     // A retry may leave an unused session behind, which expires.
     const { body, headers } = jsonBody(request);

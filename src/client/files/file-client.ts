@@ -190,7 +190,11 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     const stored = isLarge ? await this.#uploadDelta(name, size, () => read(0), options) : undefined;
     if (stored !== undefined) return stored;
     return resumableUpload({
-      ...{ name, size, ifExists: options.ifExists ?? 'version', copiesMin: options.copiesMin, read },
+      name,
+      size,
+      ifExists: options.ifExists ?? 'version',
+      copiesMin: options.copiesMin,
+      read,
       list: () => listed.pop() ?? list(),
       create: () => this.createUploadSession(name, size, options),
       send: async (session) => {
@@ -396,7 +400,8 @@ export class FileClient extends BasicFileClient<ResumableSession> {
       const check = await openFileCheck({ root: hash }, this.#checkDeps(signal));
       const rest = (from: number) =>
         resumedDownload({
-          ...{ size: size - from, signal },
+          size: size - from,
+          signal,
           open: (start, tag) => this.#open(fileId, { version, start: from + start, signal }, tag),
         });
       const client = await this.#deltas!.client();

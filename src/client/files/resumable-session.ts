@@ -103,7 +103,9 @@ export class ResumableSession extends UploadSession {
     for (let page = 1; ; page++) {
       const path = `/api/v1/uploads/${this.uploadId}/chunks?page=${page}`;
       const found = await this.#calls.data<NumberedPage & { readonly chunks: readonly ReceivedChunk[] }>({
-        ...{ method: 'GET', path, isIdempotent: true },
+        method: 'GET',
+        path,
+        isIdempotent: true,
       });
       yield* found.chunks;
       if (page * found.page_size >= found.total) return undefined;

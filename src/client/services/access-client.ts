@@ -96,7 +96,10 @@ function targetMessage(target: LinkTarget) {
 export function fromSettingsMessage(message: SettingsMessage): NamespaceSettings {
   const { namespace, fallback, writeOnce, isPublic, quotaBytes } = message;
   return {
-    ...{ namespace, isWriteOnce: writeOnce, isPublic },
-    ...{ fallback: fallback || undefined, quotaBytes: Number(quotaBytes) || undefined },
+    namespace,
+    isWriteOnce: writeOnce,
+    isPublic,
+    fallback: fallback || undefined,
+    quotaBytes: Number(quotaBytes) || undefined,
   };
 }

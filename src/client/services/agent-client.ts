@@ -40,7 +40,8 @@ export class AgentClient {
     let sourceFailure: { readonly error: unknown } | undefined;
     async function* requests() {
       yield {
-        ...{ asPart: collectable !== undefined, asChunk: collectable === 'chunk' },
+        asPart: collectable !== undefined,
+        asChunk: collectable === 'chunk',
         ...(expect && { expectedHash: expect.hash }),
         ...(expect?.size !== undefined && { expectedSize: BigInt(expect.size) }),
       };
@@ -76,8 +77,10 @@ export class AgentClient {
     for await (const result of this.#service.runSavingStep({ step, forgetPaths }, signal && { signal })) {
       if (!result.done) continue;
       return {
-        ...{ logicalBytes: Number(result.logicalBytes), storedBytes: Number(result.storedBytes) },
-        ...{ keptPathBytes: Number(result.keptPathBytes), obstacle: result.obstacle || undefined },
+        logicalBytes: Number(result.logicalBytes),
+        storedBytes: Number(result.storedBytes),
+        keptPathBytes: Number(result.keptPathBytes),
+        obstacle: result.obstacle || undefined,
       };
     }
     throw new CairnError('unavailable', 'a node did not finish converting its blobs');
@@ -91,7 +94,9 @@ export class AgentClient {
 
   async prepare(sweep: string, blobs: readonly BlobHash[], cause: DeletionCause = 'unneeded'): Promise<BlobHash[]> {
     const { staying } = await this.#service.condemnParts({
-      ...{ sweep, hashes: [...blobs], ordered: cause === 'ordered' },
+      sweep,
+      hashes: [...blobs],
+      ordered: cause === 'ordered',
       ...(typeof cause === 'object' && { unusedSeconds: cause.unusedSeconds >>> 0 }),
     });
     return staying.map(toHash);

@@ -92,8 +92,14 @@ export class ClusterClient {
     const { clusterName, healthy, totalNodes, onlineNodes, capacityBytes, usedBytes, stewardNodeId } = info;
     const { groupsBehind, health } = info;
     return {
-      ...{ clusterName, isHealthy: healthy, totalNodes, onlineNodes, steward: stewardNodeId, groupsBehind },
-      ...{ capacityBytes: Number(capacityBytes), usedBytes: Number(usedBytes) },
+      clusterName,
+      isHealthy: healthy,
+      totalNodes,
+      onlineNodes,
+      steward: stewardNodeId,
+      groupsBehind,
+      capacityBytes: Number(capacityBytes),
+      usedBytes: Number(usedBytes),
       ...(health && {
         health: {
           state: health.state,
@@ -167,7 +173,10 @@ export class ClusterClient {
 }
 
 const notReady: Condition = {
-  ...{ part: 'server', code: 'not_ready', state: 'failing', refusesWrites: true },
+  part: 'server',
+  code: 'not_ready',
+  state: 'failing',
+  refusesWrites: true,
   message: 'the server runs an older release and is rejecting writes',
   advice: 'check its log',
 };
@@ -204,7 +213,10 @@ function decodeReplica({ nodeId, role, present }: Replica): ServerReplica {
 function decodeNode(node: Node): ServerNode {
   const { nodeId, address, zone, online, stats } = node;
   return {
-    ...{ nodeId, address, zone, isOnline: online },
+    nodeId,
+    address,
+    zone,
+    isOnline: online,
     roles: node.roles.map((role) => (role === NodeRole.MASTER ? 'master' : 'data')),
     status: statuses[node.status] ?? 'online',
     since: Number(node.sinceMs),

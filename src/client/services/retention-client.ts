@@ -179,9 +179,12 @@ export class RetentionClient {
     );
     for await (const { blobCount, blobBytes, space } of collecting) {
       const saved = space && {
-        ...{ savedBytes: Number(space.savedBytes), logicalBytes: Number(space.logicalBytes) },
-        ...{ storedBytes: Number(space.storedBytes), keptPathBytes: Number(space.keptPathBytes) },
-        ...{ obstacles: space.obstacles, nodeCount: space.nodeCount },
+        savedBytes: Number(space.savedBytes),
+        logicalBytes: Number(space.logicalBytes),
+        storedBytes: Number(space.storedBytes),
+        keptPathBytes: Number(space.keptPathBytes),
+        obstacles: space.obstacles,
+        nodeCount: space.nodeCount,
       };
       yield { blobs: Number(blobCount), bytes: Number(blobBytes), ...(saved && { space: saved }) };
     }

@@ -207,7 +207,11 @@ export class StreamClient {
 function decode(status: GetStreamStatusResponse): StreamStatus {
   const { streamKey, streamId, isLive, contentType, startMs, stopMs, stats, primaryNodeId, blake3 } = status;
   return {
-    ...{ key: streamKey, id: streamId, isLive, contentType, nodeId: primaryNodeId },
+    key: streamKey,
+    id: streamId,
+    isLive,
+    contentType,
+    nodeId: primaryNodeId,
     startedAt: Number(startMs),
     stoppedAt: stopMs === 0n ? undefined : Number(stopMs),
     size: Number(stats!.totalBytes),

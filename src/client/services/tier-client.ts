@@ -71,7 +71,11 @@ export class TierClient {
     const { account, roles, operations, sessionKind: kind, sessionId: id } = found;
     const session = kind === 'login' || kind === 'token' ? ({ kind, id } as const) : undefined;
     return {
-      ...{ account, roles, operations, session, expiresAt: Number(found.expiresAtMs) || undefined },
+      account,
+      roles,
+      operations,
+      session,
+      expiresAt: Number(found.expiresAtMs) || undefined,
       ...withGrants(found.grants),
       ...(found.settings.length > 0 && { settings: found.settings.map(fromSettingsMessage) }),
     };

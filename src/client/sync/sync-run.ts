@@ -287,7 +287,9 @@ class SyncRun {
   async #put(items: Iterable<SlotItem | SlotPack> | AsyncIterable<SlotItem | SlotPack>): Promise<void> {
     const { client, signal, asParts, copiesMin, advance, onPreview } = this.deps;
     const options: PutManyOptions<SlotItem, SlotPack> = {
-      ...{ signal, asParts, copiesMin },
+      signal,
+      asParts,
+      copiesMin,
       onMissing: (digest) => this.#missing.add(digestKey(digest)),
       onOutcome: ({ slot, digest }, outcome) => this.#settle(slot, digest, outcome),
       onPackOutcome: ({ slots, pack }, index, outcome) => this.#settle(slots[index], pack.digests[index]!, outcome),

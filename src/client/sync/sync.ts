@@ -36,8 +36,17 @@ export async function sync(
   options: SyncOptions,
 ): Promise<SyncedTree> {
   checkOptionNames(options, {
-    ...{ name: true, like: true, times: true, cache: true, copiesMin: true },
-    ...{ exclude: true, signal: true, onProblem: true, onWarning: true, onProgress: true, onReused: true },
+    name: true,
+    like: true,
+    times: true,
+    cache: true,
+    copiesMin: true,
+    exclude: true,
+    signal: true,
+    onProblem: true,
+    onWarning: true,
+    onProgress: true,
+    onReused: true,
   });
   const { name, times, copiesMin, cache = true, onReused, onWarning } = options;
   const directory = realDirectory(pathArgument(path, 'directory'));
@@ -48,7 +57,14 @@ export async function sync(
   setMaxListeners(0, signal);
   const reader = new SyncReader();
   const deps: SyncDeps = {
-    ...{ ...given, ...progressOf(options), signal, reader, directory, times, copiesMin, onReused },
+    ...given,
+    ...progressOf(options),
+    signal,
+    reader,
+    directory,
+    times,
+    copiesMin,
+    onReused,
     memory: cache ? statCachePath(directory) : undefined,
     isExcluded: excludes?.isExcluded,
     onProblem: options.onProblem ?? ((_, error) => failed.abort(error)),

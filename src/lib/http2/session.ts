@@ -92,7 +92,10 @@ export class Session {
     this.#floodBudget = new FloodBudget(deps.clock);
     this.#sender = new Sender(this.#writer, this.#floodBudget);
     this.#owner = {
-      ...{ socket, writer: this.#writer, sender: this.#sender, budget: deps.budget },
+      socket,
+      writer: this.#writer,
+      sender: this.#sender,
+      budget: deps.budget,
       reset: (stream, code) => {
         this.#writeReset(stream.id, code);
         this.#forget(stream);

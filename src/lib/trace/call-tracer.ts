@@ -79,8 +79,10 @@ export class CallTracer implements Tracer {
     return {
       context: { traceId, spanId: this.#spanId(), isSampled, state: caller?.state ?? '' },
       parentSpanId: caller?.spanId ?? '',
-      ...{ startTime: clock.now(), start: clock.monotonic() },
-      ...{ spansCount: 0, isFinished: false },
+      startTime: clock.now(),
+      start: clock.monotonic(),
+      spansCount: 0,
+      isFinished: false,
     };
   }
 
@@ -105,9 +107,12 @@ export class CallTracer implements Tracer {
       name: method,
       kind: 'SERVER',
       attributes: {
-        ...{ 'cairn.protocol': protocol, 'cairn.code': code, 'client.address': peer },
+        'cairn.protocol': protocol,
+        'cairn.code': code,
+        'client.address': peer,
         ...(account !== '' && { 'user.name': account }),
-        ...{ 'http.request.body.size': bytesIn, 'http.response.body.size': bytesOut },
+        'http.request.body.size': bytesIn,
+        'http.response.body.size': bytesOut,
       },
       failure: faults.has(code) ? code : undefined,
     });
@@ -131,7 +136,9 @@ export class CallTracer implements Tracer {
         if (isOver) return;
         isOver = true;
         this.#record(call, spanId, context.spanId, start, {
-          ...{ name, attributes, kind: server === undefined ? 'INTERNAL' : 'CLIENT' },
+          name,
+          attributes,
+          kind: server === undefined ? 'INTERNAL' : 'CLIENT',
           failure: error === undefined ? undefined : errorCode(error),
         });
       },

@@ -48,7 +48,11 @@ export function postgresSettings(url: string, variables: Variables): PostgresSet
   return {
     isTlsOptional: sslmode === 'prefer',
     client: {
-      ...{ host, port: Number(port), database, user, options },
+      host,
+      port: Number(port),
+      database,
+      user,
+      options,
       password: password ?? (() => Promise.reject(invalid('the server requires a password: set PGPASSWORD'))),
       application_name: given.application_name ?? 'cairn',
       connectionTimeoutMillis: 1000 * Number(given.connect_timeout) || limits.postgresAttemptMillisecondsMax,

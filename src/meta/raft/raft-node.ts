@@ -169,7 +169,8 @@ export class RaftNode implements PeerHost {
         fs,
         directory: join(directory, 'state'),
         snapshots: this.snapshots,
-        ...{ clock, makeSpace },
+        clock,
+        makeSpace,
         onReplaced: () => {
           this.#replacedListeners.emit();
         },
@@ -213,7 +214,9 @@ export class RaftNode implements PeerHost {
       });
     }
     void followAddresses({
-      ...{ ...located, ...this.#joinContext(), addresses: this.addresses },
+      ...located,
+      ...this.#joinContext(),
+      addresses: this.addresses,
       hasLeader: () => this.#driver!.leader !== noNode,
       change: (changes) => this.changeMembers(changes),
     });

@@ -42,8 +42,14 @@ interface VersionJson {
 
 export function encodeBlockVersion({ ino, version, storedAt, end, tree }: BlockVersion): Uint8Array {
   return encodeJsonRow({
-    ...{ ino: `${ino}`, version, stored: storedAt, end },
-    ...{ root: formatHash(tree.blob), level: tree.level, blocks: tree.blockCount, bytes: tree.bytes },
+    ino: `${ino}`,
+    version,
+    stored: storedAt,
+    end,
+    root: formatHash(tree.blob),
+    level: tree.level,
+    blocks: tree.blockCount,
+    bytes: tree.bytes,
   } satisfies VersionJson);
 }
 

@@ -64,7 +64,8 @@ export class FileCatalog {
       read: (fileId) => this.#readById(fileId),
     });
     this.#remover = new FileRemover({
-      ...{ kv: deps.kv, adder: this.#adder },
+      kv: deps.kv,
+      adder: this.#adder,
       read: (fileId) => this.#readById(fileId),
       release: (manifests) => this.#release(manifests),
     });

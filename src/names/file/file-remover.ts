@@ -51,7 +51,8 @@ export class FileRemover {
     const waiting = this.#waiting.get(countsRow) ?? new Set();
     return new Promise((resolve, reject) => {
       const removal: Removal = {
-        ...{ fileId, when },
+        fileId,
+        when,
         resolve: (row) => waiting.delete(removal) && resolve(row),
         reject: (error) => waiting.delete(removal) && reject(error),
       };

@@ -74,7 +74,10 @@ export class LiveStreams {
     // Every publisher adds a listener.
     setMaxListeners(0, this.#leaving.signal);
     this.#reading = {
-      ...{ pieces, tails: this.#tails, store: deps.store, leaving: this.#leaving.signal },
+      pieces,
+      tails: this.#tails,
+      store: deps.store,
+      leaving: this.#leaving.signal,
       rowOf: async ({ key, id }) => {
         const row = await this.#catalog.read(key);
         return row?.id === id ? row : undefined;
@@ -275,7 +278,8 @@ export class LiveStreams {
   #settle(id: string): void {
     if (this.#settling.has(id) || this.#leaving.signal.aborted) return;
     const deps = {
-      ...{ ...this.deps, catalog: this.#catalog },
+      ...this.deps,
+      catalog: this.#catalog,
       bytesOf: (stream: Pick<StreamRow, 'key' | 'id'>, signal: AbortSignal) =>
         this.#read(stream, { start: 0 }, signal, (reader) => reader.bytes()),
     };

@@ -96,7 +96,9 @@ export function keyRecordsOf(records: ListableKeyRecords): BackendKeyRecords {
   return {
     ...forwardKeyRecords(() => records),
     list: async (after, limit) => (records.count > 0 ? records.list(after, limit) : []),
-    ...{ referenced, referencedAnywhere: referenced, cleaner: undefined },
+    referenced,
+    referencedAnywhere: referenced,
+    cleaner: undefined,
   };
 }
 

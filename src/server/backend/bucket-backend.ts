@@ -26,7 +26,10 @@ export function bucketBackend(
     () => store.dropsKeyRecords,
   );
   return {
-    ...{ blobs: new BatchingStore(store), nodeStore: store, disk: undefined, replication: undefined },
+    blobs: new BatchingStore(store),
+    nodeStore: store,
+    disk: undefined,
+    replication: undefined,
     shareable: store,
     savings: bucketSavings(store),
     keyRecords: { ...keyRecordsOf(store.keyRecords), cleaner },

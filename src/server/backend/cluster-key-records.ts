@@ -40,7 +40,10 @@ export function clusterKeyRecordsOf(deps: ClusterKeyRecordsDeps): ClusterKeyReco
   const { keyRecords, map, staleMarks, blobs, clock, nodeOf } = deps;
   const referenced = new ReferencedBlobs(keyRecords);
   const local = new ReplicaKeyRecords({
-    ...{ keyRecords, map, clock, isLater },
+    keyRecords,
+    map,
+    clock,
+    isLater,
     findCacheKeys: (hashes) => referenced.find(hashes),
   });
   const nodes = new NodeStores<NodeKeyRecords>({

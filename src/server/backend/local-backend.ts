@@ -27,7 +27,11 @@ export function localBackend(deps: BackendDeps, store: LocalStore): Backend & { 
     dropStaleLocally(store.keyRecords, (blob) => store.has(blob), found),
   );
   return {
-    ...{ blobs: new BatchingStore(store), nodeStore: store, disk: store, shareable: store, replication: undefined },
+    blobs: new BatchingStore(store),
+    nodeStore: store,
+    disk: store,
+    shareable: store,
+    replication: undefined,
     keyRecords: { ...keyRecordsOf(store.keyRecords), cleaner },
     gc: {
       twoPhaseDelete: () => undefined,
@@ -50,7 +54,10 @@ export function localBackend(deps: BackendDeps, store: LocalStore): Backend & { 
     openOutboards: () => localOutboards(store, config.data, random),
     openScrubber: async (background) => ({
       scrubber: await Scrubber.open({
-        ...{ store, clock, background, place: scrubFile(nodeFileSystem, config.data) },
+        store,
+        clock,
+        background,
+        place: scrubFile(nodeFileSystem, config.data),
         checkKeyRecords: (firstByte) => store.keyRecords.check(firstByte),
         report: (level, message, details) => logger[level](details, message),
       }),
@@ -66,7 +73,11 @@ export function keyRecordCleaner(
   mayScan?: () => boolean,
 ): StaleKeyRecords {
   return new StaleKeyRecords({
-    ...{ keyRecords: store.keyRecords, clock, deletedCount: () => store.deletedCount, dropStale, mayScan },
+    keyRecords: store.keyRecords,
+    clock,
+    deletedCount: () => store.deletedCount,
+    dropStale,
+    mayScan,
     onFailed: (err) => logger.warn({ err }, 'removing the key records of deleted blobs failed'),
   });
 }
@@ -76,7 +87,11 @@ export function injectedBackend(store: BlobStore): Backend {
   return {
     blobs: new BatchingStore(store),
     shareable: undefined,
-    ...{ nodeStore: store, keyRecords: undefined, disk: undefined, replication: undefined, savings: undefined },
+    nodeStore: store,
+    keyRecords: undefined,
+    disk: undefined,
+    replication: undefined,
+    savings: undefined,
     gc: {
       twoPhaseDelete: () => undefined,
       listCandidates: (options) => store.list(options),

@@ -65,7 +65,12 @@ export async function openStorage(deps: StorageDeps): Promise<Storage> {
     if (deps.upstream !== undefined) return tierBackend(deps, store, deps.upstream);
     if (config.meta === 'level') return localBackend(deps, store);
     const replication = await openReplication({
-      ...{ ...deps, store, kv: metadata.kv, members: metadata.members, nodeView, findHeld },
+      ...deps,
+      store,
+      kv: metadata.kv,
+      members: metadata.members,
+      nodeView,
+      findHeld,
       leases: cache?.leases,
       pendingDeletesCount: numbers.pendingDeletes,
       onReplicated: () => Atomics.store(numbers.isReplicated, 0, 1),

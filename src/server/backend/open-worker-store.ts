@@ -18,7 +18,10 @@ export async function openWorkerStore(
   { clock, random, tracer }: Pick<Runtime, 'clock' | 'random'> & { readonly tracer?: Tracer | undefined },
 ): Promise<(channel: WorkerChannel) => WorkerStore> {
   const depsOver = (channel: WorkerChannel) => ({
-    ...{ fs, clock, random, mainThread: storeProxy(channel.proxy('store')) },
+    fs,
+    clock,
+    random,
+    mainThread: storeProxy(channel.proxy('store')),
     beforeSend: (callback: () => void) => channel.beforeSend(callback),
   });
   if ('table' in shared) {

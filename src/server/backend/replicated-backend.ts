@@ -25,7 +25,9 @@ export function replicatedBackend(
   };
   return {
     ...base,
-    ...{ blobs: replication.store, nodeStore: replication.local, replication },
+    blobs: replication.store,
+    nodeStore: replication.local,
+    replication,
     keyRecords: {
       ...forwardKeyRecords(() => (replication.isReplicated ? replicated : disk.keyRecords)),
       list: (after, limit) => (replication.isReplicated ? partitions.list(after) : base.keyRecords!.list(after, limit)),

@@ -22,7 +22,8 @@ export function replicatedSavings(
   );
   disk.readChunksFrom(chunks);
   return {
-    ...{ ...base, chunks },
+    ...base,
+    chunks,
     writerStatus(writer) {
       if (writer === disk.encodings.writer) return 'own';
       return rows.isCurrent && hasStoreDeparted(rows, map, writer) ? 'departed' : 'replica';
@@ -34,7 +35,8 @@ export function replicatedSavings(
       return {
         required: placed > 0 && currentReplicasMin(map) >= placed ? placed : undefined,
         others: others.map(({ nodeId, isOnline }) => ({
-          ...{ nodeId, isOnline },
+          nodeId,
+          isOnline,
           runStep: (...step) => replication.agentOf(nodeId).runStep(...step),
           shareBlob: (...blob) => replication.agentOf(nodeId).shareBlob(...blob),
         })),

@@ -16,7 +16,10 @@ export function tierBackend(deps: BackendDeps, store: LocalStore, upstream: Upst
   const { config, clock, random, logger } = deps;
   const local = localBackend(deps, store);
   const { blobs, keyRecords, refusals, counts } = tierStores({
-    ...{ upstream, clock, local: store, bytesMax: config.cache!.bytesMax },
+    upstream,
+    clock,
+    local: store,
+    bytesMax: config.cache!.bytesMax,
     temporary: new TemporaryFiles(nodeFileSystem, random, config.data),
     // The health checks report a lack of space.
     onLocalFailure: (err) => logger[errorCode(err) === 'no_space' ? 'debug' : 'warn']({ err }, 'a local copy failed'),
@@ -24,10 +27,16 @@ export function tierBackend(deps: BackendDeps, store: LocalStore, upstream: Upst
   // The upstream decides whether a blob may be deleted, and a local key must not keep a copy from being evicted.
   const referenced = { find: async () => [] };
   return {
-    ...{ ...local, blobs, disk: undefined, shareable: undefined, savings: undefined },
+    ...local,
+    blobs,
+    disk: undefined,
+    shareable: undefined,
+    savings: undefined,
     keyRecords: {
-      ...{ ...local.keyRecords!, ...forwardKeyRecords(() => keyRecords) },
-      ...{ referenced, referencedAnywhere: referenced },
+      ...local.keyRecords!,
+      ...forwardKeyRecords(() => keyRecords),
+      referenced,
+      referencedAnywhere: referenced,
     },
     upstreamLfsAccess: keyRecords,
     healthChecks: [...local.healthChecks, upstreamCheck(upstream, refusals)],

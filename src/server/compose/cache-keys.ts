@@ -42,7 +42,8 @@ export function composeCacheKeys(deps: CacheKeysDeps): CacheKeysComposition {
   const { config, logger, clock, keyRecords, keyWriter, refuseWrites, metrics, background, scansAll } = deps;
   const namespaces = keyScanner(deps, keyRecords);
   const meter = new NamespaceMeter({
-    ...{ namespaces, clock },
+    namespaces,
+    clock,
     throttle() {
       const throttle = new Throttle(clock, background);
       return () => throttle.pause(limits.backgroundPauseMillisecondsMax);
@@ -53,7 +54,11 @@ export function composeCacheKeys(deps: CacheKeysDeps): CacheKeysComposition {
   // On a bucket, each measurement pays for a request for every action result.
   const measuresUnasked = config.gateways.length > 0 && config.bucket === undefined && config.upstream === undefined;
   return {
-    ...{ namespaces, meter, keyWriter, refuseWrites, bytesMax: config.cache?.bytesMax },
+    namespaces,
+    meter,
+    keyWriter,
+    refuseWrites,
+    bytesMax: config.cache?.bytesMax,
     lookups: () => metrics.lookups(),
     usage() {
       if (!measuresUnasked) return meter.latest;

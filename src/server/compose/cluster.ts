@@ -46,7 +46,13 @@ export async function composeCluster(deps: ClusterComposeDeps): Promise<ClusterC
   const { nodeId } = config;
   const { rows, nodes, peers } = nodeView;
   const member = new ClusterMember({
-    ...{ kv, rows, nodes, clock, nodeId, stats, isAlone: config.meta === 'level' },
+    kv,
+    rows,
+    nodes,
+    clock,
+    nodeId,
+    stats,
+    isAlone: config.meta === 'level',
     callOf: (url) => coordinatorCalls(new ClusterClient(transportOver(peers.transportTo(url)))),
     onTrouble(err) {
       if (err === undefined) logger.info('this node has rejoined its cluster');
@@ -55,17 +61,25 @@ export async function composeCluster(deps: ClusterComposeDeps): Promise<ClusterC
   });
   deps.monitor.add(membershipCheck(member, rows, clock));
   const tasks = new Tasks({
-    ...{ nodeId, kv, rows, clock },
+    nodeId,
+    kv,
+    rows,
+    clock,
     onFailed: (err) => logger.warn({ err }, 'saving the progress of a task failed'),
   });
   await tasks.forgetUnfinished();
   const recovery = new Recovery({
-    ...{ ...deps, repair: replication?.repair },
+    ...deps,
+    repair: replication?.repair,
     onStart: (task) => tasks.begin(recoveryReport(task)),
     onProgress: (task) => tasks.report(recoveryReport(task)),
   });
   const cluster = new MemberCluster({
-    ...{ ...deps, nodes, member, nodeId, replicaInfo: replication?.replicaInfo },
+    ...deps,
+    nodes,
+    member,
+    nodeId,
+    replicaInfo: replication?.replicaInfo,
     clusterId: await ensureClusterId(kv, random),
     recovery,
     tasks,
@@ -75,7 +89,11 @@ export async function composeCluster(deps: ClusterComposeDeps): Promise<ClusterC
     cluster,
     tasks,
     service: {
-      ...{ cluster, nodes, member, nodeId, health: deps.health },
+      cluster,
+      nodes,
+      member,
+      nodeId,
+      health: deps.health,
       replicas: () => (rows.get(placementKey) === undefined ? 0 : (settingsIn(rows)?.replicas ?? 0)),
       async locate(hashes) {
         if (replication !== undefined && rows.get(placementKey) !== undefined) return replication.locate(hashes);
@@ -93,8 +111,13 @@ export async function composeCluster(deps: ClusterComposeDeps): Promise<ClusterC
 function recoveryReport(task: RecoveryTask): TaskReport {
   const { taskId, state, totalChunks, verifiedChunks, startedAt, ...recovery } = task;
   return {
-    ...{ taskId, kind: 'recovery', phase: state, startedAt, recovery },
-    ...{ done: verifiedChunks + recovery.lostChunks.length, total: totalChunks },
+    taskId,
+    kind: 'recovery',
+    phase: state,
+    startedAt,
+    recovery,
+    done: verifiedChunks + recovery.lostChunks.length,
+    total: totalChunks,
   };
 }
 

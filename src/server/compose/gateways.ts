@@ -112,7 +112,11 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
   const lfsAccess = deps.backend.upstreamLfsAccess ?? storedLfsAccess({ kv, index, filter, clock, random });
   const gatewayDeps: GatewayDeps = {
     ...gatewayBlobs({ store, keyRecords, durability: config.durability }, wholeBlobs),
-    ...{ keyRecords, countLookup, keyWriter, uploads, wholeBlobs },
+    keyRecords,
+    countLookup,
+    keyWriter,
+    uploads,
+    wholeBlobs,
     putValue: (name, value) => keyWriter.put(name, value),
     // A tier also passes on the blobs that it cannot copy.
     blobBytesMax:

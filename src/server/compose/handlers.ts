@@ -105,7 +105,16 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
 
   const links = new Links({ accounts, clock });
   const http = httpHandler({
-    ...{ ...blobs, ...calls, treeNames, authorizer, clock, budget, random, logger, metrics, serving },
+    ...blobs,
+    ...calls,
+    treeNames,
+    authorizer,
+    clock,
+    budget,
+    random,
+    logger,
+    metrics,
+    serving,
     guardRoute: tier && ((route) => tier.guard.route(route)),
     apiRoutes: [
       ...apiRoutes,
@@ -115,7 +124,11 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     ],
   });
   const lmof = lmofHandler({
-    ...{ ...calls, files, cluster: cluster.cluster, clock, logger },
+    ...calls,
+    files,
+    cluster: cluster.cluster,
+    clock,
+    logger,
     authorizer: tier?.guard.lmof(authorizer) ?? authorizer,
     budget: new ByteBudget(limits.lmofHeldBytesMax),
   });
@@ -132,7 +145,11 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   const keyGeneration = () => Atomics.load(numbers.keyGeneration, 0);
   const beginHold = async () => deps.retention.holds.begin();
   const nodeCalls = composeNodeCalls({
-    ...{ config, clients: rpcDeps, store: backend.nodeStore, outboards: ownOutboards, http },
+    config,
+    clients: rpcDeps,
+    store: backend.nodeStore,
+    outboards: ownOutboards,
+    http,
     admit: nodeAdmission(new NodeAuthorizer({ verify: verifyNode, keyGeneration, clock })),
     agent: disk && agentDepsOf({ config, store: disk, clock, replication, beginHold, savings: deps.retention.savings }),
   });
@@ -146,7 +163,11 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     verifyNode,
     listenersFor: ({ protocol, host }) => ({
       ...createDispatcher({
-        ...{ originCheck: originCheckFor(host), cors, http, serving, servesHttp: protocol !== 'grpc' },
+        originCheck: originCheckFor(host),
+        cors,
+        http,
+        serving,
+        servesHttp: protocol !== 'grpc',
         ...(protocol === 'http'
           ? { rpc: undefined, fastPath: undefined, nodeCalls: undefined }
           : { rpc, fastPath, nodeCalls }),
@@ -175,8 +196,20 @@ function rpcDepsOf(deps: HandlersDeps) {
     transportTokens,
   });
   return {
-    ...{ logger, clock, serving, kv, members, treeNames, numberedFiles, streams, tokens, tokenHolders, budget },
-    ...{ advertise, recommendedConcurrency, negotiateConcurrency },
+    logger,
+    clock,
+    serving,
+    kv,
+    members,
+    treeNames,
+    numberedFiles,
+    streams,
+    tokens,
+    tokenHolders,
+    budget,
+    advertise,
+    recommendedConcurrency,
+    negotiateConcurrency,
     admit: deps.tier?.guard.rpc(admit) ?? admit,
     tiers: deps.tiers,
     watchRevocation: accounts.authorizer.watch,

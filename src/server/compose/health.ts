@@ -44,7 +44,13 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
   if (config.meta === 'raft' || config.meta === 'etcd') monitor.add(quorumCheck(config.meta, rows, deps.serving));
   if (config.meta === 'etcd') monitor.add(etcdCheck(kv, rows, await ensureClusterId(kv, deps.random)));
   return new ClusterHealth({
-    ...{ nodeId: config.nodeId, monitor, clock, rows, nodes, members, isOnBucket },
+    nodeId: config.nodeId,
+    monitor,
+    clock,
+    rows,
+    nodes,
+    members,
+    isOnBucket,
     map: () => (replication?.isReplicated ? replication.map : undefined),
     healthAt: (url, signal) => new ClusterClient(transportOver(peers.transportTo(url))).nodeHealth(signal),
   });

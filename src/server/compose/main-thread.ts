@@ -84,7 +84,13 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   // The blobs and the metadata.
   const voter = new DeleteVoter();
   const storage = await openStorage({
-    ...{ ...common, monitor, cache, numbers, voter, upstream: tier?.upstream, setReadOnly: diskReporter(monitor) },
+    ...common,
+    monitor,
+    cache,
+    numbers,
+    voter,
+    upstream: tier?.upstream,
+    setReadOnly: diskReporter(monitor),
     onWaiting(peers) {
       serving.awaited = peers;
       deps.onWaiting(peers);
@@ -179,7 +185,12 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   // Files, trees and streams, and this node's membership in the cluster. Among peers, the coordinator runs the full GC scans.
   const budget = new ByteBudget(limits.streamBudgetBytes, numbers.budgetBytes);
   const files = await composeNames({
-    ...{ ...base, budget, health, store, retention: retaining, savings: retention.savings },
+    ...base,
+    budget,
+    health,
+    store,
+    retention: retaining,
+    savings: retention.savings,
     beginHold: () => retention.holds.begin(),
     connections: async () => connections() + connectionsIn(await workerSnapshots()),
   });
@@ -192,7 +203,13 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const gateways =
     keyRecords &&
     composeGateways({
-      ...{ ...base, keyRecords, keyQuotas, store, budget, retention: retaining, savings: retention.savings },
+      ...base,
+      keyRecords,
+      keyQuotas,
+      store,
+      budget,
+      retention: retaining,
+      savings: retention.savings,
       isShared: () => backend.gc.twoPhaseDelete() !== undefined,
       countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
     });
@@ -203,8 +220,17 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   keyRecords?.cleaner?.start(trust);
   closers.add(() => keyRecords?.cleaner?.close());
   const { http, shutdown, listenersFor, admit, verifyNode } = composeHandlers({
-    ...{ ...base, metrics, tokens, budget, accounts, scrub },
-    ...{ retention, retentionCalls, files, gateways, keyQuotas },
+    ...base,
+    metrics,
+    tokens,
+    budget,
+    accounts,
+    scrub,
+    retention,
+    retentionCalls,
+    files,
+    gateways,
+    keyQuotas,
     readHistory: await composeHistory(base, metrics),
     tiers: gateways && (await composeTierCalls(base, gateways, accounts.authorizer)),
   });
@@ -222,21 +248,23 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   scrub?.scrubber.start();
 
   return {
-    ...{ accounts, serving, http, shutdown, listenersFor },
+    accounts,
+    serving,
+    http,
+    shutdown,
+    listenersFor,
     sharing: backend.shareable && {
       store: backend.shareable,
       retaining: retention.deleter,
       numbers,
       maintenance: cluster.cluster,
       files: files.files,
-      ...{
-        authorizer: accounts.authorizer,
-        admit,
-        verifyNode,
-        audit,
-        gateways: gateways?.shared,
-        unrecord: cache?.unrecord,
-      },
+      authorizer: accounts.authorizer,
+      admit,
+      verifyNode,
+      audit,
+      gateways: gateways?.shared,
+      unrecord: cache?.unrecord,
       cluster: replication && { replication, kv, nodeToken: () => nodeView.token.text() },
     },
     async join(url) {

@@ -25,7 +25,12 @@ export function composeMarks(
 ): MarksComposition {
   const { config, logger, kv, clock, random, background } = deps;
   const file = new MarksFile({
-    ...{ fs: nodeFileSystem, directory: config.data, kv, random, kinds, release: version },
+    fs: nodeFileSystem,
+    directory: config.data,
+    kv,
+    random,
+    kinds,
+    release: version,
     verifyMetadata: () => trust.verify(),
     onIgnored: (reason) => logger.info({ reason }, 'ignoring the saved GC marks'),
   });
@@ -37,7 +42,9 @@ export function composeMarks(
       const { rows } = deps.nodeView;
       if (config.meta === 'etcd') closers.add(rows.onChange(() => rows.isCurrent || reachability.forget()));
       const saver = new MarksSaver({
-        ...{ reachability, clock, background },
+        reachability,
+        clock,
+        background,
         runExclusive: (work) => retaining.runExclusive(work),
         onFailed: (err) => logger.warn({ err }, 'saving the GC marks failed'),
       });

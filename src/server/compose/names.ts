@@ -62,9 +62,17 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
   const files = new FileService({ ...fileDeps, refuseWrites });
   const treeNames = new TreeNames({ store, retention, kv, clock, random, rules });
   const streams = new LiveStreams({
-    ...{ store, retention, kv, clock, random, rules, nodeId: config.nodeId },
+    store,
+    retention,
+    kv,
+    clock,
+    random,
+    rules,
+    nodeId: config.nodeId,
     rows: await FollowedRows.open({
-      ...{ kv, clock, prefix: streamKeys.tailsPrefix },
+      kv,
+      clock,
+      prefix: streamKeys.tailsPrefix,
       onFailed: (err) => logger.warn({ err }, 'watching live streams failed; retrying'),
     }),
     announce: (change, key) => streamEvent(change, key, clock.now()),
@@ -75,7 +83,8 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
   });
   closers.add(() => streams.close());
   const cluster = await composeCluster({
-    ...{ ...deps, replication: backend.replication },
+    ...deps,
+    replication: backend.replication,
     stats: nodeStats({
       store: backend.nodeStore,
       freeBytes: backend.freeBytes,
@@ -108,7 +117,11 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
       ...streamRoutes({ streams, store, random }),
       namedFileRoute({ files, random }),
       ...apiV1Routes({
-        ...{ store, treeNames, rules, savings, beginHold },
+        store,
+        treeNames,
+        rules,
+        savings,
+        beginHold,
         cluster: cluster.cluster,
         health,
         kv,

@@ -24,7 +24,9 @@ export async function openNamespaces(
   closers: Closers,
 ): Promise<NamespacesComposition> {
   const rows = await FollowedRows.open({
-    ...{ kv, clock, prefix: namespacesPrefix },
+    kv,
+    clock,
+    prefix: namespacesPrefix,
     onFailed: (err) => logger.warn({ err }, 'watching the settings of namespaces failed; retrying'),
   });
   closers.add(() => rows.close());
@@ -37,7 +39,11 @@ export async function openNamespaces(
     onChange: (listener) => void rows.onChange(listener),
     openKeyQuotas(deps) {
       const quotas = new KeyQuotas({
-        ...{ ...deps, catalog, names: rules, clock, cacheBytesMax: config.cache?.bytesMax },
+        ...deps,
+        catalog,
+        names: rules,
+        clock,
+        cacheBytesMax: config.cache?.bytesMax,
         onTrimmed: (namespace, keys) => logger.info({ namespace, keys }, 'deleted the oldest cache keys over a quota'),
         onFailed: (err) => logger.warn({ err }, 'applying the quotas to cache keys failed'),
       });

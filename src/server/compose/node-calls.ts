@@ -39,7 +39,12 @@ export function agentDepsOf({ config, store, clock, beginHold, replication, savi
     return replication;
   };
   return {
-    ...{ nodeId: config.nodeId, version, store, clock, beginHold, savings },
+    nodeId: config.nodeId,
+    version,
+    store,
+    clock,
+    beginHold,
+    savings,
     freeBytes: async () => (await diskSpaceOf(config.data)).freeBytes,
     fill: async (...group) => replicated().fill(...group),
     writesSettled: async (...which) => replication?.writesSettled(...which),
@@ -53,7 +58,10 @@ export function composeNodeCalls(deps: NodeCallsDeps): NodeCalls {
   const { config, clients, store, outboards, admit, agent, http } = deps;
   const rpcDeps: RpcDeps & ServiceDeps = {
     ...clients,
-    ...{ store, outboards, admit, agent },
+    store,
+    outboards,
+    admit,
+    agent,
     keptUntil: undefined,
     refuseDeletion: undefined,
     accounts: undefined,

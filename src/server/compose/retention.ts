@@ -81,10 +81,20 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   const forced = new Listeners();
   const holds = new Holds(numbers.holds, onReleased);
   const { store, guard: retaining } = storeStack({
-    ...{ ...deps, backend: blobs, leases: cache?.leases, isRemote: deps.tier !== undefined },
+    ...deps,
+    backend: blobs,
+    leases: cache?.leases,
+    isRemote: deps.tier !== undefined,
     guardDeletes: (store) =>
       new RetainingStore({
-        ...{ store, reachability, findReferenced, holds, clock, kv, onReleased, trust },
+        store,
+        reachability,
+        findReferenced,
+        holds,
+        clock,
+        kv,
+        onReleased,
+        trust,
         shared: gc.twoPhaseDelete,
         findLeased: cache && ((some) => cache.use.findUsed(some, Number.NEGATIVE_INFINITY)),
         onForced: () => forced.emit(),
@@ -103,7 +113,8 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   // The cache loads the leases of the previous process before the collector can delete anything.
   if (cache !== undefined && gc.evictable !== undefined) {
     await cache.start({
-      ...{ store: gc.evictable, retaining },
+      store: gc.evictable,
+      retaining,
       protectedBlobs: () => trust.verify().then(() => unclassified.find()),
       reservedBlobs: async () => deps.keyQuotas?.reserved(),
       evictCollectable: async (candidates) =>
@@ -118,7 +129,10 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   // Other nodes write blobs, and an external database can be restored, without this process noticing.
   const seesAllChanges = () => !backend.hasPeers() && (config.meta === 'level' || config.meta === 'raft');
   const changeToken = new ChangeToken({
-    ...{ kv, clock, random: deps.random, kinds: dataKinds },
+    kv,
+    clock,
+    random: deps.random,
+    kinds: dataKinds,
     storeGeneration: () => (seesAllChanges() ? backend.disk?.generation : undefined),
   });
   closers.add(() => changeToken.close());
@@ -150,7 +164,11 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
 
   const startCollector = (scansAll: () => boolean) => {
     const collector = new Collector({
-      ...{ ...deps, store: blobs, listCandidates: gc.listCandidates, retaining, scansAll },
+      ...deps,
+      store: blobs,
+      listCandidates: gc.listCandidates,
+      retaining,
+      scansAll,
       onAccepted: () => byMetadata.forget(),
       onCollected: (collected) => logger.info(collected, 'garbage collection deleted unreferenced blobs'),
       onFailed: (err) => logger.warn({ err }, 'garbage collection failed'),

@@ -24,7 +24,9 @@ export function composeSavings(deps: SavingsComposeDeps, backend: SavingsBackend
   const { logger } = deps;
   let lastFailure: string | undefined;
   return new Savings({
-    ...{ ...deps, backend, blobs: deps.backend.blobs },
+    ...deps,
+    backend,
+    blobs: deps.backend.blobs,
     obstacle: obstacleFinder(deps),
     space: () => spaceOf(deps, backend.store.space.storedBytes),
     onSaved: (savedBytes) => logger.info({ savedBytes }, 'compressed and chunked cold blobs'),

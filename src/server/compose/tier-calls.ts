@@ -21,7 +21,9 @@ export async function composeTierCalls(
     return { ...common, describe };
   }
   const fixed = {
-    ...{ tierIds: [], isCutOff: false, durability: config.durability },
+    tierIds: [],
+    isCutOff: false,
+    durability: config.durability,
     clusterId: await ensureClusterId(kv, random),
     leaseSeconds: Math.min(config.cache?.keepSeconds ?? 0, 2 ** 32 - 1),
   };

@@ -140,7 +140,13 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       ? admitInMainThread(method, header, caller, session)
       : authorizer.admit(caller, permissionOfMethod(method));
   const fastPathDeps = {
-    ...{ clock, budget, logger, serving, anonymous, nextCallId, onCall },
+    clock,
+    budget,
+    logger,
+    serving,
+    anonymous,
+    nextCallId,
+    onCall,
     keptUntil: keptUntil(clock, numbers.leases),
     admit,
     shutdown: shutdown.signal,
@@ -150,7 +156,12 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   };
   const stackOver = (backend: BlobStore, refuseWrites?: () => void) =>
     storeStack({
-      ...{ backend, numbers, leases: deps.leases, clock, metrics, refuseWrites },
+      backend,
+      numbers,
+      leases: deps.leases,
+      clock,
+      metrics,
+      refuseWrites,
       guardDeletes: (store) => new DelegatedDeletes(store, deps.store),
     }).store;
   const handlersOver = (
@@ -169,7 +180,8 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   const isReplicated = () => Atomics.load(numbers.isReplicated, 0) !== 0;
   const store = stackOver(
     new UnreplicatedStore({
-      ...{ store: deps.store, isReplicated },
+      store: deps.store,
+      isReplicated,
       others: {
         spread: (written, { collectable, signal } = {}) =>
           channel.proxy('cluster').spread(written, { collectable }, signal),
@@ -183,7 +195,9 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   shutdown.signal.addEventListener('abort', () => uploads.own.close());
   const reading: GatewayReading = {
     ...gatewayBlobs({ store, keyRecords, durability: config.durability }, new WholeBlobs(budget)),
-    ...{ keyRecords, uploads, putValue: channel.proxy('values').put },
+    keyRecords,
+    uploads,
+    putValue: channel.proxy('values').put,
     lfsAccess: lfsAccessProxy(channel, new LfsFilter(numbers.lfsFilter)),
     countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
   };

@@ -76,7 +76,9 @@ export function voterConditions({ nodes }: ClusterView, voters: readonly string[
     (name, at) => voters.indexOf(name) < at || !nodes.some(({ nodeId }) => nodeId === name),
   );
   return orphans.map((name) => ({
-    ...{ part: 'metadata', code: 'orphaned_voter', state: 'degraded' },
+    part: 'metadata',
+    code: 'orphaned_voter',
+    state: 'degraded',
     message: `the Raft voter ${name} is not a node of the cluster, so the group tolerates fewer failures`,
     advice: `start it, or remove it with \`cairn cluster leave ${shellWord(name)}\``,
   }));

@@ -17,9 +17,17 @@ export async function withBucket<T>(
   const { bucket } = config;
   if (bucket === undefined) throw new CairnError('invalid_argument', '--store is required');
   const opened = await openBucket({
-    ...{ config, bucket, logger: createLogger(config.logLevel), clock: systemClock, random: systemRandom },
+    config,
+    bucket,
+    logger: createLogger(config.logLevel),
+    clock: systemClock,
+    random: systemRandom,
     // A guest has no clients, and so no holds or leases.
-    ...{ findHeld: async () => [], use: noUse, isGuest: true, setReadOnly() {}, ...options },
+    findHeld: async () => [],
+    use: noUse,
+    isGuest: true,
+    setReadOnly() {},
+    ...options,
   });
   try {
     return await work(opened);

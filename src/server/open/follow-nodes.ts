@@ -28,12 +28,17 @@ export interface NodeView {
 export async function followNodes(deps: FollowNodesDeps): Promise<NodeView> {
   const { logger, kv, clock, random, token, durability, tls, tracer } = deps;
   const rows = await FollowedRows.open({
-    ...{ kv, clock, prefix: 'cluster/' },
+    kv,
+    clock,
+    prefix: 'cluster/',
     onFailed: (err) => logger.warn({ err }, "watching the cluster's metadata failed; retrying"),
   });
   const nodes = new Nodes({ kv, rows, clock, random });
   const peers = new Peers({
-    ...{ clock, durability, token, tracer },
+    clock,
+    durability,
+    token,
+    tracer,
     urlOf: (nodeId) => nodes.find(nodeId)?.url,
     ...(tls && { ca: readPem(tls.ca), cert: readPem(tls.cert), key: readPem(tls.key) }),
   });

@@ -69,7 +69,11 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
       );
     }
     const metadata = await openMetadata({
-      ...{ config, logger, clock, tracer, onWaiting: deps.onWaiting },
+      config,
+      logger,
+      clock,
+      tracer,
+      onWaiting: deps.onWaiting,
       setReadOnly: (...why) => setReadOnly('metadata', ...why),
     });
     closers.add(() => metadata.close());
@@ -84,14 +88,24 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
     await nodeFileSystem.makeDirectory(directory);
     const { freeBytes } = await diskSpaceOf(directory);
     const store = await openBucketStore({
-      ...{ kv: metadata.kv, objects, clock, random, directory, fs: nodeFileSystem, nodeName: config.nodeId },
+      kv: metadata.kv,
+      objects,
+      clock,
+      random,
+      directory,
+      fs: nodeFileSystem,
+      nodeName: config.nodeId,
       index: levelIndexHome(join(directory, 'index')),
       // Leaves half of the free space to other users of the disk.
       cacheBytesMax: Math.min(bucket.cacheBytesMax, Math.floor(freeBytes / 2)),
       scrubIntervalSeconds: bucket.scrubIntervalSeconds,
       indexMemoryBytes: config.indexMemoryBytes,
       maintenanceIntervalMilliseconds: config.maintenanceIntervalMilliseconds,
-      ...{ findHeld, use, isGuest, adoptsBucket, compressesChunks: config.compressionAtRest },
+      findHeld,
+      use,
+      isGuest,
+      adoptsBucket,
+      compressesChunks: config.compressionAtRest,
       report: (level, message, details) => logger[level](details, message),
     });
     closers.add(() => store.close());

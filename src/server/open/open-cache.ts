@@ -48,13 +48,18 @@ export function openCache({ config, logger, clock, random }: CacheDeps): Cache |
   const isAlone = bucket === undefined || meta === 'level';
   const storage = idleLeasesFile(data, () => onSharedBucket?.session ?? '');
   const idle = new IdleLeases({
-    ...{ leases: shared, storage, clock },
+    leases: shared,
+    storage,
+    clock,
     onFailed: (err) => logger.warn({ err }, 'recording the leases failed; a crash would delay eviction'),
   });
   const unrecord: Unrecord = (cells) => idle.unrecord(cells);
   const leases = new Leases(shared, unrecord);
   const evictor = new Evictor({
-    ...{ clock, random, bytesMax, leases },
+    clock,
+    random,
+    bytesMax,
+    leases,
     onEvicted: (evicted) => logger.info(evicted, 'evicted the least recently used blobs'),
     onFailed: (err) => logger.warn({ err }, 'eviction failed'),
   });
@@ -74,7 +79,10 @@ export function openCache({ config, logger, clock, random }: CacheDeps): Cache |
   };
   const onSharedBucket: BucketLeases | undefined = isAlone ? undefined : new BucketLeases(shared, restore);
   return {
-    ...{ evictor, leases, shared, unrecord },
+    evictor,
+    leases,
+    shared,
+    unrecord,
     use: onSharedBucket ?? soleServerUse(leases),
     async start(stores) {
       if (isAlone) await restore();

@@ -72,7 +72,13 @@ export async function openStores(deps: OpenStoresDeps): Promise<OpenedStores> {
 async function open(deps: OpenStoresDeps, adaptIndex?: (home: IndexHome) => IndexHome): Promise<OpenedStores> {
   const { config, logger, clock, random, quota, fs, setReadOnly } = deps;
   const store = await openDataDirectory({
-    ...{ config, logger, clock, random, quota, fs, ...(adaptIndex && { adaptIndex }) },
+    config,
+    logger,
+    clock,
+    random,
+    quota,
+    fs,
+    ...(adaptIndex && { adaptIndex }),
     isOnlyCopy: config.meta === 'level' && quota === undefined,
     onSyncFailure: () => setReadOnly('store', 'storage'),
     onFull: (isFull) => setReadOnly('disk', isFull ? 'no_space' : undefined),
@@ -89,7 +95,12 @@ export async function openMetadataFor(
   const { config, logger, clock, tracer, onWaiting, setReadOnly } = deps;
   try {
     const metadata = await openMetadata({
-      ...{ config, logger, clock, tracer, onWaiting, makeSpace },
+      config,
+      logger,
+      clock,
+      tracer,
+      onWaiting,
+      makeSpace,
       setReadOnly: (...why) => setReadOnly('metadata', ...why),
     });
     await refuseWithoutBucket(metadata.kv).catch(async (error) => {

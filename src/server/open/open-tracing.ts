@@ -53,7 +53,11 @@ export async function openTracing({ config, logger, clock, random }: TracingDeps
   ]);
   const source = { 'service.instance.id': config.nodeId, 'service.version': version, ...settings.source };
   const exporter = new SpanExporter({
-    ...{ settings: { ...settings, source }, secureContext, version, clock, random },
+    settings: { ...settings, source },
+    secureContext,
+    version,
+    clock,
+    random,
     onTrouble(err, lost) {
       if (err !== undefined) logger.warn({ err }, 'exporting traces failed');
       else logger.info({ lost }, 'exporting traces works again');

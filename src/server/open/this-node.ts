@@ -47,7 +47,12 @@ export async function openThisNode(deps: ThisNodeDeps): Promise<ThisNode> {
       logger.warn('this node has lost its blobs; it will be backfilled from the other replicas');
     }
     generation = await StoreGeneration.open({
-      ...{ kv, clock, clusterId, storeId, nodeId: config.nodeId, file: generationFile(config.data) },
+      kv,
+      clock,
+      clusterId,
+      storeId,
+      nodeId: config.nodeId,
+      file: generationFile(config.data),
       hasLostRecords: deps.hasLostRecords,
       onRolledBack: (generations) =>
         logger.warn(

@@ -31,7 +31,15 @@ export function bucketService(bucket: BucketCalls): BucketService {
 export function bucketProxy(remote: Remote<BucketService>, { forget, release }: Notifier<BucketService>): BucketCalls {
   const { open, checkRecord, damaged, findRecords, lend, prefetch, keepKeyRecords } = remote;
   return {
-    ...{ open, checkRecord, damaged, findRecords, lend, prefetch, keepKeyRecords, forget, release },
+    open,
+    checkRecord,
+    damaged,
+    findRecords,
+    lend,
+    prefetch,
+    keepKeyRecords,
+    forget,
+    release,
     // Callers may pass wider options, whose other properties cannot be cloned.
     async stat(hashes, { intent, protection, withoutChunks, copiesMin } = {}) {
       const sizes = await remote.stat(Buffer.concat(hashes), { intent, protection, withoutChunks, copiesMin });

@@ -43,7 +43,12 @@ export function kvService(kv: KvStore, exited?: AbortSignal): KvService {
 export function kvProxy(remote: Remote<KvService>): Omit<KvStore, 'close'> {
   const { get, range, count, txn, compact, status } = remote;
   return {
-    ...{ get, range, count, txn, compact, status },
+    get,
+    range,
+    count,
+    txn,
+    compact,
+    status,
     async *watch(keys, { signal, ...options }): AsyncGenerator<WatchBatch, never> {
       throwIfCanceled(signal);
       const id = await remote.openWatch(keys, options);

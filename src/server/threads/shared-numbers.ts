@@ -37,8 +37,14 @@ export function newBudgetShares(): BudgetShares {
 
 export function newSharedNumbers(leases?: SharedLeases): SharedNumbers {
   return {
-    ...{ ...newBudgetShares(), needsCredentials: number(), credentialGeneration: number(), keyGeneration: number() },
-    ...{ isReplicated: number(), pendingDeletes: number(), leases, holds: shareHolds() },
+    ...newBudgetShares(),
+    needsCredentials: number(),
+    credentialGeneration: number(),
+    keyGeneration: number(),
+    isReplicated: number(),
+    pendingDeletes: number(),
+    leases,
+    holds: shareHolds(),
     lfsFilter: shareLfsFilter(),
   };
 }

@@ -50,7 +50,11 @@ export function diskProxy({ find, checkFreeSpace, damaged }: Remote<DiskService>
 export function storeProxy(remote: Remote<StoreService>): CommonCalls {
   const { stored, list, usage, keyRecordWritten } = remote;
   return {
-    ...{ stored, list, usage, keyRecordWritten, delete: remote.delete },
+    stored,
+    list,
+    usage,
+    keyRecordWritten,
+    delete: remote.delete,
     writeKeyRecords: (keyRecords) =>
       remote.writePacked(
         pack(keyRecords),

@@ -85,7 +85,10 @@ export async function openTier(given: ServerConfig, settings: UpstreamConfig, ru
   // The routes of git-lfs exist so that the guard can refuse them by name.
   const gateways = gatewayNames.filter((name) => name === 'lfs' || offered.includes(name));
   return {
-    ...{ id, upstream, guard: new TierGuard(upstream), authorizer: authorizerOf(upstream, callers, runtime) },
+    id,
+    upstream,
+    guard: new TierGuard(upstream),
+    authorizer: authorizerOf(upstream, callers, runtime),
     keptUntil:
       leaseSeconds() > 0 ? (isLeased = true) => clock.now() + (isLeased ? 1000 * leaseSeconds() : 0) : undefined,
     config: { ...given, data, gateways, ui: false },

@@ -135,7 +135,9 @@ export class UpstreamCallers {
     const isAllowed = (operation: Operation) =>
       granted.operations.includes(operation) && !exceedsTier(this.deps.upstream, operation);
     const principal: Principal = {
-      ...{ name: account, session, ...(expiresAt !== undefined && { expiresAt }) },
+      name: account,
+      session,
+      ...(expiresAt !== undefined && { expiresAt }),
       roles: roles.filter((role) => granted.roles.includes(role)),
       operations: new Set(operations.filter(isAllowed)),
       grants: grants.map(({ namespace, operations: allowed }) => ({

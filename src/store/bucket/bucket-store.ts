@@ -221,7 +221,10 @@ export class BucketStore implements BlobStore {
   /** Shares the store with one worker. The share outlives sessions. */
   share(): BucketShare {
     return shareBucket({
-      ...{ ...this.deps, store: this, keyRecords: this.keyRecords, uses: this.encodings.uses },
+      ...this.deps,
+      store: this,
+      keyRecords: this.keyRecords,
+      uses: this.encodings.uses,
       temporaryPrefix: `thread${++this.#sharesCount}-`,
       inSession: (work) => this.#call(({ store }) => work(store)),
     });

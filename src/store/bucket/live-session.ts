@@ -149,7 +149,10 @@ export class LiveSession {
     const catalog = new LazyCatalog({
       clock,
       signal,
-      ...{ memory, index, usage, indexedTo: revision < 0 ? undefined : { segment: revision, offset: 0 } },
+      memory,
+      index,
+      usage,
+      indexedTo: revision < 0 ? undefined : { segment: revision, offset: 0 },
       saveChangesMin: limits.tableSaveChangesMin,
       // Commit log entries are durable in the bucket and the metadata before any node applies them.
       log: { end: () => ({ segment: this.#commitLog.applied, offset: 0 }), makeDurable: async () => {} },
@@ -167,7 +170,9 @@ export class LiveSession {
     const chunkedReads = new ChunkedReads({ kv, clock, reads, session: id });
     this.#chunkedReads = chunkedReads;
     const events: RowEvents = {
-      ...{ onStored, onKeyRecord, onBlobDeleted: deps.onBlobDeleted },
+      onStored,
+      onKeyRecord,
+      onBlobDeleted: deps.onBlobDeleted,
       onWritten(hash) {
         encodings.uses.touch(hash);
         deps.use?.onWritten(hash);
@@ -181,7 +186,13 @@ export class LiveSession {
     };
     this.#rows = new ObjectRows(catalog, events, { objects: knownObjects, revision });
     this.#commitLog = new CommitLog({
-      ...{ kv, objects, clock, random, rows: this.#rows, session: id, onSessionLost: over },
+      kv,
+      objects,
+      clock,
+      random,
+      rows: this.#rows,
+      session: id,
+      onSessionLost: over,
       onEnded: (session) => {
         const { use } = deps;
         if (use && session !== id) void inheritLeases({ objects, clock, signal: this.#stopping.signal }, use, session);
@@ -199,7 +210,14 @@ export class LiveSession {
       begunAt,
     );
     const fence = new GenerationFence({
-      ...{ kv, objects, clock, random, report, session: id, commitLog: this.#commitLog, heartbeat: this.#heartbeat },
+      kv,
+      objects,
+      clock,
+      random,
+      report,
+      session: id,
+      commitLog: this.#commitLog,
+      heartbeat: this.#heartbeat,
       signal: this.#stopping.signal,
       commitsCount: () => this.#writer.count,
       compareObjects: () => this.maintenance.lost.check(),
@@ -217,14 +235,21 @@ export class LiveSession {
       session: id,
     });
     const twoPhaseDelete = new TwoPhaseDelete({
-      ...{ commitLog: this.#commitLog, changes, writer, session: id, findHeld: deps.findHeld },
+      commitLog: this.#commitLog,
+      changes,
+      writer,
+      session: id,
+      findHeld: deps.findHeld,
       isStoring: (hash) => commits.isStoring(hash) || keyRecordCommits.settled(hash) !== undefined,
       whenConverted: (hashes) => commits.whenConverted(hashes),
       findUsed: (blobs, seconds) => (deps.use === undefined ? blobs : deps.use.findUsed(blobs, seconds)),
     });
     const deadObjects = new DeadObjects({ kv, objects, commitLog: this.#commitLog, fence });
     this.deletions = new Deletions({
-      ...{ commitLog: this.#commitLog, rows: this.#rows, twoPhaseDelete, deadObjects },
+      commitLog: this.#commitLog,
+      rows: this.#rows,
+      twoPhaseDelete,
+      deadObjects,
       largeObjectOf: async (hash) => (await findLargeObject(cache, this.#rows, hash))?.name,
     });
     // Maintenance stays within this session, while a client's handle may read its chunks in the next.
@@ -236,36 +261,70 @@ export class LiveSession {
     const writing = { ...found, heartbeat: this.#heartbeat, writer, twoPhaseDelete, queue, reads, want };
     const commits: SessionCommits = new SessionCommits({ ...writing, format, deadObjects });
     this.store = new SessionStore({
-      ...{ ...writing, temporary, items, commits, deletions: this.deletions, fence, chunks: encodings.chunks, report },
+      ...writing,
+      temporary,
+      items,
+      commits,
+      deletions: this.deletions,
+      fence,
+      chunks: encodings.chunks,
+      report,
       clock,
       onLost: () => this.maintenance.onLost(),
     });
     this.encodings = new SessionEncodings({
-      ...{ ...writing, session: id, store: this.store, items, commits, format, fence, chunkedReads },
+      ...writing,
+      session: id,
+      store: this.store,
+      items,
+      commits,
+      format,
+      fence,
+      chunkedReads,
       reclaim: () => this.maintenance.reclaim(),
     });
     this.keyRecords = new SessionKeyRecords({
-      ...{ commitLog: this.#commitLog, rows: this.#rows, store: this.store, writer, commits: keyRecordCommits },
-      ...{ fence, twoPhaseDelete },
+      commitLog: this.#commitLog,
+      rows: this.#rows,
+      store: this.store,
+      writer,
+      commits: keyRecordCommits,
+      fence,
+      twoPhaseDelete,
     });
     this.#changes = changes;
     this.#writer = writer;
     this.rebuilder = new Rebuilder({
-      ...{ ...found, fence, changes, clock, session: id, heartbeat: this.#heartbeat, commits },
+      ...found,
+      fence,
+      changes,
+      clock,
+      session: id,
+      heartbeat: this.#heartbeat,
+      commits,
       deletions: this.deletions,
     });
     const background = { ...found, changes, deadObjects, reads, session: id, clock, random, report, signal };
     const sizes = deps.runSizes ?? limits.sortedRuns;
     const runWriter = new RunWriter({ ...background, sizes });
     this.#indexLoad = new IndexLoad({
-      ...{ ...background, sizes, runWriter, onSessionLost: over },
+      ...background,
+      sizes,
+      runWriter,
+      onSessionLost: over,
       onLoaded: () => {
         chunkedReads.begin(this.#commitLog.applied);
         encodings.onMissedChanges();
       },
     });
     this.maintenance = new SessionMaintenance({
-      ...{ ...background, fence, heartbeat: this.#heartbeat, inline, writer, store: this.store, encodings },
+      ...background,
+      fence,
+      heartbeat: this.#heartbeat,
+      inline,
+      writer,
+      store: this.store,
+      encodings,
       runWriter: usesRuns ? runWriter : undefined,
       remarksMin: deps.remarksMin ?? limits.bucketRemarksCountMin,
       intervalMilliseconds: deps.maintenanceIntervalMilliseconds,
@@ -424,6 +483,9 @@ async function startingRows({ kv, index, savedRows, indexMemoryBytes, random }: 
   await index.destroy();
   return {
     memory: new MemoryRows(sharesOf(indexMemoryBytes), BlobTable.create(random), undefined, true),
-    ...{ index: await index.open(), usage: new SegmentUsage(), objects: [], revision: -1 },
+    index: await index.open(),
+    usage: new SegmentUsage(),
+    objects: [],
+    revision: -1,
   };
 }

@@ -94,7 +94,9 @@ export class LocalStore implements BlobStore {
       damaged: (hash, row, error) => this.#quarantine(hash, row, error),
     };
     const rewriting = {
-      ...{ ...deps, commits: this.#commits, locator: this.#locator },
+      ...deps,
+      commits: this.#commits,
+      locator: this.#locator,
       run: <T>(change: () => Promise<T>) => {
         this.#refuseWhenClosed();
         return this.#tracked(change());
@@ -109,7 +111,8 @@ export class LocalStore implements BlobStore {
       existed: (digest) => this.#commits.result(digest, true),
     };
     this.keyRecords = new LocalKeyRecords({
-      ...{ ...deps, commits: this.commits },
+      ...deps,
+      commits: this.commits,
       locator: {
         ...this.#locator,
         find: (key) => {
@@ -362,7 +365,9 @@ export class LocalStore implements BlobStore {
       return commit;
     };
     const mainThread = serveThreads({
-      ...{ ...this.deps, store: this, keyRecords: this.keyRecords },
+      ...this.deps,
+      store: this,
+      keyRecords: this.keyRecords,
       refuseWhenClosed: () => this.#refuseWhenClosed(),
       commit: (spooled, options) => counted(this.#tracked(spooled.then((it) => this.#commits.commit(it, options)))),
       commitMany: (blobs, options) => counted(this.writeMany(blobs, { ...options, areVerified: true })),
@@ -371,8 +376,14 @@ export class LocalStore implements BlobStore {
     });
     return {
       deps: {
-        ...{ directory, logDirectory, durability, table, isFull: reserve.isFull, temporaryPrefix },
-        ...{ uses: uses.shared, recentKeyRecords: this.deps.recentKeyRecords.memory },
+        directory,
+        logDirectory,
+        durability,
+        table,
+        isFull: reserve.isFull,
+        temporaryPrefix,
+        uses: uses.shared,
+        recentKeyRecords: this.deps.recentKeyRecords.memory,
       },
       mainThread,
       async end() {

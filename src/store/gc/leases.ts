@@ -38,7 +38,9 @@ export function shareLeases(
   { breaksLeases = false, readerBytes = Number.POSITIVE_INFINITY }: Partial<LeasePolicy> = {},
 ): SharedLeases {
   return {
-    ...{ seconds, breaksLeases, readerBytes },
+    seconds,
+    breaksLeases,
+    readerBytes,
     now: new Int32Array(new SharedArrayBuffer(4)),
     cells: new Uint32Array(new SharedArrayBuffer(4 * cellsCount)).fill(seconds),
     uses: new Uint32Array(new SharedArrayBuffer(4 * cellsCount)),

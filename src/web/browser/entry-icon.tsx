@@ -5,8 +5,15 @@ import { type ContentKind, kindOfName } from '../content/content-kind.js';
 import type { Entry } from './folder.js';
 
 const icons: Readonly<Record<ContentKind | 'folder' | 'symlink', IconName>> = {
-  ...{ folder: 'folder', symlink: 'link', image: 'image', audio: 'audio', video: 'video' },
-  ...{ text: 'text', markdown: 'text', pdf: 'text', unknown: 'file' },
+  folder: 'folder',
+  symlink: 'link',
+  image: 'image',
+  audio: 'audio',
+  video: 'video',
+  text: 'text',
+  markdown: 'text',
+  pdf: 'text',
+  unknown: 'file',
 };
 
 export function EntryIcon({ entry: { kind, name } }: { readonly entry: Entry }) {

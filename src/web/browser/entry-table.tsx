@@ -24,7 +24,8 @@ export function EntryTable({ folder, entries, selection, order, onOrder }: Entry
   const hasVersions = useMemo(() => entries.some(({ version }) => version !== undefined), [entries]);
   const hasTimes = useMemo(() => entries.some(({ modifiedAt }) => modifiedAt !== undefined), [entries]);
   const column = (by: Order['by'], name: string, kind?: Column['kind']): Column => ({
-    ...{ name, kind },
+    name,
+    kind,
     sorted: order.by !== by ? undefined : order.isDescending ? 'descending' : 'ascending',
     onSort: () => onOrder({ by, isDescending: order.by === by ? !order.isDescending : by !== 'name' }),
   });

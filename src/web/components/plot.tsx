@@ -102,7 +102,9 @@ function optionsOf(
     axes: [
       { ...axis, size: 26, space: 70, incrs: timeSteps, values: (_plot, ticks) => ticks.map(format.clock) },
       {
-        ...{ ...axis, size: 76, space: 28 },
+        ...axis,
+        size: 76,
+        space: 28,
         ...(unit.isBinary && { incrs: binarySteps }),
         values: (_plot, ticks) => ticks.map((tick) => unit.text(tick)),
       },

@@ -72,7 +72,9 @@ export function useVirtualRows<E extends HTMLElement>(count: number): VirtualRow
   const first = isVirtual ? Math.max(0, Math.min(geometry.firstRow, rows) - marginRows) : 0;
   const last = isVirtual ? Math.min(rows, first + pageRows + 3 * marginRows) : rows;
   return {
-    ...{ container, isVirtual, onKeyDown },
+    container,
+    isVirtual,
+    onKeyDown,
     start: first * columns,
     end: Math.min(count, last * columns),
     pixelsBefore: first * rowPixels,

@@ -55,7 +55,8 @@ export async function openSession(): Promise<void> {
     const blobs = connect(serverUrl, options);
     const files = new FileClient({ addresses: [serverUrl], ...options });
     const session: Session = {
-      ...{ blobs, files },
+      blobs,
+      files,
       account: account?.name || undefined,
       token: login?.token,
       namespaces: grants.map(({ namespace }) => namespace),

@@ -46,8 +46,13 @@ export class Upload {
     this.progress = new Cell<UploadProgress>({
       state: 'waiting',
       totalBytes: files.reduce((sum, { content }) => sum + content.size, 0),
-      ...{ sentBytes: 0, presentBytes: 0, storedCount: 0, failures: [], failedCount: 0 },
-      ...{ bytesPerSecond: undefined, error: undefined },
+      sentBytes: 0,
+      presentBytes: 0,
+      storedCount: 0,
+      failures: [],
+      failedCount: 0,
+      bytesPerSecond: undefined,
+      error: undefined,
     });
   }
 

@@ -21,7 +21,10 @@ beforeEach(async () => {
   let generation = 0;
   [clock, callCount, delivered] = [new HeldClock(), 0, undefined];
   accounts = await openAccounts({
-    ...{ kv: await memoryKv(), clock, random: systemRandom, passwordCost: cheapCost },
+    kv: await memoryKv(),
+    clock,
+    random: systemRandom,
+    passwordCost: cheapCost,
     logger: { error: () => {}, warn: () => {} },
     onInvalidate: () => generation++,
   });

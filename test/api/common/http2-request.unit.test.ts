@@ -7,7 +7,10 @@ function begin() {
   let listener: StreamListener | undefined;
   let granted = 0;
   const stream = {
-    ...{ headers: {}, socket: {}, isClosed: false, isResponseSent: false },
+    headers: {},
+    socket: {},
+    isClosed: false,
+    isResponseSent: false,
     listen: (given: StreamListener) => {
       listener = given;
     },

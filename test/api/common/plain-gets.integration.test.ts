@@ -56,13 +56,14 @@ async function open(corsOrigins: readonly string[] = [], authorizer = openAuthor
     onCall: (call) => calls.push(call),
   });
   const dispatcher = createDispatcher({
-    ...{
-      originCheck: loopbackOriginCheck({ allowedHosts: [], corsOrigins }),
-      cors: createCors(corsOrigins),
-      http,
-      serving,
-    },
-    ...{ rpc: undefined, fastPath: undefined, nodeCalls: undefined, servesHttp: true },
+    originCheck: loopbackOriginCheck({ allowedHosts: [], corsOrigins }),
+    cors: createCors(corsOrigins),
+    http,
+    serving,
+    rpc: undefined,
+    fastPath: undefined,
+    nodeCalls: undefined,
+    servesHttp: true,
   });
   const gets: typeof dispatcher.gets = {
     admits: (headers) => dispatcher.gets!.admits(headers),
@@ -267,7 +268,8 @@ describe('a range that takes a while to read', () => {
       const handle = (await open(hash))!;
       openCount++;
       return {
-        ...{ digest: handle.digest, localPath: undefined },
+        digest: handle.digest,
+        localPath: undefined,
         async read(range) {
           await whenOn;
           if (reads.shift() === 'damaged') throw new CairnError('corrupt', 'damaged');

@@ -34,7 +34,8 @@ it('reads a blob, a version of a file and a tree, with ranges, and nothing else'
   expect(paths[1]).toMatch(/\/a%20b\.mp4$/);
   for (const path of paths) {
     expect(await guest.http(`GET ${path}`, undefined, { range: 'bytes=4-7' })).toMatchObject({
-      ...{ status: 206, text: 'cont' },
+      status: 206,
+      text: 'cont',
       headers: { 'cache-control': 'private, no-cache', 'referrer-policy': 'no-referrer' },
     });
     expect(await guest.status(`PUT ${path}`, content)).toBe(403);

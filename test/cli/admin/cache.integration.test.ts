@@ -19,7 +19,8 @@ const sha256 = (bytes: string) => createHash('sha256').update(bytes).digest('hex
 function clientOf(url: string) {
   const run = (...args: string[]) => runCairn(args, { server: url });
   return {
-    ...{ url, run },
+    url,
+    run,
     async ok(...args: string[]) {
       const { code, stdout, stderr } = await run(...args);
       expect(code, stderr).toBe(0);
@@ -62,7 +63,8 @@ describe.each([
         await put(`cache/web/ac/${sha256('action')}`, result);
         const actionResult = { outputFiles: ['a', 'b'].map((path) => ({ path, digest })) };
         const updated = await fetch(`${url}/build.bazel.remote.execution.v2.ActionCache/UpdateActionResult`, {
-          ...{ method: 'POST', headers: { 'content-type': 'application/json' } },
+          method: 'POST',
+          headers: { 'content-type': 'application/json' },
           body: JSON.stringify({ instanceName: 'main', actionDigest: digest, actionResult }),
         });
         expect(updated.status).toBe(200);

@@ -56,8 +56,12 @@ it('runs fsck and rebuild to completion across retry delays', () =>
       busyCount-- > 0 ? { status: 503 } : bucket(request, index),
     );
     const env = {
-      ...{ AWS_ENDPOINT_URL: store.url, AWS_ENDPOINT_URL_S3: store.url, AWS_REGION: 'us-east-1' },
-      ...{ AWS_ACCESS_KEY_ID: 'key', AWS_SECRET_ACCESS_KEY: 'secret', AWS_EC2_METADATA_DISABLED: 'true' },
+      AWS_ENDPOINT_URL: store.url,
+      AWS_ENDPOINT_URL_S3: store.url,
+      AWS_REGION: 'us-east-1',
+      AWS_ACCESS_KEY_ID: 'key',
+      AWS_SECRET_ACCESS_KEY: 'secret',
+      AWS_EC2_METADATA_DISABLED: 'true',
     };
     const flags = ['--store', 's3://bucket/cairn', '--meta', 'level', '--data', data];
     const run = (command: string) => {

@@ -54,8 +54,17 @@ it.each<{ name: string; status: number; body: string }>([
 it('prints usage and health', async () => {
   await runCairn(['put', '-'], { server: server.url, input: 'hello' });
   expect(await status()).toMatchObject({
-    ...{ code: exitCodes.ok, server: server.url, version, status: 'serving', user: '', problems: [] },
-    ...{ blobs: 1, bytes: 5, files: 0, leader: 'alone', free_bytes: expect.any(Number) },
+    code: exitCodes.ok,
+    server: server.url,
+    version,
+    status: 'serving',
+    user: '',
+    problems: [],
+    blobs: 1,
+    bytes: 5,
+    files: 0,
+    leader: 'alone',
+    free_bytes: expect.any(Number),
   });
   const { code, stdout } = await runCairn(['status'], { server: server.url });
   expect(code).toBe(exitCodes.ok);

@@ -73,14 +73,19 @@ const run = (args: readonly string[] = []) => runCairn(['sync', work, ...args], 
 /** Syncs in-process with no write delay. For the command, timestamps become reliable only after minutes. */
 async function synced({ remembers = true } = {}): Promise<Omit<SyncResult, 'tree'> & { readonly tree: string }> {
   const result = await syncDirectory({
-    ...{ client, clock: systemClock, signal: new AbortController().signal, reader, directory: work },
+    client,
+    clock: systemClock,
+    signal: new AbortController().signal,
+    reader,
+    directory: work,
     memory: remembers ? statCachePath(work) : undefined,
     writeDelay: () => 0,
     isExcluded: undefined,
     onProblem: (path) => expect.unreachable(path),
     onChanged: (path) => expect.unreachable(path),
     onWarning: (path) => expect.unreachable(path),
-    ...{ expect: () => {}, advance: () => {} },
+    expect: () => {},
+    advance: () => {},
   });
   return { ...result, tree: formatHash(result.tree) };
 }

@@ -43,8 +43,16 @@ function partsOf(name: string, files: readonly string[], over = client): SyncDep
   mkdirSync(path, { recursive: true });
   for (const file of files) writeFileSync(join(path, file), file);
   return {
-    ...{ client: over, clock: systemClock, signal: new AbortController().signal, reader, directory: path },
-    ...{ memory: undefined, isExcluded: undefined, onWarning: () => {}, expect: () => {}, advance: () => {} },
+    client: over,
+    clock: systemClock,
+    signal: new AbortController().signal,
+    reader,
+    directory: path,
+    memory: undefined,
+    isExcluded: undefined,
+    onWarning: () => {},
+    expect: () => {},
+    advance: () => {},
     onProblem: (problem) => expect.unreachable(problem),
     onChanged: (changed) => expect.unreachable(changed),
   };

@@ -109,7 +109,9 @@ describeWith('build tools from npm', 'Linux on x64', isLinuxOnX64 || undefined, 
     const env = {
       NX_SELF_HOSTED_REMOTE_CACHE_SERVER: `${bench.url}/nx/web`,
       NX_SELF_HOSTED_REMOTE_CACHE_ACCESS_TOKEN: token,
-      ...{ NX_DAEMON: 'false', NX_NO_CLOUD: 'true', NX_TUI: 'false' },
+      NX_DAEMON: 'false',
+      NX_NO_CLOUD: 'true',
+      NX_TUI: 'false',
     };
     return { place, said: await place.run(join(tools, '.bin/nx'), ['run', 'app:build'], env, codes) };
   };
@@ -152,7 +154,9 @@ describeWith('sccache', 'sccache', installed('sccache'), () => {
       const env = {
         SCCACHE_WEBDAV_ENDPOINT: `${bench.url}/cache/sccache`,
         SCCACHE_WEBDAV_TOKEN: token,
-        ...{ SCCACHE_SERVER_PORT: `${port}`, SCCACHE_CONF: join(place.path, 'none'), SCCACHE_IDLE_TIMEOUT: '120' },
+        SCCACHE_SERVER_PORT: `${port}`,
+        SCCACHE_CONF: join(place.path, 'none'),
+        SCCACHE_IDLE_TIMEOUT: '120',
       };
       await place.run('sccache', ['--start-server'], env);
       try {
@@ -248,9 +252,13 @@ describeWith('Go', 'Go 1.24 or later', hasVersion(/go1\.(2[4-9]|[3-9]\d)/, 'go',
       });
       const env = {
         GOCACHEPROG: `"${process.execPath}" "${bundledCairn}" gocacheprog`,
-        ...{ CAIRN_SERVER: bench.url, CAIRN_TOKEN: token },
-        ...{ XDG_CACHE_HOME: join(place.path, '.cache'), GOCACHE: join(place.path, '.go') },
-        ...{ GOTOOLCHAIN: 'local', GOFLAGS: '-buildvcs=false', GOPROXY: 'off' },
+        CAIRN_SERVER: bench.url,
+        CAIRN_TOKEN: token,
+        XDG_CACHE_HOME: join(place.path, '.cache'),
+        GOCACHE: join(place.path, '.go'),
+        GOTOOLCHAIN: 'local',
+        GOFLAGS: '-buildvcs=false',
+        GOPROXY: 'off',
       };
       const said = await place.run('go', ['build', '-x', '-trimpath', '-o', 'app.a'], env);
       expect(said).not.toContain('cairn gocacheprog:');

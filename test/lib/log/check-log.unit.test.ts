@@ -17,7 +17,9 @@ async function check(fs: FaultFileSystem, wasClosed = true) {
   const flaws: LogFlaw[] = [];
   const whole: number[] = [];
   await checkLog({
-    ...{ fs, directory, wasClosed },
+    fs,
+    directory,
+    wasClosed,
     onFlaw: (flaw) => flaws.push(flaw),
     onRecord: (record, payload) => void (payload !== undefined && whole.push(idOf(record))),
   });

@@ -32,7 +32,14 @@ it('detects a follower that has committed more than its leader has', () => {
 it('detects a leader whose entry conflicts with a committed one', () => {
   const { group, term, lastIndex } = settledGroup();
   const append = (prevIndex: number, prevTerm: number, leaderTerm = term + 1): Message => ({
-    ...{ type: 'append', from: 3, to: 2, term: leaderTerm, entries: [], commit: 0, prevIndex, prevTerm },
+    type: 'append',
+    from: 3,
+    to: 2,
+    term: leaderTerm,
+    entries: [],
+    commit: 0,
+    prevIndex,
+    prevTerm,
   });
   const follower = group.core(2);
   expect(follower.contradicts(append(lastIndex, term))).toBe(false);

@@ -9,9 +9,16 @@ import { type ScriptedResponse, startScriptedServer } from '../../support/script
 import { TraceCollector } from '../../support/trace-collector.js';
 
 const span: FinishedSpan = {
-  ...{ traceId: '0af7651916cd43dd8448eb211c80319c', spanId: 'b7ad6b7169203331', parentSpanId: '', state: '' },
-  ...{ name: 'get', kind: 'SERVER', start: 1_800_000_000_000.25, end: 1_800_000_000_001.5 },
-  ...{ attributes: { text: 'a', number: 3 }, failure: 'internal' },
+  traceId: '0af7651916cd43dd8448eb211c80319c',
+  spanId: 'b7ad6b7169203331',
+  parentSpanId: '',
+  state: '',
+  name: 'get',
+  kind: 'SERVER',
+  start: 1_800_000_000_000.25,
+  end: 1_800_000_000_001.5,
+  attributes: { text: 'a', number: 3 },
+  failure: 'internal',
 };
 
 const timeouts: readonly number[] = [limits.spansExportTimeoutMilliseconds, limits.lastSpansMilliseconds];
@@ -56,8 +63,14 @@ it('sends a span unchanged, with the configured headers', async () => {
   await expect.poll(() => collector.spans).toHaveLength(1);
   const { traceId, spanId, parentSpanId, name, attributes } = span;
   expect(collector.spans[0]).toEqual({
-    ...{ traceId, spanId, parentSpanId, name, attributes },
-    ...{ milliseconds: 1.25, isFailure: true, source: { 'service.name': 'cairn' } },
+    traceId,
+    spanId,
+    parentSpanId,
+    name,
+    attributes,
+    milliseconds: 1.25,
+    isFailure: true,
+    source: { 'service.name': 'cairn' },
   });
   expect(collector.headers).toMatchObject({ key: 'secret', 'content-type': 'application/x-protobuf' });
   expect(events).toEqual([]);

@@ -18,9 +18,13 @@ it('holds committed entries until the disk has space for their changes', () =>
     const group = { ...initialGroup([1], 1), groupId: 'group', members: [{ id: 1, name: 'a', address: 'a:1' }] };
     const machine = await KvStateMachine.open(
       {
-        ...{ fs: nodeFileSystem, directory: join(directory, 'state'), clock },
+        fs: nodeFileSystem,
+        directory: join(directory, 'state'),
+        clock,
         snapshots: await SnapshotStore.open(nodeFileSystem, join(directory, 'snapshots')),
-        ...{ onReplaced: () => {}, onGroup: () => {}, refuse: () => {} },
+        onReplaced: () => {},
+        onGroup: () => {},
+        refuse: () => {},
       },
       async () => ({ group }),
     );

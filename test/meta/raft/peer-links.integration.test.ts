@@ -19,9 +19,15 @@ it.each(Object.entries(endings))('opens a new stream after the peer %s', async (
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const links = new PeerLinks({
-    ...{ id: 1, incarnation: 'a', groupId: () => 'group', ownAddress: () => '', tls: undefined, clock: systemClock },
+    id: 1,
+    incarnation: 'a',
+    groupId: () => 'group',
+    ownAddress: () => '',
+    tls: undefined,
+    clock: systemClock,
     addressOf: () => `127.0.0.1:${(server.address() as AddressInfo).port}`,
-    ...{ onBroken() {}, onRestored() {} },
+    onBroken() {},
+    onRestored() {},
   });
   onTestFinished(() => {
     links.close();

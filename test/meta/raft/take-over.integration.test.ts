@@ -66,9 +66,13 @@ async function openMachine(fs: FileSystem, from: string): Promise<KvStateMachine
   const hasMetadata = (await readdir(directory)).includes('alone');
   return KvStateMachine.open(
     {
-      ...{ fs, directory: join(directory, 'state'), clock: systemClock },
+      fs,
+      directory: join(directory, 'state'),
+      clock: systemClock,
       snapshots: await SnapshotStore.open(nodeFileSystem, join(directory, 'snapshots')),
-      ...{ onReplaced: () => {}, onGroup: () => {}, refuse: () => {} },
+      onReplaced: () => {},
+      onGroup: () => {},
+      refuse: () => {},
     },
     async () => ({ group, metadata: hasMetadata ? from : undefined }),
   );

@@ -35,7 +35,11 @@ beforeAll(async () => {
   store = await openStoreIn(directory);
   referenced = new ReferencedBlobs(store.keyRecords);
   keyWriter = new CacheKeyWriter({
-    ...{ keyRecords: store.keyRecords, store, retention, isShared: () => false, clock: { now: () => 1234 } },
+    keyRecords: store.keyRecords,
+    store,
+    retention,
+    isShared: () => false,
+    clock: { now: () => 1234 },
   });
 });
 afterAll(async () => {
@@ -73,13 +77,11 @@ describe('a value that shares a group commit with its key', () => {
   const over = (writeMany: LocalStore['writeMany']) =>
     new CacheKeyWriter({
       store: { stat: (...blobs) => store.stat(...blobs), write: (...blob) => store.write(...blob), writeMany },
-      ...{
-        keyRecords: store.keyRecords,
-        retention,
-        isShared: () => false,
-        sharesLog: () => true,
-        clock: { now: () => 1 },
-      },
+      keyRecords: store.keyRecords,
+      retention,
+      isShared: () => false,
+      sharesLog: () => true,
+      clock: { now: () => 1 },
     });
   const read = async (key: string) => (await readCacheKey(store.keyRecords, { namespace: 'group', key }))?.blob;
 
@@ -166,7 +168,9 @@ it('drops stale key records after many deletions', async () => {
   await keyWriter.set({ namespace: 'empty', key: 'k' }, (await store.write(new Uint8Array(0))).digest);
   const clock = new ManualClock();
   const stale = new StaleKeyRecords({
-    ...{ keyRecords: store.keyRecords, clock, deletedCount: () => store.deletedCount },
+    keyRecords: store.keyRecords,
+    clock,
+    deletedCount: () => store.deletedCount,
     dropStale: (found) => dropStaleLocally(store.keyRecords, (blob) => store.has(blob), found),
     onFailed(error) {
       throw error;

@@ -28,7 +28,9 @@ it('scans all key records after a start, and keeps tombstones for a while', asyn
   ]);
   const rounds: string[] = [];
   const stale = new StaleKeyRecords({
-    ...{ keyRecords, clock, deletedCount: () => 0 },
+    keyRecords,
+    clock,
+    deletedCount: () => 0,
     async dropStale(found) {
       rounds.push(found.map(({ key }) => words.get(hashKey(key))).join());
     },

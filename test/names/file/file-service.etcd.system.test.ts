@@ -35,8 +35,12 @@ describeWith('files over etcd', 'etcd', etcdProgram, (program) => {
         const sessions = kvs.map(
           (kv) =>
             new UploadSessions({
-              ...{ ...deps, kv, retention: withoutDeletions(kv) },
-              ...{ staging: new MemoryStaging(), isShared: () => false, report: () => {} },
+              ...deps,
+              kv,
+              retention: withoutDeletions(kv),
+              staging: new MemoryStaging(),
+              isShared: () => false,
+              report: () => {},
             }),
         );
         const { uploadId } = await sessions[0]!.create('session', 6);

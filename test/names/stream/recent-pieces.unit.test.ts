@@ -7,7 +7,10 @@ const { hash: blob } = digestBlob(new Uint8Array(1));
 
 /** A piece of records with one byte each. */
 const pieceAt = (start: number, length: number) => ({
-  ...{ start, end: start + length, blob, blobStart: start },
+  start,
+  end: start + length,
+  blob,
+  blobStart: start,
   marks: Array.from({ length }, () => ({ length: 1, timestamp: 0, isMetadata: false })),
 });
 

@@ -27,7 +27,11 @@ const store = new MemoryStore();
 const day = 24 * 3600 * 1000;
 const treeOf = (content: string) => hashBytes(Buffer.from(content));
 const added = (name: string, content: string) => ({
-  ...{ name, tree: treeOf(content), host: 'laptop', itemCount: 1, fileBytes: content.length },
+  name,
+  tree: treeOf(content),
+  host: 'laptop',
+  itemCount: 1,
+  fileBytes: content.length,
 });
 
 async function begin(at = '2026-01-05T10:00:00Z') {

@@ -57,13 +57,22 @@ class SavingDisks implements SimulatedDisks {
     const disk = store as LocalStore;
     const replicasOf = (hash: BlobHash) => map.placement.partitions[partitionOf(map.placement, hash)]!.replicas;
     const replication = {
-      ...{ map, local, store: replicated, isReplicated: true, replicaInfo: { replicasOf } },
+      map,
+      local,
+      store: replicated,
+      isReplicated: true,
+      replicaInfo: { replicasOf },
       agentOf: (nodeId: string) => this.running.get(nodeId)!.savings,
     } as unknown as Replication;
     const list = () => Array.from(this.running.keys(), (nodeId) => ({ nodeId, isOnline: true }));
     const nodeView = { rows, nodes: { list } } as unknown as NodeView;
     const savings = new Savings({
-      ...{ ...unhindered, kv, clock, retaining, store: retaining, blobs: replicated },
+      ...unhindered,
+      kv,
+      clock,
+      retaining,
+      store: retaining,
+      blobs: replicated,
       config: { ...savingsSettings, nodeId: map.self, coldAfterSeconds: 10 },
       backend: replicatedSavings(localSavingsBackend(disk), disk, replication, nodeView),
       background: new BackgroundTime(clock),

@@ -9,7 +9,8 @@ it.each([
     store: { usage: async () => ({ blobs: 1, bytes: 10 }) },
     freeBytes: async () => 1000,
     connections: async () => 0,
-    ...{ bytesMax, streams: { publishedCount: 0 } },
+    bytesMax,
+    streams: { publishedCount: 0 },
   });
   expect(await stats()).toMatchObject({ capacityBytes, usedBytes: 10 });
 });

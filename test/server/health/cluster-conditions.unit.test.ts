@@ -20,7 +20,12 @@ function viewOf(situation: Situation): StopView {
   const responds = (name: string) => nodes.includes(name) && !silent.includes(name) && states[name] !== 'offline';
   return {
     nodes: [...nodes].map((nodeId) => ({
-      ...{ nodeId, url: `http://${nodeId}`, zone: '', capabilities: [], capacityBytes: 1, since: 0 },
+      nodeId,
+      url: `http://${nodeId}`,
+      zone: '',
+      capabilities: [],
+      capacityBytes: 1,
+      since: 0,
       roles: ['master', 'datanode'],
       state: states[nodeId] ?? 'online',
       isOnline: states[nodeId] !== 'offline',

@@ -16,7 +16,10 @@ function openCollector() {
   const clock = new ManualClock();
   const state = { code: undefined as ErrorCode | undefined, isSuspended: false, loggedCount: 0 };
   const collector = new Collector({
-    ...{ clock, background: new BackgroundTime(clock), store: new MemoryStore(), retaining: { sweep: async () => [] } },
+    clock,
+    background: new BackgroundTime(clock),
+    store: new MemoryStore(),
+    retaining: { sweep: async () => [] },
     trust: {
       get state() {
         return state.isSuspended ? 'metadata-distrusted' : 'trusted';

@@ -207,7 +207,10 @@ it('checks compressed and chunked blobs, and reports the blob that a damaged chu
       const found: string[] = [];
       const bucket = { url: 's3://test', cacheBytesMax: 2 ** 24, objects: new MemoryObjectStore(objects) };
       await fsckBucket(serverConfig({ data, bucket, logLevel: 'silent' }), {
-        ...{ data, repair: false, cutMetadata: false, progress: { expect() {}, advance() {} } },
+        data,
+        repair: false,
+        cutMetadata: false,
+        progress: { expect() {}, advance() {} },
         onFinding: ({ what }) => found.push(what),
       });
       return found.join();

@@ -19,7 +19,9 @@ afterEach(() => rm(data, { recursive: true }));
 const start = () =>
   startServer(
     serverConfig({
-      ...{ data, logLevel: 'silent', listen: [{ protocol: 'all', host: '127.0.0.1', port: 0 }] },
+      data,
+      logLevel: 'silent',
+      listen: [{ protocol: 'all', host: '127.0.0.1', port: 0 }],
       cache: { bytesMax: 2 ** 30, keepSeconds: 60 },
     }),
   );

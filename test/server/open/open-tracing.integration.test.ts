@@ -27,7 +27,9 @@ it('traces calls of every protocol, and the requests that they wait for', async 
     const { spans } = collector;
     const upload = spans.find(({ parentSpanId }) => parentSpanId === caller.spanId);
     expect(upload).toMatchObject({
-      ...{ traceId: caller.traceId, name: 'POST /api/v1/files', isFailure: false },
+      traceId: caller.traceId,
+      name: 'POST /api/v1/files',
+      isFailure: false,
       attributes: {
         'cairn.protocol': 'http',
         'cairn.code': 'ok',

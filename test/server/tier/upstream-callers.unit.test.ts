@@ -21,7 +21,9 @@ function setUp(given: Partial<UpstreamCaller> = {}) {
   };
   const callers = new UpstreamCallers({ upstream, clock, saved: [], onChange: () => {} });
   return {
-    ...{ clock, upstream, callers },
+    clock,
+    upstream,
+    callers,
     authenticate: async () => callers.authenticate({ authorization: 'Bearer secret' }),
     goAway() {
       upstream.failure = new UpstreamAway(new Error('gone'));

@@ -61,8 +61,13 @@ async function storeWith(blob: NamedBlob, collectable?: true) {
 async function fsck({ fs }: Disk) {
   const flaws: unknown[] = [];
   const checked = await checkBlobs({
-    ...{ fs, directory: '/data', random: seededRandom(1), wasClosed: true, indexedTo: undefined },
-    ...{ onFlaw: (flaw) => flaws.push(flaw), onRead: () => {} },
+    fs,
+    directory: '/data',
+    random: seededRandom(1),
+    wasClosed: true,
+    indexedTo: undefined,
+    onFlaw: (flaw) => flaws.push(flaw),
+    onRead: () => {},
   });
   checked.close();
   return { ...checked, problemsCount: flaws.length + checked.damaged.size };

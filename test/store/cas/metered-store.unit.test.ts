@@ -40,7 +40,12 @@ describe('MeteredStore', () => {
     await subject.delete([hash]);
     await subject.open(hash);
     const report = (name: StoreOperation['name'], more: Partial<StoreOperation> = {}) => ({
-      ...{ name, milliseconds: 5, outcome: 'ok', bytes: 0, found: 0, missing: 0 },
+      name,
+      milliseconds: 5,
+      outcome: 'ok',
+      bytes: 0,
+      found: 0,
+      missing: 0,
       ...more,
     });
     expect(seen).toEqual([

@@ -102,12 +102,22 @@ export class CacheLife {
     const evictor = new Evictor({ clock, random, bytesMax, leases, onEvicted: () => {}, onFailed: () => {} });
     if (this.#bug === 'leases end early') leases.expiryOf = () => 0;
     const local = await openStoreIn('/data', {
-      ...{ fs: this.#disk.fs, index: this.#disk.index.home(), clock, random, quota: evictor, segmentBytesTarget },
+      fs: this.#disk.fs,
+      index: this.#disk.index.home(),
+      clock,
+      random,
+      quota: evictor,
+      segmentBytesTarget,
       maintenanceIntervalMilliseconds: 1000,
     });
     const retained = await openRetainedOver({
       chunking: { kind: 'fastcdc', averageBytes: 2048 },
-      ...{ clock, random, plain: local, rows: this.#rows, storage: this.#place, marksFs: this.#disk.fs },
+      clock,
+      random,
+      plain: local,
+      rows: this.#rows,
+      storage: this.#place,
+      marksFs: this.#disk.fs,
       adapt: (store, holds) => new LeasingStore({ store, leases: new Leases(shared), holds }),
       forgets: this.#bug === 'trees are forgotten' ? 'trees' : undefined,
       adaptReachability: this.#bug === 'roots are read at two revisions' ? readOnce : undefined,

@@ -56,8 +56,15 @@ class Server {
     const { fs, kv, clock, random } = this;
     const kinds = [new TestRoots('other/'), this.roots];
     const file = new MarksFile({
-      ...{ fs, directory: '/data', kv, random, kinds, release: '1' },
-      ...{ verifyMetadata: async () => {}, onIgnored: () => {}, ...special },
+      fs,
+      directory: '/data',
+      kv,
+      random,
+      kinds,
+      release: '1',
+      verifyMetadata: async () => {},
+      onIgnored: () => {},
+      ...special,
     });
     this.reachability = new Reachability({ kv, clock, kinds, file });
     return this;
@@ -209,7 +216,9 @@ async function startSaver(server: Server) {
   await reachability.find([]);
   const failures: string[] = [];
   const saver = new MarksSaver({
-    ...{ reachability, clock, background: new BackgroundTime(clock) },
+    reachability,
+    clock,
+    background: new BackgroundTime(clock),
     runExclusive: (work) => work(),
     onFailed: (error) => failures.push(errorCode(error)),
   });

@@ -280,7 +280,10 @@ it("rechecks a root's blobs when another server deletes, and vetoes its deletes 
   };
   const store = new RetainingStore({
     trust: trusted,
-    ...{ store: plain, reachability, clock: new ManualClock(), kv },
+    store: plain,
+    reachability,
+    clock: new ManualClock(),
+    kv,
     onReleased(referrer) {
       void referrer.mark({ enter: () => true, add: (blob) => void release.push(formatHash(blob)) });
     },
@@ -359,7 +362,11 @@ it('retries the delete of a blob that is written again, up to a limit', async ()
   const shared = () => ({ preparesExplicitDeletes: true, prepare });
   const store = new RetainingStore({
     trust: trusted,
-    ...{ store: plain, reachability, clock: new ManualClock(), kv: await openMemoryKv(), shared },
+    store: plain,
+    reachability,
+    clock: new ManualClock(),
+    kv: await openMemoryKv(),
+    shared,
   });
   expect(await store.delete([digest.hash])).toEqual([true]);
   abortedCount = limits.deletionTriesCountMax;
@@ -387,7 +394,11 @@ it('uses the two-phase delete if replication begins during the reachability chec
   };
   const store = new RetainingStore({
     trust: trusted,
-    ...{ store: plain, reachability, clock: new ManualClock(), kv: await openMemoryKv(), shared: () => shared },
+    store: plain,
+    reachability,
+    clock: new ManualClock(),
+    kv: await openMemoryKv(),
+    shared: () => shared,
   });
   expect(await store.delete([digest.hash])).toEqual([true]);
   expect(prepared).toEqual([1]);
@@ -406,7 +417,11 @@ it('prepares no delete of blobs whose replicas are known to be unreachable', asy
   const shared = () => ({ preparesExplicitDeletes: true, refusals, prepare });
   const store = new RetainingStore({
     trust: trusted,
-    ...{ store: plain, reachability, clock: new ManualClock(), kv: await openMemoryKv(), shared },
+    store: plain,
+    reachability,
+    clock: new ManualClock(),
+    kv: await openMemoryKv(),
+    shared,
   });
   await expect(store.delete([digest.hash])).rejects.toMatchObject({ code: 'too_few_replicas' });
 });
@@ -425,7 +440,11 @@ it('a sweep deletes nothing if replication begins during the reachability check'
   };
   const store = new RetainingStore({
     trust: trusted,
-    ...{ store: plain, reachability, clock: new ManualClock(), kv: await openMemoryKv(), shared: () => shared },
+    store: plain,
+    reachability,
+    clock: new ManualClock(),
+    kv: await openMemoryKv(),
+    shared: () => shared,
   });
   expect(await store.sweep([digest.hash])).toEqual([]);
   expect(await plain.stat([digest.hash])).toEqual([{ size: bytes.length }]);

@@ -81,8 +81,12 @@ export class Issuers {
     const now = this.deps.clock.now();
     try {
       const { payload } = await jwtVerify(token, keys.find, {
-        ...{ issuer: url, audience, algorithms, requiredClaims: ['exp', 'sub'] },
-        ...{ currentDate: dateAt(now), clockTolerance: clockToleranceSeconds },
+        issuer: url,
+        audience,
+        algorithms,
+        requiredClaims: ['exp', 'sub'],
+        currentDate: dateAt(now),
+        clockTolerance: clockToleranceSeconds,
       });
       if (1000 * payload.exp! <= now) throw refusal('it has expired');
       return payload;

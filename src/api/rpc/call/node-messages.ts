@@ -25,7 +25,11 @@ const statuses: Readonly<Record<NodeState, NodeStatus>> = {
 export function toNodeMessage(node: KnownNode): MessageInitShape<typeof NodeSchema> {
   const { nodeId, url, zone, capacityBytes, capabilities, isOnline, since, heartbeat } = node;
   return {
-    ...{ nodeId, address: url, zone, capabilities: [...capabilities], online: isOnline },
+    nodeId,
+    address: url,
+    zone,
+    capabilities: [...capabilities],
+    online: isOnline,
     roles: node.roles.map((role) => roles[role]),
     status: statuses[node.state],
     capacityBytes: BigInt(capacityBytes),
@@ -48,7 +52,10 @@ function toStatsMessage(stats: NodeStats) {
 export function fromStatsMessage(message: NodeStatsMessage | undefined): NodeStats {
   const { activeStreams = 0, connectedClients = 0, cpuUsage = 0, memoryUsage = 0 } = message ?? {};
   return {
-    ...{ activeStreams, connectedClients, cpuUsage, memoryUsage },
+    activeStreams,
+    connectedClients,
+    cpuUsage,
+    memoryUsage,
     capacityBytes: Number(message?.capacityBytes ?? 0),
     usedBytes: Number(message?.usedBytes ?? 0),
     blobCount: Number(message?.blobCount ?? 0),

@@ -44,13 +44,16 @@ export async function assemble(
   const copiesMin = header.copiesMin || undefined;
   if (file === undefined) {
     const { keptUntilMs, copies } = await writeUpload(deps, digest, content, {
-      ...{ signal, copiesMin },
+      signal,
+      copiesMin,
       collectable: asPart || undefined,
     });
     return { keptUntilMs, copies };
   }
   const { fileId, version } = await deps.files.upload(file.name, verified(content, digest), {
-    ...{ signal, copiesMin, contentType: file.contentType },
+    signal,
+    copiesMin,
+    contentType: file.contentType,
     ifExists: file.failIfExists ? 'fail' : 'version',
     skipsIfEqualAfter: Number(file.knownVersion),
   });

@@ -15,9 +15,13 @@ import type { FileInfo } from '../../../names/file/file-info.js';
 export function toFileMessage(info: FileInfo): MessageInitShape<typeof FileInfoSchema> {
   const { fileId, name, version, size, contentType = '', createdAt, modifiedAt } = info;
   return {
-    ...{ fileId, name, contentType },
-    ...{ version: BigInt(version), size: BigInt(size) },
-    ...{ createdMs: BigInt(createdAt), modifiedMs: BigInt(modifiedAt) },
+    fileId,
+    name,
+    contentType,
+    version: BigInt(version),
+    size: BigInt(size),
+    createdMs: BigInt(createdAt),
+    modifiedMs: BigInt(modifiedAt),
   };
 }
 
@@ -27,8 +31,12 @@ export function toTaskMessage(task: ClusterTask): MessageInitShape<typeof TaskSc
   const { taskId, kind, phase, done, total, startedAt, changedAt } = task;
   const seconds = (changedAt - startedAt) / 1000;
   return {
-    ...{ taskId, kind, phase: phases[phase] },
-    ...{ doneCount: BigInt(done), totalCount: BigInt(total), startedMs: BigInt(startedAt) },
+    taskId,
+    kind,
+    phase: phases[phase],
+    doneCount: BigInt(done),
+    totalCount: BigInt(total),
+    startedMs: BigInt(startedAt),
     rate: seconds > 0 ? done / seconds : 0,
   };
 }

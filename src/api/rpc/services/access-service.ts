@@ -85,8 +85,11 @@ export function accessService(deps: AccessServiceDeps): ServiceImpl<typeof Acces
 
 export function toSettingsMessage({ namespace, fallback, isWriteOnce, isPublic, quotaBytes }: NamespaceSettings) {
   return {
-    ...{ namespace, fallback: fallback ?? '', quotaBytes: BigInt(quotaBytes ?? 0) },
-    ...{ writeOnce: isWriteOnce === true, isPublic: isPublic === true },
+    namespace,
+    fallback: fallback ?? '',
+    quotaBytes: BigInt(quotaBytes ?? 0),
+    writeOnce: isWriteOnce === true,
+    isPublic: isPublic === true,
   };
 }
 

@@ -62,7 +62,8 @@ export function agentService(deps: AgentDeps & HoldBlobsDeps): ServiceImpl<typeo
     async describe() {
       const { blobs, bytes } = await store.usage();
       return {
-        ...{ nodeId, version },
+        nodeId,
+        version,
         blobCount: BigInt(blobs),
         blobBytes: BigInt(bytes),
         freeBytes: BigInt(await freeBytes()),
@@ -121,8 +122,11 @@ export function agentService(deps: AgentDeps & HoldBlobsDeps): ServiceImpl<typeo
       for await (const done of untilDone(running, clock)) if (!done) yield {};
       const { logicalBytes, storedBytes, keptPathBytes, obstacle = '' } = await running;
       yield {
-        ...{ done: true, obstacle, keptPathBytes: BigInt(keptPathBytes) },
-        ...{ logicalBytes: BigInt(logicalBytes), storedBytes: BigInt(storedBytes) },
+        done: true,
+        obstacle,
+        keptPathBytes: BigInt(keptPathBytes),
+        logicalBytes: BigInt(logicalBytes),
+        storedBytes: BigInt(storedBytes),
       };
     },
     async *shareBlob({ hash, chunkSizes }, { signal }) {

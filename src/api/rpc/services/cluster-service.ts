@@ -129,7 +129,10 @@ function toReplicaMessage({ nodeId, role, isPresent }: LocatedReplica) {
 function descriptionIn({ nodeId, address, roles, zone, capacityBytes, capabilities }: RegisterNodeRequest) {
   const wanted = roles.map(fromRoleMessage);
   return {
-    ...{ nodeId, zone, capabilities, capacityBytes: Number(capacityBytes) },
+    nodeId,
+    zone,
+    capabilities,
+    capacityBytes: Number(capacityBytes),
     url: address.includes('://') ? address : `http://${address}`,
     roles: roles.length === 0 ? nodeRoles : nodeRoles.filter((role) => wanted.includes(role)),
   };

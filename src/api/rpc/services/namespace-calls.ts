@@ -58,8 +58,12 @@ export function namespaceCalls({
         const { hits = 0, misses = 0 } =
           (isWithin(within, name.slice(name.indexOf('/') + 1)) && lookups.get(name)) || {};
         return {
-          ...{ name, keyCount: BigInt(keys), blobBytes: BigInt(bytes), aloneBytes: BigInt(aloneBytes) },
-          ...{ hitCount: BigInt(hits), missCount: BigInt(misses) },
+          name,
+          keyCount: BigInt(keys),
+          blobBytes: BigInt(bytes),
+          aloneBytes: BigInt(aloneBytes),
+          hitCount: BigInt(hits),
+          missCount: BigInt(misses),
         };
       });
       for (let at = 0; at < messages.length; at += limits.listPageCountDefault) {

@@ -133,8 +133,12 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
 
 function spaceMessage({ savedBytes, logicalBytes, storedBytes, keptPathBytes, obstacles, nodeCount }: SpaceReport) {
   return {
-    ...{ savedBytes: BigInt(savedBytes), logicalBytes: BigInt(logicalBytes), storedBytes: BigInt(storedBytes) },
-    ...{ keptPathBytes: BigInt(keptPathBytes), obstacles: [...obstacles], nodeCount },
+    savedBytes: BigInt(savedBytes),
+    logicalBytes: BigInt(logicalBytes),
+    storedBytes: BigInt(storedBytes),
+    keptPathBytes: BigInt(keptPathBytes),
+    obstacles: [...obstacles],
+    nodeCount,
   };
 }
 

@@ -139,8 +139,13 @@ async function statusMessage({ streams }: StreamServiceDeps, stream: StreamRow) 
   const { key, id, contentType, startedAt, over, blob } = stream;
   const { size, nodeId = '', bitRate, readers } = await streams.status(stream);
   return {
-    ...{ streamKey: key, streamId: id, contentType, isLive: over === undefined, primaryNodeId: nodeId },
-    ...{ startMs: BigInt(startedAt), stopMs: BigInt(over?.at ?? 0) },
+    streamKey: key,
+    streamId: id,
+    contentType,
+    isLive: over === undefined,
+    primaryNodeId: nodeId,
+    startMs: BigInt(startedAt),
+    stopMs: BigInt(over?.at ?? 0),
     stats: { bitrate: BigInt(bitRate), viewerCount: readers, totalBytes: BigInt(size) },
     ...(blob !== undefined && { blake3: blob }),
   };

@@ -56,8 +56,14 @@ export function tierService(deps: TierServiceDeps): ServiceImpl<typeof TierServi
       const { clusterId, credentialsVersion, leaseSeconds, durability, isCutOff, hasPublicNamespaces } =
         deps.describe();
       return {
-        ...{ clusterId, credentialsVersion, leaseSeconds, isCutOff, isDurable: durability === 'disk' },
-        ...{ hasAccounts: !authorizer.isOpen(), hasPublicNamespaces, gateways: [...deps.gateways] },
+        clusterId,
+        credentialsVersion,
+        leaseSeconds,
+        isCutOff,
+        isDurable: durability === 'disk',
+        hasAccounts: !authorizer.isOpen(),
+        hasPublicNamespaces,
+        gateways: [...deps.gateways],
         operations: operations.filter((each) => allowsAnywhere(values.get(principalKey), each as DataOperation)),
       };
     },
@@ -71,8 +77,12 @@ export function tierService(deps: TierServiceDeps): ServiceImpl<typeof TierServi
         const found = await authorizer.admit(caller, authorization === '' ? 'read:name' : 'account');
         const { name, roles, session, grants, settings = [], expiresAt = 0 } = found;
         return {
-          ...{ account: name, roles: [...roles], operations: [...found.operations], expiresAtMs: BigInt(expiresAt) },
-          ...{ grants: toWireGrants(grants), settings: settings.map(toSettingsMessage) },
+          account: name,
+          roles: [...roles],
+          operations: [...found.operations],
+          expiresAtMs: BigInt(expiresAt),
+          grants: toWireGrants(grants),
+          settings: settings.map(toSettingsMessage),
           ...(session && { sessionKind: session.kind, sessionId: session.id }),
         };
       } catch (error) {

@@ -115,8 +115,20 @@ export class UploadSessions {
     const createdAt = clock.now();
     const expiresAt = createdAt + limits.uploadLifetimeMilliseconds;
     const row: UploadRow = {
-      ...{ uploadId, name, size, partBytesMax, contentType, ifExists, sender, metadata, copiesMin, chunking },
-      ...{ createdAt, expiresAt, offset: 0, tail: undefined },
+      uploadId,
+      name,
+      size,
+      partBytesMax,
+      contentType,
+      ifExists,
+      sender,
+      metadata,
+      copiesMin,
+      chunking,
+      createdAt,
+      expiresAt,
+      offset: 0,
+      tail: undefined,
     };
     const put: Operation = { kind: 'put', key: uploadKeys.session(uploadId), value: encodeUploadRow(row) };
     await kv.txn({ success: [put] });
@@ -349,8 +361,18 @@ export class UploadSessions {
     const { ifExists, sender, metadata, copiesMin } = row;
     const expiresAt = Math.max(row.expiresAt, this.#expiresFrom);
     return {
-      ...{ uploadId, name, size, offset, partBytesMax, contentType, createdAt, expiresAt },
-      ...{ ifExists, sender, metadata, copiesMin },
+      uploadId,
+      name,
+      size,
+      offset,
+      partBytesMax,
+      contentType,
+      createdAt,
+      expiresAt,
+      ifExists,
+      sender,
+      metadata,
+      copiesMin,
     };
   }
 }

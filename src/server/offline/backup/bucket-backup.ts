@@ -65,7 +65,13 @@ export async function openBucketBackup(deps: BucketBackupDeps): Promise<Reposito
     await fs.makeDirectory(join(directory, 'bucket'));
     const { indexMemoryBytes, maintenanceIntervalMilliseconds } = serverConfig();
     const store = await openBucketStore({
-      ...{ kv, objects: saved.objects, clock, random, fs, nodeName: 'backup', indexMemoryBytes },
+      kv,
+      objects: saved.objects,
+      clock,
+      random,
+      fs,
+      nodeName: 'backup',
+      indexMemoryBytes,
       directory: join(directory, 'bucket'),
       index: levelIndexHome(join(directory, 'index')),
       cacheBytesMax: limits.backupCacheBytesMax,
@@ -97,7 +103,10 @@ export async function openBucketBackup(deps: BucketBackupDeps): Promise<Reposito
       );
     }
     return {
-      ...{ store, kv, isForBackups: true, isRemote: true },
+      store,
+      kv,
+      isForBackups: true,
+      isRemote: true,
       listDamaged: (options) => store.listDamaged(options),
       compact: () => store.runMaintenance(),
       close: () => closers.close(),

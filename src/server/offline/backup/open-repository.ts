@@ -80,11 +80,16 @@ export async function openStopped(
 ): Promise<RepositoryStore & { readonly keyRecords: KeyRecordStore }> {
   const logger = createLogger('warn');
   const { store, metadata } = await openStores({
-    ...{ ...machine, config: serverConfig({ data }), logger, fs },
+    ...machine,
+    config: serverConfig({ data }),
+    logger,
+    fs,
     setReadOnly: () => {},
   });
   return {
-    ...{ store, kv: metadata.kv, keyRecords: store.keyRecords },
+    store,
+    kv: metadata.kv,
+    keyRecords: store.keyRecords,
     listDamaged: async (options) => (store.damagedCount > 0 ? store.listDamaged(options) : []),
     async compact() {
       // A repository compacts only after it has read the references of all its snapshots.

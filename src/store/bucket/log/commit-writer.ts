@@ -174,7 +174,9 @@ export class CommitWriter {
       },
     });
     const row = encodeObjectRow({
-      ...{ bytes: bytes.length, contentsBytes: contents.length, packedAt: undefined },
+      bytes: bytes.length,
+      contentsBytes: contents.length,
+      packedAt: undefined,
       contents: !isStored || contents.length <= limits.bucketInlineContentsBytesMax ? contents : undefined,
     });
     try {

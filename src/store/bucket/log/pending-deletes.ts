@@ -29,7 +29,9 @@ export class PendingDeletes {
     awaited: Iterable<string> = [],
   ): PendingDelete {
     const begun: PendingDelete = {
-      ...{ revision: 0, isDecided: false, ...pending },
+      revision: 0,
+      isDecided: false,
+      ...pending,
       blobs: new Map(hashes.map((hash) => [hashKey(hash), hash])),
       awaited: new Set(awaited),
     };

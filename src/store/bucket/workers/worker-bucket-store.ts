@@ -48,8 +48,10 @@ export class WorkerBucketStore extends WorkerStore<WorkerBucketStoreDeps> {
     const file = cacheFile ?? { read: async () => 0 };
     this.#cacheDeps = { ...shared.cache, bucket, file, nextId: () => ++this.#lastId };
     this.keyRecords = {
-      ...{ read: bucket.readKeyRecords, keep: bucket.keepKeyRecords },
-      ...{ write: mainThread.writeKeyRecords, written: mainThread.keyRecordWritten },
+      read: bucket.readKeyRecords,
+      keep: bucket.keepKeyRecords,
+      write: mainThread.writeKeyRecords,
+      written: mainThread.keyRecordWritten,
     };
   }
 

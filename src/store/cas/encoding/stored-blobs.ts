@@ -38,7 +38,9 @@ export function storedBlobOf(
   if (row === undefined || row.keyRecord) return undefined;
   const { size, encoding } = row;
   return {
-    ...{ hash, size, encoding },
+    hash,
+    size,
+    encoding,
     isDamaged: row.damaged === true,
     isChunk: row.collectable === 'chunk',
     isPathKnown: isPathKnown(row),

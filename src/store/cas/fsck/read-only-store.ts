@@ -53,7 +53,9 @@ export async function openReadOnlyStore(deps: Directory): Promise<BlobStore> {
       });
       return usage;
     },
-    ...{ write: refuse, writeMany: refuse, delete: refuse },
+    write: refuse,
+    writeMany: refuse,
+    delete: refuse,
     close: async () => segments.close(),
   };
 }
@@ -65,7 +67,10 @@ async function readTable({ fs, directory, random }: Directory): Promise<BlobTabl
   const table = BlobTable.create(random);
   const onFlaw = () => {};
   await checkLog({
-    ...{ fs, directory: join(directory, 'log'), wasClosed: false, onFlaw },
+    fs,
+    directory: join(directory, 'log'),
+    wasClosed: false,
+    onFlaw,
     onRecord(record) {
       const blob = decode(record, { directory, onFlaw });
       if (blob !== undefined) applyRecord(table, record.place, blob);

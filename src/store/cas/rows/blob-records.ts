@@ -14,8 +14,14 @@ import { type BlobRow, roundStoredSize } from './table-slot.js';
 
 /** Types 8, 9 and 13 occur only in a bucket. */
 const recordType = {
-  ...{ packedBlob: 1, largeBlob: 2, tombstone: 3, quarantine: 4, keyRecord: 6 },
-  ...{ compressedPackedBlob: 10, compressedLargeBlob: 11, chunkedBlob: 12 },
+  packedBlob: 1,
+  largeBlob: 2,
+  tombstone: 3,
+  quarantine: 4,
+  keyRecord: 6,
+  compressedPackedBlob: 10,
+  compressedLargeBlob: 11,
+  chunkedBlob: 12,
 } as const;
 
 const recordVersion = 1;

@@ -25,10 +25,17 @@ it('evicts the oldest results without delay, and retains all outputs of a hit', 
   withCache({ bytesMax: 2 * 2 ** 20 }, async ({ store, local, failures, pass }) => {
     const { keyRecords } = local;
     const keyWriter = new CacheKeyWriter({
-      ...{ keyRecords, store, retention: store, isShared: () => false, sharesLog: () => true, clock: { now: () => 1 } },
+      keyRecords,
+      store,
+      retention: store,
+      isShared: () => false,
+      sharesLog: () => true,
+      clock: { now: () => 1 },
     });
     const deps: Omit<GatewayReading, 'uploads'> = {
-      ...{ blobs: store, keyRecords, sha256: new Sha256Store({ store, keyRecords, durability: 'disk' }) },
+      blobs: store,
+      keyRecords,
+      sha256: new Sha256Store({ store, keyRecords, durability: 'disk' }),
       putValue: (name, value) => keyWriter.put(name, value),
       lfsAccess: { mayBeRecorded: () => false, readersOf: async () => [], async addUploader() {} },
       countLookup() {},

@@ -307,7 +307,9 @@ it.each([
   [{ filename: 'own/a.jpg', relativePath: 'trip/a.jpg' }, 'own/a.jpg'],
 ])('puts a tus upload with %o into its folder', async (metadata, name) => {
   const { headers } = await root.http('POST /api/v1/tus', 'x', {
-    ...{ 'tus-resumable': '1.0.0', 'upload-length': '1', 'content-type': 'application/offset+octet-stream' },
+    'tus-resumable': '1.0.0',
+    'upload-length': '1',
+    'content-type': 'application/offset+octet-stream',
     'upload-metadata': Object.entries(metadata)
       .map(([key, value]) => `${key} ${btoa(value)}`)
       .join(','),

@@ -34,7 +34,10 @@ async function withAgent(
   await withDirectory(async (directory) => {
     const store = await openStoreIn(directory);
     const agent: AgentDeps = {
-      ...{ nodeId: 'node-2', version: '9', store, clock: systemClock },
+      nodeId: 'node-2',
+      version: '9',
+      store,
+      clock: systemClock,
       freeBytes: async () => 77,
       take: (...blob) => store.write(...blob),
       writesSettled: async () => {},
@@ -65,8 +68,11 @@ describe('AgentService', () => {
     await withAgent(async (agent, store) => {
       await store.write(random.bytes(40));
       expect(await agent.describe({})).toMatchObject({
-        ...{ nodeId: 'node-2', version: '9' },
-        ...{ blobCount: 1n, blobBytes: 40n, freeBytes: 77n },
+        nodeId: 'node-2',
+        version: '9',
+        blobCount: 1n,
+        blobBytes: 40n,
+        freeBytes: 77n,
       });
     });
   });

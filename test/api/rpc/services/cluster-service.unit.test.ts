@@ -23,7 +23,10 @@ beforeEach(async () => {
     throw new Error('nothing is recovered here');
   };
   const shown = new MemberCluster({
-    ...{ clusterId: 'cairn-1', nodeId: 'b', nodes, member },
+    clusterId: 'cairn-1',
+    nodeId: 'b',
+    nodes,
+    member,
     recovery: { start: noRecovery, find: noRecovery, close: async () => {} },
     tasks: { find: noRecovery, close: async () => {} },
     rebalancing: new NothingToMove(clock),
@@ -143,8 +146,17 @@ describe('ClusterService', () => {
 
   it('summarizes the cluster', async () => {
     expect(await service.getClusterInfo({})).toMatchObject({
-      ...{ clusterName: 'cairn-1', totalNodes: 3, onlineNodes: 3, masterNodes: 3, dataNodes: 3 },
-      ...{ capacityBytes: 3000n, usedBytes: 30n, replicas: 3, groupsBehind: 2, healthy: true, stewardNodeId: 'a' },
+      clusterName: 'cairn-1',
+      totalNodes: 3,
+      onlineNodes: 3,
+      masterNodes: 3,
+      dataNodes: 3,
+      capacityBytes: 3000n,
+      usedBytes: 30n,
+      replicas: 3,
+      groupsBehind: 2,
+      healthy: true,
+      stewardNodeId: 'a',
     });
   });
 });

@@ -134,7 +134,9 @@ it('starts with the least recently checked range', async () => {
   const checkedAt = Array.from({ length: scrubRangeCount }, (_, range) => now - 2 * roundTime - range);
   place.record = { checkedAt, unreadable: checkedAt.map(() => 0), inProgress: undefined };
   const other = await Scrubber.open({
-    ...{ store, clock, place },
+    store,
+    clock,
+    place,
     background: new BackgroundTime(clock),
     report: () => {},
   });
@@ -185,7 +187,9 @@ it('counts damaged and unreadable blobs, continues, and requests repairs', async
   expect(scrubber.state.unreadable).toBe(1);
   await scrubber.close();
   const again = await Scrubber.open({
-    ...{ store, clock, place },
+    store,
+    clock,
+    place,
     background: new BackgroundTime(clock),
     report: () => {},
   });

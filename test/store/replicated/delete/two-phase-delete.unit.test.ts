@@ -42,8 +42,13 @@ async function begin({ heldAt }: { readonly heldAt?: string } = {}) {
     };
   };
   const deletes = new TwoPhaseDeletes({
-    ...{ map: cluster.mapAt('a'), staleMarks, clock, random: seededRandom(1), nodeOf },
-    ...{ tombstones: cluster.tombstones, changes: new InFlightChanges() },
+    map: cluster.mapAt('a'),
+    staleMarks,
+    clock,
+    random: seededRandom(1),
+    nodeOf,
+    tombstones: cluster.tombstones,
+    changes: new InFlightChanges(),
     clientNodes: async () => names.filter((name) => !cluster.down.has(name)),
   });
   let hash: BlobHash | undefined;

@@ -6,8 +6,15 @@ import { dataNodes } from '../../../../src/store/replicated/placement/data-nodes
 const now = 1_800_000_000_000;
 
 const node = (differences: Partial<ClusterNode>): ClusterNode => ({
-  ...{ nodeId: 'n', url: 'http://127.0.0.1:1', zone: '', capabilities: [], capacityBytes: 500 },
-  ...{ roles: ['datanode'], isOnline: true, since: now - 1000, state: 'online' },
+  nodeId: 'n',
+  url: 'http://127.0.0.1:1',
+  zone: '',
+  capabilities: [],
+  capacityBytes: 500,
+  roles: ['datanode'],
+  isOnline: true,
+  since: now - 1000,
+  state: 'online',
   ...differences,
 });
 

@@ -36,7 +36,9 @@ it.each<{ name: string; store: string; changes: Change[]; want: boolean }>([
   { name: 'a forgotten node', store: 'unregistered', changes: [forget], want: true },
   {
     name: "a node that is about to join under a forgotten node's name",
-    ...{ store: 'new', changes: [forget, ({ kv }) => recordStoreId(kv, 'unregistered', 'new')], want: false },
+    store: 'new',
+    changes: [forget, ({ kv }) => recordStoreId(kv, 'unregistered', 'new')],
+    want: false,
   },
 ])('the store of $name: $want', async ({ store, changes, want }) => {
   const cluster = await MemoryCluster.open({ names: ['placed', 'idle'], placement: roundPlacement(['placed'], 1) });

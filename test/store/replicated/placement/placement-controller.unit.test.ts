@@ -41,7 +41,10 @@ async function afterChange({ placement, reports, nodes, replicationFactor = 3, s
     kv,
     clock: systemClock,
     state: () => ({
-      ...{ row, placement, holders: [], reports },
+      row,
+      placement,
+      holders: [],
+      reports,
       target: {
         nodes,
         replicationFactor,
@@ -109,9 +112,11 @@ it.each([
   { stale: ['b'], replicas: ['a', 'b', 'c'] },
 ])('removes a replica only while the others are current: $stale', async ({ stale, replicas }) => {
   const { partitions } = await afterChange({
-    ...{ placement: { bits: 0, partitions: [{ replicas: ['a', 'b', 'c'], joining: [], leaving: [] }] }, reports: [] },
+    placement: { bits: 0, partitions: [{ replicas: ['a', 'b', 'c'], joining: [], leaving: [] }] },
+    reports: [],
     nodes: ['a', 'b', 'c'].map((nodeId) => ({ nodeId, zone: '', weight: 1, use: 'open' })),
-    ...{ replicationFactor: 2, stale },
+    replicationFactor: 2,
+    stale,
   });
   expect(partitions[0]!.replicas).toEqual(replicas);
 });

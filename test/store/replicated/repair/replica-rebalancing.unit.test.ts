@@ -12,7 +12,11 @@ import { ManualClock } from '../../../support/manual-clock.js';
 
 const node = (nodeId: string): DataNode => ({ nodeId, zone: '', weight: 1, use: 'open' });
 const target = (...names: readonly string[]): PlacementTarget => ({
-  ...{ nodes: names.map(node), replicationFactor: 2, bits: 4, isStale: () => false, backfillsPerNodeMax: 2 },
+  nodes: names.map(node),
+  replicationFactor: 2,
+  bits: 4,
+  isStale: () => false,
+  backfillsPerNodeMax: 2,
 });
 
 it('reports progress until a new node has its share, and then removes the rate limit', async () => {
@@ -23,7 +27,9 @@ it('reports progress until a new node has its share, and then removes the rate l
   let wanted = target('a', 'b', 'c', 'd');
   let isHandingOff = true;
   const rebalancing = new ReplicaRebalancing({
-    ...{ kv, rows, clock },
+    kv,
+    rows,
+    clock,
     countMoves: () => countMoves(placement, wanted),
     isHandingOff: () => isHandingOff,
     blobsPerGroup: async () => 10,

@@ -24,7 +24,9 @@ function open() {
   let placement: Placement = { bits: 1, partitions: [mine, theirs] };
   const listeners = new Set<() => void>();
   const local = new LocalReplica({
-    ...{ store: new MemoryStore(), clock: systemClock, onDeleteLost: async () => {} },
+    store: new MemoryStore(),
+    clock: systemClock,
+    onDeleteLost: async () => {},
     map: {
       self: 'a',
       get placement() {
