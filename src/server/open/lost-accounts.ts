@@ -16,7 +16,7 @@ export function accountsLost({ data, meta }: Pick<ServerConfig, 'data' | 'meta'>
   return new CairnError('failed_precondition', message);
 }
 
-/** Fails before the server creates new metadata, which would be in the way of an operator who puts the old one back. */
+/** Fails before the server creates new metadata, which would be in the way when an operator puts the old one back. */
 export async function refuseMissingMetadata(config: ServerConfig): Promise<void> {
   const { data, meta, raft, requireAccounts } = config;
   const isOnlyCopy = meta === 'level' || (meta === 'raft' && raft.join.length === 0 && raft.initialMembers.length <= 1);

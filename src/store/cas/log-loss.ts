@@ -1,4 +1,4 @@
-// The file `log-lost`, which exists from the moment that the log is known to lack acknowledged records until an operator
+// The file `log-lost`, which exists from the time that the log is known to lack acknowledged records until an operator
 // accepts that. Meanwhile a missing record proves nothing, so the store removes no file and no segment by itself.
 //
 // Only the file's existence matters for safety. So a loss can be recorded on a full disk, and survives damage to the file.
@@ -61,7 +61,7 @@ export class LogLoss {
     return this.#pending;
   }
 
-  /** Takes effect at once, and is durable when it resolves. Does nothing while another loss is pending. */
+  /** Takes effect immediately, and is durable when it resolves. Does nothing while another loss is pending. */
   async record(loss: Loss): Promise<void> {
     if (this.#pending !== undefined) return;
     this.#pending = loss;
@@ -77,8 +77,8 @@ export class LogLoss {
     });
   }
 
-  /** Tells the operator that putting the segment back has worked. Other segments may still be missing. */
-  noteReturn(): void {
+  /** Reports that putting the segment back has worked. Other segments may still be missing. */
+  reportReturn(): void {
     this.#pending &&= { ...this.#pending, what: `${this.#pending.what}, but is back and intact` };
   }
 

@@ -103,7 +103,7 @@ export async function recover(deps: RecoveryDeps): Promise<Recovered> {
   const recovered = await replay(deps, await startOver(deps, isOfThisLog ? later(end, durableTo) : end));
   const found = recovered.log.segments().find(({ id }) => id === segment);
   const isShort = found === undefined || (segment === end.segment && found.bytes < end.offset);
-  if (!isShort && !recovered.damagedSegments.has(segment)) loss.noteReturn();
+  if (!isShort && !recovered.damagedSegments.has(segment)) loss.reportReturn();
   // No header records where the log ended before it was detached, so a torn tail there would later look like damage.
   const detached = recovered.log.segments().findLast(({ id }) => id < resumedAt(loss.pending!));
   if (detached !== undefined) recovered.damagedSegments.add(detached.id);

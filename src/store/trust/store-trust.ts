@@ -47,7 +47,7 @@ export interface StoreTrustDeps {
   readonly clusterId: string;
   readonly nodeId: string;
   readonly evidence: Evidence;
-  /** Whether the metadata is in a database that can be restored under several servers at once. */
+  /** Whether the metadata is in a database that can be restored under several servers. */
   readonly isExternal: boolean;
   readonly tables: Pick<CheckedTables, 'refuseDamaged'>;
 }

@@ -216,7 +216,7 @@ export class Scrubber {
     await this.#saveSometimes();
   }
 
-  /** A blob may have been marked while its file, or a chunk's, was away only for a moment. */
+  /** A blob may have been marked while its file, or a chunk's, was away only briefly. */
   async #recheckDamaged(range: number, rest: (bytes: number) => Promise<void>): Promise<void> {
     const { store } = this.deps;
     const [limit, end] = [limits.scrubListCountMax, hashBeforeRange(range + 1)];
