@@ -31,7 +31,10 @@ it.each([
       expect(await status()).toContain('--accept-loss');
       for (const digest of digests) expect(await runCairn(['get', digest], { server })).toMatchObject({ code: 0 });
       await runCairn(['gc', '--accept-loss'], { server });
-      if (count === 1) await runCairn(['cluster', 'accept-loss', '--yes'], { server });
+      if (count === 1) {
+        await runCairn(['cluster', 'accept-loss', '--yes'], { server });
+        await runCairn(['cluster', 'replicas', '1'], { server });
+      }
       await untilHealthy();
       await group.kill(name, 'SIGTERM');
       expect((await runCairn(['rebuild', '--data', join(directory, name)])).stdout).toContain(`${sizes.length} blobs`);

@@ -223,9 +223,15 @@ export const bucketActions: Actions<Bucket> = {
     if (stopped.length > 0) await operator.expectUnwell('the metadata is older than the bucket');
     await operator.attempt(['gc']);
     await rebuild(operator, ['forgotten_objects']);
-    await operator.until('the servers take writes again', async () =>
-      (await operator.problems()).every(({ code }) => code === 'metadata_distrusted'),
-    );
+    await operator.until('the servers take writes again', async () => {
+      const codes = (await operator.problems()).map(({ code }) => code);
+      // A deleted blob may reappear without its collected chunks. The ledger notices if this removes a live one.
+      const damage = codes.includes('damaged_blobs') ? (await operator.attempt(['scrub'])).stdout : '';
+      for (const digest of damage.match(/blake3:[0-9a-f]{64}/g) ?? []) {
+        await operator.attempt(['rm', '--force', digest]);
+      }
+      return codes.every((code) => code === 'metadata_distrusted');
+    });
     await trustMetadata(operator);
     await operator.untilHealthy();
     for (const server of servers) {
