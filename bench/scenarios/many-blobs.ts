@@ -14,7 +14,7 @@ import { connect } from '../../src/client/client.js';
 import { encodeDigests } from '../../src/client/transport/message.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { nodeFileSystem } from '../../src/lib/log/node-file-system.js';
-import { tablePath } from '../../src/store/cas/recovery.js';
+import { tablePath } from '../../src/store/cas/load-known.js';
 import { BlobTable } from '../../src/store/cas/rows/blob-table.js';
 import {
   encodeRow,

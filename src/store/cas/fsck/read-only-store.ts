@@ -8,7 +8,7 @@ import { CairnError } from '../../../base/errors.js';
 import { checkLog } from '../../../lib/log/check-log.js';
 import { SegmentFiles } from '../../../lib/log/segment-files.js';
 import { isEmptyBlob, openBlob } from '../files/open-blob.js';
-import { tablePath } from '../recovery.js';
+import { tablePath } from '../load-known.js';
 import { BlobTable } from '../rows/blob-table.js';
 import { loadTable } from '../rows/table-file.js';
 import { isHidden, unlessKeyRecord } from '../rows/table-slot.js';
