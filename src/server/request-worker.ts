@@ -16,11 +16,12 @@ import { Leases } from '../store/gc/leases.js';
 import { localChunksFirst } from '../store/replicated/read/local-chunks-first.js';
 import { openWorkerStore } from './backend/open-worker-store.js';
 import type { WorkerReplication } from './backend/worker-replication.js';
+import { openTracing, tracedListeners } from './compose/observers.js';
 import { composeWorker, type WorkerConfig } from './compose/worker.js';
+import { engineOf } from './config/config.js';
 import { createLogger } from './config/logger.js';
 import { type OpenedTls, openTls } from './config/tls.js';
 import { drainListeners } from './drain.js';
-import { openTracing, tracedListeners } from './open/open-tracing.js';
 import { Channel, toPlainError } from './threads/channel.js';
 import { Forwarder } from './threads/forwarder.js';
 import { kvProxy } from './threads/kv-proxy.js';
@@ -58,7 +59,7 @@ async function run(start: WorkerStart): Promise<void> {
   const channel: WorkerChannel = new Channel(parentPort);
   const store = storeOver(channel);
   const disk = store instanceof SharedStore ? store : undefined;
-  const replica = config.meta === 'level' ? undefined : disk;
+  const replica = engineOf(config).isShared ? disk : undefined;
   const cluster = () => {
     if (replication !== undefined) return replication.blobs;
     throw new CairnError('unavailable', 'this node cannot reach the other nodes yet');

@@ -234,6 +234,6 @@ export class RequestWorkers {
   }
 }
 
-function workerConfig({ store: _store, bucket: _bucket, ...config }: ServerConfig): WorkerConfig {
+function workerConfig({ bucket: _bucket, ...config }: ServerConfig): WorkerConfig {
   return config;
 }

@@ -12,15 +12,15 @@ import { isLoopback } from '../base/loopback.js';
 import { commandName } from '../base/node/command-name.js';
 import { listenFailure } from '../base/node/listen-failure.js';
 import { systemRandom } from '../base/random.js';
-import { refuseGateways } from './compose/gateways.js';
+import { type OpenStorage, openStorage } from './backend/open-storage.js';
 import { type Composition, compose } from './compose/main-thread.js';
+import { openTracing, type Tracing, tracedListeners } from './compose/observers.js';
 import type { ListenAddress, Protocol, ServerConfig } from './config/config.js';
 import { createLogger, listenerLogFields } from './config/logger.js';
 import { isUnreachableByPeers, nodeUrl } from './config/node-url.js';
 import { type OpenedTls, openTls } from './config/tls.js';
 import { drainListeners } from './drain.js';
 import { StartupListeners } from './health/startup-listeners.js';
-import { openTracing, type Tracing, tracedListeners } from './open/open-tracing.js';
 import { RequestWorkers } from './request-workers.js';
 import { type ForwardingSockets, openForwardingSockets } from './threads/forwarding-sockets.js';
 
@@ -54,9 +54,8 @@ interface Started {
  * Resolves when every address is being served. Throws `failed_precondition` for a non-loopback address without accounts
  * or `insecure`, `unavailable` if an address cannot be bound, and any error from opening the store.
  */
-export async function startServer(config: ServerConfig): Promise<RunningServer> {
+export async function startServer(config: ServerConfig, open: OpenStorage = openStorage): Promise<RunningServer> {
   refuseExposedPeers(config);
-  refuseGateways(config);
   const clock = systemClock;
   const logger = createLogger(config.logLevel);
   const listeners: ProtocolListener[] = [];
@@ -69,6 +68,7 @@ export async function startServer(config: ServerConfig): Promise<RunningServer> 
   starting.openLater();
   const composition = await compose({
     config,
+    openStorage: open,
     logger,
     clock,
     random: systemRandom,

@@ -7,6 +7,7 @@ import { mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { historyFile } from '../../src/api/metrics/history-file.js';
 import { hashHex, parseHash } from '../../src/base/digest.js';
 import { errorCode } from '../../src/base/errors.js';
 import { systemRandom } from '../../src/base/random.js';
@@ -19,20 +20,18 @@ import { checkLevelFiles } from '../../src/lib/leveldb/level-files.js';
 import { nodeFileSystem as fs } from '../../src/lib/log/node-file-system.js';
 import { checkOutboards } from '../../src/server/offline/fsck/check-outboards.js';
 import { fsck } from '../../src/server/offline/fsck/fsck.js';
-import { historyFile } from '../../src/server/open/history-file.js';
-import { readLeases, saveLeases } from '../../src/server/open/leases-file.js';
 import { type CheckedBlobs, checkBlobs } from '../../src/store/cas/fsck/check-blobs.js';
 import { readLogProgress } from '../../src/store/cas/log-progress.js';
 import { loadTable } from '../../src/store/cas/rows/table-file.js';
 import { emptyScrubRecord, scrubFile } from '../../src/store/cas/scrub-record.js';
 import { readStoreId } from '../../src/store/cas/store-file.js';
 import { shareLeases } from '../../src/store/gc/leases.js';
+import { readLeases, saveLeases } from '../../src/store/gc/leases-file.js';
 import { knownMetadataFile } from '../../src/store/trust/known-metadata.js';
 import { readReachedRevision } from '../../src/store/trust/metadata-progress.js';
 import { serveDirectory } from '../support/full-store.js';
 import { itRandom } from '../support/it-random.js';
-import type { SeededRandom } from '../support/random.js';
-import { seededRandom } from '../support/random.js';
+import { type SeededRandom, seededRandom } from '../support/random.js';
 import { uploadTree } from '../support/upload-tree.js';
 
 /** Files whose content does not matter. */

@@ -13,6 +13,7 @@ import { json, text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { unrestrictedPrincipal } from '../../src/api/auth/principal.js';
+import { AllUploads } from '../../src/api/gateway/remote-execution/open-uploads.js';
 import { systemClock } from '../../src/base/clock.js';
 import { formatHash, hashHex } from '../../src/base/digest.js';
 import { limits } from '../../src/base/limits.js';
@@ -364,6 +365,8 @@ describe('connections', () => {
   });
 });
 
+const noKeys = () => Promise.reject(new Error('there are no keys'));
+
 /** The dependencies of one worker, over its own store. */
 async function withDeps(body: (deps: Omit<RequestWorkersDeps, 'onFailure'>) => Promise<void>): Promise<void> {
   await withDirectory(async (data) => {
@@ -384,7 +387,11 @@ async function withDeps(body: (deps: Omit<RequestWorkersDeps, 'onFailure'>) => P
           authorizer: openAuthorizer,
           admit: () => unrestrictedPrincipal,
           verifyNode: () => Promise.reject(new Error('there are no other nodes')),
-          gateways: undefined,
+          gateways: {
+            putValue: noKeys,
+            uploads: new AllUploads(),
+            lfsAccess: { readersOf: noKeys, addUploader: noKeys, mayBeRecorded: () => false },
+          },
           cluster: undefined,
           unrecord: undefined,
         },

@@ -6,8 +6,8 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
 import { errorCode } from '../../src/base/errors.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { type ListenAddress, serverConfig } from '../../src/server/config/config.js';
-import { type RunningServer, startServer } from '../../src/server/server.js';
+import type { ListenAddress } from '../../src/server/config/config.js';
+import type { RunningServer } from '../../src/server/server.js';
 import { ask } from '../support/http-client.js';
 import { seededRandom } from '../support/random.js';
 import { serve, WatchedStore } from '../support/served.js';
@@ -34,7 +34,7 @@ const loopback = (protocol: ListenAddress['protocol'] = 'all', host = '127.0.0.1
 });
 
 async function start(listen: readonly ListenAddress[], settings = {}): Promise<string[]> {
-  running = await startServer(serverConfig({ listen, store, logLevel: 'silent', drainMilliseconds: 0, ...settings }));
+  running = (await serve(store, { listen, ...settings })).server;
   return running.listeners.map(({ url }) => url);
 }
 

@@ -8,8 +8,8 @@ import { systemRandom } from '../../src/base/random.js';
 import type { KvStore } from '../../src/meta/kv.js';
 import { KvState } from '../../src/meta/kv-state.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
-import { MemoryRowDb } from '../../src/meta/memory-row-db.js';
 import { cheapCost } from './cheap-passwords.js';
+import { MemoryRowDb } from './memory-row-db.js';
 
 export const password = 'correct horse';
 

@@ -10,7 +10,6 @@ import { limits } from '../../src/base/limits.js';
 import { systemRandom } from '../../src/base/random.js';
 import { nodeFileSystem } from '../../src/lib/log/node-file-system.js';
 import type { KvStore } from '../../src/meta/kv.js';
-import { MemoryRowDb } from '../../src/meta/memory-row-db.js';
 import type { RowChange } from '../../src/meta/row-db.js';
 import type { BucketStore } from '../../src/store/bucket/bucket-store.js';
 import { encodeLogObject, type LogItem } from '../../src/store/bucket/format/log-object.js';
@@ -19,6 +18,7 @@ import { type BucketStoreOptions, openBucketStore } from '../../src/store/bucket
 import { plantObject } from './fill-bucket.js';
 import { MemoryIndex } from './memory-index.js';
 import { MemoryObjectStore } from './memory-object-store.js';
+import { MemoryRowDb } from './memory-row-db.js';
 import { openMemoryKv } from './retained.js';
 import { TurnClock } from './turn-clock.js';
 

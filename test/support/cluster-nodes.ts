@@ -10,8 +10,8 @@ import { FollowedRows } from '../../src/meta/followed-rows.js';
 import type { KvStore } from '../../src/meta/kv.js';
 import { KvState } from '../../src/meta/kv-state.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
-import { MemoryRowDb } from '../../src/meta/memory-row-db.js';
 import { ManualClock } from './manual-clock.js';
+import { MemoryRowDb } from './memory-row-db.js';
 import { seededRandom } from './random.js';
 
 export class SimulatedNode {

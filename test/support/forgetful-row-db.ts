@@ -1,8 +1,8 @@
 // A `RowDb` that simulates crashes: acknowledged writes survive, and the interrupted write may or may not.
 
 import { CairnError } from '../../src/base/errors.js';
-import { MemoryRowDb } from '../../src/meta/memory-row-db.js';
 import type { RowChange } from '../../src/meta/row-db.js';
+import { MemoryRowDb } from './memory-row-db.js';
 import type { SeededRandom } from './random.js';
 
 export class ForgetfulRowDb extends MemoryRowDb {

@@ -10,7 +10,6 @@ import { limits } from '../../src/base/limits.js';
 import { prefixRange, textKey } from '../../src/meta/keys.js';
 import { KvState } from '../../src/meta/kv-state.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
-import { MemoryRowDb } from '../../src/meta/memory-row-db.js';
 import { NodeStores } from '../../src/store/replicated/peers/node-stores.js';
 import type { ClusterMap } from '../../src/store/replicated/placement/cluster-map.js';
 import type { Placement } from '../../src/store/replicated/placement/placement.js';
@@ -19,6 +18,7 @@ import { Tombstones } from '../../src/store/replicated/quorum/tombstones.js';
 import type { MoveDeps } from '../../src/store/replicated/repair/backfill.js';
 import { LocalReplica } from '../../src/store/replicated/replica/local-replica.js';
 import { ReplicatedStore } from '../../src/store/replicated/replicated-store.js';
+import { MemoryRowDb } from './memory-row-db.js';
 import { MemoryStore } from './memory-store.js';
 import { seededRandom } from './random.js';
 

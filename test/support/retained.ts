@@ -12,7 +12,6 @@ import { textKey } from '../../src/meta/keys.js';
 import type { KvStore } from '../../src/meta/kv.js';
 import { KvState } from '../../src/meta/kv-state.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
-import { MemoryRowDb } from '../../src/meta/memory-row-db.js';
 import type { RowDb } from '../../src/meta/row-db.js';
 import { NumberedFiles } from '../../src/names/block/numbered-files.js';
 import { FileService } from '../../src/names/file/file-service.js';
@@ -22,16 +21,17 @@ import { LiveStreams, type LiveStreamsDeps } from '../../src/names/stream/live-s
 import { streamKeys } from '../../src/names/stream/stream-rows.js';
 import { TreeNames } from '../../src/names/tree/tree-names.js';
 import { dataKinds } from '../../src/server/data-kinds.js';
-import { MarksFile } from '../../src/server/open/marks-file.js';
-import { MemoryStaging } from '../../src/store/cas/memory-staging.js';
 import { Collector, type CollectorDeps } from '../../src/store/gc/collector.js';
 import { Holds, type SharedHolds, shareHolds } from '../../src/store/gc/holds.js';
 import { LeasingStore } from '../../src/store/gc/leasing-store.js';
+import { MarksFile } from '../../src/store/gc/marks-file.js';
 import { Reachability } from '../../src/store/gc/reachability.js';
 import { RetainingStore, type RetainingStoreDeps } from '../../src/store/gc/retaining-store.js';
 import { UsageMeter } from '../../src/store/gc/usage.js';
 import type { KnownMetadata, KnownMetadataStorage } from '../../src/store/trust/known-metadata.js';
 import { StoreTrust } from '../../src/store/trust/store-trust.js';
+import { MemoryRowDb } from './memory-row-db.js';
+import { MemoryStaging } from './memory-staging.js';
 import { MemoryStore } from './memory-store.js';
 
 /** Chunks are small, so that small files have many. */

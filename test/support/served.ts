@@ -1,10 +1,14 @@
 // A loopback server over an in-memory store that counts open handles, for protocol tests.
 
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import type { BlobHandle, BlobSource, BlobStore, WriteOptions, WriteResult } from '../../src/base/blob-store.js';
 import type { BlobHash } from '../../src/base/digest.js';
 import type { ByteRange } from '../../src/base/range.js';
 import { type ServerConfig, serverConfig } from '../../src/server/config/config.js';
 import { type RunningServer, startServer } from '../../src/server/server.js';
+import { memoryStorage } from './memory-storage.js';
 import { MemoryStore } from './memory-store.js';
 
 /** Counts open handles. Tests can delay reads, or make them fail. */
@@ -55,9 +59,22 @@ export interface Served {
 /** Starts a silent server over the store, or over its data directory, on a free port of 127.0.0.1. */
 export async function serve(store: BlobStore | undefined, settings: Partial<ServerConfig> = {}): Promise<Served> {
   const listen = [{ protocol: 'all' as const, host: '127.0.0.1', port: 0 }];
-  const server = await startServer(
-    serverConfig({ listen, logLevel: 'silent', drainMilliseconds: 0, store, ...settings }),
-  );
+  const config = serverConfig({ listen, logLevel: 'silent', drainMilliseconds: 0, ...settings });
+  const server = await (store === undefined ? startServer(config) : startOver(store, config));
   const url = server.listeners[0]!.url;
   return { server, url, port: Number(new URL(url).port) };
+}
+
+/** The server's own files, such as unfinished uploads, are in a temporary directory until it is closed. */
+async function startOver(store: BlobStore, config: ServerConfig): Promise<RunningServer> {
+  const data = await mkdtemp(join(tmpdir(), 'cairn-served-'));
+  const remove = () => rm(data, { recursive: true, force: true });
+  try {
+    const server = await startServer({ ...config, data }, memoryStorage(store));
+    let closing: Promise<void> | undefined;
+    return { ...server, close: () => (closing ??= server.close().finally(remove)) };
+  } catch (error) {
+    await remove();
+    throw error;
+  }
 }

@@ -13,7 +13,6 @@ import { absent, prefixRange, textKey } from '../../src/meta/keys.js';
 import type { KvStore } from '../../src/meta/kv.js';
 import { KvState } from '../../src/meta/kv-state.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
-import { MemoryRowDb } from '../../src/meta/memory-row-db.js';
 import { pinRoots } from '../../src/names/pin/pin-roots.js';
 import { Pins } from '../../src/names/pin/pins.js';
 import { claimRoots } from '../../src/savings/claim-rows.js';
@@ -36,6 +35,7 @@ import type { DeleteParticipant } from '../../src/store/replicated/replica/delet
 import { LocalReplica } from '../../src/store/replicated/replica/local-replica.js';
 import { ReplicatedStore } from '../../src/store/replicated/replicated-store.js';
 import { readEach } from './memory-cluster.js';
+import { MemoryRowDb } from './memory-row-db.js';
 import { MemoryStore } from './memory-store.js';
 import { randomSplit, type SeededRandom } from './random.js';
 import { trusted } from './trusted.js';

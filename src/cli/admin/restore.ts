@@ -108,7 +108,7 @@ async function intoDirectory(data: string, work: (to: RestoreTarget) => Promise<
   const { openStopped, trustMetadata } = await loadServer(
     () => import('../../server/offline/backup/open-repository.js'),
   );
-  const { beginRestore, finishRestore } = await import('../../server/open/unfinished-restore.js');
+  const { beginRestore, finishRestore } = await import('../../backup/unfinished-restore.js');
   const { close, ...stores } = await openStopped(data);
   try {
     await work({ ...stores, isRunning: false, onBegin: () => beginRestore(data) });

@@ -359,10 +359,10 @@ function readFlags(flags: ServeFlags): ServerConfig {
   });
 }
 
-/** Selects the flags that are named after a setting. `--store` is a URL, unlike the setting of that name. */
+/** Selects the flags that are named after a setting. */
 function settingsAmong(flags: ServeFlags): Partial<ServerConfig> {
   const defaults = serverConfig();
-  return Object.fromEntries(Object.entries(flags).filter(([name]) => name in defaults && name !== 'store'));
+  return Object.fromEntries(Object.entries(flags).filter(([name]) => name in defaults));
 }
 
 function raftConfig(flags: RaftFlags): RaftConfig {

@@ -3,20 +3,19 @@
 // reports a false one.
 
 import { closeSync, constants, fdatasyncSync, openSync, readFileSync, writeSync } from 'node:fs';
-import { crc32Text } from '../../base/node/crc32.js';
+import { checksumCodec } from './small-file.js';
+
+const codec = checksumCodec({ separator: ' ', end: '\n' });
 
 /** Lines have a fixed length, and sort as their numbers do. */
 function encode(numbers: readonly number[]): string {
-  const digits = numbers.map((number) => String(number).padStart(16, '0')).join(' ');
-  return `${digits} ${crc32Text(Buffer.from(digits))}\n`;
+  return codec.encode(numbers.map((number) => String(number).padStart(16, '0')).join(' '));
 }
 
 /** Empty if the file is missing or torn. */
 export function readProgress(path: string): number[] {
   try {
-    const text = readFileSync(path, 'latin1');
-    const numbers = text.split(' ').slice(0, -1).map(Number);
-    return text === encode(numbers) ? numbers : [];
+    return codec.decode(readFileSync(path))?.split(' ').map(Number) ?? [];
   } catch {
     return [];
   }

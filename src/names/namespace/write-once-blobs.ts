@@ -15,7 +15,7 @@ export interface WriteOnceBlobsDeps {
   readonly kv: Pick<KvStore, 'range'>;
   readonly kinds: readonly RootKind[];
   /** Undefined for a store without key records. */
-  readonly keys: Pick<Namespaces, 'find' | 'blobsOf'> | undefined;
+  readonly keys: Pick<Namespaces, 'find' | 'blobsOf'>;
   /** Yields each blob that is stored as chunks, with the referrer of those. */
   chunked(): AsyncIterable<{ readonly blob: BlobHash; readonly chunks: Referrer }>;
   isWriteOnce(name: string): boolean;
@@ -29,9 +29,9 @@ export async function refuseWriteOnce(
 ): Promise<void> {
   const { keys, isWriteOnce } = deps;
   const needed = new HashSet();
-  for (const key of (await keys?.find((name) => isWriteOnce(nameOfKey(name)))) ?? []) {
+  for (const key of await keys.find((name) => isWriteOnce(nameOfKey(name)))) {
     // The outputs of an action result need no force, but without one the key misses, and takes another value.
-    const [value, ...outputs] = await keys!.blobsOf(key);
+    const [value, ...outputs] = await keys.blobsOf(key);
     for (const { hash } of outputs) needed.add(hash);
     if (force) needed.add(value!.hash);
   }

@@ -6,6 +6,7 @@ import type { MetricsDeps } from '../../api/metrics/metrics.js';
 import type { BackgroundTime } from '../../base/async/background-time.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
+import type { History } from '../../base/history.js';
 import type { KeyRecordStore, ListableKeyRecords, ListedKeyRecord } from '../../base/key-record-store.js';
 import type { LfsAccess } from '../../base/lfs-access.js';
 import { ReferencedBlobs } from '../../names/cache-key/referenced-blobs.js';
@@ -28,21 +29,28 @@ export interface Backend {
   readonly blobs: BlobStore;
   /** The blobs as this node stores them. Other nodes call this store, and the node reports its usage. */
   readonly nodeStore: BlobStore;
-  /** Undefined for an injected store, which has none. */
-  readonly keyRecords: BackendKeyRecords | undefined;
+  readonly keyRecords: BackendKeyRecords;
   /** Only a tier has it, since its own metadata is empty. */
   readonly upstreamLfsAccess?: LfsAccess;
   /** The store on this machine's disk. Undefined if the blobs are stored elsewhere. */
   readonly disk: LocalStore | undefined;
+  /** The same store, if it is the only one for all blobs and key records, and so sees every change in order. */
+  readonly soleStore: LocalStore | undefined;
+  /** Whether this node has only copies, which it can fetch again from another server. */
+  readonly hasOnlyCopies: boolean;
+  /** Whether all blobs can be read without a request to an object store or an upstream server. */
+  readonly hasCheapReads: boolean;
   /** Undefined if the backend does not support workers. */
   readonly shareable: ShareableStore | undefined;
   /** Undefined unless the blobs can have replicas on other nodes. */
   readonly replication: Replication | undefined;
   readonly gc: BackendGc;
-  /** Undefined for a tier, and for an injected store, which keeps its blobs as it likes. */
+  /** Undefined for a tier. */
   readonly savings: SavingsBackend | undefined;
   readonly healthChecks: readonly HealthCheck[];
   readonly metrics: Pick<NonNullable<MetricsDeps['once']>, 'difference' | 'cacheReads' | 'freeBytes' | 'upstream'>;
+  /** The name that the web UI displays. */
+  label(): History['backend'];
   /** Whether other servers serve the same blobs. It turns true when a single node becomes a cluster. */
   hasPeers(): boolean;
   /** While this is true, `usage` would wait, or count only some of the blobs. */
@@ -51,8 +59,7 @@ export interface Backend {
   freeBytes(): Promise<number>;
   /** Opens the outboards of `nodeStore`. */
   openOutboards(): Outboards;
-  /** Undefined if the blobs cannot be scrubbed. */
-  openScrubber(background: BackgroundTime): Promise<Scrubbing | undefined>;
+  openScrubber(background: BackgroundTime): Promise<Scrubbing>;
 }
 
 /** The key records of the whole deployment. */
@@ -62,8 +69,8 @@ export interface BackendKeyRecords extends KeyRecordStore {
   readonly referenced: Pick<ReferencedBlobs, 'find'>;
   /** Like `referenced`, but always on all nodes, as the collector requires. */
   readonly referencedAnywhere: Pick<ReferencedBlobs, 'find'>;
-  /** Removes the records of deleted blobs in the background. Undefined for a backend that keeps them. */
-  readonly cleaner: Pick<StaleKeyRecords, 'start' | 'close'> | undefined;
+  /** Removes the records of deleted blobs in the background. */
+  readonly cleaner: Pick<StaleKeyRecords, 'start' | 'close'>;
 }
 
 /** What garbage collection and eviction need from a backend. */
@@ -72,10 +79,8 @@ export interface BackendGc {
   twoPhaseDelete(): SharedBlobs | undefined;
   /** Lists the collectable blobs. */
   readonly listCandidates: BlobStore['list'];
-  /**
-   * What the evictor deletes from, if the server runs as a cache. Undefined only for a store passed to `startServer`.
-   */
-  readonly evictable: EvictableStore | undefined;
+  /** What the evictor deletes from, if the server runs as a cache. */
+  readonly evictable: EvictableStore;
   readonly evidence: Evidence;
 }
 
@@ -91,14 +96,14 @@ export interface BackendDeps extends Runtime {
 }
 
 /** Adapts a store that has all key records of the deployment. A node of a cluster has only some. */
-export function keyRecordsOf(records: ListableKeyRecords): BackendKeyRecords {
+export function keyRecordsOf(records: ListableKeyRecords, cleaner: BackendKeyRecords['cleaner']): BackendKeyRecords {
   const referenced = new ReferencedBlobs(records);
   return {
     ...forwardKeyRecords(() => records),
     list: async (after, limit) => (records.count > 0 ? records.list(after, limit) : []),
     referenced,
     referencedAnywhere: referenced,
-    cleaner: undefined,
+    cleaner,
   };
 }
 

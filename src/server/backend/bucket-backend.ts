@@ -7,12 +7,13 @@ import { dropStaleLocally } from '../../names/cache-key/stale-key-records.js';
 import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { BucketStore } from '../../store/bucket/bucket-store.js';
 import type { EvictableStore } from '../../store/gc/eviction-scan.js';
+import { engineOf } from '../config/config.js';
 import { diskSpaceCheck } from '../health/node-checks.js';
 import { bucketInventoryCheck, indexLoadCheck, sortedRunsCheck } from '../health/watched-bucket.js';
-import { bucketDirectory } from '../open/data-directory.js';
-import type { OpenedBucket } from '../open/open-bucket.js';
 import { type Backend, type BackendDeps, keyRecordsOf, type Scrubbing } from './backend.js';
+import { bucketDirectory } from './data-directory.js';
 import { keyRecordCleaner } from './local-backend.js';
+import type { OpenedBucket } from './open-bucket.js';
 import { sweptOutboards } from './outboards.js';
 
 export function bucketBackend(
@@ -29,10 +30,13 @@ export function bucketBackend(
     blobs: new BatchingStore(store),
     nodeStore: store,
     disk: undefined,
+    soleStore: undefined,
+    hasOnlyCopies: false,
+    hasCheapReads: false,
     replication: undefined,
     shareable: store,
     savings: bucketSavings(store),
-    keyRecords: { ...keyRecordsOf(store.keyRecords), cleaner },
+    keyRecords: keyRecordsOf(store.keyRecords, cleaner),
     gc: {
       twoPhaseDelete: () => store,
       listCandidates: (options) => store.list(options),
@@ -51,7 +55,8 @@ export function bucketBackend(
       freeBytes: async () => (await diskSpaceOf(config.data)).freeBytes,
     },
     isUsageUnknown: () => !store.hasWholeIndex,
-    hasPeers: () => config.meta !== 'level',
+    label: () => 'bucket',
+    hasPeers: () => engineOf(config).isShared,
     freeBytes: async () => limits.bucketCapacityBytes,
     openOutboards: () => sweptOutboards(store, bucketDirectory(config.data), random),
     openScrubber: async () => ({ scrubber: onDemandScrubber(store), damaged: store }),

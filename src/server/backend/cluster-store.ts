@@ -13,7 +13,7 @@ import { Tombstones } from '../../store/replicated/quorum/tombstones.js';
 import { ReadReportingStore } from '../../store/replicated/read-reporting-store.js';
 import { ReplicatedStore } from '../../store/replicated/replicated-store.js';
 import type { ServerConfig } from '../config/config.js';
-import type { NodeView } from '../open/follow-nodes.js';
+import type { NodeView } from './follow-nodes.js';
 
 export interface ClusterStoreDeps<Local extends BlobStore> {
   readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'cache'>;

@@ -1,8 +1,6 @@
 // The backend of a single server: the local store in its data directory.
 
-import { freemem } from 'node:os';
 import { BatchingStore } from '../../base/batching-store.js';
-import type { BlobStore } from '../../base/blob-store.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import {
@@ -12,7 +10,6 @@ import {
 } from '../../names/cache-key/stale-key-records.js';
 import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
-import { Outboards } from '../../store/cas/outboards/outboards.js';
 import { Scrubber } from '../../store/cas/scrub/scrubber.js';
 import { scrubFile } from '../../store/cas/scrub-record.js';
 import { knownMetadataFile } from '../../store/trust/known-metadata.js';
@@ -30,9 +27,12 @@ export function localBackend(deps: BackendDeps, store: LocalStore): Backend & { 
     blobs: new BatchingStore(store),
     nodeStore: store,
     disk: store,
+    soleStore: store,
+    hasOnlyCopies: false,
+    hasCheapReads: true,
     shareable: store,
     replication: undefined,
-    keyRecords: { ...keyRecordsOf(store.keyRecords), cleaner },
+    keyRecords: keyRecordsOf(store.keyRecords, cleaner),
     gc: {
       twoPhaseDelete: () => undefined,
       listCandidates: (options) => store.list(options),
@@ -49,6 +49,7 @@ export function localBackend(deps: BackendDeps, store: LocalStore): Backend & { 
     },
     healthChecks: [diskSpaceCheck(serving, config.data, store)],
     metrics: { freeBytes },
+    label: () => 'local',
     hasPeers: () => false,
     freeBytes,
     openOutboards: () => localOutboards(store, config.data, random),
@@ -80,32 +81,4 @@ export function keyRecordCleaner(
     mayScan,
     onFailed: (err) => logger.warn({ err }, 'removing the key records of deleted blobs failed'),
   });
-}
-
-/** The backend for a store that the caller of `startServer` injects, as tests do. Nothing in it outlives the process. */
-export function injectedBackend(store: BlobStore): Backend {
-  return {
-    blobs: new BatchingStore(store),
-    shareable: undefined,
-    nodeStore: store,
-    keyRecords: undefined,
-    disk: undefined,
-    replication: undefined,
-    savings: undefined,
-    gc: {
-      twoPhaseDelete: () => undefined,
-      listCandidates: (options) => store.list(options),
-      evictable: undefined,
-      evidence: {
-        knownMetadata: { read: async () => undefined, write: async () => {}, advance: async () => {} },
-        log: { loss: undefined, acceptLoss: async () => {} },
-      },
-    },
-    healthChecks: [],
-    metrics: {},
-    hasPeers: () => false,
-    freeBytes: async () => freemem(),
-    openOutboards: () => new Outboards(store),
-    openScrubber: async () => undefined,
-  };
 }

@@ -6,18 +6,19 @@ import type { Tracer } from '../../base/tracer.js';
 import type { RetainingStore } from '../../store/gc/retaining-store.js';
 import { type AccountsMark, accountsMarkFile } from '../../store/trust/accounts-mark.js';
 import type { Upstream } from '../../tier/upstream.js';
+import { engineOf } from '../config/config.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
-import { openBucket } from '../open/open-bucket.js';
-import type { Cache } from '../open/open-cache.js';
-import type { OpenedMetadata } from '../open/open-metadata.js';
-import { type OpenStoresDeps, openMetadataFor, openServedStores } from '../open/open-stores.js';
-import type { ThisNode } from '../open/this-node.js';
 import type { SharedNumbers } from '../threads/shared-numbers.js';
 import type { Backend, BackendDeps } from './backend.js';
 import { bucketBackend } from './bucket-backend.js';
-import { injectedBackend, localBackend } from './local-backend.js';
+import { localBackend } from './local-backend.js';
+import { openBucket } from './open-bucket.js';
+import type { Cache } from './open-cache.js';
+import type { OpenedMetadata } from './open-metadata.js';
+import { type OpenStoresDeps, openServedStores } from './open-stores.js';
 import { replicatedBackend } from './replicated-backend.js';
 import { openReplication } from './replication.js';
+import type { ThisNode } from './this-node.js';
 import { tierBackend } from './tier-backend.js';
 
 export interface StorageDeps extends BackendDeps, Pick<OpenStoresDeps, 'setReadOnly' | 'onWaiting'> {
@@ -41,29 +42,20 @@ export interface Storage {
   openBackend(nodeView: ThisNode): Promise<Backend>;
 }
 
+export type OpenStorage = (deps: StorageDeps) => Promise<Storage>;
+
 export async function openStorage(deps: StorageDeps): Promise<Storage> {
   const { config, cache, numbers, voter } = deps;
-  const { bucket, store: injected } = config;
+  const { bucket } = config;
   const findHeld = (blobs: readonly BlobHash[]) => voter.findHeld(blobs);
   if (bucket !== undefined) {
     const opened = await openBucket({ ...deps, bucket, findHeld, use: cache?.use });
     return { ...opened, hasLostRecords: false, openBackend: async () => bucketBackend(deps, opened) };
   }
-  if (injected !== undefined) {
-    const metadata = await openMetadataFor(injected, deps);
-    const accountsMark = { isSet: async () => false, set: async () => {}, clear: async () => {} };
-    return {
-      store: injected,
-      metadata,
-      accountsMark,
-      hasLostRecords: false,
-      openBackend: async () => injectedBackend(injected),
-    };
-  }
   const { store, metadata } = await openServedStores({ ...deps, quota: cache?.evictor });
   const openBackend = async (nodeView: ThisNode) => {
     if (deps.upstream !== undefined) return tierBackend(deps, store, deps.upstream);
-    if (config.meta === 'level') return localBackend(deps, store);
+    if (!engineOf(config).isShared) return localBackend(deps, store);
     const replication = await openReplication({
       ...deps,
       store,

@@ -1,13 +1,13 @@
 // Opens a worker's side of the store that the main thread shares with it.
 
-import type { Tracer } from '../../base/tracer.js';
+import { type Tracer, traced } from '../../base/tracer.js';
 import { nodeFileSystem as fs } from '../../lib/log/node-file-system.js';
 import type { SharedBucket } from '../../store/bucket/workers/bucket-calls.js';
+import type { WorkerBucketStoreDeps } from '../../store/bucket/workers/worker-bucket-store.js';
 import type { SharedDeps } from '../../store/cas/main-thread-store.js';
 import { SharedStore } from '../../store/cas/shared-store.js';
 import type { WorkerStore } from '../../store/cas/worker-store.js';
 import type { Runtime } from '../config/runtime.js';
-import { tracedBucketCalls } from '../open/traced-engines.js';
 import { bucketProxy } from '../threads/bucket-proxy.js';
 import { diskProxy, storeProxy } from '../threads/store-proxy.js';
 import type { WorkerChannel } from '../threads/worker-services.js';
@@ -39,5 +39,26 @@ export async function openWorkerStore(
   return (channel) => {
     const bucket = bucketProxy(channel.proxy('bucket'), channel.notifier('bucket'));
     return new WorkerBucketStore(tracedBucketCalls({ ...depsOver(channel), shared, bucket, cacheFile }, tracer));
+  };
+}
+
+/** A trace does not cross the thread channel, so a worker records how long it waits for the main thread. */
+function tracedBucketCalls(deps: WorkerBucketStoreDeps, tracer: Tracer | undefined): WorkerBucketStoreDeps {
+  if (tracer === undefined) return deps;
+  const { bucket, mainThread } = deps;
+  return {
+    ...deps,
+    bucket: {
+      ...bucket,
+      stat: traced(tracer, 'bucket lookup', bucket.stat),
+      open: traced(tracer, 'bucket read', bucket.open),
+      lend: traced(tracer, 'bucket read', bucket.lend),
+      readKeyRecords: traced(tracer, 'bucket read', bucket.readKeyRecords),
+    },
+    mainThread: {
+      ...mainThread,
+      commitMany: traced(tracer, 'bucket commit', mainThread.commitMany),
+      commitLarge: traced(tracer, 'bucket commit', mainThread.commitLarge),
+    },
   };
 }

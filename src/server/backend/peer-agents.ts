@@ -3,7 +3,7 @@
 import { CairnError } from '../../base/errors.js';
 import { transportOver } from '../../client/grpc/connect-transport.js';
 import { AgentClient } from '../../client/services/agent-client.js';
-import type { NodeView } from '../open/follow-nodes.js';
+import type { NodeView } from './follow-nodes.js';
 
 export interface PeerAgents {
   /** Throws `unavailable` for an unknown node. */

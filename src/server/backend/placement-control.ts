@@ -13,7 +13,7 @@ import type { PlacementTarget } from '../../store/replicated/placement/placement
 import type { ReplicaRebalancing } from '../../store/replicated/repair/replica-rebalancing.js';
 import type { ServerConfig } from '../config/config.js';
 import type { Runtime } from '../config/runtime.js';
-import type { NodeView } from '../open/follow-nodes.js';
+import type { NodeView } from './follow-nodes.js';
 
 export interface PlacementControlDeps extends Pick<Runtime, 'clock' | 'logger'> {
   readonly config: Pick<ServerConfig, 'raft'>;

@@ -5,7 +5,7 @@ import type { LocalStore } from '../../store/cas/local-store.js';
 import { holdsBlobs } from '../../store/replicated/placement/data-nodes.js';
 import type { FollowedMap } from '../../store/replicated/placement/followed-map.js';
 import type { ServerConfig } from '../config/config.js';
-import type { ThisNode } from '../open/this-node.js';
+import type { ThisNode } from './this-node.js';
 
 export interface PreexistingBlobsDeps {
   readonly config: Pick<ServerConfig, 'nodeId'>;

@@ -17,10 +17,10 @@ import type { LocalReplica } from '../../store/replicated/replica/local-replica.
 import type { ReplicatedStore } from '../../store/replicated/replicated-store.js';
 import type { ServerConfig } from '../config/config.js';
 import type { Runtime } from '../config/runtime.js';
-import type { ThisNode } from '../open/this-node.js';
 import type { ClusterKeyRecords } from './cluster-key-records.js';
 import type { ClusterStore } from './cluster-store.js';
 import type { PeerAgents } from './peer-agents.js';
+import type { ThisNode } from './this-node.js';
 
 export interface ReplicaMovesDeps extends Runtime, Pick<PeerAgents, 'onlineAgents'> {
   readonly config: Pick<ServerConfig, 'nodeId'>;

@@ -5,8 +5,8 @@ import type { BlobHash } from '../../base/digest.js';
 import { dropStaleLocally } from '../../names/cache-key/stale-key-records.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
 import { comparisonCheck } from '../health/node-checks.js';
-import type { NodeView } from '../open/follow-nodes.js';
 import { type Backend, type BackendDeps, forwardKeyRecords } from './backend.js';
+import type { NodeView } from './follow-nodes.js';
 import { keyRecordCleaner, localBackend } from './local-backend.js';
 import { replicatedSavings } from './replicated-savings.js';
 import type { Replication } from './replication.js';
@@ -27,10 +27,11 @@ export function replicatedBackend(
     ...base,
     blobs: replication.store,
     nodeStore: replication.local,
+    soleStore: undefined,
     replication,
     keyRecords: {
       ...forwardKeyRecords(() => (replication.isReplicated ? replicated : disk.keyRecords)),
-      list: (after, limit) => (replication.isReplicated ? partitions.list(after) : base.keyRecords!.list(after, limit)),
+      list: (after, limit) => (replication.isReplicated ? partitions.list(after) : base.keyRecords.list(after, limit)),
       // Without gateways an explicit delete should not wait for other nodes, or fail with them.
       referenced: deps.config.gateways.length > 0 ? anywhere : onDisk,
       referencedAnywhere: anywhere,
@@ -47,6 +48,7 @@ export function replicatedBackend(
     },
     savings: replicatedSavings(base.savings, disk, replication, nodeView),
     healthChecks: [comparisonCheck(replication), ...base.healthChecks],
+    label: () => (replication.isReplicated ? 'replicated' : 'local'),
     hasPeers: () => replication.isReplicated,
   };
 }

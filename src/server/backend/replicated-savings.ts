@@ -6,7 +6,7 @@ import type { LocalStore } from '../../store/cas/local-store.js';
 import { hasStoreDeparted } from '../../store/replicated/placement/lost-store.js';
 import { currentReplicasMin } from '../../store/replicated/quorum/replica-set.js';
 import { localChunksFirst } from '../../store/replicated/read/local-chunks-first.js';
-import type { NodeView } from '../open/follow-nodes.js';
+import type { NodeView } from './follow-nodes.js';
 import type { Replication } from './replication.js';
 
 export function replicatedSavings(

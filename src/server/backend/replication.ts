@@ -32,7 +32,6 @@ import type { ReplicatedStore } from '../../store/replicated/replicated-store.js
 import { UnreplicatedStore } from '../../store/replicated/unreplicated-store.js';
 import type { ServerConfig } from '../config/config.js';
 import type { Runtime } from '../config/runtime.js';
-import type { ThisNode } from '../open/this-node.js';
 import { type ClusterKeyRecords, clusterKeyRecordsOf } from './cluster-key-records.js';
 import { clusterStore } from './cluster-store.js';
 import { holdSharer } from './hold-sharer.js';
@@ -40,6 +39,7 @@ import { peerAgents } from './peer-agents.js';
 import { placementControl } from './placement-control.js';
 import { preexistingBlobs } from './preexisting-blobs.js';
 import { replicaMoves } from './replica-moves.js';
+import type { ThisNode } from './this-node.js';
 import { throttledRebalancing } from './throttled-rebalancing.js';
 
 export interface ReplicationDeps extends Runtime {

@@ -8,8 +8,8 @@ import { needsRepair } from '../../store/replicated/placement/placement-target.j
 import { RateLimiter } from '../../store/replicated/repair/rate-limiter.js';
 import { ReplicaRebalancing } from '../../store/replicated/repair/replica-rebalancing.js';
 import type { LocalReplica } from '../../store/replicated/replica/local-replica.js';
-import type { NodeView } from '../open/follow-nodes.js';
 import type { ClusterStore } from './cluster-store.js';
+import type { NodeView } from './follow-nodes.js';
 import { placementTargetOf } from './placement-control.js';
 
 export interface ThrottledRebalancingDeps {

@@ -30,10 +30,13 @@ export function tierBackend(deps: BackendDeps, store: LocalStore, upstream: Upst
     ...local,
     blobs,
     disk: undefined,
+    soleStore: undefined,
+    hasOnlyCopies: true,
+    hasCheapReads: false,
     shareable: undefined,
     savings: undefined,
     keyRecords: {
-      ...local.keyRecords!,
+      ...local.keyRecords,
       ...forwardKeyRecords(() => keyRecords),
       referenced,
       referencedAnywhere: referenced,
@@ -48,6 +51,7 @@ export function tierBackend(deps: BackendDeps, store: LocalStore, upstream: Upst
         mayWrite: upstream.contact.info.operations.includes('write'),
       }),
     },
+    label: () => 'tier',
     openOutboards: () => new Outboards(blobs),
   };
 }

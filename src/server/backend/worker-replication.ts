@@ -4,8 +4,8 @@ import type { BlobStore } from '../../base/blob-store.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { ReplicatedStore } from '../../store/replicated/replicated-store.js';
 import type { ServerConfig } from '../config/config.js';
-import { type FollowNodesDeps, followNodes } from '../open/follow-nodes.js';
 import { clusterStore } from './cluster-store.js';
+import { type FollowNodesDeps, followNodes } from './follow-nodes.js';
 
 export interface WorkerReplicationDeps
   extends Pick<FollowNodesDeps, 'logger' | 'tracer' | 'clock' | 'random' | 'token'> {

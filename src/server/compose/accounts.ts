@@ -4,8 +4,8 @@ import { type Accounts, openAccounts } from '../../api/auth/accounts.js';
 import { passwordCost } from '../../api/auth/password-hasher.js';
 import { limits } from '../../base/limits.js';
 import { type AccountsMark, areAccountsLost } from '../../store/trust/accounts-mark.js';
+import { accountsLost } from '../backend/open-stores.js';
 import type { Runtime } from '../config/runtime.js';
-import { accountsLost } from '../open/lost-accounts.js';
 import type { Foundation } from './foundation.js';
 
 type AccountsDeps = Runtime & Pick<Foundation, 'config' | 'kv' | 'numbers' | 'namespaces' | 'audit' | 'closers'>;

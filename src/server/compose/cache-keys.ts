@@ -11,11 +11,9 @@ import type { NamespacesUsage } from '../../names/cache-key/namespace-tally.js';
 import { Namespaces } from '../../names/cache-key/namespaces.js';
 import { Sha256Store } from '../../names/cache-key/sha256-store.js';
 import { Throttle } from '../../store/gc/throttle.js';
-import type { BackendKeyRecords } from '../backend/backend.js';
 import type { Foundation } from './foundation.js';
 
 export interface CacheKeysDeps extends Foundation, Pick<CacheKeys, 'keyWriter'> {
-  readonly keyRecords: BackendKeyRecords;
   readonly background: BackgroundTime;
   readonly metrics: Pick<Metrics, 'lookups'>;
   /** Whether this server does the work that one does for all. */
@@ -28,7 +26,8 @@ export interface CacheKeysComposition extends CacheKeys {
 }
 
 /** Scans the cache keys below the store stack, so that a scan leases nothing. */
-export function keyScanner({ config, clock, backend }: Foundation, keyRecords: BackendKeyRecords): Namespaces {
+export function keyScanner({ config, clock, backend }: Foundation): Namespaces {
+  const { keyRecords } = backend;
   const { store } = forReading({ store: backend.blobs }, 'none');
   const reading = {
     blobs: store,
@@ -39,8 +38,8 @@ export function keyScanner({ config, clock, backend }: Foundation, keyRecords: B
 }
 
 export function composeCacheKeys(deps: CacheKeysDeps): CacheKeysComposition {
-  const { config, logger, clock, keyRecords, keyWriter, refuseWrites, metrics, background, scansAll } = deps;
-  const namespaces = keyScanner(deps, keyRecords);
+  const { config, logger, clock, backend, keyWriter, refuseWrites, metrics, background, scansAll } = deps;
+  const namespaces = keyScanner(deps);
   const meter = new NamespaceMeter({
     namespaces,
     clock,
@@ -51,8 +50,8 @@ export function composeCacheKeys(deps: CacheKeysDeps): CacheKeysComposition {
     onFailed: (err) => logger.warn({ err }, 'measuring the namespaces failed'),
   });
   deps.closers.add(() => meter.close());
-  // On a bucket, each measurement pays for a request for every action result.
-  const measuresUnasked = config.gateways.length > 0 && config.bucket === undefined && config.upstream === undefined;
+  // Each measurement reads every action result.
+  const measuresUnasked = config.gateways.length > 0 && backend.hasCheapReads;
   return {
     namespaces,
     meter,

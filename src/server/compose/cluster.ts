@@ -2,8 +2,12 @@
 
 import type { ClusterDeps } from '../../api/rpc/services/cluster-service.js';
 import type { BlobStore } from '../../base/blob-store.js';
+import type { Clock } from '../../base/clock.js';
+import { limits } from '../../base/limits.js';
+import type { Random } from '../../base/random.js';
 import { transportOver } from '../../client/grpc/connect-transport.js';
 import { ClusterClient } from '../../client/services/cluster-client.js';
+import { StreamClient } from '../../client/services/stream-client.js';
 import { type ClusterHealthSource, type NodeRole, nodeRoles, type RecoveryTask } from '../../cluster/cluster.js';
 import { ensureClusterId } from '../../cluster/cluster-id.js';
 import { ClusterMember } from '../../cluster/cluster-member.js';
@@ -15,8 +19,9 @@ import { settingsIn } from '../../cluster/settings.js';
 import { type TaskReport, Tasks } from '../../cluster/tasks.js';
 import { placementKey } from '../../store/replicated/placement/placement.js';
 import { countStale } from '../../store/replicated/placement/stale-marks.js';
+import type { NodeView } from '../backend/follow-nodes.js';
 import type { Replication } from '../backend/replication.js';
-import type { ServerConfig } from '../config/config.js';
+import { engineOf, type ServerConfig } from '../config/config.js';
 import { membershipCheck } from '../health/metadata-checks.js';
 import type { Foundation } from './foundation.js';
 
@@ -52,7 +57,7 @@ export async function composeCluster(deps: ClusterComposeDeps): Promise<ClusterC
     clock,
     nodeId,
     stats,
-    isAlone: config.meta === 'level',
+    isAlone: !engineOf(config).isShared,
     callOf: (url) => coordinatorCalls(new ClusterClient(transportOver(peers.transportTo(url)))),
     onTrouble(err) {
       if (err === undefined) logger.info('this node has rejoined its cluster');
@@ -128,5 +133,29 @@ function coordinatorCalls(client: ClusterClient): CoordinatorCalls {
       const nodes = await client.nodes({ stewardTurn: BigInt(term) });
       return nodes.map(({ nodeId, status, heartbeat }) => ({ nodeId, isSuspect: status === 'suspect', heartbeat }));
     },
+  };
+}
+
+export interface RemoteReadersDeps {
+  readonly nodeView: Pick<NodeView, 'nodes' | 'peers'>;
+  readonly nodeId: string;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+/** Counts the readers of a live stream on the other nodes. A node that fails or times out counts as having none. */
+export function readersElsewhere({ nodeView, nodeId, clock, random }: RemoteReadersDeps) {
+  return async (key: string): Promise<number> => {
+    const others = nodeView.nodes.list().filter((node) => node.isOnline && node.nodeId !== nodeId);
+    if (others.length === 0) return 0;
+    const late = new AbortController();
+    const cancel = clock.after(limits.readersQueryMillisecondsMax, () => late.abort());
+    const counts = others.map(async ({ url }) => {
+      const streams = new StreamClient({ transport: transportOver(nodeView.peers.transportTo(url)), clock, random });
+      return (await streams.status(key, { signal: late.signal })).readers;
+    });
+    const results = await Promise.allSettled(counts);
+    cancel();
+    return results.reduce((sum, result) => sum + (result.status === 'fulfilled' ? result.value : 0), 0);
   };
 }

@@ -2,14 +2,14 @@
 
 import type { RecordAudit } from '../../api/audit/audit-entry.js';
 import type { ServingState } from '../../api/common/serving-state.js';
+import type { Closers } from '../../base/async/closers.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { Backend } from '../backend/backend.js';
+import type { NodeView } from '../backend/follow-nodes.js';
+import type { OpenedMetadata } from '../backend/open-metadata.js';
 import type { ServerConfig } from '../config/config.js';
 import type { Runtime } from '../config/runtime.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
-import type { Closers } from '../open/closers.js';
-import type { NodeView } from '../open/follow-nodes.js';
-import type { OpenedMetadata } from '../open/open-metadata.js';
 import type { SharedNumbers } from '../threads/shared-numbers.js';
 import type { Tier } from '../tier/open-tier.js';
 import type { NamespacesComposition } from './namespaces.js';

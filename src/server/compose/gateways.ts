@@ -1,5 +1,7 @@
-// Builds the gateways for build tools, and the SHA-256 index and cache keys that they use.
+// Builds the gateways for build tools, and the SHA-256 index and cache keys that they use. Tiers in front of this
+// server use the same keys.
 
+import type { Authorizer } from '../../api/auth/authorizer.js';
 import type { GatewayChunks, GatewayDeps, GatewayReading, GatewayRpcDeps } from '../../api/gateway/gateway-deps.js';
 import { enabledGateways } from '../../api/gateway/gateways.js';
 import { isHit } from '../../api/gateway/is-hit.js';
@@ -8,13 +10,14 @@ import { AllUploads, OpenUploads } from '../../api/gateway/remote-execution/open
 import type { Route } from '../../api/http/router.js';
 import type { RpcService } from '../../api/rpc/call/rpc-service.js';
 import type { FastPathMethod } from '../../api/rpc/fast-path/method.js';
+import type { TierServiceDeps } from '../../api/rpc/services/tier-service.js';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { NamedBlobs } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
-import { CairnError } from '../../base/errors.js';
-import type { KeyRecordStore } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
+import { uniqueName } from '../../base/random.js';
 import { WholeBlobs } from '../../base/whole-blobs.js';
+import { ensureClusterId } from '../../cluster/cluster-id.js';
 import { defaultChunking } from '../../format/chunk/chunking.js';
 import { CacheKeyWriter, type CacheKeyWriterDeps } from '../../names/cache-key/cache-key-writer.js';
 import { LfsFilter } from '../../names/cache-key/lfs-filter.js';
@@ -33,9 +36,8 @@ import type { Foundation } from './foundation.js';
 /** The capability of a node whose GC retains collectable blobs that cache keys reference. */
 export const keepsKeyValues = 'keeps-key-values';
 
-export interface GatewaysDeps extends Foundation, Pick<CacheKeyWriterDeps, 'isShared' | 'retention'> {
-  readonly keyRecords: KeyRecordStore;
-  readonly keyQuotas: KeyQuotas | undefined;
+export interface GatewaysDeps extends Foundation, Pick<CacheKeyWriterDeps, 'retention'> {
+  readonly keyQuotas: KeyQuotas;
   /** The full store stack, as clients use it. */
   readonly store: GatewayDeps['blobs'];
   readonly countLookup: GatewayDeps['countLookup'];
@@ -54,14 +56,6 @@ export interface Gateways {
   fastPathMethods(rpc: GatewayRpcDeps): FastPathMethod[];
 }
 
-/** Throws `failed_precondition` if gateways are enabled on a store without key records. */
-export function refuseGateways({ gateways, store }: ServerConfig): void {
-  if (gateways.length === 0) return;
-  if (store !== undefined) {
-    throw new CairnError('failed_precondition', 'gateways need key records, which a custom store does not provide');
-  }
-}
-
 /** The blobs as gateways use them, in any thread. */
 export function gatewayBlobs(deps: Sha256StoreDeps, wholeBlobs: WholeBlobs): Pick<GatewayReading, 'blobs' | 'sha256'> {
   return { blobs: packingStore(deps.store, wholeBlobs), sha256: packingStore(new Sha256Store(deps), wholeBlobs) };
@@ -74,20 +68,20 @@ export function openUploads({ cache, workers }: Pick<ServerConfig, 'cache' | 'wo
 }
 
 export function composeGateways(deps: GatewaysDeps): Gateways {
-  const { config, random, keyRecords, isShared, store, retention, clock, countLookup } = deps;
+  const { config, random, backend, store, retention, clock, countLookup } = deps;
+  const { keyRecords } = backend;
   const { nodes } = deps.nodeView;
   // A cache evicts values like any standalone blob, and 0.2.0 would collect blobs that only keys reference.
   const valuesAreCollectable = () =>
     config.cache === undefined && nodes.list().every(({ capabilities }) => capabilities.includes(keepsKeyValues));
   const wholeBlobs = new WholeBlobs(deps.budget);
-  const sharesLog = () => deps.backend.disk !== undefined && deps.backend.replication === undefined;
   const { rules } = deps.namespaces;
   const keyWriter: CacheKeyWriter = new CacheKeyWriter({
     keyRecords,
     store,
     retention,
-    isShared,
-    sharesLog,
+    isShared: () => backend.gc.twoPhaseDelete() !== undefined,
+    sharesLog: () => backend.soleStore !== undefined,
     refuseWrites: deps.refuseWrites,
     clock,
     valuesAreCollectable,
@@ -95,7 +89,7 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     rules: {
       isWriteOnce: (name) => rules.isWriteOnce(name),
       isHit: (cacheKey) => isHit(gatewayDeps, cacheKey),
-      onWritten: (cacheKey) => deps.keyQuotas?.onWritten(cacheKey),
+      onWritten: (cacheKey) => deps.keyQuotas.onWritten(cacheKey),
     },
   });
   const uploads = { own: openUploads(config, clock), all: new AllUploads() };
@@ -109,7 +103,7 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     onFailed: (err) => logger.warn({ err }, 'watching git-lfs objects failed'),
   });
   deps.closers.add(() => index.close());
-  const lfsAccess = deps.backend.upstreamLfsAccess ?? storedLfsAccess({ kv, index, filter, clock, random });
+  const lfsAccess = backend.upstreamLfsAccess ?? storedLfsAccess({ kv, index, filter, clock, random });
   const gatewayDeps: GatewayDeps = {
     ...gatewayBlobs({ store, keyRecords, durability: config.durability }, wholeBlobs),
     keyRecords,
@@ -120,7 +114,7 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     putValue: (name, value) => keyWriter.put(name, value),
     // A tier also passes on the blobs that it cannot copy.
     blobBytesMax:
-      deps.tier || config.cache === undefined
+      backend.hasOnlyCopies || config.cache === undefined
         ? limits.blobBytesMax
         : Math.min(limits.blobBytesMax, capacityOf(config.cache.bytesMax)),
     lfsObjects: new LfsObjects({ keyRecords, store, retention, kv, index, rules }),
@@ -161,8 +155,43 @@ function gatewayChunks(deps: GatewaysDeps, lfsAccess: GatewayDeps['lfsAccess']):
       return {
         lfsAccess,
         blobs: splicing,
-        sha256: new Sha256Store({ ...deps, store: splicing, durability: config.durability }),
+        sha256: new Sha256Store({
+          keyRecords: deps.backend.keyRecords,
+          store: splicing,
+          durability: config.durability,
+        }),
       };
     },
   };
+}
+
+/** Builds what TierService needs. A tier passes on what its own upstream has reported. */
+export async function composeTierCalls(
+  { config, kv, random, numbers, tier, namespaces }: Foundation,
+  { keys }: Gateways,
+  authorizer: Authorizer,
+): Promise<TierServiceDeps> {
+  const common = { ...keys, authorizer, gateways: config.gateways };
+  if (tier !== undefined) {
+    const describe = () => {
+      const { contact, writeFailure } = tier.upstream;
+      return { ...contact.info, tierIds: [tier.id, ...contact.tierIds], isCutOff: writeFailure !== undefined };
+    };
+    return { ...common, describe };
+  }
+  const fixed = {
+    tierIds: [],
+    isCutOff: false,
+    durability: config.durability,
+    clusterId: await ensureClusterId(kv, random),
+    leaseSeconds: Math.min(config.cache?.keepSeconds ?? 0, 2 ** 32 - 1),
+  };
+  // The generation starts from 0 in each process.
+  const run = uniqueName(random);
+  const describe = () => ({
+    ...fixed,
+    hasPublicNamespaces: namespaces.catalog.all.some(({ isPublic }) => isPublic),
+    credentialsVersion: `${run}/${Atomics.load(numbers.credentialGeneration, 0)}`,
+  });
+  return { ...common, describe };
 }

@@ -2,13 +2,12 @@
 // the memory budgets and one shutdown signal.
 
 import { setMaxListeners } from 'node:events';
-import { auditObserver } from '../../api/audit/audit-entry.js';
 import type { Accounts } from '../../api/auth/accounts.js';
 import { AnonymousRequests } from '../../api/auth/anonymous-requests.js';
 import { Links } from '../../api/auth/links.js';
 import { NodeAuthorizer } from '../../api/auth/node-tokens.js';
 import { SignIn } from '../../api/auth/sign-in.js';
-import { callIds, callLogger, observeAll, slowCallLogger } from '../../api/common/call-log.js';
+import { callIds } from '../../api/common/call-log.js';
 import type { RequestListener, RequestListeners } from '../../api/common/request-listener.js';
 import { historyRoute } from '../../api/http/history-route.js';
 import { type HttpHandler, httpHandler } from '../../api/http/http-handler.js';
@@ -41,11 +40,12 @@ import type { Scrubbing } from '../backend/backend.js';
 import type { ListenAddress } from '../config/config.js';
 import { originChecksFor } from '../config/origin-checks.js';
 import type { Sharing } from '../threads/worker-services.js';
+import { readersElsewhere } from './cluster.js';
 import type { Foundation } from './foundation.js';
 import type { Gateways } from './gateways.js';
 import type { NamesComposition } from './names.js';
 import { agentDepsOf, composeNodeCalls } from './node-calls.js';
-import { readersElsewhere } from './remote-readers.js';
+import { callObservers } from './observers.js';
 import type { RetentionComposition } from './retention.js';
 import { keptUntil } from './store-stack.js';
 
@@ -57,12 +57,12 @@ export interface HandlersDeps extends Foundation {
   /** Memory for streams. */
   readonly budget: ByteBudget;
   readonly accounts: Accounts;
-  readonly scrub: Scrubbing | undefined;
+  readonly scrub: Scrubbing;
   readonly retention: RetentionComposition;
   readonly retentionCalls: RetentionCalls;
   readonly files: NamesComposition;
-  readonly gateways: Gateways | undefined;
-  readonly keyQuotas: KeyQuotas | undefined;
+  readonly gateways: Gateways;
+  readonly keyQuotas: KeyQuotas;
   readonly tiers: ServiceDeps['tiers'];
 }
 
@@ -74,7 +74,7 @@ export interface Handlers extends Pick<Sharing, 'admit' | 'verifyNode'> {
 }
 
 export function composeHandlers(deps: HandlersDeps): Handlers {
-  const { config, logger, clock, random, tracer, serving, metrics, numbers, budget, backend, accounts, closers } = deps;
+  const { config, logger, clock, random, serving, metrics, numbers, budget, backend, accounts, closers } = deps;
   const { disk, replication } = backend;
   const { store } = deps.retention;
   const { cluster, files, treeNames, apiRoutes } = deps.files;
@@ -86,14 +86,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   const calls = {
     anonymous: new AnonymousRequests(),
     messageBudget: new ByteBudget(limits.messageBudgetBytes, numbers.messageBytes),
-    nextCallId: tracer?.callIds(callIds()) ?? callIds(),
-    onCall: observeAll([
-      metrics.observeCall,
-      callLogger(logger),
-      slowCallLogger(logger, config.slowCallMilliseconds),
-      ...(tracer === undefined ? [] : [tracer.callFinished]),
-      ...(deps.audit === undefined ? [] : [auditObserver(deps.audit)]),
-    ]),
+    ...callObservers(deps, callIds()),
   };
 
   const ownOutboards = backend.openOutboards();
@@ -120,7 +113,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
       ...apiRoutes,
       historyRoute(deps.readHistory),
       ...linkRoutes({ ...blobs, links, authorizer, files, treeNames, random }),
-      ...(deps.gateways?.routes ?? []),
+      ...deps.gateways.routes,
     ],
   });
   const lmof = lmofHandler({
@@ -133,11 +126,11 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     budget: new ByteBudget(limits.lmofHeldBytesMax),
   });
   const { catalog, rules: nameQuotas } = deps.namespaces;
-  const keyUsage = async () => deps.keyQuotas?.usage();
+  const keyUsage = async () => deps.keyQuotas.usage();
   const access = { catalog, nameQuotas, keyUsage, authorizer, links, store, files, treeNames };
   const rpcDeps: RpcDeps & ServiceDeps = { ...rpcDepsOf(deps), ...blobs, ...calls, access, shutdown: shutdown.signal };
-  const services = rpcServices(rpcDeps, deps.gateways?.services(rpcDeps));
-  const methods = [...ownMethods(rpcDeps), ...(deps.gateways?.fastPathMethods(rpcDeps) ?? [])];
+  const services = rpcServices(rpcDeps, deps.gateways.services(rpcDeps));
+  const methods = [...ownMethods(rpcDeps), ...deps.gateways.fastPathMethods(rpcDeps)];
   const fastPath = config.fastPath ? new FastPath(rpcDeps, methods) : undefined;
   const rpc = (fallback: RequestListener) => rpcHandler(rpcDeps, services, fallback, fastPath);
 
@@ -182,7 +175,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
 /** The dependencies that only RPCs use. */
 function rpcDepsOf(deps: HandlersDeps) {
   const { config, logger, clock, random, serving, tokens, budget, accounts, metadata } = deps;
-  const { disk, replication } = deps.backend;
+  const { disk, soleStore } = deps.backend;
   const { cluster, files, treeNames, numberedFiles, streams } = deps.files;
   const { retaining } = deps.retention;
   const { kv, members } = metadata;
@@ -223,6 +216,6 @@ function rpcDepsOf(deps: HandlersDeps) {
     cluster: cluster.service,
     events: { ...cluster.service, kv, clock, random, files, tasks: cluster.tasks },
     lookups: new TurnBudget(limits.lookupSliceCountMax),
-    completeTrees: disk && replication === undefined ? new CompleteTrees(() => disk.deletedCount) : undefined,
+    completeTrees: soleStore && new CompleteTrees(() => soleStore.deletedCount),
   };
 }

@@ -1,48 +1,53 @@
-// Registers the health checks for the components that this server has.
+// Registers the health checks for the components that this server has, and records the history of its metrics.
 
+import { durationBounds } from '../../api/metrics/counters.js';
+import { historyFile } from '../../api/metrics/history-file.js';
+import { HistoryRecorder } from '../../api/metrics/history-recorder.js';
+import type { Metrics } from '../../api/metrics/metrics.js';
+import { resultWithin } from '../../base/async/result-within.js';
+import type { BlobStore } from '../../base/blob-store.js';
 import type { ErrorCode } from '../../base/errors.js';
+import type { History } from '../../base/history.js';
+import { limits } from '../../base/limits.js';
 import { transportOver } from '../../client/grpc/connect-transport.js';
 import { ClusterClient } from '../../client/services/cluster-client.js';
-import { ensureClusterId } from '../../cluster/cluster-id.js';
+import { nodeFileSystem } from '../../lib/log/node-file-system.js';
+import { idleSecondsBounds } from '../../store/gc/eviction-counts.js';
 import type { Scrubbing } from '../backend/backend.js';
+import type { Cache } from '../backend/open-cache.js';
 import { ClusterHealth } from '../health/cluster-health.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
-import { diverged, etcdCheck, postgresCheck, quorumCheck } from '../health/metadata-checks.js';
+import { diverged } from '../health/metadata-checks.js';
 import { cacheCheck, diskFailure, earlyEvictionCheck, scrubCheck, serverCheck } from '../health/node-checks.js';
-import type { Cache } from '../open/open-cache.js';
 import type { Foundation } from './foundation.js';
 
 export interface HealthDeps extends Foundation {
   readonly cache: Cache | undefined;
-  readonly scrub: Scrubbing | undefined;
+  readonly scrub: Scrubbing;
   lastWorkerDeathAt(): number | undefined;
 }
 
 export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
   const { config, clock, monitor, backend, cache, scrub } = deps;
   const { replication } = backend;
-  const { kv, members, postgres } = deps.metadata;
+  const { members, healthChecks } = deps.metadata;
   const { rows, nodes, peers } = deps.nodeView;
   const isOnBucket = config.bucket !== undefined;
   const isReplicated = () => replication?.isReplicated === true && nodes.list().length > 1;
   monitor.add(serverCheck(deps));
   for (const check of backend.healthChecks) monitor.add(check);
   if (cache !== undefined) monitor.add(cacheCheck(cache.evictor));
-  // A tier fetches an evicted blob again.
-  if (cache !== undefined && deps.config.upstream === undefined) monitor.add(earlyEvictionCheck(cache.evictor));
-  if (scrub !== undefined)
-    monitor.add(
-      scrubCheck({
-        clock,
-        isInBucket: isOnBucket,
-        bucketIntervalSeconds: config.bucket?.scrubIntervalSeconds,
-        isReplicated,
-        state: () => scrub.scrubber.state,
-      }),
-    );
-  if (postgres !== undefined) monitor.add(postgresCheck(postgres, rows));
-  if (config.meta === 'raft' || config.meta === 'etcd') monitor.add(quorumCheck(config.meta, rows, deps.serving));
-  if (config.meta === 'etcd') monitor.add(etcdCheck(kv, rows, await ensureClusterId(kv, deps.random)));
+  if (cache !== undefined && !backend.hasOnlyCopies) monitor.add(earlyEvictionCheck(cache.evictor));
+  monitor.add(
+    scrubCheck({
+      clock,
+      isInBucket: isOnBucket,
+      bucketIntervalSeconds: config.bucket?.scrubIntervalSeconds,
+      isReplicated,
+      state: () => scrub.scrubber.state,
+    }),
+  );
+  for (const check of await healthChecks({ ...deps, rows })) monitor.add(check);
   return new ClusterHealth({
     nodeId: config.nodeId,
     monitor,
@@ -65,5 +70,37 @@ export function diskReporter(
     const report = reporters.get(source) ?? monitor.reporter('disk');
     reporters.set(source, report);
     report(reason === undefined ? [] : [reason === 'conflict' ? diverged(message) : diskFailure(reason)]);
+  };
+}
+
+/** Returns a function that reads the last minutes, which the web UI charts. */
+export async function composeHistory(
+  deps: Foundation,
+  metrics: Pick<Metrics, 'activity'>,
+): Promise<(minutes: number) => Promise<History>> {
+  const { config, clock, logger, backend, closers } = deps;
+  const usageOf = async (store: BlobStore) => {
+    if (backend.isUsageUnknown?.()) return undefined;
+    // The health checks report a store that fails.
+    return resultWithin(clock, limits.historyWaitMillisecondsMax, store.usage()).catch(() => undefined);
+  };
+  const recorder = await HistoryRecorder.open({
+    clock,
+    storage: historyFile(nodeFileSystem, config.data),
+    activity: () => metrics.activity(),
+    usage: () => usageOf(backend.nodeStore),
+    onFailed: (err) => logger.warn({ err }, 'the history of the metrics may be incomplete'),
+  });
+  closers.add(() => recorder.close());
+  return async (minutes) => {
+    const samples = await recorder.read(minutes);
+    return {
+      nodeId: config.nodeId,
+      backend: backend.label(),
+      usage: backend.replication?.isReplicated ? await usageOf(backend.blobs) : samples.at(-1)!.usage,
+      limitBytes: config.cache?.bytesMax,
+      bounds: { latency: durationBounds, evictedIdle: idleSecondsBounds },
+      samples,
+    };
   };
 }

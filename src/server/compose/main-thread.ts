@@ -8,36 +8,34 @@ import { connectionsIn, createMetrics, type Snapshot } from '../../api/metrics/m
 import { TransportTokens } from '../../api/rpc/call/transport-tokens.js';
 import { BackgroundTime } from '../../base/async/background-time.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
+import { type Closers, closingOnFailure } from '../../base/async/closers.js';
 import { limits } from '../../base/limits.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
-import { DeleteVoter, openStorage } from '../backend/open-storage.js';
+import { openCache } from '../backend/open-cache.js';
+import { DeleteVoter, type OpenStorage } from '../backend/open-storage.js';
+import { openThisNode } from '../backend/this-node.js';
 import { accessWarnings } from '../config/access-warnings.js';
 import type { ServerConfig } from '../config/config.js';
 import type { Runtime } from '../config/runtime.js';
 import { accessCheck } from '../health/access-check.js';
 import { HealthMonitor } from '../health/health-monitor.js';
-import { type Closers, closingOnFailure } from '../open/closers.js';
-import { openAuditLog } from '../open/open-audit-log.js';
-import { openCache } from '../open/open-cache.js';
-import { openThisNode } from '../open/this-node.js';
 import { newSharedNumbers } from '../threads/shared-numbers.js';
 import type { Sharing } from '../threads/worker-services.js';
 import { openTier } from '../tier/open-tier.js';
 import { composeAccounts } from './accounts.js';
 import { type CacheKeysComposition, composeCacheKeys, keyScanner } from './cache-keys.js';
-import { composeGateways, keepsKeyValues } from './gateways.js';
+import { composeGateways, composeTierCalls, keepsKeyValues } from './gateways.js';
 import { composeHandlers, type Handlers } from './handlers.js';
-import { composeHealth, diskReporter } from './health.js';
-import { composeHistory } from './history.js';
+import { composeHealth, composeHistory, diskReporter } from './health.js';
 import { composeNames } from './names.js';
 import { openNamespaces } from './namespaces.js';
-import { composeRetention } from './retention.js';
+import { openAuditLog } from './observers.js';
+import { composeRetention, composeTrust } from './retention.js';
 import { encodesBlobs } from './savings.js';
-import { composeTierCalls } from './tier-calls.js';
-import { composeTrust } from './trust.js';
 
 export interface ComposeDeps extends Runtime {
   readonly config: ServerConfig;
+  readonly openStorage: OpenStorage;
   /** Undefined if tracing is off. */
   readonly tracer: CallTracer | undefined;
   /** The number of open connections, on all listeners. */
@@ -83,7 +81,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
 
   // The blobs and the metadata.
   const voter = new DeleteVoter();
-  const storage = await openStorage({
+  const storage = await deps.openStorage({
     ...common,
     monitor,
     cache,
@@ -151,7 +149,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   // Scrubbing, health and metrics.
   const background = new BackgroundTime(clock);
   const scrub = await backend.openScrubber(background);
-  closers.add(() => scrub?.scrubber.close());
+  closers.add(() => scrub.scrubber.close());
   monitor.add(accessCheck(ownAccounts.issuers, auditLog));
   const health = await composeHealth({ ...base, cache, scrub, lastWorkerDeathAt });
   const tokens = new TransportTokens({ clock, random, nodeId: Buffer.from(random.bytes(2)).readUInt16BE() });
@@ -160,10 +158,10 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     once: {
       ...backend.metrics,
       usage: () => backend.nodeStore.usage(),
-      scrub: scrub && (() => scrub.scrubber.state),
+      scrub: () => scrub.scrubber.state,
       cache: cache?.evictor,
       isUsageUnknown: backend.isUsageUnknown,
-      namespaces: () => cacheKeys?.usage(),
+      namespaces: () => cacheKeys.usage(),
       health: () => health.localReport(),
       isReadOnly: () => serving.reason !== undefined,
       ignoredTokens: () => tokens.ignoredCount,
@@ -173,9 +171,8 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   });
 
   // The store stack.
-  const { keyRecords } = backend;
-  const keyQuotas = keyRecords && namespaces.openKeyQuotas({ keys: keyScanner(base, keyRecords), refuseWrites });
-  closers.add(() => keyQuotas?.close());
+  const keyQuotas = namespaces.openKeyQuotas({ keys: keyScanner(base), refuseWrites });
+  closers.add(() => keyQuotas.close());
   const trust = await composeTrust(base);
   const retention = await composeRetention({ ...base, trust, metrics, background, cache, keyQuotas });
   const { store, retaining } = retention;
@@ -200,25 +197,25 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const collectorCalls = retention.startCollector(scansAll);
 
   // The protocol handlers.
-  const gateways =
-    keyRecords &&
-    composeGateways({
-      ...base,
-      keyRecords,
-      keyQuotas,
-      store,
-      budget,
-      retention: retaining,
-      savings: retention.savings,
-      isShared: () => backend.gc.twoPhaseDelete() !== undefined,
-      countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
-    });
-  const cacheKeys: CacheKeysComposition | undefined =
-    keyRecords &&
-    composeCacheKeys({ ...base, keyRecords, keyWriter: gateways!.keys.keyWriter, background, metrics, scansAll });
+  const gateways = composeGateways({
+    ...base,
+    keyQuotas,
+    store,
+    budget,
+    retention: retaining,
+    savings: retention.savings,
+    countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
+  });
+  const cacheKeys: CacheKeysComposition = composeCacheKeys({
+    ...base,
+    keyWriter: gateways.keys.keyWriter,
+    background,
+    metrics,
+    scansAll,
+  });
   const retentionCalls = { ...collectorCalls, cacheKeys };
-  keyRecords?.cleaner?.start(trust);
-  closers.add(() => keyRecords?.cleaner?.close());
+  backend.keyRecords.cleaner.start(trust);
+  closers.add(() => backend.keyRecords.cleaner.close());
   const { http, shutdown, listenersFor, admit, verifyNode } = composeHandlers({
     ...base,
     metrics,
@@ -232,7 +229,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     gateways,
     keyQuotas,
     readHistory: await composeHistory(base, metrics),
-    tiers: gateways && (await composeTierCalls(base, gateways, accounts.authorizer)),
+    tiers: await composeTierCalls(base, gateways, accounts.authorizer),
   });
 
   // On a drain, readers and publishers of streams move to other nodes, and this node leaves its cluster.
@@ -245,7 +242,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     void cluster.member.close();
   };
   leaveWhenDraining();
-  scrub?.scrubber.start();
+  scrub.scrubber.start();
 
   return {
     accounts,
@@ -263,7 +260,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       admit,
       verifyNode,
       audit,
-      gateways: gateways?.shared,
+      gateways: gateways.shared,
       unrecord: cache?.unrecord,
       cluster: replication && { replication, kv, nodeToken: () => nodeView.token.text() },
     },

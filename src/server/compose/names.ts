@@ -13,8 +13,8 @@ import type { ConversionDeps } from '../../api/trees/conversion-deps.js';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
-import type { StagingArea } from '../../base/staging.js';
 import type { ClusterHealthSource } from '../../cluster/cluster.js';
+import { nodeStats } from '../../cluster/node-stats.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { FollowedRows } from '../../meta/followed-rows.js';
 import { NumberedFiles } from '../../names/block/numbered-files.js';
@@ -25,14 +25,12 @@ import { LiveStreams } from '../../names/stream/live-streams.js';
 import { streamKeys } from '../../names/stream/stream-rows.js';
 import { TreeNames } from '../../names/tree/tree-names.js';
 import { StagingFiles } from '../../store/cas/files/staging-files.js';
-import { MemoryStaging } from '../../store/cas/memory-staging.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import { readDocument } from '../documents.js';
 import { version } from '../version.js';
 import { readUiDocument, readUiFile } from '../web-files.js';
 import { type ClusterComposition, composeCluster } from './cluster.js';
 import type { Foundation } from './foundation.js';
-import { nodeStats } from './node-stats.js';
 
 export interface NamesDeps extends Foundation, Pick<ConversionDeps, 'savings' | 'beginHold'> {
   readonly store: BlobStore;
@@ -55,11 +53,22 @@ export interface NamesComposition {
 export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
   const { config, logger, store, retention, kv, clock, random, budget, backend, closers } = deps;
   const { nodeView, connections, health, savings, beginHold, refuseWrites } = deps;
-  const staging = await openStaging(config);
+  const staging = await StagingFiles.open(nodeFileSystem, join(config.data, 'staging'));
   const { rules } = deps.namespaces;
   const catalog = new FileCatalog({ store, retention, kv, clock, random, rules });
-  const fileDeps = { store, retention, kv, clock, random, budget, chunking: config.chunking, catalog };
-  const files = new FileService({ ...fileDeps, refuseWrites });
+  const fileDeps = {
+    store,
+    retention,
+    kv,
+    clock,
+    random,
+    budget,
+    chunking: config.chunking,
+    catalog,
+    rules,
+    refuseWrites,
+  };
+  const files = new FileService(fileDeps);
   const treeNames = new TreeNames({ store, retention, kv, clock, random, rules });
   const streams = new LiveStreams({
     store,
@@ -78,8 +87,7 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
     announce: (change, key) => streamEvent(change, key, clock.now()),
     standsInFor: (nodeId) => cluster.member.term !== undefined && !nodeView.nodes.find(nodeId)?.isOnline,
     onFailed: (err) => logger.warn({ err }, 'converting an ended stream to a blob failed'),
-    // The disk space of an injected store is unknown.
-    diskSpace: async () => (config.store === undefined ? diskSpaceOf(config.data) : { totalBytes: 0, freeBytes: 0 }),
+    diskSpace: () => diskSpaceOf(config.data),
   });
   closers.add(() => streams.close());
   const cluster = await composeCluster({
@@ -133,10 +141,4 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
       }),
     ],
   };
-}
-
-/** The staging area holds the tails of unfinished uploads. With an injected store it is in memory. */
-async function openStaging({ data, store }: NamesDeps['config']): Promise<StagingArea> {
-  if (store !== undefined) return new MemoryStaging();
-  return StagingFiles.open(nodeFileSystem, join(data, 'staging'));
 }

@@ -1,5 +1,6 @@
 // Opens the settings of namespaces, and what enforces their quotas.
 
+import type { Closers } from '../../base/async/closers.js';
 import { FollowedRows } from '../../meta/followed-rows.js';
 import type { KvStore } from '../../meta/kv.js';
 import { KeyQuotas, type KeyQuotasDeps } from '../../names/namespace/key-quotas.js';
@@ -8,7 +9,6 @@ import { countNamedBytes } from '../../names/namespace/named-bytes.js';
 import { NamespaceCatalog, namespacesPrefix } from '../../names/namespace/namespace-catalog.js';
 import type { ServerConfig } from '../config/config.js';
 import type { Runtime } from '../config/runtime.js';
-import type { Closers } from '../open/closers.js';
 
 export interface NamespacesComposition {
   readonly catalog: NamespaceCatalog;

@@ -6,10 +6,12 @@ import type { RetentionDeps as RetentionCalls } from '../../api/rpc/services/ret
 import { ChangeToken } from '../../backup/change-token.js';
 import { fingerprintsOf } from '../../backup/fingerprint.js';
 import type { BackgroundTime } from '../../base/async/background-time.js';
+import type { Closers } from '../../base/async/closers.js';
 import { Listeners } from '../../base/async/listeners.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
+import { ensureClusterId } from '../../cluster/cluster-id.js';
+import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { mergeKeyRecords } from '../../names/cache-key/merge-key-records.js';
 import { withCacheKeys } from '../../names/cache-key/referenced-blobs.js';
 import { UnclassifiedBlobs } from '../../names/cache-key/unclassified-blobs.js';
@@ -20,15 +22,20 @@ import { evictWithChunks } from '../../savings/evict-chunked.js';
 import type { Savings } from '../../savings/savings.js';
 import { Collector } from '../../store/gc/collector.js';
 import { Holds } from '../../store/gc/holds.js';
+import { MarksFile } from '../../store/gc/marks-file.js';
+import { MarksSaver } from '../../store/gc/marks-saver.js';
+import { Reachability } from '../../store/gc/reachability.js';
 import { RetainingStore } from '../../store/gc/retaining-store.js';
-import type { Referrer } from '../../store/gc/root.js';
+import type { Referrer, RootKind } from '../../store/gc/root.js';
 import { UsageMeter } from '../../store/gc/usage.js';
-import type { StoreTrust } from '../../store/trust/store-trust.js';
+import { CheckedTables } from '../../store/trust/checked-tables.js';
+import { StoreTrust } from '../../store/trust/store-trust.js';
+import type { Cache } from '../backend/open-cache.js';
+import { engineOf } from '../config/config.js';
 import { dataKinds } from '../data-kinds.js';
-import { collectionCheck, unclassifiedCheck } from '../health/retention-checks.js';
-import type { Cache } from '../open/open-cache.js';
+import { collectionCheck, trustCheck, unclassifiedCheck } from '../health/retention-checks.js';
+import { version } from '../version.js';
 import type { Foundation } from './foundation.js';
-import { composeMarks } from './marks.js';
 import { composeSavings, olderNodes } from './savings.js';
 import { storeStack } from './store-stack.js';
 import { composeWriteOnce } from './write-once.js';
@@ -38,7 +45,7 @@ export interface RetentionDeps extends Foundation {
   readonly background: BackgroundTime;
   readonly metrics: Metrics;
   readonly cache: Cache | undefined;
-  readonly keyQuotas: KeyQuotas | undefined;
+  readonly keyQuotas: KeyQuotas;
 }
 
 export interface RetentionComposition {
@@ -49,7 +56,7 @@ export interface RetentionComposition {
   /** Takes the deletes of workers. */
   readonly deleter: Pick<BlobStore, 'delete'>;
   readonly holds: Holds;
-  /** Undefined for an injected store. */
+  /** Undefined for a tier. */
   readonly savings: Savings | undefined;
   /** This server's vote in the two-phase deletes of other servers. */
   findHeld(blobs: readonly BlobHash[]): Promise<BlobHash[]>;
@@ -59,7 +66,7 @@ export interface RetentionComposition {
    * Starts the collector, and returns what RetentionService calls. The collector runs full scans only while `scansAll`
    * returns true.
    */
-  startCollector(scansAll: () => boolean): RetentionCalls;
+  startCollector(scansAll: () => boolean): Omit<RetentionCalls, 'cacheKeys'>;
 }
 
 const unclassifiedAdvice =
@@ -72,9 +79,9 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
 
   const kinds = dataKinds.roots({ store: blobs, kv });
   const { reachability: byMetadata, keepMarks } = composeMarks(deps, kinds, trust);
-  const reachability = keyRecords === undefined ? byMetadata : withCacheKeys(byMetadata, keyRecords.referenced);
+  const reachability = withCacheKeys(byMetadata, keyRecords.referenced);
   const findReferenced = async (candidates: readonly BlobHash[]) =>
-    ((await keyRecords?.referencedAnywhere.find(candidates)) ?? []).map(({ blob }) => blob);
+    (await keyRecords.referencedAnywhere.find(candidates)).map(({ blob }) => blob);
 
   const released = new Listeners<[Referrer]>();
   const onReleased = (referrer: Referrer) => released.emit(referrer);
@@ -84,7 +91,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     ...deps,
     backend: blobs,
     leases: cache?.leases,
-    isRemote: deps.tier !== undefined,
+    isRemote: backend.hasOnlyCopies,
     guardDeletes: (store) =>
       new RetainingStore({
         store,
@@ -96,7 +103,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
         onReleased,
         trust,
         shared: gc.twoPhaseDelete,
-        findLeased: cache && ((some) => cache.use.findUsed(some, Number.NEGATIVE_INFINITY)),
+        findLeased: (some) => cache?.use.findUsed(some, Number.NEGATIVE_INFINITY) ?? [],
         onForced: () => forced.emit(),
       }),
   });
@@ -108,15 +115,15 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   forced.add(() => savings?.tracker.scheduleCheck());
   closers.add(() => savings?.close());
 
-  const listNotes: RetentionCalls['listNotes'] = async (after, limit) => keyRecords?.list(after, limit) ?? [];
+  const listNotes: RetentionCalls['listNotes'] = (after, limit) => keyRecords.list(after, limit);
   const unclassified = new UnclassifiedBlobs({ kv, clock, listNotes, leaseSeconds: cache?.leases.seconds ?? 0 });
   // The cache loads the leases of the previous process before the collector can delete anything.
-  if (cache !== undefined && gc.evictable !== undefined) {
+  if (cache !== undefined) {
     await cache.start({
       store: gc.evictable,
       retaining,
       protectedBlobs: () => trust.verify().then(() => unclassified.find()),
-      reservedBlobs: async () => deps.keyQuotas?.reserved(),
+      reservedBlobs: async () => deps.keyQuotas.reserved(),
       evictCollectable: async (candidates) =>
         candidates.length === 0 ? [] : retaining.sweep(await findReferenced(candidates), { evicts: true }),
       ...(chunked && { withChunks: (...batch) => evictWithChunks({ ...chunked, retaining, clock }, ...batch) }),
@@ -127,7 +134,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   }
 
   // Other nodes write blobs, and an external database can be restored, without this process noticing.
-  const seesAllChanges = () => !backend.hasPeers() && (config.meta === 'level' || config.meta === 'raft');
+  const seesAllChanges = () => !backend.hasPeers() && !engineOf(config).isExternal;
   const changeToken = new ChangeToken({
     kv,
     clock,
@@ -137,7 +144,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   });
   closers.add(() => changeToken.close());
 
-  const calls: Omit<RetentionCalls, 'collect'> = {
+  const calls: Omit<RetentionCalls, 'collect' | 'cacheKeys'> = {
     listNotes,
     unclassified: { allowEviction: () => unclassified.allowEviction().then(() => cache?.evictor.forgetObstacle()) },
     pins: new Pins({ store: blobs, retention: retaining, kv, clock, rules: deps.namespaces.rules }),
@@ -148,7 +155,6 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
       return 'a SHA-256 alias of Cairn 0.2.0, which may name a git-lfs object';
     },
     async writeNotes(records) {
-      if (keyRecords === undefined) throw new CairnError('failed_precondition', 'this store has no key records');
       await mergeKeyRecords(keyRecords, records);
     },
     fingerprints: (signal) => fingerprintsOf({ store: blobs, kv, kinds: dataKinds, listKeyRecords: listNotes }, signal),
@@ -187,7 +193,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   const isMetadataWhole = () => trust.metadataDoubt === undefined && trust.state !== 'metadata-incomplete';
   const hasChunkedBlobs = () => (backend.savings?.store.chunkedCount ?? 0) > 0;
   /** Whether another server's collector may not see this store's claims: it is too old, or the metadata has lost them. */
-  const mayMissClaims = () => config.meta !== 'level' && (olderNodes(deps).length > 0 || !isMetadataWhole());
+  const mayMissClaims = () => engineOf(config).isShared && (olderNodes(deps).length > 0 || !isMetadataWhole());
   const guardWriteOnce = composeWriteOnce(deps);
   return {
     store: guardWriteOnce(store),
@@ -207,4 +213,69 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
         .catch((err: unknown) => logger.warn({ err }, 'claiming chunks failed'));
     },
   };
+}
+
+interface MarksComposition {
+  readonly reachability: Reachability;
+  /** Starts their upkeep. Add the closers of everything that deletes blobs afterwards, so that it stops first. */
+  keepMarks(retaining: Pick<RetainingStore, 'runExclusive'>, closers: Closers): void;
+}
+
+/** Builds the mark phase of GC: the marks, their file, and the events after which they cannot be trusted. */
+function composeMarks(
+  deps: Foundation & { readonly background: BackgroundTime },
+  kinds: readonly RootKind[],
+  trust: Pick<StoreTrust, 'verify'>,
+): MarksComposition {
+  const { config, logger, kv, clock, random, background } = deps;
+  const file = new MarksFile({
+    fs: nodeFileSystem,
+    directory: config.data,
+    kv,
+    random,
+    kinds,
+    release: version,
+    verifyMetadata: () => trust.verify(),
+    onIgnored: (reason) => logger.info({ reason }, 'ignoring the saved GC marks'),
+  });
+  const reachability = new Reachability({ kv, clock, kinds, file });
+  return {
+    reachability,
+    keepMarks(retaining, closers) {
+      const { rows } = deps.nodeView;
+      if (engineOf(config).hasSilentRestores) closers.add(rows.onChange(() => rows.isCurrent || reachability.forget()));
+      const saver = new MarksSaver({
+        reachability,
+        clock,
+        background,
+        runExclusive: (work) => retaining.runExclusive(work),
+        onFailed: (err) => logger.warn({ err }, 'saving the GC marks failed'),
+      });
+      saver.start();
+      closers.add(() => saver.close());
+    },
+  };
+}
+
+/** Builds the `StoreTrust` that everything which deletes must ask. */
+export async function composeTrust(deps: Foundation): Promise<StoreTrust> {
+  const { config, logger, kv, clock, random, backend, monitor } = deps;
+  const trust = new StoreTrust({
+    kv,
+    clusterId: await ensureClusterId(kv, random),
+    nodeId: config.nodeId,
+    evidence: backend.gc.evidence,
+    isExternal: engineOf(config).isExternal,
+    tables: new CheckedTables({ clock, directories: deps.metadata.directories }),
+  });
+  // Records the current metadata before any collectable blob is written, so that a later rollback is detected.
+  await trust.record().catch((err: unknown) => logger.warn({ err }, 'recording the state of the metadata failed'));
+  // The loss of copies needs no operator's decision.
+  if (backend.hasOnlyCopies) {
+    await trust.acceptLoss();
+    if (trust.metadataDoubt !== undefined) await trust.acceptMetadata();
+  }
+  if (trust.refusal !== undefined) logger.warn(trust.refusal.message);
+  monitor.add(trustCheck(trust));
+  return trust;
 }

@@ -8,6 +8,7 @@ import { Savings } from '../../savings/savings.js';
 import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { RetainingStore } from '../../store/gc/retaining-store.js';
 import type { StoreTrust } from '../../store/trust/store-trust.js';
+import { engineOf } from '../config/config.js';
 import type { Foundation } from './foundation.js';
 
 /** The capability of a node that reads compressed and chunked blobs, and whose collector knows chunk claims. */
@@ -55,7 +56,7 @@ function obstacleFinder(deps: Foundation): () => Promise<string | undefined> {
     } catch (error) {
       return (error as Error).message;
     }
-    if (config.meta === 'level') return undefined;
+    if (!engineOf(config).isShared) return undefined;
     const members = hasOldMembers ? (await metadata.members!.list()).map(({ name }) => name) : [];
     const unregistered = [...members, config.nodeId].filter((name) => nodeView.nodes.find(name) === undefined);
     hasOldMembers &&= unregistered.length > 0;
@@ -65,11 +66,11 @@ function obstacleFinder(deps: Foundation): () => Promise<string | undefined> {
 }
 
 /** A conversion may take half of the free space, so that it never makes the server refuse a client's write. */
-async function spaceOf({ config }: Foundation, storedBytes: number) {
+async function spaceOf({ config, backend }: Foundation, storedBytes: number) {
   const { freeBytes, totalBytes } = await diskSpaceOf(config.data);
   const cacheBytes = config.cache?.bytesMax ?? Number.POSITIVE_INFINITY;
   const isDiskShort =
-    config.bucket === undefined && freeBytes < Math.min(storedBytes, limits.shortSpaceDiskFraction * totalBytes);
+    backend.disk !== undefined && freeBytes < Math.min(storedBytes, limits.shortSpaceDiskFraction * totalBytes);
   return {
     isShort: isDiskShort || storedBytes > limits.shortSpaceCacheFraction * cacheBytes,
     workingBytes: Math.min(freeBytes, cacheBytes - storedBytes) / 2,

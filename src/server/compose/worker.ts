@@ -3,7 +3,6 @@
 // other requests to the main thread.
 
 import { setMaxListeners } from 'node:events';
-import { auditObserver } from '../../api/audit/audit-entry.js';
 import { AnonymousRequests } from '../../api/auth/anonymous-requests.js';
 import type { Authorizer } from '../../api/auth/authorizer.js';
 import { permissionOfMethod } from '../../api/auth/method-permissions.js';
@@ -11,7 +10,7 @@ import { NodeAuthorizer } from '../../api/auth/node-tokens.js';
 import { unrestrictedPrincipal } from '../../api/auth/principal.js';
 import { type Readmit, RevocationWatch } from '../../api/auth/revocation-watch.js';
 import { TokenCache } from '../../api/auth/token-cache.js';
-import { callIds, callLogger, observeAll, slowCallLogger } from '../../api/common/call-log.js';
+import { callIds } from '../../api/common/call-log.js';
 import type { NodeRequest, RequestListeners } from '../../api/common/request-listener.js';
 import { ServingState } from '../../api/common/serving-state.js';
 import type { GatewayReading } from '../../api/gateway/gateway-deps.js';
@@ -56,10 +55,11 @@ import type { Forwarder } from '../threads/forwarder.js';
 import type { BudgetShares, SharedNumbers } from '../threads/shared-numbers.js';
 import type { WorkerChannel } from '../threads/worker-services.js';
 import { gatewayBlobs, openUploads } from './gateways.js';
+import { callObservers } from './observers.js';
 import { DelegatedDeletes, keptUntil, storeStack } from './store-stack.js';
 
 /** The configuration without the settings that hold objects, which cannot be passed to a thread. */
-export type WorkerConfig = Omit<ServerConfig, 'store' | 'bucket'>;
+export type WorkerConfig = Omit<ServerConfig, 'bucket'>;
 
 export interface ComposeWorkerDeps extends Runtime {
   readonly config: WorkerConfig;
@@ -106,15 +106,8 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   const shutdown = new AbortController();
   setMaxListeners(0, shutdown.signal);
   const ids = callIds();
-  const ownCallId = () => `${name}.${ids()}`;
-  const nextCallId = tracer?.callIds(ownCallId) ?? ownCallId;
-  const onCall = observeAll([
-    metrics.observeCall,
-    callLogger(logger),
-    slowCallLogger(logger, config.slowCallMilliseconds),
-    ...(tracer === undefined ? [] : [tracer.callFinished]),
-    ...(config.auditLog === undefined ? [] : [auditObserver(channel.notifier('audit').record)]),
-  ]);
+  const audit = config.auditLog === undefined ? undefined : channel.notifier('audit').record;
+  const { nextCallId, onCall } = callObservers({ config, logger, metrics, tracer, audit }, () => `${name}.${ids()}`);
   const budget = new ByteBudget(limits.streamBudgetBytes, numbers.budgetBytes, shares.budgetBytes);
   const anonymous = new AnonymousRequests();
   const hasAccounts = () => Atomics.load(numbers.needsCredentials, 0) !== 0;

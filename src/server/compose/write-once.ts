@@ -22,11 +22,11 @@ export function composeWriteOnce(base: Foundation): (store: BlobStore) => BlobSt
 
 function ownCheck(base: Foundation): Check {
   const { kv, namespaces } = base;
-  const { blobs: store, keyRecords } = base.backend;
+  const { blobs: store } = base.backend;
   const deps: WriteOnceBlobsDeps = {
     kv,
     kinds: dataKinds.roots({ store, kv }),
-    keys: keyRecords && keyScanner(base, keyRecords),
+    keys: keyScanner(base),
     async *chunked() {
       for await (const { blob, manifest } of allClaims(kv))
         yield { blob, chunks: manifestsReferrer(store, [manifest.root]) };

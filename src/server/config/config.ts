@@ -5,7 +5,7 @@ import { availableParallelism } from 'node:os';
 import type { IssuerSettings } from '../../api/auth/oidc/issuer-settings.js';
 import type { Role } from '../../api/auth/principal.js';
 import type { GatewayName } from '../../api/gateway/gateway-deps.js';
-import type { BlobStore, Durability } from '../../base/blob-store.js';
+import type { Durability } from '../../base/blob-store.js';
 import { limits } from '../../base/limits.js';
 import { type Chunking, defaultChunking } from '../../format/chunk/chunking.js';
 import type { ObjectStore } from '../../lib/object-store/object-store.js';
@@ -182,8 +182,6 @@ export interface ServerConfig {
   readonly bucket: BucketConfig | undefined;
   /** Runs the server as a tier. Empty `gateways` then stand for those of the upstream. */
   readonly upstream: UpstreamConfig | undefined;
-  /** A store to serve instead of the one in `data`. The server closes it. */
-  readonly store: BlobStore | undefined;
 }
 
 /** Fills in the defaults for missing settings. */
@@ -243,7 +241,6 @@ export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig
     drainMilliseconds: 10_000,
     bucket: undefined,
     upstream: undefined,
-    store: undefined,
     ...settings,
   };
 }
@@ -256,7 +253,23 @@ export function defaultWorkers(processors: number = availableParallelism()): num
   return processors > 1 && canPassSockets() ? Math.min(processors, limits.defaultWorkersCountMax) : 0;
 }
 
-/** Whether the metadata is in a database outside the data directory. */
-export function isExternalEngine({ meta }: Pick<ServerConfig, 'meta'>): boolean {
-  return meta === 'etcd' || meta === 'postgres';
+/** The properties of a metadata engine that are known before it is opened. */
+export interface Engine {
+  /** Whether several servers can use the same metadata. */
+  readonly isShared: boolean;
+  /** Whether the metadata is in a database outside the data directory. */
+  readonly isExternal: boolean;
+  /** Whether a restore under running servers may show only as an interrupted watch. */
+  readonly hasSilentRestores: boolean;
+}
+
+const engines: Readonly<Record<ServerConfig['meta'], Engine>> = {
+  level: { isShared: false, isExternal: false, hasSilentRestores: false },
+  raft: { isShared: true, isExternal: false, hasSilentRestores: false },
+  etcd: { isShared: true, isExternal: true, hasSilentRestores: true },
+  postgres: { isShared: true, isExternal: true, hasSilentRestores: false },
+};
+
+export function engineOf({ meta }: Pick<ServerConfig, 'meta'>): Engine {
+  return engines[meta];
 }

@@ -24,9 +24,9 @@ import type {
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { openStoreFile } from '../../store/cas/store-file.js';
 import { accountsMarkFile, recordAccountsRemoved } from '../../store/trust/accounts-mark.js';
+import { isRaftDirectory, openMetadata } from '../backend/open-metadata.js';
 import { serverConfig } from '../config/config.js';
 import { createLogger } from '../config/logger.js';
-import { isRaftDirectory, openMetadata } from '../open/open-metadata.js';
 
 /**
  * Runs `work` on the accounts of a directory. Throws `failed_precondition` if a server has it open, if it is not a

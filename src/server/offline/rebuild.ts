@@ -8,9 +8,9 @@ import { systemRandom } from '../../base/random.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import type { IndexHome } from '../../store/cas/rows/index-db.js';
 import { distrustMetadata } from '../../store/trust/known-metadata.js';
+import { openDataDirectory, refuseBucket } from '../backend/data-directory.js';
 import { type ServerConfig, serverConfig } from '../config/config.js';
 import { createLogger } from '../config/logger.js';
-import { openDataDirectory, refuseBucket } from '../open/data-directory.js';
 import { withBucket } from './with-bucket.js';
 
 /**

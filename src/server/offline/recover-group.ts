@@ -8,9 +8,9 @@ import { systemRandom } from '../../base/random.js';
 import { forgetNodeTxn } from '../../cluster/node-rows.js';
 import { nodeFileSystem, privateFileSystem } from '../../lib/log/node-file-system.js';
 import { lastEntryOf, type RecoverDeps, type Recovered, recoverAlone } from '../../meta/raft/recover-alone.js';
+import { openDataDirectory } from '../backend/data-directory.js';
 import { serverConfig } from '../config/config.js';
 import { createLogger } from '../config/logger.js';
-import { openDataDirectory } from '../open/data-directory.js';
 
 /** Throws `failed_precondition` if a server has the directory open, and `not_found` if it has no Raft state. */
 export function recoverGroup(data: string): Promise<Recovered> {

@@ -4,9 +4,9 @@ import { systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { systemRandom } from '../../base/random.js';
 import { noUse } from '../../store/bucket/delete/blob-use.js';
+import { type OpenBucketDeps, type OpenedBucket, openBucket } from '../backend/open-bucket.js';
 import type { ServerConfig } from '../config/config.js';
 import { createLogger } from '../config/logger.js';
-import { type OpenBucketDeps, type OpenedBucket, openBucket } from '../open/open-bucket.js';
 
 /** Throws `failed_precondition` if a server uses the same data directory. */
 export async function withBucket<T>(

@@ -100,7 +100,7 @@ export interface Sharing {
   readonly audit?: RecordAudit | undefined;
   /** See `NodeAuthorizerDeps.verify`. */
   verifyNode(token: string): Promise<TokenClaims>;
-  readonly gateways: SharedGateways | undefined;
+  readonly gateways: SharedGateways;
   /** Undefined unless the backend is replicated. */
   readonly cluster: SharedCluster | undefined;
 }
@@ -143,13 +143,11 @@ export function shareWithWorker(sharing: Sharing): SharedWithWorker {
     channel.expose('files', filesService(sharing.files));
     channel.expose('auth', authService(sharing));
     if (sharing.audit !== undefined) channel.expose('audit', { record: sharing.audit });
-    if (sharing.gateways !== undefined) {
-      const { putValue, uploads, lfsAccess } = sharing.gateways;
-      channel.expose('lfs', lfsAccess);
-      channel.expose('values', { put: putValue });
-      channel.expose('uploads', uploads);
-      exited.signal.addEventListener('abort', uploads.add(channel.proxy('uploads')));
-    }
+    const { putValue, uploads, lfsAccess } = sharing.gateways;
+    channel.expose('lfs', lfsAccess);
+    channel.expose('values', { put: putValue });
+    channel.expose('uploads', uploads);
+    exited.signal.addEventListener('abort', uploads.add(channel.proxy('uploads')));
     if (sharing.unrecord !== undefined) channel.expose('leases', { unrecord: sharing.unrecord });
     if (sharing.cluster === undefined) return;
     const { replication, kv, nodeToken } = sharing.cluster;

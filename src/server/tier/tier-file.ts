@@ -1,11 +1,10 @@
 // The file `upstream.json` of a tier: what the tier needs to start, and to admit callers, while its upstream is away.
 // It has no secrets. A tier whose file is missing or damaged needs its upstream to start.
 
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { crc32Text } from '../../base/node/crc32.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
+import { checksumCodec, readSmallFile } from '../../lib/log/small-file.js';
 import type { Contact } from '../../tier/upstream.js';
 import type { SavedCaller } from './upstream-callers.js';
 
@@ -19,15 +18,12 @@ export interface TierState {
 }
 
 const pathIn = (directory: string) => join(directory, 'upstream.json');
-const checksumOf = (state: TierState) => crc32Text(Buffer.from(JSON.stringify(state)));
+const codec = checksumCodec({ start: '{"state":', separator: ',"crc":"', end: '"}\n' });
 
 export async function readTierFile(directory: string): Promise<TierState | undefined> {
-  try {
-    const { state, crc } = JSON.parse(await readFile(pathIn(directory), 'utf8')) as { state: TierState; crc: string };
-    return crc === checksumOf(state) ? state : undefined;
-  } catch {
-    return undefined;
-  }
+  const bytes = await readSmallFile(nodeFileSystem, pathIn(directory)).catch(() => undefined);
+  const text = bytes && codec.decode(bytes);
+  return text === undefined ? undefined : (JSON.parse(text) as TierState);
 }
 
 /** Returns a function that saves the current state. Calls that overlap a write share the next one. It never rejects. */
@@ -40,8 +36,7 @@ export function tierFileWriter(
   let isQueued = false;
   const write = () => {
     isQueued = false;
-    const state = current();
-    const text = `${JSON.stringify({ state, crc: checksumOf(state) })}\n`;
+    const text = codec.encode(JSON.stringify(current()));
     return replaceFile(nodeFileSystem, pathIn(directory), Buffer.from(text)).catch(onFailed);
   };
   return () => {

@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { type BlobHash, hashHex, parseHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { crc32Text } from '../../base/node/crc32.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
+import { checksumCodec } from '../../lib/log/small-file.js';
 
 export const scrubRangeCount = 256;
 
@@ -52,7 +52,7 @@ export function scrubFile(fs: FileSystem, directory: string): ScrubRecordStorage
       if (file === undefined) return undefined;
       try {
         const bytes = Buffer.alloc(limits.scrubFileBytesMax);
-        return decode(bytes.toString('latin1', 0, await file.read(bytes, 0)), path);
+        return decode(bytes.subarray(0, await file.read(bytes, 0)), path);
       } finally {
         await file.close();
       }
@@ -61,24 +61,21 @@ export function scrubFile(fs: FileSystem, directory: string): ScrubRecordStorage
   };
 }
 
+const codec = checksumCodec({ separator: '\n', end: '\n' });
+
 /** The stored property names are frozen: `lookedAt` is `checkedAt`, `underWay` is `inProgress`, and `part` is `range`. */
 function encode({ checkedAt, unreadable, inProgress: at }: ScrubRecord): string {
   const after = at?.after && hashHex(at.after);
   const underWay = at && { part: at.range, began: at.began, after, unreadable: at.unreadable };
-  const line = JSON.stringify({ version: 1, lookedAt: checkedAt, unreadable, underWay });
-  return `${line}\n${checksumOf(line)}\n`;
+  return codec.encode(JSON.stringify({ version: 1, lookedAt: checkedAt, unreadable, underWay }));
 }
 
-function decode(text: string, path: string): ScrubRecord {
-  const [line = '', checksum, end] = text.split('\n');
-  if (checksum !== checksumOf(line) || end !== '') throw new CairnError('corrupt', `${path} is damaged`);
+function decode(bytes: Buffer, path: string): ScrubRecord {
+  const line = codec.decode(bytes);
+  if (line === undefined) throw new CairnError('corrupt', `${path} is damaged`);
   const { version, lookedAt: checkedAt, unreadable, underWay: at } = JSON.parse(line);
   if (version !== 1) throw new CairnError('corrupt', `${path} has the unknown version ${version}`);
   const after = at?.after && parseHash(at.after);
   const inProgress = at && { range: at.part, began: at.began, after, unreadable: at.unreadable };
   return { checkedAt, unreadable, inProgress };
-}
-
-function checksumOf(line: string): string {
-  return crc32Text(Buffer.from(line));
 }

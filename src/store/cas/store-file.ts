@@ -10,11 +10,11 @@ import { join, resolve } from 'node:path';
 import type { Collectable } from '../../base/blob-store.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { crc32Text } from '../../base/node/crc32.js';
 import { systemCode } from '../../base/node/system-error.js';
 import { type Random, uniqueName } from '../../base/random.js';
 import type { FileLock, FileSystem } from '../../lib/log/file-system.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
+import { checkedLines } from '../../lib/log/small-file.js';
 
 export interface StoreFileDeps {
   readonly fs: FileSystem;
@@ -161,7 +161,7 @@ async function setIncompatible({ fs, directory }: StoreFileDeps, bit: number): P
   const changed = body.replace(/(?<=\nincompatible )[0-9a-f]{8}(?=\n)/, (bits) =>
     (Number.parseInt(bits, 16) | bit).toString(16).padStart(8, '0'),
   );
-  if (changed !== body) await replaceFile(fs, path, new TextEncoder().encode(sealed(changed)));
+  if (changed !== body) await replaceFile(fs, path, new TextEncoder().encode(checkedLines.encode(changed)));
 }
 
 /** Undefined if there is no such file, or a directory in its place. */
@@ -189,23 +189,17 @@ function formatStoreText(id: string): string {
     `read-only ${noBits}`,
     `incompatible ${noBits}`,
   ];
-  return sealed(`${lines.join('\n')}\n`);
-}
-
-function sealed(text: string): string {
-  return `${text}crc ${checksumOf(text)}\n`;
+  return checkedLines.encode(`${lines.join('\n')}\n`);
 }
 
 /** The store's id. Lines that newer versions may have added are skipped: the feature bits say whether that is safe. */
 function parseStoreText(text: string, path: string): string {
   const damaged = () => new CairnError('corrupt', `${path} is damaged: it should begin with "${firstLine}"`);
   const newer = () => new CairnError('failed_precondition', `${path} was written by a newer Cairn`);
-  const checked = /^([\s\S]*\n)crc ([0-9a-f]{8})\n$/.exec(text);
-  if (checked === null || text.length > limits.storeFileBytesMax) throw damaged();
-  const [, body, checksum] = checked;
-  if (checksumOf(body!) !== checksum || !body!.startsWith(`${firstLine}\n`)) throw damaged();
+  const body = checkedLines.decode(Buffer.from(text, 'latin1'));
+  if (text.length > limits.storeFileBytesMax || !body?.startsWith(`${firstLine}\n`)) throw damaged();
   const field = (key: string, shape: string): string => {
-    const value = new RegExp(`\\n${key} (${shape})\\n`).exec(body!)?.[1];
+    const value = new RegExp(`\\n${key} (${shape})\\n`).exec(body)?.[1];
     if (value === undefined) throw damaged();
     return value;
   };
@@ -215,8 +209,4 @@ function parseStoreText(text: string, path: string): string {
   // A store always writes, so a directory that it may only read is of no use.
   if (field('read-only', '[0-9a-f]{8}') !== noBits) throw newer();
   return field('store', '[0-9a-f]{32}');
-}
-
-function checksumOf(text: string): string {
-  return crc32Text(Buffer.from(text, 'latin1'));
 }

@@ -7,6 +7,7 @@
 // numbers. Each node of the trie replaces the first stored word with another key, and so has its own probe sequence.
 
 import type { BlobHash } from '../../base/digest.js';
+import type { NextFrame } from '../../lib/log/frame-file.js';
 import { hashWord } from './hash-set.js';
 import { allocateWords, freeWords } from './mapped-words.js';
 
@@ -18,9 +19,6 @@ const groupsPerKeyMax = 8;
 const digitBits = 2;
 /** The group number of a branch entry. Such entries are never removed. */
 const branch = 0xffffffff;
-
-/** Returns the next saved frame, which is aligned and valid until the next call. Throws if it is damaged or missing. */
-export type NextFrame = () => Promise<Uint8Array>;
 
 export interface HashGroupsOptions {
   /** 32-bit words stored per hash. With 2, false positives are very rare but can be forged; with 4 they cannot. */

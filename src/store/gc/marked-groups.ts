@@ -1,8 +1,9 @@
 // The GC marks: which root groups reference each blob.
 
 import type { BlobHash } from '../../base/digest.js';
+import type { NextFrame } from '../../lib/log/frame-file.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
-import { HashGroups, type NextFrame } from './hash-groups.js';
+import { HashGroups } from './hash-groups.js';
 import type { Root, RootKind } from './root.js';
 import { RootGroups } from './root-groups.js';
 

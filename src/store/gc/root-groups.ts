@@ -5,8 +5,9 @@
 import { hash } from 'node:crypto';
 import { type BlobHash, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import type { NextFrame } from '../../lib/log/frame-file.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
-import { HashGroups, type NextFrame } from './hash-groups.js';
+import { HashGroups } from './hash-groups.js';
 import type { RootKind } from './root.js';
 
 const groupsPerBlock = 64;

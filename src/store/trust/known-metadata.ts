@@ -5,10 +5,9 @@ import { join } from 'node:path';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { crc32Text } from '../../base/node/crc32.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
-import { readSmallFile } from '../../lib/log/small-file.js';
+import { checkedLines, readSmallFile } from '../../lib/log/small-file.js';
 import type { ObjectStore } from '../../lib/object-store/object-store.js';
 
 export interface KnownMetadata {
@@ -42,18 +41,15 @@ export function knownMetadataFile(directory: string): KnownMetadataStorage {
   const path = join(directory, 'metadata-known');
   const write = (known: KnownMetadata) => {
     const lines = `metadata ${known.id}\nrevision ${encodeRevision(known)}\n`;
-    return replaceFile(nodeFileSystem, path, Buffer.from(`${lines}crc ${crc32Text(Buffer.from(lines))}\n`));
+    return replaceFile(nodeFileSystem, path, Buffer.from(checkedLines.encode(lines)));
   };
   return {
     async read() {
-      const text = (await readSmallFile(nodeFileSystem, path))?.toString();
-      if (text === undefined) return undefined;
-      const [, lines, id, digits, checksum] =
-        /^(metadata (\S+)\nrevision (\d{1,16})\n)crc ([0-9a-f]{8})\n$/.exec(text) ?? [];
-      if (lines === undefined || checksum !== crc32Text(Buffer.from(lines))) {
-        throw new CairnError('corrupt', `${path} is damaged`);
-      }
-      return { id: id!, revision: decodeRevision(digits!) };
+      const bytes = await readSmallFile(nodeFileSystem, path);
+      if (bytes === undefined) return undefined;
+      const [, id, digits] = /^metadata (\S+)\nrevision (\d{1,16})\n$/.exec(checkedLines.decode(bytes) ?? '') ?? [];
+      if (id === undefined) throw new CairnError('corrupt', `${path} is damaged`);
+      return { id, revision: decodeRevision(digits!) };
     },
     write,
     advance: write,

@@ -2,8 +2,8 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { anonymousConnection } from '../../../src/cli/command/connection.js';
+import { objectStoreEnvironment } from '../../../src/server/backend/open-bucket.js';
 import { readPem } from '../../../src/server/config/read-pem.js';
-import { objectStoreEnvironment } from '../../../src/server/open/open-bucket.js';
 import { withDirectory } from '../../support/local-store.js';
 
 const text = '-----BEGIN CERTIFICATE-----\r\n';

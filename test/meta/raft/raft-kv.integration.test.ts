@@ -8,10 +8,10 @@ import type { KvEntry } from '../../../src/meta/apply-entries.js';
 import { prefixRange, textKey } from '../../../src/meta/keys.js';
 import type { KvStore } from '../../../src/meta/kv.js';
 import { KvState } from '../../../src/meta/kv-state.js';
-import { MemoryRowDb } from '../../../src/meta/memory-row-db.js';
 import { RaftKv } from '../../../src/meta/raft/raft-kv.js';
 import type { RaftNode } from '../../../src/meta/raft/raft-node.js';
 import { freePorts } from '../../support/free-ports.js';
+import { MemoryRowDb } from '../../support/memory-row-db.js';
 import { bootstrapGroup, restartNode, type StartedNode, startNode } from '../../support/raft-nodes.js';
 
 let directory: string;

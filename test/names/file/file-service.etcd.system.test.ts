@@ -5,9 +5,9 @@ import { systemClock } from '../../../src/base/clock.js';
 import { EtcdKv } from '../../../src/meta/etcd/etcd-kv.js';
 import { FileService } from '../../../src/names/file/file-service.js';
 import { UploadSessions } from '../../../src/names/file/session/upload-sessions.js';
-import { MemoryStaging } from '../../../src/store/cas/memory-staging.js';
 import { etcdProgram, startEtcd } from '../../support/etcd.js';
 import { bytesOf, streamOf, withFiles } from '../../support/file-service.js';
+import { MemoryStaging } from '../../support/memory-staging.js';
 import { describeWith } from '../../support/shared.js';
 import { withoutDeletions } from '../../support/without-deletions.js';
 

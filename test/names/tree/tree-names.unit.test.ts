@@ -9,9 +9,9 @@ import { hashBytes } from '../../../src/lib/blake3/hasher.js';
 import { textKey } from '../../../src/meta/keys.js';
 import { KvState } from '../../../src/meta/kv-state.js';
 import { LevelKv } from '../../../src/meta/level-kv.js';
-import { MemoryRowDb } from '../../../src/meta/memory-row-db.js';
 import { type NewNamedTree, TreeNames } from '../../../src/names/tree/tree-names.js';
 import { ManualClock } from '../../support/manual-clock.js';
+import { MemoryRowDb } from '../../support/memory-row-db.js';
 import { MemoryStore } from '../../support/memory-store.js';
 import { withoutDeletions } from '../../support/without-deletions.js';
 

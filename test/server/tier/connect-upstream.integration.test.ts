@@ -3,9 +3,9 @@
 import { readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { startRpcServer } from '../../api/rpc/rpc-server.js';
 import { runCairn } from '../../support/cairn-process.js';
 import { freePorts } from '../../support/free-ports.js';
-import { MemoryStore } from '../../support/memory-store.js';
 import { startScriptedServer } from '../../support/scripted-server.js';
 import { silentUrl } from '../../support/silent-address.js';
 import { directoryWithAccounts, startTestServer, startTier, testDirectory } from '../../support/tiers.js';
@@ -54,7 +54,8 @@ it('refuses an upstream that is the tier itself, is not running, or is not Cairn
 });
 
 it('refuses an upstream without TierService', async () => {
-  const { url } = await startTestServer({ store: new MemoryStore() });
+  const { baseUrl: url, stop } = await startRpcServer();
+  onTestFinished(stop);
   expect(await refusalOf(['--upstream', url])).toContain('before 0.3');
 });
 

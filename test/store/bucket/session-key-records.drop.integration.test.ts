@@ -10,8 +10,8 @@ import { textKey } from '../../../src/meta/keys.js';
 import { encodeAlias } from '../../../src/names/cache-key/target.js';
 import type { BackendDeps } from '../../../src/server/backend/backend.js';
 import { bucketBackend } from '../../../src/server/backend/bucket-backend.js';
+import type { OpenedBucket } from '../../../src/server/backend/open-bucket.js';
 import { serverConfig } from '../../../src/server/config/config.js';
-import type { OpenedBucket } from '../../../src/server/open/open-bucket.js';
 import type { BucketStore } from '../../../src/store/bucket/bucket-store.js';
 import { sessionKey } from '../../../src/store/bucket/format/commit-log-rows.js';
 import { type BucketNodes, withTurningNodes } from '../../support/bucket-nodes.js';
@@ -48,7 +48,7 @@ it('drops the keys of deleted blobs in the background, for all nodes and through
     await stores[0].keyRecords.write(['kept', '', 'deleted', 'never stored'].map(aliasOf));
     const deps = { clock, config: serverConfig({ data: 'unused' }) } as BackendDeps;
     const cleaners = stores.map(
-      (store) => bucketBackend(deps, { store, metadata: {} } as OpenedBucket).keyRecords!.cleaner!,
+      (store) => bucketBackend(deps, { store, metadata: {} } as OpenedBucket).keyRecords.cleaner,
     );
     const countsAfterScan = async () => {
       await sleep(clock, 1.5 * limits.staleKeyRecordsPauseMilliseconds);

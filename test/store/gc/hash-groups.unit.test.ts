@@ -2,7 +2,7 @@
 
 import { expect } from 'vitest';
 import { hashKey, toHash } from '../../../src/base/digest.js';
-import { readFrames, writeFrames } from '../../../src/server/open/frame-file.js';
+import { readFrames, writeFrames } from '../../../src/lib/log/frame-file.js';
 import { HashGroups } from '../../../src/store/gc/hash-groups.js';
 import { emptyDisk } from '../../fault/machine.js';
 import { itRandom } from '../../support/it-random.js';

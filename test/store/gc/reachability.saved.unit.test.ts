@@ -11,7 +11,7 @@ import { replaceFile } from '../../../src/lib/log/replace-file.js';
 import { currentRevision } from '../../../src/meta/current-revision.js';
 import { prefixRange, textKey } from '../../../src/meta/keys.js';
 import type { KvStore, Txn } from '../../../src/meta/kv.js';
-import { MarksFile, type MarksFileDeps } from '../../../src/server/open/marks-file.js';
+import { MarksFile, type MarksFileDeps } from '../../../src/store/gc/marks-file.js';
 import { MarksSaver } from '../../../src/store/gc/marks-saver.js';
 import { Reachability } from '../../../src/store/gc/reachability.js';
 import { emptyDisk } from '../../fault/machine.js';

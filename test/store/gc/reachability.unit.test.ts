@@ -7,10 +7,10 @@ import { CairnError } from '../../../src/base/errors.js';
 import { prefixRange, textKey } from '../../../src/meta/keys.js';
 import { KvState } from '../../../src/meta/kv-state.js';
 import { LevelKv } from '../../../src/meta/level-kv.js';
-import { MemoryRowDb } from '../../../src/meta/memory-row-db.js';
 import { Reachability } from '../../../src/store/gc/reachability.js';
 import type { RootKind } from '../../../src/store/gc/root.js';
 import { itRandom } from '../../support/it-random.js';
+import { MemoryRowDb } from '../../support/memory-row-db.js';
 import { blobs, hashesIn, TestRoots } from './test-roots.js';
 
 async function begin() {

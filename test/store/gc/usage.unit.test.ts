@@ -6,10 +6,10 @@ import { hashBytes } from '../../../src/lib/blake3/hasher.js';
 import { textKey } from '../../../src/meta/keys.js';
 import { KvState } from '../../../src/meta/kv-state.js';
 import { LevelKv } from '../../../src/meta/level-kv.js';
-import { MemoryRowDb } from '../../../src/meta/memory-row-db.js';
 import type { RootKind } from '../../../src/store/gc/root.js';
 import { UsageMeter } from '../../../src/store/gc/usage.js';
 import { itRandom } from '../../support/it-random.js';
+import { MemoryRowDb } from '../../support/memory-row-db.js';
 import { seededRandom } from '../../support/random.js';
 import { openRetained } from '../../support/retained.js';
 

@@ -29,8 +29,7 @@ export interface CacheKeys {
 }
 
 export interface NamespaceCallsDeps {
-  /** Undefined if the store has no key records. */
-  readonly cacheKeys?: CacheKeys | undefined;
+  readonly cacheKeys: CacheKeys;
   readonly clock: Pick<Clock, 'after'>;
 }
 
@@ -44,12 +43,10 @@ export function namespaceCalls({
     if (namespace === '' || namespace.length > limits.keyRecordBytesMax) {
       throw new CairnError('invalid_argument', `namespace must have 1 to ${limits.keyRecordBytesMax} characters`);
     }
-    if (cacheKeys === undefined) throw new CairnError('failed_precondition', 'this store has no key records');
     return cacheKeys;
   };
   return {
     async *measureNamespaces(_request, context) {
-      if (cacheKeys === undefined) return;
       const within = namespacesOf(principalOf(context), 'read');
       const measuring = cacheKeys.meter.measure(context.signal, within);
       for await (const isDone of untilDone(measuring, clock)) if (!isDone) yield {};

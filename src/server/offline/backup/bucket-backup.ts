@@ -5,6 +5,8 @@
 
 import { join } from 'node:path';
 import type { RepositoryStore } from '../../../backup/repository.js';
+import { SavedMetadata } from '../../../backup/saved-metadata.js';
+import { closingOnFailure } from '../../../base/async/closers.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { makeScratchDirectory } from '../../../base/node/scratch-directory.js';
@@ -22,8 +24,6 @@ import { openBucketStore } from '../../../store/bucket/open-bucket-store.js';
 import { levelIndexHome } from '../../../store/cas/rows/level-index.js';
 import { serverConfig } from '../../config/config.js';
 import type { Runtime } from '../../config/runtime.js';
-import { closingOnFailure } from '../../open/closers.js';
-import { SavedMetadata } from '../../open/saved-metadata.js';
 
 export interface BucketBackupDeps extends Runtime {
   /** Closed together with the repository. */

@@ -3,6 +3,7 @@
 
 import { rm } from 'node:fs/promises';
 import { join, relative } from 'node:path';
+import { unfinishedRestoreFile } from '../../../backup/unfinished-restore.js';
 import type { StoreUsage } from '../../../base/blob-store.js';
 import { systemClock } from '../../../base/clock.js';
 import { type BlobHash, formatHash, hashKey } from '../../../base/digest.js';
@@ -21,14 +22,13 @@ import { levelIndexHome } from '../../../store/cas/rows/level-index.js';
 import { loadTable } from '../../../store/cas/rows/table-file.js';
 import { scrubFile } from '../../../store/cas/scrub-record.js';
 import { lockStore, readStoreId } from '../../../store/cas/store-file.js';
+import { readLeases } from '../../../store/gc/leases-file.js';
 import { distrustMetadata, knownMetadataFile } from '../../../store/trust/known-metadata.js';
 import { readReachedRevision } from '../../../store/trust/metadata-progress.js';
+import { isReadOnly, openDataDirectory, refuseBucket } from '../../backend/data-directory.js';
 import { serverConfig } from '../../config/config.js';
 import { createLogger } from '../../config/logger.js';
 import { dataKinds } from '../../data-kinds.js';
-import { isReadOnly, openDataDirectory, refuseBucket } from '../../open/data-directory.js';
-import { readLeases } from '../../open/leases-file.js';
-import { unfinishedRestoreFile } from '../../open/unfinished-restore.js';
 import { rebuildIndex } from '../rebuild.js';
 import { checkMetadata, type ReferencedDamage } from './check-metadata.js';
 import { checkOutboards } from './check-outboards.js';

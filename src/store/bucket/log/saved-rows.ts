@@ -5,9 +5,9 @@
 
 import { join } from 'node:path';
 import { CairnError } from '../../../base/errors.js';
-import { crc32Text } from '../../../base/node/crc32.js';
 import type { FileSystem } from '../../../lib/log/file-system.js';
 import { replaceFile } from '../../../lib/log/replace-file.js';
+import { checksumCodec, readSmallFile } from '../../../lib/log/small-file.js';
 import type { KvStore } from '../../../meta/kv.js';
 import type { Catalog } from '../../cas/rows/catalog.js';
 import type { IndexDb, IndexHome } from '../../cas/rows/index-db.js';
@@ -16,6 +16,8 @@ import type { SegmentUsage } from '../../cas/rows/segment-usage.js';
 import { loadTable, saveTable } from '../../cas/rows/table-file.js';
 import { decodeNumber, lastChangeKey } from '../format/commit-log-rows.js';
 import type { LogObject } from './object-rows.js';
+
+const codec = checksumCodec({ separator: '\n', end: '' });
 
 export interface KnownRows {
   readonly memory: MemoryRows;
@@ -94,24 +96,17 @@ export class SavedRows {
     const { fs } = this.deps;
     await catalog.flush();
     if (!(await catalog.saveMemory((source) => saveTable(fs, this.#tablePath, source)))) return;
-    const text = JSON.stringify(manifest);
-    await replaceFile(fs, this.#manifestPath, Buffer.from(`${text}\n${checksumOf(text)}`));
+    await replaceFile(fs, this.#manifestPath, Buffer.from(codec.encode(JSON.stringify(manifest))));
   }
 
   /** Reads and removes the manifest, so that it cannot be reused after a crash. */
   async #takeManifest(): Promise<Manifest | undefined> {
     const { fs, directory } = this.deps;
-    const file = await fs.open(this.#manifestPath, 'read');
-    if (file === undefined) return undefined;
-    const bytes = Buffer.alloc(await file.size());
-    await file.read(bytes, 0).finally(() => file.close());
+    const bytes = await readSmallFile(fs, this.#manifestPath);
+    if (bytes === undefined) return undefined;
     await fs.remove(this.#manifestPath);
     await fs.syncDirectory(directory);
-    const [text = '', checksum] = bytes.toString().split('\n');
-    return checksum === checksumOf(text) ? (JSON.parse(text) as Manifest) : undefined;
+    const text = codec.decode(bytes);
+    return text === undefined ? undefined : (JSON.parse(text) as Manifest);
   }
-}
-
-function checksumOf(text: string): string {
-  return crc32Text(Buffer.from(text));
 }

@@ -9,7 +9,7 @@ import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { systemClock } from '../../../../src/base/clock.js';
 import { systemRandom } from '../../../../src/base/random.js';
 import { openObjectStore } from '../../../../src/lib/object-store/open-object-store.js';
-import { objectStoreEnvironment } from '../../../../src/server/open/open-bucket.js';
+import { objectStoreEnvironment } from '../../../../src/server/backend/open-bucket.js';
 import { runCairn } from '../../../support/cairn-process.js';
 import { useAuthority } from '../../../support/certificates.js';
 import {

@@ -8,11 +8,11 @@ import { CairnError } from '../../../../src/base/errors.js';
 import { limits } from '../../../../src/base/limits.js';
 import { keyText, textKey } from '../../../../src/meta/keys.js';
 import type { KvStore, Operation } from '../../../../src/meta/kv.js';
-import { MemoryRowDb } from '../../../../src/meta/memory-row-db.js';
 import type { BucketStore } from '../../../../src/store/bucket/bucket-store.js';
 import { beatPrefix, generationKey } from '../../../../src/store/bucket/format/commit-log-rows.js';
 import { type BucketNodes, readWhole, withTurningNodes } from '../../../support/bucket-nodes.js';
 import { MemoryObjectStore } from '../../../support/memory-object-store.js';
+import { MemoryRowDb } from '../../../support/memory-row-db.js';
 import { seededRandom } from '../../../support/random.js';
 import { openMemoryKv } from '../../../support/retained.js';
 

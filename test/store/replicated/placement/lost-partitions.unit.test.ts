@@ -6,13 +6,13 @@ import { FollowedRows } from '../../../../src/meta/followed-rows.js';
 import { textKey } from '../../../../src/meta/keys.js';
 import { KvState } from '../../../../src/meta/kv-state.js';
 import { LevelKv } from '../../../../src/meta/level-kv.js';
-import { MemoryRowDb } from '../../../../src/meta/memory-row-db.js';
 import { FollowedMap } from '../../../../src/store/replicated/placement/followed-map.js';
 import { acceptLoss, lostPartitions } from '../../../../src/store/replicated/placement/lost-partitions.js';
 import { loseStore } from '../../../../src/store/replicated/placement/lost-store.js';
 import { encodePlacement, type Partition, placementKey } from '../../../../src/store/replicated/placement/placement.js';
 import type { DataNode } from '../../../../src/store/replicated/placement/placement-target.js';
 import { staleMarkKey } from '../../../../src/store/replicated/placement/stale-marks.js';
+import { MemoryRowDb } from '../../../support/memory-row-db.js';
 import { seededRandom } from '../../../support/random.js';
 
 let kv: LevelKv;

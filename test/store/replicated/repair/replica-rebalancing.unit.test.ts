@@ -2,13 +2,13 @@ import { expect, it } from 'vitest';
 import { FollowedRows } from '../../../../src/meta/followed-rows.js';
 import { KvState } from '../../../../src/meta/kv-state.js';
 import { LevelKv } from '../../../../src/meta/level-kv.js';
-import { MemoryRowDb } from '../../../../src/meta/memory-row-db.js';
 import { nextPlacement } from '../../../../src/store/replicated/placement/next-placement.js';
 import { countMoves } from '../../../../src/store/replicated/placement/partition-moves.js';
 import { firstPlacement, withFilled } from '../../../../src/store/replicated/placement/placement-events.js';
 import type { DataNode, PlacementTarget } from '../../../../src/store/replicated/placement/placement-target.js';
 import { ReplicaRebalancing } from '../../../../src/store/replicated/repair/replica-rebalancing.js';
 import { ManualClock } from '../../../support/manual-clock.js';
+import { MemoryRowDb } from '../../../support/memory-row-db.js';
 
 const node = (nodeId: string): DataNode => ({ nodeId, zone: '', weight: 1, use: 'open' });
 const target = (...names: readonly string[]): PlacementTarget => ({

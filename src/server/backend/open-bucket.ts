@@ -1,0 +1,145 @@
+// Opens a bucket's store, and the metadata that holds its commit log. The data directory only caches blobs.
+
+import { readFile } from 'node:fs/promises';
+import { homedir } from 'node:os';
+import { join } from 'node:path';
+import { refuseBackups } from '../../backup/saved-metadata.js';
+import { closingOnFailure } from '../../base/async/closers.js';
+import { decodeText } from '../../base/decode-text.js';
+import type { BlobHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import { diskSpaceOf } from '../../base/node/disk-space.js';
+import { systemCode } from '../../base/node/system-error.js';
+import { nodeFileSystem } from '../../lib/log/node-file-system.js';
+import type { ObjectStore } from '../../lib/object-store/object-store.js';
+import { openObjectStore } from '../../lib/object-store/open-object-store.js';
+import { tracedObjects } from '../../lib/object-store/traced-objects.js';
+import type { BucketStore } from '../../store/bucket/bucket-store.js';
+import type { BlobUse } from '../../store/bucket/delete/blob-use.js';
+import { refuseNestedPrefix } from '../../store/bucket/format/nested-prefix.js';
+import { openBucketStore } from '../../store/bucket/open-bucket-store.js';
+import { levelIndexHome } from '../../store/cas/rows/level-index.js';
+import { openStoreFile } from '../../store/cas/store-file.js';
+import { areBlobsOnNodes } from '../../store/replicated/placement/lost-store.js';
+import { type AccountsMark, accountsMarkObject } from '../../store/trust/accounts-mark.js';
+import { type KnownMetadataStorage, knownMetadataObject } from '../../store/trust/known-metadata.js';
+import type { BucketConfig } from '../config/config.js';
+import type { HealthMonitor } from '../health/health-monitor.js';
+import { watchBucket } from '../health/watched-bucket.js';
+import { bucketDirectory } from './data-directory.js';
+import { type OpenedMetadata, openMetadata } from './open-metadata.js';
+import type { OpenStoresDeps } from './open-stores.js';
+
+export interface OpenBucketDeps extends Omit<OpenStoresDeps, 'quota'> {
+  readonly bucket: BucketConfig;
+  /** Receives the bucket's health check once the store is open. */
+  readonly monitor?: Pick<HealthMonitor, 'add'>;
+  /** Returns the blobs that a client or a write in flight on this node holds. */
+  findHeld(blobs: readonly BlobHash[]): Promise<readonly BlobHash[]>;
+  /** Undefined unless the server is a cache. */
+  readonly use: BlobUse | undefined;
+  /** A guest has no clients, and only does maintenance. */
+  readonly isGuest?: boolean;
+  /** See `StoreIdDeps`. */
+  readonly adoptsBucket?: boolean;
+}
+
+export interface OpenedBucket {
+  readonly store: BucketStore;
+  readonly metadata: OpenedMetadata;
+  readonly knownMetadata: KnownMetadataStorage;
+  readonly accountsMark: AccountsMark;
+}
+
+/** Closing the metadata closes the store first. */
+export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
+  const { config, bucket, logger, clock, random, tracer, setReadOnly, findHeld, use, isGuest, adoptsBucket } = deps;
+  const { data } = config;
+  const opened = bucket.objects ?? (await openObjects(bucket.url, deps, true));
+  const { objects, check } = watchBucket(tracedObjects(opened, tracer), clock);
+  const storeFile = await openStoreFile({ fs: nodeFileSystem, directory: data, random });
+  return closingOnFailure(async (closers) => {
+    closers.add(() => storeFile.release());
+    closers.add(() => objects.close());
+    await refuseBackups(objects);
+    if ((await nodeFileSystem.list(join(data, 'log'))).length > 0) {
+      throw new CairnError(
+        'failed_precondition',
+        `${data} has local blobs, which --store would hide: use another --data, or omit --store`,
+      );
+    }
+    const metadata = await openMetadata({
+      config,
+      logger,
+      clock,
+      tracer,
+      onWaiting: deps.onWaiting,
+      setReadOnly: (...why) => setReadOnly('metadata', ...why),
+    });
+    closers.add(() => metadata.close());
+    if (await areBlobsOnNodes(metadata.kv)) {
+      throw new CairnError(
+        'failed_precondition',
+        'this metadata belongs to servers with blobs on their own disks, which could no longer start: use other metadata, ' +
+          'such as another --etcd-prefix or --postgres-schema, or omit --store',
+      );
+    }
+    const directory = bucketDirectory(data);
+    await nodeFileSystem.makeDirectory(directory);
+    const { freeBytes } = await diskSpaceOf(directory);
+    const store = await openBucketStore({
+      kv: metadata.kv,
+      objects,
+      clock,
+      random,
+      directory,
+      fs: nodeFileSystem,
+      nodeName: config.nodeId,
+      index: levelIndexHome(join(directory, 'index')),
+      // Leaves half of the free space to other users of the disk.
+      cacheBytesMax: Math.min(bucket.cacheBytesMax, Math.floor(freeBytes / 2)),
+      scrubIntervalSeconds: bucket.scrubIntervalSeconds,
+      indexMemoryBytes: config.indexMemoryBytes,
+      maintenanceIntervalMilliseconds: config.maintenanceIntervalMilliseconds,
+      findHeld,
+      use,
+      isGuest,
+      adoptsBucket,
+      compressesChunks: config.compressionAtRest,
+      report: (level, message, details) => logger[level](details, message),
+    });
+    closers.add(() => store.close());
+    deps.monitor?.add(check);
+    return {
+      store,
+      metadata: { ...metadata, close: () => closers.close() },
+      knownMetadata: knownMetadataObject(objects, clock),
+      accountsMark: accountsMarkObject(objects, () => store.untilCurrent()),
+    };
+  });
+}
+
+/** Opens the objects below an `s3://` URL, with the settings of this process. */
+export async function openObjects(
+  url: string,
+  { clock, random }: Pick<OpenBucketDeps, 'clock' | 'random'>,
+  isWritable: boolean,
+): Promise<ObjectStore> {
+  const open = (location: string) => openObjectStore(location, { clock, random, ...objectStoreEnvironment });
+  if (isWritable) await refuseNestedPrefix(url, open);
+  return open(url);
+}
+
+/** The sources of the object store's credentials, region and endpoint. */
+export const objectStoreEnvironment = {
+  variables: process.env,
+  homeDirectory: homedir(),
+  async readTextFile(path: string): Promise<string | undefined> {
+    try {
+      return decodeText(await readFile(path));
+    } catch (cause) {
+      if (systemCode(cause) === 'ENOENT') return undefined;
+      throw new CairnError('invalid_argument', `${path} cannot be read`, { cause });
+    }
+  },
+};

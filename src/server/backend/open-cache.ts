@@ -1,0 +1,102 @@
+// Sets up what makes the server a cache: leases, and LRU eviction.
+
+import { limits } from '../../base/limits.js';
+import type { BlobUse } from '../../store/bucket/delete/blob-use.js';
+import { BucketLeases, soleServerUse } from '../../store/gc/bucket-leases.js';
+import type { EvictionStores } from '../../store/gc/eviction-scan.js';
+import { Evictor } from '../../store/gc/evictor.js';
+import { IdleLeases } from '../../store/gc/idle-leases.js';
+import { Leases, type SharedLeases, shareLeases, type Unrecord } from '../../store/gc/leases.js';
+import { idleLeasesFile, readLeases, saveLeases } from '../../store/gc/leases-file.js';
+import { engineOf, type ServerConfig } from '../config/config.js';
+import type { Runtime } from '../config/runtime.js';
+
+export interface Cache {
+  readonly evictor: Evictor;
+  readonly leases: Leases;
+  /** These two make the `Leases` of a worker. */
+  readonly shared: SharedLeases;
+  readonly unrecord: Unrecord;
+  /** Starts eviction. The store must be open: until then another process may hold the directory's lock. */
+  start(stores: EvictionStores): Promise<void>;
+  /** For a bucket: the blobs that this server's clients have used. */
+  readonly use: BlobUse;
+  close(): Promise<void>;
+}
+
+export interface CacheDeps extends Runtime {
+  readonly config: ServerConfig;
+}
+
+/** Each node has its own budget for readers, and a node stores the blobs of this many nodes' readers on average. */
+const usualReplicasCount = 3;
+
+/** Returns undefined unless the server is a cache. */
+export function openCache({ config, logger, clock, random }: CacheDeps): Cache | undefined {
+  const { cache, data, bucket } = config;
+  const { isShared } = engineOf(config);
+  if (cache === undefined) return undefined;
+  const { keepSeconds, bytesMax, whenFull } = cache;
+  if (bytesMax < limits.plausibleCacheBytesMin) {
+    logger.warn(`--max-size is only ${bytesMax} bytes: add a unit, as in 200GiB`);
+  }
+  // Readers can hold twice their budget: what they may lease immediately, and what they earn within one period.
+  const budgetBytes = bytesMax / limits.readerLeasesDivisor / 2 / (isShared ? usualReplicasCount : 1);
+  // The leases that a tier reports are its upstream's.
+  const readerBytes = config.upstream === undefined ? budgetBytes : 0;
+  const shared = shareLeases(keepSeconds, limits.leaseCellsCount, { readerBytes, breaksLeases: whenFull === 'evict' });
+  // On a shared bucket, the other servers have newer leases than this server's file.
+  const isAlone = bucket === undefined || !isShared;
+  const storage = idleLeasesFile(data, () => onSharedBucket?.session ?? '');
+  const idle = new IdleLeases({
+    leases: shared,
+    storage,
+    clock,
+    onFailed: (err) => logger.warn({ err }, 'recording the leases failed; a crash would delay eviction'),
+  });
+  const unrecord: Unrecord = (cells) => idle.unrecord(cells);
+  const leases = new Leases(shared, unrecord);
+  const evictor = new Evictor({
+    clock,
+    random,
+    bytesMax,
+    leases,
+    onEvicted: (evicted) => logger.info(evicted, 'evicted the least recently used blobs'),
+    onFailed: (err) => logger.warn({ err }, 'eviction failed'),
+  });
+  /** Returns the session of the process that crashed, if it was on a shared bucket and has left a record. */
+  const restore = async (): Promise<string | undefined> => {
+    const saved = await readLeases(data);
+    if (saved !== undefined && 'entries' in saved && isAlone === (saved.session === '')) {
+      idle.recover(saved);
+      return saved.session;
+    }
+    if (saved !== undefined && 'cells' in saved && isAlone) {
+      shared.now[0] = saved.now;
+      shared.cells.set(saved.cells);
+    }
+    await storage.clear();
+    return undefined;
+  };
+  const onSharedBucket: BucketLeases | undefined = isAlone ? undefined : new BucketLeases(shared, restore);
+  return {
+    evictor,
+    leases,
+    shared,
+    unrecord,
+    use: onSharedBucket ?? soleServerUse(leases),
+    async start(stores) {
+      if (isAlone) await restore();
+      // A tier has no leases that a crash could make it forget.
+      if (config.upstream === undefined) idle.start(stores.store);
+      evictor.start(stores);
+    },
+    async close() {
+      await evictor.close();
+      await idle.close();
+      await saveLeases(data, shared).catch((err: unknown) =>
+        logger.warn({ err }, 'saving the leases failed; the next start may delay eviction'),
+      );
+    },
+  };
+}

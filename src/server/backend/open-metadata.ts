@@ -1,0 +1,226 @@
+// Opens the metadata with the engine that the configuration names.
+
+import { join } from 'node:path';
+import type { ServingState } from '../../api/common/serving-state.js';
+import type { Clock } from '../../base/clock.js';
+import { CairnError, type ErrorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { type Random, systemRandom } from '../../base/random.js';
+import type { Tracer } from '../../base/tracer.js';
+import { ensureClusterId } from '../../cluster/cluster-id.js';
+import { convertToCluster } from '../../cluster/convert-to-cluster.js';
+import type { LevelDbOptions } from '../../lib/leveldb/level-db.js';
+import { nodeFileSystem } from '../../lib/log/node-file-system.js';
+import { warnIfOpen } from '../../lib/log/private-directory.js';
+import { compactRegularly } from '../../meta/compact-regularly.js';
+import { EtcdKv } from '../../meta/etcd/etcd-kv.js';
+import type { FollowedRows } from '../../meta/followed-rows.js';
+import { prefixRange, textKey } from '../../meta/keys.js';
+import type { KvStore } from '../../meta/kv.js';
+import { LevelKv } from '../../meta/level-kv.js';
+import type { Members } from '../../meta/raft/members.js';
+import { tracedKv } from '../../meta/traced-kv.js';
+import { checkEtcdPrefix } from '../config/check-etcd-prefix.js';
+import type { ServerConfig } from '../config/config.js';
+import { type EtcdAccessConfig, etcdAccess } from '../config/etcd-access.js';
+import type { createLogger } from '../config/logger.js';
+import { readPem } from '../config/read-pem.js';
+import type { HealthCheck } from '../health/health-monitor.js';
+import { etcdCheck, postgresCheck, quorumCheck } from '../health/metadata-checks.js';
+import { type RaftThreadDeps, startRaftThread } from '../threads/raft-thread.js';
+
+type Logger = ReturnType<typeof createLogger>;
+
+export interface MetadataDeps {
+  readonly config: EtcdAccessConfig &
+    Pick<
+      ServerConfig,
+      'data' | 'nodeId' | 'role' | 'meta' | 'raft' | 'etcd' | 'etcdPrefix' | 'postgres' | 'postgresSchema'
+    >;
+  readonly logger: Logger;
+  readonly clock: Clock;
+  readonly tracer?: Tracer | undefined;
+  /** Frees some disk space for writes that cannot wait. */
+  readonly makeSpace?: (() => Promise<void>) | undefined;
+  /** Called with a reason when the local metadata refuses writes, and without one when it accepts them again. */
+  readonly setReadOnly?: ((reason: ErrorCode | undefined, message?: string) => void) | undefined;
+  /** While a Raft group has no leader, called repeatedly with the unresponsive peers; then with an empty list. */
+  readonly onWaiting?: ((peers: readonly string[]) => void) | undefined;
+}
+
+export interface OpenedMetadata {
+  readonly kv: KvStore;
+  /** The members of the Raft group; undefined for other engines. */
+  readonly members: Members | undefined;
+  /** Returns the LevelDB directories that hold metadata on this machine. */
+  directories(): Promise<string[]>;
+  healthChecks(deps: EngineCheckDeps): Promise<HealthCheck[]>;
+  close(): Promise<void>;
+}
+
+interface EngineCheckDeps {
+  /** The metadata as the server uses it, with all decorators. */
+  readonly kv: KvStore;
+  readonly rows: FollowedRows;
+  readonly serving: ServingState;
+  readonly random: Random;
+}
+
+type OpenedEngine = Omit<OpenedMetadata, 'close'>;
+
+/** This process must hold the lock of the data directory. */
+export async function openMetadata(deps: MetadataDeps): Promise<OpenedMetadata> {
+  const { config, logger, clock, tracer, makeSpace, setReadOnly = () => {} } = deps;
+  if (config.meta === 'etcd') return openEtcd(deps);
+  for (const name of ['meta', 'raft']) await warnIfOpen(logger, join(config.data, name));
+  const onTrouble = (err: CairnError | undefined) => {
+    setReadOnly(err?.code);
+    if (err === undefined) logger.info('the metadata accepts writes again');
+    else logger.error({ err }, 'a metadata write failed; the database will be reopened before the next write');
+  };
+  const engines = {
+    raft: openGroup,
+    postgres: openPostgres,
+    level: () => openLocal(config, { clock, makeSpace, onTrouble }),
+  };
+  const engine = await engines[config.meta](deps);
+  const { kv } = engine;
+  const stopCompacting = compactRegularly(kv, clock, limits.kvHistoryMilliseconds, (error) =>
+    logger.warn({ err: error }, "compacting the metadata's history failed"),
+  );
+  return {
+    ...engine,
+    kv: tracedKv(kv, tracer),
+    async close() {
+      stopCompacting();
+      await kv.close();
+    },
+  };
+}
+
+/** Cairn does not compact etcd's history: other programs may use it, so that is left to its operators. */
+async function openEtcd(deps: MetadataDeps): Promise<OpenedMetadata> {
+  const { config, clock, tracer } = deps;
+  const etcd = new EtcdKv({ endpoints: config.etcd, prefix: config.etcdPrefix, clock, access: etcdAccess(config) });
+  try {
+    await checkEtcdPrefix(etcd, deps);
+    await refuseEmptyEngine(config, etcd);
+  } catch (error) {
+    await etcd.close();
+    throw error;
+  }
+  return {
+    kv: tracedKv(etcd, tracer),
+    members: undefined,
+    directories: async () => [],
+    healthChecks: async ({ kv, rows, serving, random }) => [
+      quorumCheck('etcd', rows, serving),
+      etcdCheck(kv, rows, await ensureClusterId(kv, random)),
+    ],
+    close: () => etcd.close(),
+  };
+}
+
+async function openPostgres({ config, clock }: MetadataDeps): Promise<OpenedEngine> {
+  // Other deployments need not load the driver.
+  const { PostgresKv } = await import('../../meta/postgres/postgres-kv.js');
+  const { postgres: url, postgresSchema: schema } = config;
+  const kv = await PostgresKv.open({ url, schema, variables: process.env, clock, random: systemRandom });
+  try {
+    await refuseEmptyEngine(config, kv);
+  } catch (error) {
+    await kv.close();
+    throw error;
+  }
+  return {
+    kv,
+    members: undefined,
+    directories: async () => [],
+    healthChecks: async ({ rows }) => [postgresCheck(kv, rows)],
+  };
+}
+
+async function openLocal({ data, nodeId, role }: MetadataDeps['config'], level: LevelDbOptions): Promise<OpenedEngine> {
+  if (role === 'data') {
+    throw new CairnError(
+      'invalid_argument',
+      'a data node has no metadata of its own: join a Raft group, or use etcd or PostgreSQL',
+    );
+  }
+  const directory = join(data, 'meta');
+  if (await isRaftDirectory(data)) {
+    throw new CairnError(
+      'failed_precondition',
+      `the metadata of ${data} belongs to a Raft group: pass --meta raft; moving ${join(data, 'raft')} away would start it without any names or accounts`,
+    );
+  }
+  const kv = await LevelKv.open({ directory, nodeId, level });
+  return { kv, members: undefined, directories: async () => [directory], healthChecks: async () => [] };
+}
+
+/** Whether the directory has Raft state and no single-server metadata. */
+export async function isRaftDirectory(data: string): Promise<boolean> {
+  return !(await hasLocal(data)) && (await nodeFileSystem.list(join(data, 'raft/state'))).length > 0;
+}
+
+/** Whether the directory has single-server metadata (`meta/`) that no Raft group has taken over. */
+async function hasLocal(data: string): Promise<boolean> {
+  return (await nodeFileSystem.list(data)).includes('meta');
+}
+
+/** Throws `failed_precondition` if the directory has metadata and the engine has none: all names would appear to be lost. */
+async function refuseEmptyEngine({ data, meta }: MetadataDeps['config'], kv: KvStore): Promise<void> {
+  if (!(await hasLocal(data))) return;
+  if ((await kv.range(prefixRange(textKey('')), { limit: 1 })).items.length > 0) return;
+  throw new CairnError(
+    'failed_precondition',
+    `${meta} has no metadata yet, and the metadata in ${data} would be ignored: start with --meta level and save it with ` +
+      `\`cairn meta export\`, move ${join(data, 'meta')} away, then start with --meta ${meta} and run \`cairn meta import\``,
+  );
+}
+
+async function openGroup(deps: MetadataDeps): Promise<OpenedEngine> {
+  const { logger, clock, makeSpace, setReadOnly = () => {}, onWaiting } = deps;
+  const { data, nodeId, role, raft } = deps.config;
+  const { listen, initialMembers, join: addresses, tls } = raft;
+  const self = initialMembers.find(({ name }) => name === nodeId);
+  if (initialMembers.length > 0 && self === undefined) {
+    throw new CairnError('invalid_argument', `node ${nodeId} is not listed in --peers`);
+  }
+  const advertise = raft.advertise ?? self?.address;
+  const options = {
+    name: nodeId,
+    listen,
+    advertise,
+    initialMembers: initialMembers.length > 0 ? initialMembers : [{ name: nodeId, address: advertise ?? '' }],
+    join: addresses,
+    joinSecretFile: raft.joinSecretFile,
+    votes: role !== 'data',
+    tls: tls && { cert: readPem(tls.cert), key: readPem(tls.key), ca: readPem(tls.ca) },
+  };
+  const directory = join(data, 'raft');
+  const state = join(directory, 'state');
+  const metadata = (await hasLocal(data)) ? join(data, 'meta') : undefined;
+  if (metadata !== undefined && !(await nodeFileSystem.list(state)).includes('CURRENT')) {
+    // The group is about to be bootstrapped, and will take over this metadata.
+    const kv = await LevelKv.open({ directory: metadata, nodeId, level: { clock, makeSpace } });
+    await convertToCluster(kv).finally(() => kv.close());
+  }
+  const onFailed: RaftThreadDeps['onFailed'] = (failure) =>
+    failure?.code === 'conflict' ? setReadOnly('conflict', failure.message) : setReadOnly('storage');
+  const thread = await startRaftThread({
+    data: { directory, metadata, options },
+    logger,
+    makeSpace,
+    onFailed,
+    onWaiting,
+  });
+  if (await hasLocal(data))
+    logger.warn({ directory: metadata }, "this directory is ignored: the node uses its Raft group's metadata");
+  return {
+    ...thread,
+    directories: async () =>
+      (await nodeFileSystem.list(state)).filter((name) => /^\d+$/.test(name)).map((name) => join(state, name)),
+    healthChecks: async ({ rows, serving }) => [quorumCheck('raft', rows, serving)],
+  };
+}

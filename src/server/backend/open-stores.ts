@@ -1,0 +1,119 @@
+// Opens a server's local store and metadata. Opening them needs some disk space. If the disk is full and has no
+// reserve, as in a directory that an older release has filled, the blob index is deleted to free space for the
+// metadata.
+
+import { refuseUnfinishedRestore } from '../../backup/unfinished-restore.js';
+import { closingOnFailure } from '../../base/async/closers.js';
+import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { commandName } from '../../base/node/command-name.js';
+import { diskSpaceOf } from '../../base/node/disk-space.js';
+import type { Quota } from '../../base/quota.js';
+import type { Tracer } from '../../base/tracer.js';
+import { nodeFileSystem } from '../../lib/log/node-file-system.js';
+import { textKey } from '../../meta/keys.js';
+import { refuseWithoutBucket } from '../../store/bucket/format/store-id.js';
+import type { LocalStore } from '../../store/cas/local-store.js';
+import type { IndexHome } from '../../store/cas/rows/index-db.js';
+import { lateIndexHome } from '../../store/cas/rows/late-index.js';
+import { generationsPrefix } from '../../store/replicated/placement/store-generation.js';
+import { accountsMarkFile } from '../../store/trust/accounts-mark.js';
+import { trackProgress } from '../../store/trust/metadata-progress.js';
+import { engineOf, type ServerConfig } from '../config/config.js';
+import { type DataDirectoryDeps, openDataDirectory } from './data-directory.js';
+import { type MetadataDeps, type OpenedMetadata, openMetadata } from './open-metadata.js';
+
+export interface OpenStoresDeps extends Pick<DataDirectoryDeps, 'logger' | 'clock' | 'random' | 'fs'> {
+  readonly config: ServerConfig;
+  readonly tracer?: Tracer | undefined;
+  readonly quota?: Quota | undefined;
+  /** Called with a reason when a component refuses writes, and without one when it accepts them again. */
+  setReadOnly(source: string, reason: ErrorCode | undefined, message?: string): void;
+  readonly onWaiting?: MetadataDeps['onWaiting'];
+}
+
+export interface OpenedStores {
+  readonly store: LocalStore;
+  readonly metadata: OpenedMetadata;
+}
+
+/** Like `openStores`, but refuses a half-restored directory and detects a rollback of the metadata. */
+export async function openServedStores(deps: OpenStoresDeps): Promise<OpenedStores> {
+  const { config, logger, clock } = deps;
+  await refuseUnfinishedRestore(config.data);
+  await refuseMissingMetadata(config);
+  const opened = await openStores(deps);
+  const onFailed = (err: unknown) => logger.warn({ err }, 'recording the metadata revision failed');
+  try {
+    const { store, metadata } = opened;
+    const ownKey = engineOf(config).isExternal ? textKey(generationsPrefix + config.nodeId) : undefined;
+    const { kv, stop } = await trackProgress({ data: config.data, kv: metadata.kv, clock, ownKey, onFailed });
+    return { store, metadata: { ...metadata, kv, close: () => metadata.close().finally(stop) } };
+  } catch (error) {
+    await opened.metadata.close().finally(() => opened.store.close());
+    throw error;
+  }
+}
+
+export async function openStores(deps: OpenStoresDeps): Promise<OpenedStores> {
+  let isOpen = false;
+  const opened = await open(deps).catch((err) => {
+    if (errorCode(err) !== 'no_space') throw err;
+    deps.logger.warn(
+      { err },
+      'the disk is full: starting without the index, which will be rebuilt when there is free space',
+    );
+    // Until there is enough space for the index, the remaining space is kept for deletions.
+    const hasSpace = async () => (await diskSpaceOf(deps.config.data)).freeBytes >= limits.levelOpeningBytes;
+    return open(deps, (home) => lateIndexHome(home, async () => isOpen && hasSpace()));
+  });
+  isOpen = true;
+  return opened;
+}
+
+async function open(deps: OpenStoresDeps, adaptIndex?: (home: IndexHome) => IndexHome): Promise<OpenedStores> {
+  const { config, logger, clock, random, quota, fs, setReadOnly } = deps;
+  const store = await openDataDirectory({
+    config,
+    logger,
+    clock,
+    random,
+    quota,
+    fs,
+    ...(adaptIndex && { adaptIndex }),
+    isOnlyCopy: !engineOf(config).isShared && quota === undefined,
+    onSyncFailure: () => setReadOnly('store', 'storage'),
+    onFull: (isFull) => setReadOnly('disk', isFull ? 'no_space' : undefined),
+  });
+  return closingOnFailure(async (closers) => {
+    closers.add(() => store.close());
+    const metadata = await openMetadata({
+      ...deps,
+      makeSpace: () => store.makeSpace(),
+      setReadOnly: (...why) => setReadOnly('metadata', ...why),
+    });
+    closers.add(() => metadata.close());
+    await refuseWithoutBucket(metadata.kv);
+    return { store, metadata };
+  });
+}
+
+/** The error that keeps a server from starting on a store that has lost its accounts. */
+export function accountsLost({ data, meta }: Pick<ServerConfig, 'data' | 'meta'>): CairnError {
+  const addAdmin = `${commandName()} user add NAME --role admin`;
+  const remedy = engineOf({ meta }).isShared
+    ? `check the flags that name the metadata, restore it, or start on loopback with --require-accounts and run \`${addAdmin}\``
+    : `check --meta, put ${data}/meta back, restore a backup, or create a new admin with \`${addAdmin} --data ${data}\``;
+  const message = `this store had accounts, but its metadata has none, so the server would admit every caller: ${remedy}`;
+  return new CairnError('failed_precondition', message);
+}
+
+/** Fails before the server creates new metadata, which would be in the way when an operator puts the old one back. */
+async function refuseMissingMetadata(config: ServerConfig): Promise<void> {
+  const { data, raft, requireAccounts } = config;
+  const { isShared, isExternal } = engineOf(config);
+  const isOnlyCopy = !isShared || (!isExternal && raft.join.length === 0 && raft.initialMembers.length <= 1);
+  if (!isOnlyCopy || requireAccounts) return;
+  const hasMetadata = (await nodeFileSystem.list(data)).some((name) => name === 'meta' || name === 'raft');
+  if (!hasMetadata && (await accountsMarkFile(data).isSet())) throw accountsLost(config);
+}

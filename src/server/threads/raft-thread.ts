@@ -1,0 +1,73 @@
+// Starts a Raft node in its own thread, and gives the main thread proxies for the metadata and the group's members.
+
+import { Worker } from 'node:worker_threads';
+import type { Logger } from 'pino';
+import type { KvStore } from '../../meta/kv.js';
+import type { Members } from '../../meta/raft/members.js';
+import { Channel } from './channel.js';
+import { kvProxy } from './kv-proxy.js';
+import type { RaftFailure, RaftHostServices, RaftServices, RaftWorkerData } from './raft-worker.js';
+
+export interface RaftThread {
+  readonly kv: KvStore;
+  readonly members: Members;
+}
+
+export interface RaftThreadDeps {
+  readonly data: RaftWorkerData;
+  readonly logger: Pick<Logger, 'info' | 'warn' | 'fatal'>;
+  /** Frees some disk space for writes that cannot wait. */
+  readonly makeSpace?: (() => Promise<void>) | undefined;
+  /** Called once, when the node stops accepting writes or its thread exits unexpectedly. */
+  readonly onFailed: (failure?: RaftFailure) => void;
+  /** See `RaftNodeDeps`. */
+  readonly onWaiting?: ((peers: readonly string[]) => void) | undefined;
+  /** The thread's entry point. Defaults to `raft-worker.js`. */
+  readonly script?: URL | undefined;
+}
+
+/** Resolves when the node has joined its group. */
+export async function startRaftThread(deps: RaftThreadDeps): Promise<RaftThread> {
+  const { data, logger, makeSpace, onFailed, onWaiting, script } = deps;
+  const worker = new Worker(script ?? new URL('raft-worker.js', import.meta.url), { workerData: data });
+  let hasFailed = false;
+  const fail = (failure?: RaftFailure) => {
+    if (!hasFailed) onFailed(failure);
+    hasFailed = true;
+  };
+  const channel = new Channel<RaftHostServices, RaftServices>(worker);
+  channel.expose('host', {
+    log: (level, fields, message) => logger[level](fields, message),
+    makeSpace: async () => makeSpace?.(),
+    waiting: (peers) => onWaiting?.(peers),
+    failed(failure) {
+      logger.fatal(failure, "this node's metadata has failed: see `cairn status`");
+      fail(failure);
+    },
+  });
+  const node = channel.proxy('node');
+  let closing: Promise<void> | undefined;
+  const exited = new Promise<void>((resolve) => {
+    worker.once('exit', () => {
+      channel.end();
+      if (closing === undefined) fail();
+      resolve();
+    });
+  });
+  worker.on('error', (err) => logger.fatal({ err }, 'the Raft thread has failed'));
+  const close = () => {
+    closing ??= node
+      .close()
+      .catch(() => {})
+      .then(() => worker.terminate())
+      .then(() => exited);
+    return closing;
+  };
+  try {
+    await node.open();
+  } catch (error) {
+    await close();
+    throw error;
+  }
+  return { kv: { ...kvProxy(channel.proxy('kv')), close }, members: channel.proxy('members') };
+}

@@ -1,0 +1,99 @@
+// The entry point of the Raft thread, which owns the Raft log, the state machine, the peer listener and the timers.
+// Client load on the other threads cannot delay its heartbeats.
+
+import { parentPort, workerData } from 'node:worker_threads';
+import { systemClock } from '../../base/clock.js';
+import { systemRandom } from '../../base/random.js';
+import { privateFileSystem } from '../../lib/log/node-file-system.js';
+import { type Members, membersOf } from '../../meta/raft/members.js';
+import { RaftKv } from '../../meta/raft/raft-kv.js';
+import { RaftNode, type RaftNodeOptions } from '../../meta/raft/raft-node.js';
+import { Channel, type PlainError } from './channel.js';
+import { type KvService, kvService } from './kv-proxy.js';
+
+export interface RaftWorkerData {
+  readonly directory: string;
+  /** The directory of the node's single-server metadata, if it has any. */
+  readonly metadata: string | undefined;
+  readonly options: RaftNodeOptions;
+}
+
+/** The code is `conflict` if the logs of two members have diverged. Other codes are failures of this node's disk. */
+export type RaftFailure = Pick<PlainError, 'code' | 'message'>;
+
+/** What this thread exposes. `kv` and `members` exist once `open` has resolved. */
+export interface RaftServices {
+  readonly node: { open(): Promise<void>; close(): Promise<void> };
+  readonly kv: KvService;
+  readonly members: Members;
+}
+
+/** What the main thread exposes. */
+export interface RaftHostServices {
+  readonly host: {
+    log(level: 'info' | 'warn', fields: object, message: string): void;
+    makeSpace(): Promise<void>;
+    waiting(peers: readonly string[]): void;
+    failed(failure: RaftFailure): void;
+  };
+}
+
+const { directory, metadata, options } = workerData as RaftWorkerData;
+const stop = new AbortController();
+let kv: RaftKv | undefined;
+let awaited: readonly string[] = [];
+
+const channel = new Channel<RaftServices, RaftHostServices>(parentPort!);
+const host = channel.notifier('host');
+
+channel.expose('node', {
+  /** Resolves when the node has joined its group and can serve reads. */
+  async open() {
+    const node = await RaftNode.open(
+      {
+        options,
+        directory,
+        metadata,
+        fs: privateFileSystem,
+        clock: systemClock,
+        random: systemRandom,
+        logger: {
+          info: (fields, message) => log('info', fields, message),
+          warn: (fields, message) => log('warn', fields, message),
+        },
+        makeSpace: channel.proxy('host').makeSpace,
+        onWaiting(peers) {
+          awaited = peers;
+          host.waiting(peers);
+        },
+        onFailed: ({ code, message }) => host.failed({ code, message }),
+      },
+      stop.signal,
+    );
+    kv = new RaftKv(node);
+    await untilReadable(node);
+    channel.expose('kv', kvService(kv));
+    channel.expose('members', membersOf(node));
+  },
+  async close() {
+    stop.abort();
+    await kv?.close();
+  },
+});
+
+/** When all nodes start together, they must elect a leader first. */
+async function untilReadable(node: RaftNode): Promise<void> {
+  while (!stop.signal.aborted) {
+    try {
+      await node.readable();
+      return;
+    } catch (err) {
+      log('warn', { err }, `waiting for a leader of the group; no response from: ${awaited.join(', ') || 'none'}`);
+    }
+  }
+}
+
+function log(level: 'info' | 'warn', { err, ...fields }: { readonly err?: unknown }, message: string): void {
+  // Structured cloning drops the properties of an error, so its text is sent instead.
+  host.log(level, { ...fields, ...(err !== undefined && { reason: String(err) }) }, message);
+}

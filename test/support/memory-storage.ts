@@ -1,0 +1,77 @@
+// A server's complete storage over a test's blob store, with the metadata and the key records in memory.
+
+import { freemem } from 'node:os';
+import { BatchingStore } from '../../src/base/batching-store.js';
+import type { BlobStore } from '../../src/base/blob-store.js';
+import { KvState } from '../../src/meta/kv-state.js';
+import { LevelKv } from '../../src/meta/level-kv.js';
+import { tracedKv } from '../../src/meta/traced-kv.js';
+import { type Backend, keyRecordsOf } from '../../src/server/backend/backend.js';
+import type { OpenStorage } from '../../src/server/backend/open-storage.js';
+import { Outboards } from '../../src/store/cas/outboards/outboards.js';
+import { MemoryKeyRecords } from './memory-key-records.js';
+import { MemoryRowDb } from './memory-row-db.js';
+
+/** The server closes the store. It cannot have workers, scrub or evict: such tests need a store on disk. */
+export function memoryStorage(store: BlobStore): OpenStorage {
+  return async ({ config, tracer }) => {
+    const kv = new LevelKv(await KvState.open(new MemoryRowDb()), config.nodeId);
+    return {
+      store,
+      metadata: {
+        kv: tracedKv(kv, tracer),
+        members: undefined,
+        directories: async () => [],
+        healthChecks: async () => [],
+        close: () => kv.close(),
+      },
+      accountsMark: { isSet: async () => false, set: nothing, clear: nothing },
+      hasLostRecords: false,
+      openBackend: async () => memoryBackend(store),
+    };
+  };
+}
+
+const nothing = async () => {};
+const needsDisk = () => Promise.reject(new Error('this test needs a store on disk'));
+
+function memoryBackend(store: BlobStore): Backend {
+  const list: BlobStore['list'] = (options) => store.list(options);
+  return {
+    blobs: new BatchingStore(store),
+    nodeStore: store,
+    keyRecords: keyRecordsOf(new MemoryKeyRecords(), { start() {}, close: nothing }),
+    disk: undefined,
+    soleStore: undefined,
+    hasOnlyCopies: false,
+    hasCheapReads: true,
+    shareable: undefined,
+    replication: undefined,
+    savings: undefined,
+    gc: {
+      twoPhaseDelete: () => undefined,
+      listCandidates: list,
+      evictable: { list, liveBytes: 0, deadBytes: () => 0, evict: needsDisk, compact: nothing },
+      evidence: {
+        knownMetadata: { read: async () => undefined, write: nothing, advance: nothing },
+        log: { loss: undefined, acceptLoss: nothing },
+      },
+    },
+    healthChecks: [],
+    metrics: {},
+    label: () => 'local',
+    hasPeers: () => false,
+    freeBytes: async () => freemem(),
+    openOutboards: () => new Outboards(store),
+    openScrubber: async () => ({
+      scrubber: {
+        state: { checkedSince: 0, checkedPart: 0, damaged: 0, unreadable: 0 },
+        checkedSince: () => undefined,
+        scrubNow: needsDisk,
+        start() {},
+        close: nothing,
+      },
+      damaged: { listDamaged: async () => [], open: needsDisk },
+    }),
+  };
+}
