@@ -41,7 +41,8 @@ export interface AppendRequest extends Envelope {
 
 /**
  * If accepted, the follower's log is durable and matches the leader's up to `index`. If rejected, the follower lacks
- * the leader's entry at `index`, and the logs can match at most up to `hintIndex`, where its term is `hintTerm`.
+ * the leader's entry at `index`, and the logs can match at most up to `hintIndex`, where its term is `hintTerm`. A
+ * rejection at index 0 instead names an entry that the follower has committed, if any; see contradiction.ts.
  */
 export interface AppendResponse extends Envelope {
   readonly type: 'append-response';

@@ -9,7 +9,7 @@
 import { assert } from '../../base/errors.js';
 import { applyConfigChange, type ConfigChange, encodeConfigChange } from './config-change.js';
 import { isJoint } from './configuration.js';
-import { contradicts } from './contradiction.js';
+import { contradicts, evidenceOf, findConflict } from './contradiction.js';
 import {
   campaign,
   handleVoteRequest,
@@ -166,7 +166,7 @@ export class RaftCore {
     const state = this.#state;
     const { from: to } = message;
     if (message.type === 'append' || message.type === 'heartbeat' || message.type === 'snapshot') {
-      state.sendWhenDurable({ type: 'append-response', to, rejected: true, index: 0, hintIndex: 0, hintTerm: 0 });
+      state.sendWhenDurable(evidenceOf(state, to, state.log.lastNotAbove(state.log.commit, message.term)));
     } else if (message.type === 'vote' && message.pre) {
       refuseVote(state, to);
     }
@@ -302,6 +302,14 @@ export class RaftCore {
   /** Whether the message shows that the group has lost committed entries. The host must then stop, and not `step` it. */
   contradicts(message: Message): boolean {
     return contradicts(this.#state, message);
+  }
+
+  /** For a leader's message that `contradicts` this log: the response from which the leader learns that too. */
+  evidenceAgainst(message: Message): Message | undefined {
+    const state = this.#state;
+    const index = findConflict(state, message);
+    if (index === undefined) return undefined;
+    return { ...evidenceOf(state, message.from, index), from: state.id, term: message.term };
   }
 
   /** Whether an offered snapshot is worth fetching. */

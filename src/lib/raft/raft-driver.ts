@@ -23,6 +23,8 @@ export class RaftDriver<Result, Fetched> {
   readonly #reads: Reads;
   #tick = 0;
   #isStopped = false;
+  /** Set if this node has stopped because a leader contradicts its log. */
+  #evidence: Message | undefined;
   #isScheduled = false;
   #isMakingSnapshot = false;
   #isFetching = false;
@@ -61,8 +63,12 @@ export class RaftDriver<Result, Fetched> {
 
   /** Handles a message from another node. */
   receive(message: Message): void {
-    if (this.#isStopped) return;
+    if (this.#isStopped) {
+      this.#sendEvidence(message);
+      return;
+    }
     if (this.#core.contradicts(message)) {
+      this.#evidence = this.#core.evidenceAgainst(message);
       const subject = { kind: 'node', id: String(message.from) } as const;
       this.#fail(new CairnError('conflict', 'the leader lacks committed entries', { subject }));
       return;
@@ -70,6 +76,13 @@ export class RaftDriver<Result, Fetched> {
     if (message.type === 'snapshot' && this.#core.wantsSnapshot(message)) this.#fetch(message);
     else this.#core.step(message);
     this.#advanceSoon();
+  }
+
+  /** Responds to every heartbeat, since a response may be lost, and the leader may change. */
+  #sendEvidence({ type, from, term }: Message): void {
+    const evidence = this.#evidence;
+    if (evidence === undefined || type !== 'heartbeat' || term < evidence.term) return;
+    this.deps.transport.send({ ...evidence, to: from, term });
   }
 
   /** Proposes a command. `done` is called once, at the latest after `requestTicks`. */

@@ -1,6 +1,7 @@
 // The entry point of the Raft thread, which owns the Raft log, the state machine, the peer listener and the timers.
 // Client load on the other threads cannot delay its heartbeats.
 
+import { once } from 'node:events';
 import { parentPort, workerData } from 'node:worker_threads';
 import { systemClock } from '../../base/clock.js';
 import { systemRandom } from '../../base/random.js';
@@ -41,6 +42,7 @@ export interface RaftHostServices {
 const { directory, metadata, options } = workerData as RaftWorkerData;
 const stop = new AbortController();
 let kv: RaftKv | undefined;
+let hasFailed = false;
 let awaited: readonly string[] = [];
 
 const channel = new Channel<RaftServices, RaftHostServices>(parentPort!);
@@ -66,7 +68,10 @@ channel.expose('node', {
           awaited = peers;
           host.waiting(peers);
         },
-        onFailed: ({ code, message }) => host.failed({ code, message }),
+        onFailed({ code, message }) {
+          hasFailed = true;
+          host.failed({ code, message });
+        },
       },
       stop.signal,
     );
@@ -85,7 +90,8 @@ channel.expose('node', {
 async function untilReadable(node: RaftNode): Promise<void> {
   while (!stop.signal.aborted) {
     try {
-      await node.readable();
+      // A failed node refuses reads immediately, so retries would keep this thread from responding to its peers.
+      await (hasFailed ? once(stop.signal, 'abort') : node.readable());
       return;
     } catch (err) {
       log('warn', { err }, `waiting for a leader of the group; no response from: ${awaited.join(', ') || 'none'}`);

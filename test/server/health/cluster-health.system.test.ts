@@ -2,7 +2,7 @@
 
 import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFailed } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { connect } from '../../../src/client/connect.js';
 import { textKey } from '../../../src/meta/keys.js';
@@ -110,15 +110,22 @@ it('reports that two old directories have elected a leader, and recovers from th
         '--workers',
         '0',
         '--log-level',
-        'silent',
+        'info',
       ]);
+      const ended = finished(third);
+      onTestFailed(async () => {
+        const { code, stdout, stderr } = await ended;
+        process.stderr.write(
+          `${whole} ${code === undefined ? 'was killed' : `exited with ${code}`}:\n${stdout}${stderr}`,
+        );
+      });
       try {
         await expect
           .poll(async () => (await Promise.all(servers.map(problemsAt))).flat())
           .toContainEqual(expect.stringMatching(/^metadata_diverged/));
       } finally {
         third.kill('SIGKILL');
-        await finished(third);
+        await ended;
       }
       await group.stop();
       const recover = ['cluster', 'recover', '--data', join(directory, whole)];
