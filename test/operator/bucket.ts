@@ -225,7 +225,8 @@ export const bucketActions: Actions<Bucket> = {
     await rebuild(operator, ['forgotten_objects']);
     await operator.until('the servers take writes again', async () => {
       const codes = (await operator.problems()).map(({ code }) => code);
-      // A deleted blob may reappear without its collected chunks. The ledger notices if this removes a live one.
+      // A deleted blob may reappear without its collected chunks if a pack has dropped its tombstone.
+      // The ledger notices if this removes a live one.
       const damage = codes.includes('damaged_blobs') ? (await operator.attempt(['scrub'])).stdout : '';
       for (const digest of damage.match(/blake3:[0-9a-f]{64}/g) ?? []) {
         await operator.attempt(['rm', '--force', digest]);

@@ -156,7 +156,7 @@ export function scrubCheck(deps: {
         const first = deps.isReplicated?.()
           ? 'wait: the node repairs them from an intact replica, if there is one. If not, '
           : '';
-        const advice = `${first}\`cairn scrub\` lists the damage: store the same bytes again, or restore them from a backup`;
+        const advice = `${first}\`cairn scrub\` lists the damage: store the same bytes again, restore them from a backup, or delete an unwanted blob with \`cairn rm DIGEST\``;
         found.push({ code: 'damaged_blobs', state: 'degraded', message, advice });
       }
       if (unreadable > 0) {

@@ -6,7 +6,7 @@
 
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { type Clock, sleep } from '../../../base/clock.js';
-import { type BlobHash, hashesEqual, hashKey } from '../../../base/digest.js';
+import { type BlobHash, hashesEqual, hashKey, hashOfKey } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { ObjectStore, StoredObject } from '../../../lib/object-store/object-store.js';
@@ -61,6 +61,8 @@ class Unregistered {
   readonly objects: { readonly name: string; readonly bytes: number; readonly revision: number }[] = [];
   /** Objects that an unregistered pack replaces. */
   readonly replaced = new Set<string>();
+  /** By `hashKey`: the latest revision of an unregistered object with a tombstone for the blob. */
+  readonly tombstones = new Map<string, number>();
   /** By `hashKey`: the latest revision that a node had applied when it deleted the blob. */
   readonly #deletions = new Map<string, number>();
   /** By `hashKey`: the latest revision at which a blob was standalone, if the record that made it so may be gone. */
@@ -75,17 +77,15 @@ class Unregistered {
     this.addDeletions(contents);
     const isPack = contents.replaces.length > 0;
     for (const entry of contents.entries()) {
+      if (entry.kind === 'deleted') keepLatest(this.tombstones, entry.hash, contents.revision);
       if (!((entry.kind === 'large' || (isPack && entry.kind === 'elsewhere')) && !entry.collectable)) continue;
-      const key = hashKey(entry.hash);
-      this.#standalone.set(key, Math.max(this.#standalone.get(key) ?? 0, revisionOf(contents)));
+      keepLatest(this.#standalone, entry.hash, revisionOf(contents));
     }
   }
 
   addDeletions(contents: Contents): void {
     for (const entry of contents.entries()) {
-      if (entry.kind !== 'deleted') continue;
-      const key = hashKey(entry.hash);
-      this.#deletions.set(key, Math.max(this.#deletions.get(key) ?? 0, entry.knowing ?? contents.revision));
+      if (entry.kind === 'deleted') keepLatest(this.#deletions, entry.hash, entry.knowing ?? contents.revision);
     }
   }
 
@@ -111,6 +111,11 @@ class Unregistered {
   }
 }
 
+function keepLatest(revisions: Map<string, number>, hash: BlobHash, revision: number): void {
+  const key = hashKey(hash);
+  revisions.set(key, Math.max(revisions.get(key) ?? 0, revision));
+}
+
 /** The earliest revision at which an object had effect. A pack holds its blobs as of its revision; a commit follows its own. */
 function revisionOf({ revision, replaces }: Contents): number {
   return replaces.length > 0 ? revision : revision + 1;
@@ -133,6 +138,7 @@ export class Rebuilder {
     if (isOlder) await onMetadataIncomplete();
     const found = await this.#readAll(unregistered, !isOlder && missing.length === 0, signal);
     const isMissing = new Set(missing.map(({ number }) => number));
+    const deleted = this.#findDeletedChunked(found);
     let rebuilt = { blobs: 0, bytes: 0 };
     for (const { name } of found.objects) {
       throwIfCanceled(signal);
@@ -143,7 +149,12 @@ export class Rebuilder {
       await objects.delete([name]);
     }
     // Only after the import: these tombstones would otherwise hide copies in objects that are not imported yet.
-    const lost = await this.#forget(await findLostBlobs(this.deps, isMissing));
+    const gone = await findLostBlobs(this.deps, isMissing);
+    // A deleted blob that is still whole stays, since a client may have relied on it after the restore.
+    await this.#inSteps(deleted, undefined, async (blob) => {
+      if (!(await hasCopy(this.deps, blob.hash, isMissing))) gone.push(blob);
+    });
+    const lost = await this.#forget(gone);
     await this.#dropObjects(missing);
     await fence.takeOver();
     await publishDifference(kv, noDifference);
@@ -200,6 +211,21 @@ export class Rebuilder {
       throwIfCanceled(signal);
       await Promise.all(all.slice(at, at + limits.bucketContentsAheadCountMax).map(work));
     }
+  }
+
+  /**
+   * The chunked blobs that are indexed only because the metadata has lost their tombstones. Their chunks may have been
+   * collected. Call it before the import, whose revisions are not comparable with those of the tombstones.
+   */
+  #findDeletedChunked({ isComplete, tombstones }: Unregistered): LostBlob[] {
+    if (isComplete) return [];
+    return [...tombstones].flatMap(([key, revision]) => {
+      const hash = hashOfKey(key);
+      const placed = this.deps.rows.placed(hash);
+      return placed?.row.encoding === 'chunked' && placed.object.position <= revision
+        ? [{ hash, row: placed.row }]
+        : [];
+    });
   }
 
   /** Deletes the lost blobs, except those that were stored again. Returns how many it deleted. */

@@ -3,11 +3,13 @@
 import { expect, it } from 'vitest';
 import type { BlobStore } from '../../../../src/base/blob-store.js';
 import { type BlobHash, formatHash } from '../../../../src/base/digest.js';
+import { errorCode } from '../../../../src/base/errors.js';
 import { limits } from '../../../../src/base/limits.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { prefixRange, textKey } from '../../../../src/meta/keys.js';
 import type { BucketStore } from '../../../../src/store/bucket/bucket-store.js';
 import { commitLogPrefix, nameAfter } from '../../../../src/store/bucket/format/commit-log-rows.js';
+import { readBytes, storeChunks } from '../../../support/bucket-chunks.js';
 import { withTurningNodes } from '../../../support/bucket-nodes.js';
 import { MemoryObjectStore } from '../../../support/memory-object-store.js';
 import { type SeededRandom, seededRandom } from '../../../support/random.js';
@@ -144,6 +146,37 @@ it('does not report a blob as present that was deleted after the backup', () =>
     expect(await second.rebuild()).toMatchObject({ blobs: 0, lost: 1 });
     expect((await second.write(bytes)).existed).toBe(false);
   }));
+
+it.each([
+  { name: 'was deleted', isDeleted: true, isStoredAgain: false, want: 'absent' },
+  { name: 'was never deleted', isDeleted: false, isStoredAgain: false, want: 'corrupt' },
+  { name: 'was deleted and stored again', isDeleted: true, isStoredAgain: true, want: 'corrupt' },
+])('reports a chunked blob without a manifest as $want if it $name', ({ isDeleted, isStoredAgain, want }) =>
+  withTurningNodes(async (nodes) => {
+    const bytes = seededRandom(8).bytes(300_000);
+    const { hash } = digestBlob(bytes);
+    const first = await nodes.start({ maintenanceIntervalMilliseconds: 2 ** 30 });
+    const { encodings } = first;
+    const store = async () => {
+      const manifest = await storeChunks(first, bytes);
+      await encodings.storeChunked(digestBlob(bytes), manifest, { writer: encodings.writer, creates: true });
+      return manifest;
+    };
+    const { root } = await store();
+    await first.delete([root]);
+    // The restored metadata lists the blob's record and the manifest's tombstone, but not the blob's tombstone.
+    const backup = await nodes.backUp();
+    if (isDeleted) await first.delete([hash]);
+    if (isStoredAgain) await first.delete([(await store()).root]);
+    await first.write(Uint8Array.of(1));
+    await first.close();
+    await nodes.restore(backup);
+
+    const second = await nodes.start();
+    await second.rebuild();
+    expect(await readBytes(second, hash).then((found) => (found ? 'intact' : 'absent'), errorCode)).toBe(want);
+  }),
+);
 
 it('erases the bytes of deleted blobs from shared objects in a purge, beside a running server', () =>
   withTurningNodes(async (nodes) => {
