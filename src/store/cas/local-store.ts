@@ -36,7 +36,7 @@ import type { LogLoss } from './log-loss.js';
 import type { SharedChange, StoreShare } from './main-thread-store.js';
 import { liftQuarantine, quarantine, recordLoss } from './quarantine.js';
 import type { BlobRow, ShardBuffer } from './rows/blob-table.js';
-import type { CatalogListOptions } from './rows/catalog.js';
+import type { CatalogListOptions } from './rows/catalog-listing.js';
 import { isHidden, unlessKeyRecord } from './rows/table-slot.js';
 import { serveThreads } from './serve-threads.js';
 import { recordsFor } from './store-file.js';

@@ -11,7 +11,8 @@ import type { BlobHash, Digest } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { BlobRow } from '../../cas/rows/blob-table.js';
-import { Catalog, type CatalogDeps, type CatalogListOptions } from '../../cas/rows/catalog.js';
+import { Catalog, type CatalogDeps } from '../../cas/rows/catalog.js';
+import type { CatalogListOptions } from '../../cas/rows/catalog-listing.js';
 import type { PartitionLoader } from './partition-loader.js';
 import { lastHashIn } from './partitions.js';
 

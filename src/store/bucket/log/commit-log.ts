@@ -1,20 +1,13 @@
-// Follows the commit log: the total order, given by metadata revisions, in which all nodes see log objects, pending
-// deletes and sessions. Each revision is applied atomically. Tables of contents are prefetched, and applied in revision
-// order.
+// This node's view of the commit log: the total order, given by metadata revisions, in which all nodes see log objects,
+// pending deletes and sessions. Each revision is applied atomically.
 
-import { backoff } from '../../../base/async/backoff.js';
 import { Listeners } from '../../../base/async/listeners.js';
 import { untilTrue } from '../../../base/async/until-true.js';
-import { type Clock, sleep } from '../../../base/clock.js';
 import { type BlobHash, hashKey, hashLength, toHash } from '../../../base/digest.js';
-import { assert, CairnError, errorCode } from '../../../base/errors.js';
+import { assert, CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
-import type { Random } from '../../../base/random.js';
-import type { ObjectStore } from '../../../lib/object-store/object-store.js';
-import { prefixRange, textKey } from '../../../meta/keys.js';
 import type { KeyValue, KvStore, WatchBatch } from '../../../meta/kv.js';
 import {
-  commitLogPrefix,
   type Difference,
   decodeDifference,
   decodeNumber,
@@ -27,11 +20,13 @@ import {
   objectKey,
   parseCommitLogKey,
   type Session,
-  sessionKey,
 } from '../format/commit-log-rows.js';
-import { Contents, encodeLogObject } from '../format/log-object.js';
+import type { Contents } from '../format/log-object.js';
 import { decodeRunRow, type RunRow } from '../format/sorted-run.js';
-import type { Applied, ObjectRows } from './object-rows.js';
+import { ContentsReader, type ContentsReaderDeps } from './contents-reader.js';
+import { type FollowLogDeps, followLog, type LogFollower, readLog } from './follow-log.js';
+import { type LoadObjectsDeps, loadObjects } from './load-objects.js';
+import type { Applied } from './object-rows.js';
 import { type PendingDelete, PendingDeletes } from './pending-deletes.js';
 
 /** Observes the commit of an object that this node wrote. */
@@ -42,35 +37,20 @@ export interface CommitObserver {
   onApplied(): void;
 }
 
-export interface CommitLogDeps {
+export interface CommitLogDeps extends ContentsReaderDeps, FollowLogDeps, LoadObjectsDeps {
   readonly kv: Pick<KvStore, 'get' | 'range' | 'watch'>;
-  readonly objects: Pick<ObjectStore, 'get'>;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly rows: ObjectRows;
-  /** This node's session. */
-  readonly session: string;
-  /** Called before the objects are loaded, and may make the catalog load lazily. */
-  readonly beforeLoad: (objects: readonly ObjectRow[]) => Promise<void>;
   /** Called when another node's delete needs this node's vote, synchronously with blocking its blobs. */
   readonly onPrepared: (pending: PendingDelete) => void;
   /** Called when a session other than a guest's ends. */
   readonly onEnded: (session: string) => void;
-  /** Called when this session must end: it has expired, or the log can no longer be followed. */
-  readonly onSessionLost: (reason: unknown) => void;
-  /** Called with each transient failure to follow the log. */
-  readonly onTrouble: (error: unknown) => void;
 }
-
-const range = prefixRange(textKey(commitLogPrefix));
 
 export class CommitLog {
   readonly pendingDeletes = new PendingDeletes();
   readonly #sessions = new Map<string, Session>();
   readonly #runs = new Map<string, RunRow>();
   readonly #observers = new Map<string, CommitObserver>();
-  /** Registered objects that could not be read, so their entries are unknown to this node. */
-  readonly #lost = new Map<string, ObjectRow>();
+  readonly #reader: ContentsReader;
   /** Set when rows are found to point into objects that no longer exist. */
   #hasStaleRows = false;
   readonly #listeners = new Listeners();
@@ -85,7 +65,9 @@ export class CommitLog {
   #headRead: Promise<unknown> = Promise.resolve();
   #nextHeadRead: Promise<void> | undefined;
 
-  constructor(private readonly deps: CommitLogDeps) {}
+  constructor(private readonly deps: CommitLogDeps) {
+    this.#reader = new ContentsReader(deps, this.#stopping.signal);
+  }
 
   /** Every change up to this revision has been applied. */
   get applied(): number {
@@ -158,17 +140,12 @@ export class CommitLog {
 
   /** Loads the current state. Register the session first, so that other nodes delete no object that it reads. */
   async load(): Promise<void> {
-    const { items, revision } = await this.#readAll();
-    const { rows } = this.deps;
-    const objects: { readonly row: ObjectRow; readonly position: number }[] = [];
-    const registered = new Set<string>();
+    const { items, revision } = await readLog(this.deps.kv);
+    const registered = new Map<string, KeyValue>();
     for (const item of items) {
       const key = parseCommitLogKey(item.key);
       if (key?.kind === 'object') {
-        registered.add(key.name);
-        if (rows.has(key.name)) continue;
-        const row = decodeObjectRow(key.name, item);
-        objects.push({ row, position: row.packedAt ?? item.createRevision });
+        registered.set(key.name, item);
       } else if (key?.kind === 'run') {
         this.#addRun(key.name, item);
       } else if (key?.kind === 'session') {
@@ -184,23 +161,7 @@ export class CommitLog {
         this.#checkedSince = decodeNumber(item.value);
       }
     }
-    objects.sort((a, b) => a.position - b.position || Number(isPack(a.row)) - Number(isPack(b.row)));
-    rows.beginLoading(registered);
-    await this.deps.beforeLoad(objects.map(({ row }) => row));
-    const { loader } = rows.catalog;
-    const uncovered = objects.filter(({ row }) => loader?.findCovered(row.name) === undefined);
-    const ahead: Promise<Contents>[] = [];
-    let next = 0;
-    for (const { row, position } of objects) {
-      while (next < uncovered.length && ahead.length < limits.bucketContentsAheadCountMax) {
-        const contents = this.#contentsOf(uncovered[next++]!.row);
-        contents.catch(() => {});
-        ahead.push(contents);
-      }
-      rows.load(row, position, loader?.findCovered(row.name) ?? (await ahead.shift()!));
-      if (rows.catalog.changedCount >= limits.indexLagRowsMax) await rows.catalog.keepUp();
-    }
-    await rows.endLoading();
+    await loadObjects(this.deps, registered, (row) => this.#contentsOf(row));
     this.#applied = revision;
   }
 
@@ -210,14 +171,19 @@ export class CommitLog {
       this.#applied > 0 &&
       !this.deps.rows.catalog.isLoading &&
       !this.hasEnded &&
-      this.#lost.size === 0 &&
+      !this.#reader.hasLost &&
       !this.#hasStaleRows
     );
   }
 
   /** To be called once, after `load`. */
   follow(): void {
-    this.#following = this.#follow();
+    const follower: LogFollower = {
+      applied: () => this.#applied,
+      contentsOf: (row) => this.#contentsOf(row),
+      apply: (batch, contents) => this.#apply(batch, contents),
+    };
+    this.#following = followLog(this.deps, follower, this.#stopping.signal);
   }
 
   async close(): Promise<void> {
@@ -274,105 +240,8 @@ export class CommitLog {
     this.#listeners.emit();
   }
 
-  async #readAll(): Promise<{ readonly items: readonly KeyValue[]; readonly revision: number }> {
-    const { kv } = this.deps;
-    let page = await kv.range(range);
-    const { revision } = page;
-    const items = [...page.items];
-    while (page.more) {
-      page = await kv.range(range, { revision, after: page.items.at(-1)!.key });
-      items.push(...page.items);
-    }
-    return { items, revision };
-  }
-
-  /** Never rejects. */
-  async #follow(): Promise<void> {
-    const { kv, rows, clock, random, onTrouble, onSessionLost } = this.deps;
-    const { signal } = this.#stopping;
-    for (let failures = 0; !signal.aborted; failures++) {
-      // The last queued apply. Applies still in flight when the watch ends belong to this attempt.
-      let tail: Promise<void> = Promise.resolve();
-      const attempt = new AbortController();
-      const stop = () => attempt.abort();
-      signal.addEventListener('abort', stop);
-      try {
-        const steps: Promise<void>[] = [];
-        for await (const batch of kv.watch(range, { from: this.#applied + 1, signal: attempt.signal })) {
-          failures = 0;
-          const contents = this.#contentsIn(batch);
-          contents.catch(() => {});
-          const before = tail;
-          tail = (async () => {
-            await before;
-            const found = await contents;
-            if (rows.catalog.isLoading) await rows.catalog.waitWhileLoading(({ isFull }) => isFull);
-            await rows.preload(found.values());
-            if (!signal.aborted) this.#apply(batch, found);
-          })();
-          tail.catch(stop);
-          steps.push(tail);
-          if (steps.length >= limits.bucketContentsAheadCountMax) await steps.shift();
-        }
-      } catch (error) {
-        const failure = await tail.then(
-          () => error,
-          (reason: unknown) => reason,
-        );
-        if (signal.aborted) return;
-        // Not transient: the history that this node needs is gone, or an object that it has not read yet.
-        if (errorCode(failure) !== 'unavailable' && errorCode(failure) !== 'timeout') return onSessionLost(failure);
-        onTrouble(failure);
-      } finally {
-        stop();
-        signal.removeEventListener('abort', stop);
-      }
-      await sleep(clock, backoff(failures, limits.bucketRetryMilliseconds, random), signal);
-    }
-  }
-
-  async #contentsIn({ events }: WatchBatch): Promise<ReadonlyMap<string, Contents>> {
-    const added = events.flatMap((event) => {
-      const key = event.kind === 'put' ? parseCommitLogKey(event.item.key) : undefined;
-      return event.kind === 'put' && key?.kind === 'object' ? [decodeObjectRow(key.name, event.item)] : [];
-    });
-    return new Map(await Promise.all(added.map(async (row) => [row.name, await this.#contentsOf(row)] as const)));
-  }
-
-  /**
-   * Reads an object's table of contents, with retries. A lost or damaged object yields an empty one, so its blobs count
-   * as missing. Fails if the object is gone and this session has expired.
-   */
-  async #contentsOf(row: ObjectRow): Promise<Contents> {
-    const { clock, random, onTrouble } = this.deps;
-    const { signal } = this.#stopping;
-    const { name, contents } = row;
-    const known = this.#observers.get(name)?.contents ?? contents;
-    if (known !== undefined) return new Contents(name, known);
-    for (let failures = 0, damaged = 0; ; failures++) {
-      try {
-        const found = await this.#read(row);
-        if (found !== undefined) return found;
-        await this.#throwIfEnded();
-        throw new CairnError('corrupt', `the object ${name} is registered in the metadata but missing from the bucket`);
-      } catch (error) {
-        const code = errorCode(error);
-        if (signal.aborted || !['unavailable', 'timeout', 'corrupt'].includes(code)) throw error;
-        onTrouble(error);
-        if (code === 'corrupt' && ++damaged === limits.bucketDamagedAttemptsCount) {
-          this.#lost.set(name, row);
-          return new Contents(name, encodeLogObject(name, { revision: 0, replaces: [] }, []).contents);
-        }
-      }
-      await sleep(clock, backoff(failures, limits.bucketRetryMilliseconds, random), signal);
-    }
-  }
-
-  /** Undefined when there is no such object. */
-  async #read({ name, contentsBytes }: ObjectRow): Promise<Contents | undefined> {
-    const { signal } = this.#stopping;
-    const bytes = await this.deps.objects.get(name, { start: 0, end: contentsBytes }, { signal });
-    return bytes && new Contents(name, bytes);
+  #contentsOf(row: ObjectRow): Promise<Contents> {
+    return this.#reader.read(row, this.#observers.get(row.name)?.contents);
   }
 
   /**
@@ -381,22 +250,16 @@ export class CommitLog {
    * `unavailable`, and the next session loads the object.
    */
   async recheckLostObjects(): Promise<boolean> {
-    for (const row of [...this.#lost.values()]) {
-      const found = await this.#read(row).catch((error: unknown) => {
-        if (errorCode(error) !== 'corrupt') throw error;
-        return undefined;
-      });
-      if (found === undefined) continue;
-      const over = new CairnError('unavailable', `the lost object ${row.name} is readable again`);
-      this.deps.onSessionLost(over);
-      throw over;
-    }
-    return this.#lost.size === 0;
+    const name = await this.#reader.findReadableAgain();
+    if (name === undefined) return !this.#reader.hasLost;
+    const over = new CairnError('unavailable', `the lost object ${name} is readable again`);
+    this.deps.onSessionLost(over);
+    throw over;
   }
 
   /** Whether this node could not read the object, and so has no rows for its blobs. */
   isLost(name: string): boolean {
-    return this.#lost.has(name);
+    return this.#reader.isLost(name);
   }
 
   /**
@@ -414,12 +277,6 @@ export class CommitLog {
     this.#hasStaleRows = true;
     onSessionLost(new CairnError('unavailable', 'this node has missed a pack that moved blobs'));
     return false;
-  }
-
-  async #throwIfEnded(): Promise<void> {
-    const { kv, session } = this.deps;
-    if ((await kv.get(sessionKey(session))) !== undefined) return;
-    throw new CairnError('failed_precondition', "this node's session has expired");
   }
 
   #apply({ revision, events }: WatchBatch, contents: ReadonlyMap<string, Contents>): void {
@@ -443,7 +300,7 @@ export class CommitLog {
       const key = parseCommitLogKey(event.key);
       if (key?.kind === 'object') {
         rows.remove(key.name);
-        this.#lost.delete(key.name);
+        this.#reader.forget(key.name);
       } else if (key?.kind === 'pendingDelete') this.pendingDeletes.end(key.id);
       else if (key?.kind === 'run') this.#runs.delete(key.name);
       else if (key?.kind === 'difference') this.#difference = noDifference;
@@ -489,10 +346,6 @@ export class CommitLog {
     const pending = this.pendingDeletes.begin({ id, terms, revision }, hashes, awaited);
     if (awaited.includes(session)) onPrepared(pending);
   }
-}
-
-function isPack({ packedAt }: ObjectRow): boolean {
-  return packedAt !== undefined;
 }
 
 function decodeHashes(value: Uint8Array): BlobHash[] {

@@ -7,29 +7,17 @@
 // by a delete. Rows of pending hashes are never evicted from memory, so every lookup is exact.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { BlobStat, ListOptions, StatOptions } from '../../../base/blob-store.js';
-import { type BlobHash, type Digest, hashHex, hashKey, hashOfKey, toDigest } from '../../../base/digest.js';
-import { CairnError } from '../../../base/errors.js';
+import type { BlobStat, StatOptions } from '../../../base/blob-store.js';
+import { type BlobHash, type Digest, hashKey, hashOfKey } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
 import { isSamePosition, type LogPosition } from '../../../lib/log/record.js';
-import { blobRecordBytes } from './blob-records.js';
 import type { BlobRow, BlobTable } from './blob-table.js';
-import type { IndexChange, IndexDb, IndexEntry } from './index-db.js';
+import { CatalogCheckpoints, type SaveTable } from './catalog-checkpoints.js';
+import { CatalogListing, type CatalogListOptions } from './catalog-listing.js';
+import type { IndexChange, IndexDb } from './index-db.js';
 import type { MemoryRows } from './memory-rows.js';
 import type { SegmentUsage } from './segment-usage.js';
-import type { TableSource } from './table-file.js';
 import { hiddenFlags, isHidden } from './table-slot.js';
-
-export interface CatalogListOptions extends ListOptions {
-  /** A hint that the caller needs nothing after this hash. The result may still go beyond it. */
-  readonly end?: BlobHash | undefined;
-  /** Lists key records instead of blobs. */
-  readonly keyRecordsOnly?: true | undefined;
-  /** Lists the blobs that are known to be damaged, instead of all others. */
-  readonly damagedOnly?: true | undefined;
-  /** Lists the chunked blobs, damaged or not, instead of all others. */
-  readonly chunkedOnly?: true | undefined;
-}
 
 /** What the catalog needs of the log it follows. */
 export interface CatalogLog {
@@ -61,7 +49,8 @@ export class Catalog {
   readonly #memory: MemoryRows;
   readonly #index: IndexDb;
   readonly #log: CatalogLog;
-  readonly #saveChangesMin: number;
+  readonly #checkpoints: CatalogCheckpoints;
+  readonly #listing: CatalogListing;
   #indexedTo: LogPosition | undefined;
   /** Keys of hashes whose rows the next flush must write to the index. */
   #changed = new Set<string>();
@@ -69,23 +58,29 @@ export class Catalog {
   #inFlush: ReadonlySet<string>[] = [];
   /** Rows hidden by a delete whose tombstone is not durable yet. Until it is, the index must keep them. */
   readonly #hidden = new Map<string, BlobRow>();
-  /** During a checkpoint: the rows that were hidden at any time since it began. */
-  #hiddenInSave: Map<string, BlobRow> | undefined;
   /** Keys of hashes that an asynchronous lookup did not find in the index. */
   readonly #misses = new Set<string>();
   #deletedCount = 0;
   #flushing: Promise<void> | undefined;
   #flushCount = 0;
-  /** The work that a replay from the last checkpoint would have to do. */
-  #unsaved = { changes: 0, logBytes: 0 };
 
   constructor({ memory, index, usage, indexedTo, saveChangesMin, log }: CatalogDeps) {
-    this.#saveChangesMin = saveChangesMin;
     this.#memory = memory;
     this.#index = index;
     this.usage = usage;
     this.#indexedTo = indexedTo;
     this.#log = log;
+    const flush = () => this.flush();
+    const logEnd = () => log.end();
+    this.#checkpoints = new CatalogCheckpoints({ memory, usage, hidden: this.#hidden, saveChangesMin, logEnd, flush });
+    this.#listing = new CatalogListing({
+      index,
+      usage,
+      flush,
+      find: (hash) => this.find(hash),
+      unflushedKeys: () => [this.#changed, ...this.#inFlush].flatMap((keys) => [...keys]),
+      isStillPresent: (hash) => memory.table.sizeOf(hash) >= 0 || (!memory.isComplete && this.#isEvictable(hash)),
+    });
   }
 
   /** Rows that the index does not have yet. */
@@ -215,8 +210,7 @@ export class Catalog {
     if (old !== undefined) this.usage.removeBlob(old);
     this.#memory.set(hash, row);
     this.usage.addBlob(row);
-    this.#unsaved.logBytes += blobRecordBytes(row);
-    this.#markChanged(hashKey(hash));
+    this.#markChanged(hashKey(hash), row);
     if (old?.encoding === 'chunked' && !isSamePosition(old, row)) this.onUnchunked(hash);
   }
 
@@ -225,10 +219,10 @@ export class Catalog {
     return this.#hidden.get(hashKey(hash)) ?? this.find(hash);
   }
 
-  #markChanged(key: string): void {
+  #markChanged(key: string, row: BlobRow | undefined): void {
     this.#changed.add(key);
     this.#misses.delete(key);
-    this.#unsaved.changes++;
+    this.#checkpoints.recordChange(row);
     if (this.#changed.size === limits.indexLagRowsMax) this.onLag();
   }
 
@@ -245,8 +239,7 @@ export class Catalog {
   /** During recovery: applies a record that the index already has to memory. `row` is undefined for a tombstone. */
   catchUp(hash: BlobHash, row: BlobRow | undefined): void {
     this.#memory.catchUp(hash, row);
-    this.#unsaved.changes++;
-    if (row !== undefined) this.#unsaved.logBytes += blobRecordBytes(row);
+    this.#checkpoints.recordChange(row);
   }
 
   /** During recovery, before a new change: loads the index's row, which memory lacks if its record was compacted. */
@@ -264,7 +257,7 @@ export class Catalog {
     this.#memory.delete(hash);
     this.usage.removeBlob(row);
     this.#hidden.set(key, row);
-    this.#hiddenInSave?.set(key, row);
+    this.#checkpoints.recordHidden(key, row);
   }
 
   /** Completes the delete of a hidden blob, once its tombstone is durable. */
@@ -272,7 +265,7 @@ export class Catalog {
     const key = hashKey(hash);
     const wasChunked = this.#hidden.get(key)?.encoding === 'chunked';
     this.#hidden.delete(key);
-    this.#markChanged(key);
+    this.#markChanged(key, undefined);
     if (wasChunked) this.onUnchunked(hash);
   }
 
@@ -393,114 +386,16 @@ export class Catalog {
 
   /** Whether a checkpoint is due, because recovery from the last one would take long. */
   get shouldSave(): boolean {
-    const { changes, logBytes } = this.#unsaved;
-    const changesMax = this.usage.rows / limits.tableSaveRowsPerChange;
-    const logBytesMax = this.#memory.byteLength * limits.tableSaveLogBytesPerByte;
-    return (
-      changes > Math.max(this.#saveChangesMin, changesMax) ||
-      logBytes > Math.max(limits.tableSaveLogBytesMin, logBytesMax)
-    );
+    return this.#checkpoints.isDue;
   }
 
-  /**
-   * Checkpoints the rows in memory through `save`. Other calls may run concurrently, but not another checkpoint.
-   * Returns the result of `save`: whether it completed.
-   */
-  async saveMemory(
-    save: (source: TableSource) => Promise<boolean>,
-    isStopped: () => boolean = () => false,
-  ): Promise<boolean> {
-    const { table, filter, isComplete } = this.#memory;
-    const unsaved = this.#unsaved;
-    this.#unsaved = { changes: 0, logBytes: 0 };
-    const hidden = new Map(this.#hidden);
-    this.#hiddenInSave = hidden;
-    let saved = false;
-    try {
-      saved = await save({
-        table,
-        filter,
-        isComplete,
-        position: this.#log.end(),
-        closing: () => ({ indexedTo: this.#log.end(), hidden: Array.from(hidden, toEntry) }),
-        indexed: () => this.flush(),
-        isStopped: () => isStopped() || this.#memory.isComplete !== isComplete,
-      });
-    } finally {
-      this.#hiddenInSave = undefined;
-      if (!saved) {
-        this.#unsaved.changes += unsaved.changes;
-        this.#unsaved.logBytes += unsaved.logBytes;
-      }
-    }
-    return saved;
+  /** See `CatalogCheckpoints.save`. */
+  saveMemory(save: SaveTable, isStopped: () => boolean = () => false): Promise<boolean> {
+    return this.#checkpoints.save(save, isStopped);
   }
 
   /** Blobs in order of hash. They are read from the index, which is brought up to date first. */
-  async list(options: CatalogListOptions): Promise<Digest[]> {
-    try {
-      await this.flush();
-    } catch (error) {
-      if (!(error instanceof CairnError)) throw error;
-      return this.#listUnflushed(options);
-    }
-    return this.#listIndexed(options);
+  list(options: CatalogListOptions): Promise<Digest[]> {
+    return this.#listing.list(options);
   }
-
-  /** The fallback when the index cannot be flushed: merges the pending changes into its listing. */
-  async #listUnflushed(options: CatalogListOptions): Promise<Digest[]> {
-    const { after, limit } = options;
-    const found = new Map<string, Digest>();
-    // Taken before the index is read, since a flush may end meanwhile.
-    const pending = [this.#changed, ...this.#inFlush].flatMap((keys) => [...keys]);
-    for (const digest of await this.#listIndexed(options)) found.set(hashHex(digest.hash), digest);
-    const from = after === undefined ? '' : hashHex(after);
-    for (const key of pending) {
-      const hash = hashOfKey(key);
-      const hex = hashHex(hash);
-      const row = hex > from ? this.find(hash) : undefined;
-      if (row === undefined) continue;
-      if (isListed(row, options)) found.set(hex, toDigest(hash, row.size));
-      else found.delete(hex);
-    }
-    return [...found.keys()]
-      .sort()
-      .slice(0, limit)
-      .map((hex) => found.get(hex)!);
-  }
-
-  async #listIndexed(options: CatalogListOptions): Promise<Digest[]> {
-    const { after, limit, end, collectableOnly, damagedOnly, keyRecordsOnly, chunkedOnly, withoutChunks } = options;
-    const found: Digest[] = [];
-    let from = after;
-    while (found.length < limit) {
-      // Matches may be sparse, so read rows in large batches.
-      const isSparse =
-        collectableOnly || damagedOnly || keyRecordsOnly || chunkedOnly || (withoutChunks && this.usage.chunkBytes > 0);
-      const wanted = isSparse ? limits.indexStepRowsMax : limit - found.length;
-      const entries = await this.#index.list(from, wanted);
-      for (const { hash, row } of entries) {
-        if (isListed(row, options) && this.#isStillPresent(hash)) found.push(toDigest(hash, row.size));
-      }
-      from = entries.at(-1)?.hash;
-      if (entries.length < wanted || (end !== undefined && Buffer.compare(from!, end) >= 0)) break;
-    }
-    return found.slice(0, limit);
-  }
-
-  /** Whether a blob that the index lists has not been deleted since. */
-  #isStillPresent(hash: BlobHash): boolean {
-    return this.#memory.table.sizeOf(hash) >= 0 || (!this.#memory.isComplete && this.#isEvictable(hash));
-  }
-}
-
-function isListed(row: BlobRow, options: CatalogListOptions): boolean {
-  const { collectableOnly, damagedOnly, keyRecordsOnly, chunkedOnly, withoutChunks } = options;
-  if (chunkedOnly) return row.encoding === 'chunked';
-  if (row.keyRecord !== keyRecordsOnly || chunkedOnly || (withoutChunks && row.collectable === 'chunk')) return false;
-  return damagedOnly ? row.damaged === true : !row.damaged && (!collectableOnly || row.collectable !== undefined);
-}
-
-function toEntry([key, row]: readonly [string, BlobRow]): IndexEntry {
-  return { hash: hashOfKey(key), row };
 }
