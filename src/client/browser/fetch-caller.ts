@@ -3,17 +3,15 @@
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { failedToConnect } from '../../base/failed-to-connect.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
-import type { FileCalls, HttpCall } from '../files/http-call.js';
+import { type FileCalls, type HttpCall, mayRetry } from '../files/http-call.js';
 import { dataOf, textOf } from '../files/read-body.js';
 import { responseError } from '../files/response-error.js';
 import { closedError, type PendingCalls } from '../pending-calls.js';
 import { type Address, addressOf, urlOf } from '../transport/address.js';
-import { Attempts, needsOtherServer } from '../transport/attempts.js';
+import { Attempts } from '../transport/attempts.js';
 import { authorizationOf, type Credentials, type Timeouts } from '../transport/connect-options.js';
-import { isBrokenConnection } from '../transport/error-codes.js';
 
 export interface BrowserOptions
   extends Pick<Credentials, 'token' | 'user' | 'password'>,
@@ -60,11 +58,10 @@ export class FetchCaller implements FileCalls {
 
   /** Rejects with the server's error, or with `unavailable` or `timeout` if no server could be reached. */
   call(call: HttpCall<Body>): Promise<FetchResponse> {
-    const mayRetry = (failure: CairnError) =>
-      failedToConnect(failure) ||
-      needsOtherServer(failure) ||
-      (call.isIdempotent && (isBrokenConnection(failure) || failure.code === 'conflict'));
-    return this.#attempts.call((address) => this.#attempt(address, call), { mayRetry, signal: call.signal });
+    return this.#attempts.call((address) => this.#attempt(address, call), {
+      mayRetry: (failure) => mayRetry(call, failure),
+      signal: call.signal,
+    });
   }
 
   async data<T>(call: HttpCall<Body>): Promise<T> {

@@ -1,7 +1,11 @@
-// Transport-independent descriptions of file API calls.
+// Transport-independent descriptions of file API calls, and the rule for retrying them.
 
+import type { CairnError } from '../../base/errors.js';
+import { failedToConnect } from '../../base/failed-to-connect.js';
 import { stringArgument } from '../arguments.js';
 import type { PendingCalls } from '../pending-calls.js';
+import { needsOtherServer } from '../transport/attempts.js';
+import { isBrokenConnection } from '../transport/error-codes.js';
 
 /** A stream is read once connected, and should throw only `CairnError`s. A function creates one for each attempt. */
 export type StreamedBody = Uint8Array | AsyncIterable<Uint8Array> | (() => AsyncIterable<Uint8Array>);
@@ -25,6 +29,15 @@ export interface FileCalls {
   data<T>(call: HttpCall): Promise<T>;
   /** Backs off like `Attempts.pause`, for callers with their own retry loop. */
   pause(rounds: number, signal: AbortSignal | undefined): Promise<void>;
+}
+
+/** Whether the call may be sent again after this failure. */
+export function mayRetry({ body, isIdempotent }: HttpCall<StreamedBody | Blob>, failure: CairnError): boolean {
+  if (failedToConnect(failure)) return true;
+  const isRepeatable =
+    body === undefined || body instanceof Uint8Array || body instanceof Blob || typeof body === 'function';
+  if (!isRepeatable) return false;
+  return needsOtherServer(failure) || (isIdempotent && (isBrokenConnection(failure) || failure.code === 'conflict'));
 }
 
 export type SentBody = { readonly body: Uint8Array } & Pick<HttpCall, 'headers'>;

@@ -8,11 +8,10 @@ import { pipeline } from 'node:stream/promises';
 import { createGunzip } from 'node:zlib';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { failedToConnect } from '../../base/failed-to-connect.js';
 import type { Random } from '../../base/random.js';
 import { closedError, type PendingCalls } from '../pending-calls.js';
 import { type Address, addressOf } from '../transport/address.js';
-import { Attempts, needsOtherServer } from '../transport/attempts.js';
+import { Attempts } from '../transport/attempts.js';
 import {
   authorizationOf,
   type CompressionMode,
@@ -21,11 +20,10 @@ import {
   tlsOptions,
 } from '../transport/connect-options.js';
 import { connectionFailure } from '../transport/connection-failure.js';
-import { isBrokenConnection } from '../transport/error-codes.js';
 import { Link } from '../transport/link.js';
 import { decompressedBody } from './adaptive-body.js';
 import { sendPart } from './compressed-body.js';
-import type { FileCalls, HttpCall, StreamedBody } from './http-call.js';
+import { type FileCalls, type HttpCall, mayRetry, type StreamedBody } from './http-call.js';
 import { bodyOf, withOwnBuffers } from './long-body.js';
 import { dataOf, textOf } from './read-body.js';
 import { responseError } from './response-error.js';
@@ -230,12 +228,4 @@ function connected(request: ClientRequest): Promise<void> {
       else resolve();
     });
   });
-}
-
-function mayRetry({ body, isIdempotent }: Call, error: CairnError): boolean {
-  if (failedToConnect(error)) return true;
-  return (
-    (needsOtherServer(error) || (isIdempotent && (isBrokenConnection(error) || error.code === 'conflict'))) &&
-    (body === undefined || body instanceof Uint8Array || typeof body === 'function')
-  );
 }

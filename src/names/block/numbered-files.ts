@@ -17,6 +17,7 @@ import type { Random } from '../../base/random.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
 import { nextKey, prefixRange, unchanged } from '../../meta/keys.js';
 import type { KeyValue, KvStore } from '../../meta/kv.js';
+import { rowsIn } from '../../meta/within-ranges.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import type { BlockRef } from './block-node.js';
 import { blocksReferrer } from './block-roots.js';
@@ -183,13 +184,8 @@ export class NumberedFiles {
   }
 
   async *#allVersions(ino: bigint): AsyncGenerator<BlockVersion> {
-    let after: Uint8Array | undefined;
-    for (let more = true; more; ) {
-      const page = await this.deps.kv.range(prefixRange(blockKeys.versions(ino)), { after });
-      for (const { value } of page.items) yield decodeBlockVersion(value);
-      after = page.items.at(-1)?.key;
-      more = page.more;
-    }
+    const range = prefixRange(blockKeys.versions(ino));
+    for await (const { value } of rowsIn(this.deps.kv, range)) yield decodeBlockVersion(value);
   }
 
   #change(ino: bigint, added: NewBlocks, change: Change): Promise<BlockVersion> {
