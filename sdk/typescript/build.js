@@ -62,9 +62,8 @@ function noticeOf(module) {
   const directory = /.*\/node_modules\/(@[^/]+\/)?[^/]+/.exec(module)?.[0];
   if (directory === undefined) return [];
   const { name, version, license } = manifestOf(directory);
-  const text = existsSync(join(directory, 'LICENSE'))
-    ? read(directory, 'LICENSE')
-    : /^(\/\/.*\n)*/.exec(read(module))[0];
+  const file = ['LICENSE', 'LICENSE.md'].find((each) => existsSync(join(directory, each)));
+  const text = file ? read(directory, file) : /^(\/\/.*\n)*/.exec(read(module))[0];
   return `Bundled: ${name} ${version}, ${license}\n\n${text}`;
 }
 

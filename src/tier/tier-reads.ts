@@ -4,6 +4,7 @@
 // reader that a blob is absent: without it, the read of a blob that has no copy fails with `unavailable`.
 
 import { Semaphore } from '../base/async/semaphore.js';
+import { SingleFlight } from '../base/async/single-flight.js';
 import type { BlobHandle, BlobStat, BlobStore, StatOptions } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import { type BlobHash, type Digest, hashKey, toDigest } from '../base/digest.js';
@@ -11,7 +12,6 @@ import { assert, errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { isReadLookup, withReadable } from '../base/readable-blobs.js';
 import { Recent } from './recent.js';
-import { SingleFlight } from './single-flight.js';
 import type { UnverifiedAliases } from './unverified-aliases.js';
 import { type Upstream, UpstreamAway, UpstreamInconclusive } from './upstream.js';
 import type { UpstreamLink } from './upstream-link.js';

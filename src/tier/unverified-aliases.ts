@@ -2,6 +2,7 @@
 // them before it returns a byte. Only a checked alias is stored locally.
 
 import { createHash } from 'node:crypto';
+import { SingleFlight } from '../base/async/single-flight.js';
 import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobHandle } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
@@ -11,7 +12,6 @@ import type { KeyRecord } from '../base/key-record-store.js';
 import { limits } from '../base/limits.js';
 import { encodeAlias } from '../names/cache-key/target.js';
 import { Recent } from './recent.js';
-import { SingleFlight } from './single-flight.js';
 
 export class UnverifiedAliases {
   /** By blob. */

@@ -3,6 +3,8 @@
 // account invalidates its entries. Nothing is cached while the watch on the accounts is down.
 
 import { createHash, createHmac } from 'node:crypto';
+import { SingleFlight } from '../../base/async/single-flight.js';
+import { boundedMap } from '../../base/bounded-map.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -48,9 +50,9 @@ interface CacheEntry {
 
 export class Authenticator {
   readonly #secret: Uint8Array;
-  /** By credential hash, oldest first. */
-  readonly #known = new Map<string, CacheEntry>();
-  readonly #inFlight = new Map<string, Promise<Principal>>();
+  /** By credential hash. */
+  readonly #known = boundedMap<string, CacheEntry>(limits.credentialCacheCountMax);
+  readonly #inFlight = new SingleFlight<Principal>();
   #isFollowing = false;
   /** Counts invalidations, so that a lookup that overlaps one is not cached. */
   #changes = 0;
@@ -64,11 +66,9 @@ export class Authenticator {
     const presented = presentedBy(caller);
     if (presented === undefined) return this.#publicReader();
     const key = createHmac('sha256', this.#secret).update(presented).digest('base64');
-    const known = this.#known.get(key);
+    const known = this.#known.peek(key);
     if (known !== undefined && known.until > this.deps.clock.now()) return known.principal;
-    const inFlight = this.#inFlight.get(key) ?? this.#find(key, caller);
-    this.#inFlight.set(key, inFlight);
-    return inFlight;
+    return this.#inFlight.run(key, () => this.#find(key, caller));
   }
 
   #publicReader(): Principal {
@@ -82,9 +82,9 @@ export class Authenticator {
   forget(name: string): void {
     this.#changes++;
     this.deps.onInvalidate?.();
-    for (const [key, { principal }] of this.#known) if (principal.name === name) this.#known.delete(key);
+    for (const [key, { principal }] of [...this.#known.entries()]) if (principal.name === name) this.#known.delete(key);
     // Later callers must not share a lookup that started before the change.
-    this.#inFlight.clear();
+    this.#inFlight.forgetAll();
   }
 
   /** Enables caching. Set only while `forget` is called for every change, including those of other servers. */
@@ -97,30 +97,17 @@ export class Authenticator {
     this.#changes++;
     this.deps.onInvalidate?.();
     this.#known.clear();
-    this.#inFlight.clear();
+    this.#inFlight.forgetAll();
   }
 
   async #find(key: string, caller: Caller): Promise<Principal> {
     const changesBefore = this.#changes;
-    try {
-      const found = await this.#lookUp(caller);
-      const known = { ...found, principal: withNamespaces(found.principal, this.deps.namespaces()) };
-      if (!this.#isFollowing || this.#changes !== changesBefore) return known.principal;
-      const principal = { ...known.principal, cachedUntil: known.until };
-      this.#remember(key, { ...known, principal });
-      return principal;
-    } finally {
-      if (this.#changes === changesBefore) this.#inFlight.delete(key);
-    }
-  }
-
-  #remember(key: string, known: CacheEntry): void {
-    this.#known.delete(key);
-    if (this.#known.size >= limits.credentialCacheCountMax) {
-      const [oldest] = this.#known.keys();
-      this.#known.delete(oldest!);
-    }
-    this.#known.set(key, known);
+    const found = await this.#lookUp(caller);
+    const known = { ...found, principal: withNamespaces(found.principal, this.deps.namespaces()) };
+    if (!this.#isFollowing || this.#changes !== changesBefore) return known.principal;
+    const principal = { ...known.principal, cachedUntil: known.until };
+    this.#known.set(key, { ...known, principal });
+    return principal;
   }
 
   async #lookUp({ authorization, address, certificateName }: Caller): Promise<CacheEntry> {

@@ -2,8 +2,9 @@
 // both before the check, so that concurrent guesses gain nothing, and is refunded unless the password was wrong. If
 // in-flight checks have emptied a bucket, a login waits for their results. An address that has logged in to an account
 // before is exempt from that account's bucket, so that an attacker cannot lock the owner out. Memory is bounded:
-// refilled buckets are dropped first, then the oldest.
+// the least recently changed bucket is dropped first.
 
+import { boundedMap } from '../../base/bounded-map.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -19,8 +20,7 @@ interface Bucket {
 }
 
 class Buckets {
-  /** Least recently changed first. */
-  readonly #buckets = new Map<string, Bucket>();
+  readonly #buckets = boundedMap<string, Bucket>(limits.failedLoginsRememberedCountMax);
   /** Attempts charged for in-flight checks, which may still be refunded. */
   readonly #pending = new Map<string, number>();
 
@@ -30,7 +30,7 @@ class Buckets {
   ) {}
 
   left(key: string, now: number): number {
-    const bucket = this.#buckets.get(key);
+    const bucket = this.#buckets.peek(key);
     if (bucket === undefined) return this.failuresCountMax;
     return Math.min(this.failuresCountMax, bucket.left + (now - bucket.at) / this.refillMilliseconds);
   }
@@ -48,19 +48,8 @@ class Buckets {
 
   add(key: string, now: number, count: number): void {
     const left = Math.min(this.failuresCountMax, this.left(key, now) + count);
-    this.#buckets.delete(key);
-    if (left === this.failuresCountMax) return;
-    if (this.#buckets.size >= limits.failedLoginsRememberedCountMax) this.#forgetOne(now);
-    this.#buckets.set(key, { left, at: now });
-  }
-
-  #forgetOne(now: number): void {
-    const [oldest] = this.#buckets.keys();
-    for (const key of this.#buckets.keys()) {
-      if (this.left(key, now) < this.failuresCountMax) break;
-      this.#buckets.delete(key);
-    }
-    this.#buckets.delete(oldest!);
+    if (left === this.failuresCountMax) this.#buckets.delete(key);
+    else this.#buckets.set(key, { left, at: now });
   }
 }
 
@@ -69,8 +58,8 @@ type Charge = readonly [buckets: Buckets, key: string];
 export class FailedLogins {
   readonly #byName = new Buckets(limits.failedLoginsByNameCountMax, limits.failedLoginByNameMilliseconds);
   readonly #byAddress = new Buckets(limits.failedLoginsByAddressCountMax, limits.failedLoginByAddressMilliseconds);
-  /** The pairs of address and account name with a successful login, least recent first. */
-  readonly #familiar = new Set<string>();
+  /** The pairs of address and account name with a successful login. */
+  readonly #familiar = boundedMap<string, true>(limits.failedLoginsRememberedCountMax);
   /** Logins waiting for in-flight checks, in arrival order. */
   readonly #waiting: (() => void)[] = [];
 
@@ -110,17 +99,8 @@ export class FailedLogins {
         buckets.addPending(key, -1);
         if (outcome !== 'failed') buckets.add(key, this.clock.monotonic(), 1);
       }
-      if (outcome === 'succeeded') this.#remember(pair);
+      if (outcome === 'succeeded') this.#familiar.set(pair, true);
       for (const wake of this.#waiting.splice(0)) wake();
     };
-  }
-
-  #remember(pair: string): void {
-    this.#familiar.delete(pair);
-    if (this.#familiar.size >= limits.failedLoginsRememberedCountMax) {
-      const [oldest] = this.#familiar;
-      this.#familiar.delete(oldest!);
-    }
-    this.#familiar.add(pair);
   }
 }

@@ -1,6 +1,7 @@
 // Node-to-node authentication with short-lived tokens, signed with the key in the shared metadata, so nodes need no
 // accounts or configuration. After a key rotation, each node signs a new token.
 
+import { boundedMap } from '../../base/bounded-map.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -62,15 +63,15 @@ interface KnownNode {
 
 /** Admits only the cluster's nodes. Each token is verified once and then cached. */
 export class NodeAuthorizer {
-  /** By token, oldest first. */
-  readonly #known = new Map<string, KnownNode>();
+  /** By token. */
+  readonly #known = boundedMap<string, KnownNode>(limits.nodeTokensRememberedCountMax);
 
   constructor(private readonly deps: NodeAuthorizerDeps) {}
 
   /** Synchronous on a cache hit. Throws `unauthenticated` without a valid token. */
   admit(token: string | null): Principal | Promise<Principal> {
     if (token === null) throw new CairnError('unauthenticated', 'only nodes of this cluster may call this method');
-    const known = this.#known.get(token);
+    const known = this.#known.peek(token);
     const isValid = known?.keyGeneration === this.deps.keyGeneration() && this.deps.clock.now() < known.until;
     return isValid ? known.principal : this.#verify(token);
   }
@@ -84,11 +85,6 @@ export class NodeAuthorizer {
       operations: new Set(operationsOf(['node'])),
       session: undefined,
     };
-    this.#known.delete(token);
-    if (this.#known.size >= limits.nodeTokensRememberedCountMax) {
-      const [oldest] = this.#known.keys();
-      this.#known.delete(oldest!);
-    }
     this.#known.set(token, { principal, keyGeneration, until: expiresAt * 1000 });
     return principal;
   }

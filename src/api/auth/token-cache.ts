@@ -2,6 +2,7 @@
 // main thread's `Authenticator`: an entry expires when the original does, and all entries are void as soon as the
 // authenticator reports any change. Refusals, passwords and certificates are never cached here.
 
+import { boundedMap } from '../../base/bounded-map.js';
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 import type { Caller } from './credentials.js';
@@ -22,8 +23,8 @@ interface Entry {
 }
 
 export class TokenCache {
-  /** By Authorization header, oldest first. The reader of public namespaces has an empty one. */
-  readonly #entries = new Map<string, Entry>();
+  /** By Authorization header. The reader of public namespaces has an empty one. */
+  readonly #entries = boundedMap<string, Entry>(limits.credentialCacheCountMax);
 
   constructor(private readonly deps: TokenCacheDeps) {}
 
@@ -35,7 +36,7 @@ export class TokenCache {
     if (permission === 'public' || !(hasNothing || /^bearer /i.test(authorization))) return admit(caller, permission);
     // Read before the call, so that a change during the call voids its result.
     const current = generation();
-    const entry = this.#entries.get(authorization);
+    const entry = this.#entries.peek(authorization);
     if (entry?.generation === current && clock.now() < entry.expiresAt) {
       authorize(entry.principal, permission);
       return entry.principal;
@@ -43,16 +44,8 @@ export class TokenCache {
     this.#entries.delete(authorization);
     return admit(caller, permission).then((principal) => {
       const { cachedUntil: expiresAt } = principal;
-      if (expiresAt !== undefined) this.#add(authorization, { principal, generation: current, expiresAt });
+      if (expiresAt !== undefined) this.#entries.set(authorization, { principal, generation: current, expiresAt });
       return principal;
     });
-  }
-
-  #add(authorization: string, entry: Entry): void {
-    if (this.#entries.size >= limits.credentialCacheCountMax) {
-      const [oldest] = this.#entries.keys();
-      this.#entries.delete(oldest!);
-    }
-    this.#entries.set(authorization, entry);
   }
 }

@@ -2,6 +2,7 @@
 // addresses without brackets (`::1:9000`), which is not valid in a URL. A client that takes the server for a proxy
 // sends an absolute URL.
 
+import { boundedMap } from '../../base/bounded-map.js';
 import { limits } from '../../base/limits.js';
 import type { NodeRequest } from './request-listener.js';
 
@@ -46,12 +47,11 @@ export function normalizeTarget(request: Pick<NodeRequest, 'headers' | 'url'>): 
 
 /** Wraps a slow check in a bounded cache of the hosts that passed it. */
 export function cachedHostCheck(check: (host: string) => boolean): (host: string) => boolean {
-  const known = new Set<string>();
+  const known = boundedMap<string, true>(limits.hostsRememberedCountMax);
   return (host) => {
     if (known.has(host)) return true;
     if (!check(host)) return false;
-    if (known.size >= limits.hostsRememberedCountMax) known.clear();
-    known.add(host);
+    known.set(host, true);
     return true;
   };
 }

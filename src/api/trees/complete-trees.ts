@@ -2,12 +2,12 @@
 // long as the store has lost no blob since its check began, so any deletion clears the cache.
 
 import type { StatOptions } from '../../base/blob-store.js';
+import { boundedMap } from '../../base/bounded-map.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 
 export class CompleteTrees {
-  /** Root keys in insertion order, for FIFO eviction. */
-  readonly #complete = new Set<string>();
+  readonly #complete = boundedMap<string, true>(limits.completeTreesCountMax);
   #deletedCount: number;
 
   /** `deletedCount` must change whenever the store loses a blob, no later than the blob becomes invisible. */
@@ -21,15 +21,9 @@ export class CompleteTrees {
     if (before !== this.#deletedCount) this.#complete.clear();
     this.#deletedCount = before;
     const key = `${intent === 'keep' ? 'kept' : ''}${hashKey(root)}`;
-    if (this.#complete.has(key)) return true;
+    if (this.#complete.get(key)) return true;
     if (!(await check())) return false;
-    if (this.deletedCount() === before) this.#add(key);
+    if (this.deletedCount() === before) this.#complete.set(key, true);
     return true;
-  }
-
-  #add(key: string): void {
-    this.#complete.add(key);
-    const [oldest] = this.#complete;
-    if (this.#complete.size > limits.completeTreesCountMax) this.#complete.delete(oldest!);
   }
 }

@@ -3,6 +3,7 @@
 // lets a sequential scan prefetch more siblings with each RPC.
 
 import type { BlobStat } from '../../base/blob-store.js';
+import { boundedMap } from '../../base/bounded-map.js';
 import { nextTurn } from '../../base/clock.js';
 import { type BlobHash, type Digest, formatHash, hashHex, toDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
@@ -50,10 +51,9 @@ export function treeSource(client: NodeReads, signal?: AbortSignal): NodeSource 
 
 class RemoteNodes {
   /** Known children that have not been fetched yet. Dropping an entry only costs a size lookup later. */
-  readonly #positions = new Map<string, Position>();
+  readonly #positions = boundedMap<string, Position>(limits.treePositionsCachedCountMax);
   readonly #readAheads: ReadAhead[] = [];
-  /** Prefetched nodes, oldest first. */
-  readonly #prefetched = new Map<string, Promise<Uint8Array | undefined>>();
+  readonly #prefetched = boundedMap<string, Promise<Uint8Array | undefined>>(limits.treeNodesFetchedCountMax);
   #queued: NodeRequest[] = [];
 
   constructor(
@@ -77,8 +77,6 @@ class RemoteNodes {
       // A prefetched node may never be awaited.
       bytes.catch(() => {});
       this.#prefetched.set(hashHex(part.node.hash), bytes);
-      if (this.#prefetched.size > limits.treeNodesFetchedCountMax)
-        this.#prefetched.delete(this.#prefetched.keys().next().value!);
     }
     return node;
   }
@@ -148,7 +146,6 @@ class RemoteNodes {
       throw error;
     }
     if (node.kind === 'leaf') return;
-    if (this.#positions.size > limits.treePositionsCachedCountMax) this.#positions.clear();
     for (const [index, { node: child }] of node.parts.entries()) {
       this.#positions.set(hashHex(child.hash), { siblings: node.parts, index, depth });
     }

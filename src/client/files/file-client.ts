@@ -3,6 +3,7 @@
 import { posix } from 'node:path';
 import { Readable } from 'node:stream';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
+import { type BoundedMap, boundedMap } from '../../base/bounded-map.js';
 import type { Bytes } from '../../base/bytes.js';
 import { type Clock, sleep, systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
@@ -29,7 +30,6 @@ import {
   wantsManifest,
 } from './checked-download.js';
 import { gzipped, nextPartBytes } from './compressed-body.js';
-import { FileCache } from './file-cache.js';
 import { FileDeltas } from './file-deltas.js';
 import type { FileDetails, FileEntry, RebalanceStatus, UploadedFile } from './file-shapes.js';
 import { formOf, type NamedContent } from './form-body.js';
@@ -94,7 +94,8 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   readonly #caller: HttpCaller;
   readonly #clock: Clock;
   readonly #random: Random;
-  readonly #cache: FileCache<FileDetails>;
+  /** By file id. Each use of an entry revalidates it with the server. */
+  readonly #cache: BoundedMap<string, { readonly etag: string; readonly info: FileDetails }> | undefined;
   readonly #usesGzip: boolean;
   /** Undefined if delta transfers are off. */
   readonly #deltas: FileDeltas | undefined;
@@ -119,7 +120,6 @@ export class FileClient extends BasicFileClient<ResumableSession> {
       clock,
       random,
     );
-    const cache = new FileCache<FileDetails>(enableCache ? cacheSize : 0);
     super({
       calls: caller,
       random,
@@ -134,14 +134,15 @@ export class FileClient extends BasicFileClient<ResumableSession> {
           },
           state,
         ),
-      onChange: (fileId) => cache.delete(fileId),
+      onChange: (fileId) => this.#cache?.delete(fileId),
     });
     this.#caller = caller;
     this.#clock = clock;
     this.#random = random;
-    this.#cache = cache;
     this.#usesGzip = usesGzip;
     const { addresses } = options;
+    const cachedCountMax = Math.min(Math.floor(cacheSize), Number.MAX_SAFE_INTEGER);
+    this.#cache = enableCache && cachedCountMax > 0 ? boundedMap(cachedCountMax) : undefined;
     this.#deltas = delta ? new FileDeltas({ addresses, options, calls: caller, files: this }) : undefined;
   }
 
@@ -166,7 +167,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   ): Promise<UploadedFile | undefined> {
     const stored = await this.#deltas?.upload(stringArgument(name, 'name'), size, open, options);
     if (stored === undefined) return undefined;
-    this.#cache.delete(stored.file_id);
+    this.#cache?.delete(stored.file_id);
     options.onProgress?.(size);
     return stored;
   }
@@ -224,7 +225,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     const form = formOf(files, this.#random);
     const names = files.map(({ name }) => name);
     const results = await uploadForm(this.#caller, names, form, call);
-    for (const { stored } of results) if (stored !== undefined) this.#cache.delete(stored.file_id);
+    for (const { stored } of results) if (stored !== undefined) this.#cache?.delete(stored.file_id);
     return results;
   }
 
@@ -453,7 +454,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     { version }: { readonly version?: number | undefined } = {},
   ): Promise<FileDetails> {
     const path = `${filePath(fileId)}/info${query({ version })}`;
-    const known = version === undefined ? this.#cache.get(fileId) : undefined;
+    const known = version === undefined ? this.#cache?.get(fileId) : undefined;
     const response = await this.#caller.call({ ...json(path), headers: known && { 'if-none-match': known.etag } });
     if (response.status === 304 && known !== undefined) {
       response.body.resume();
@@ -461,7 +462,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     }
     const data = await dataOf<FileDetails>(response);
     const { etag } = response.headers;
-    if (etag !== undefined && version === undefined) this.#cache.put(fileId, etag, data);
+    if (etag !== undefined && version === undefined) this.#cache?.set(fileId, { etag, info: data });
     return data;
   }
 

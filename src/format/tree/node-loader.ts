@@ -2,6 +2,7 @@
 // untrusted clients: sizes and totals match, a subtree starts at its first path and ends before its next sibling, and
 // the depth is bounded. Nodes that are not read are not validated.
 
+import { boundedMap } from '../../base/bounded-map.js';
 import { type BlobHash, type Digest, formatHash, hashHex, toDigest } from '../../base/digest.js';
 import { CairnError, lostContent } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -17,8 +18,8 @@ export interface LoadedNode {
 }
 
 export class NodeLoader {
-  /** Keyed by hex hash, least recently used first. */
-  readonly #cache = new Map<string, LoadedNode>();
+  /** Keyed by hex hash. */
+  readonly #cache = boundedMap<string, LoadedNode>(limits.treeNodesCachedCountMax);
 
   constructor(private readonly source: NodeSource) {}
 
@@ -56,10 +57,8 @@ export class NodeLoader {
       if (bytes === undefined) return undefined;
       const node = decodeNode(bytes);
       loaded = { node, digest: toDigest(hash, bytes.length), ...sums(node) };
+      this.#cache.set(hex, loaded);
     }
-    this.#cache.delete(hex);
-    this.#cache.set(hex, loaded);
-    if (this.#cache.size > limits.treeNodesCachedCountMax) this.#cache.delete(this.#cache.keys().next().value!);
     return loaded;
   }
 }

@@ -4,6 +4,7 @@
 
 import { backoff } from '../../base/async/backoff.js';
 import { Listeners } from '../../base/async/listeners.js';
+import { SingleFlight } from '../../base/async/single-flight.js';
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -19,7 +20,7 @@ export class PostgresWatches {
   readonly #wakers = new Listeners();
   readonly #recent: HistoryPage[] = [];
   /** The reads in flight, by their first revision. */
-  readonly #reading = new Map<number, Promise<HistoryPage>>();
+  readonly #reading = new SingleFlight<HistoryPage>();
   #cutOff: CairnError | undefined;
 
   constructor(
@@ -116,9 +117,7 @@ export class PostgresWatches {
   #pageWith(revision: number): Promise<HistoryPage> {
     const recent = this.#recent.findLast((page) => page[0]!.revision <= revision && revision <= page.at(-1)!.revision);
     if (recent !== undefined) return Promise.resolve(recent);
-    const reading = this.#reading.get(revision) ?? this.#read(revision).finally(() => this.#reading.delete(revision));
-    this.#reading.set(revision, reading);
-    return reading;
+    return this.#reading.run(revision, () => this.#read(revision));
   }
 
   async #read(from: number): Promise<HistoryPage> {

@@ -1,6 +1,7 @@
 // Locates and reads the pieces of streams. Readers that follow the end of a stream all want the same piece, so their
 // reads are coalesced into one, from the nearest replica.
 
+import { SingleFlight } from '../../base/async/single-flight.js';
 import type { BlobHandle, BlobStore } from '../../base/blob-store.js';
 import { concatBytes } from '../../base/bytes.js';
 import { type BlobHash, formatHash, hashesEqual } from '../../base/digest.js';
@@ -20,7 +21,7 @@ export interface StreamPiecesDeps {
 export class StreamPieces {
   readonly #recent = new RecentPieces();
   /** In-flight shared reads, by stream and offset. */
-  readonly #loading = new Map<string, Promise<StreamPiece>>();
+  readonly #loading = new SingleFlight<StreamPiece>();
 
   constructor(private readonly deps: StreamPiecesDeps) {}
 
@@ -34,12 +35,7 @@ export class StreamPieces {
     const recent = this.#recent.find(id, offset);
     if (recent !== undefined) return recent;
     if (end - offset > limits.sharedPieceBytesMax) return this.stored(id, offset, true);
-    const key = `${id}/${offset}`;
-    const loading = this.#loading.get(key);
-    if (loading !== undefined) return loading;
-    const piece = this.#load(id, offset).finally(() => this.#loading.delete(key));
-    this.#loading.set(key, piece);
-    return piece;
+    return this.#loading.run(`${id}/${offset}`, () => this.#load(id, offset));
   }
 
   /** Looks up the piece at `offset` in the metadata. With `mayLag`, tries a stale read first. */

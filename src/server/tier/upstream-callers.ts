@@ -8,11 +8,12 @@ import type { Caller } from '../../api/auth/credentials.js';
 import { dataOperations } from '../../api/auth/grants.js';
 import { noCredentials, type Operation, operations, type Principal, roles } from '../../api/auth/principal.js';
 import { Semaphore } from '../../base/async/semaphore.js';
+import { SingleFlight } from '../../base/async/single-flight.js';
+import { boundedMap } from '../../base/bounded-map.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { UpstreamCaller } from '../../client/services/tier-client.js';
-import { SingleFlight } from '../../tier/single-flight.js';
 import { type Upstream, UpstreamAway, UpstreamUnusable } from '../../tier/upstream.js';
 
 /** A caller as the tier saves it. `key` is the SHA-256 of the credentials. */
@@ -42,8 +43,8 @@ export function exceedsTier({ contact }: Pick<Upstream, 'contact'>, operation: s
 }
 
 export class UpstreamCallers {
-  /** Least recently checked first. */
-  readonly #entries = new Map<string, Entry>();
+  /** Evicts the least recently checked caller. */
+  readonly #entries = boundedMap<string, Entry>(limits.tierCallersCountMax);
   readonly #keys = new WeakMap<Principal, string>();
   readonly #checks = new SingleFlight<Principal>();
   readonly #rechecks = new Semaphore(limits.tierCallerRechecksCountMax);
@@ -55,7 +56,7 @@ export class UpstreamCallers {
 
   /** The callers with tokens. A fast hash of a password must not reach the disk. */
   get saved(): SavedCaller[] {
-    const withTokens = [...this.#entries.values()].filter(({ caller }) => caller.session !== undefined);
+    const withTokens = this.#oldestFirst().filter(({ caller }) => caller.session !== undefined);
     return withTokens.map(({ key, caller, version }) => ({ key, caller, version }));
   }
 
@@ -78,7 +79,7 @@ export class UpstreamCallers {
   /** Returns an earlier principal with its current permissions. */
   async reauthenticate(principal: Principal): Promise<Principal> {
     const key = this.#keys.get(principal) ?? '';
-    const authorization = this.#entries.get(key)?.checked?.authorization;
+    const authorization = this.#entries.peek(key)?.checked?.authorization;
     return this.#remembered(key) ?? this.authenticate({ authorization });
   }
 
@@ -88,7 +89,7 @@ export class UpstreamCallers {
     if (this.#isRechecking || upstream.failure !== undefined) return;
     this.#isRechecking = true;
     const { credentialsVersion } = upstream.contact.info;
-    const outdated = [...this.#entries.values()].filter(({ version }) => version !== credentialsVersion);
+    const outdated = this.#oldestFirst().filter(({ version }) => version !== credentialsVersion);
     const recheck = async ({ key, checked }: Entry) => {
       if (checked !== undefined) await this.#rechecks.run(() => this.#check(key, checked.authorization));
       else if (this.#entries.delete(key)) onChange();
@@ -97,10 +98,14 @@ export class UpstreamCallers {
     this.#isRechecking = false;
   }
 
+  #oldestFirst(): Entry[] {
+    return Array.from(this.#entries.entries(), ([, entry]) => entry).reverse();
+  }
+
   #remembered(key: string): Principal | undefined {
     const { failure, contact } = this.deps.upstream;
     if (failure instanceof UpstreamUnusable) throw failure;
-    const entry = this.#entries.get(key);
+    const entry = this.#entries.peek(key);
     const now = this.deps.clock.now();
     if (entry?.version !== contact.info.credentialsVersion) return undefined;
     if ((entry.caller.expiresAt ?? Number.POSITIVE_INFINITY) <= now) {
@@ -119,7 +124,7 @@ export class UpstreamCallers {
     const version = upstream.contact.info.credentialsVersion;
     return this.#checks.run(`${version} ${key}`, async () => {
       const caller = await upstream.call(({ tier }) => tier.caller(authorization));
-      const before = this.#entries.get(key);
+      const before = this.#entries.peek(key);
       if (caller instanceof CairnError) {
         if (caller.code === 'unauthenticated' && this.#entries.delete(key)) onChange();
         throw caller;
@@ -147,10 +152,7 @@ export class UpstreamCallers {
       ...(settings.length > 0 && { settings }),
     };
     this.#keys.set(principal, entry.key);
-    this.#entries.delete(entry.key);
     this.#entries.set(entry.key, { ...entry, principal });
-    const [oldest] = this.#entries.keys();
-    if (this.#entries.size > limits.tierCallersCountMax) this.#entries.delete(oldest!);
     return principal;
   }
 

@@ -3,6 +3,7 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { Semaphore } from '../../base/async/semaphore.js';
+import { boundedMap } from '../../base/bounded-map.js';
 import { type Content, readContent } from '../content/content.js';
 import { imageTypeOf, kindOfName } from '../content/content-kind.js';
 import { EntryIcon } from './entry-icon.js';
@@ -13,8 +14,8 @@ const sidePixels = 320;
 const cachedCountMax = 2000;
 /** Half of a browser's connections to one host. */
 const downloads = new Semaphore(3);
-/** Data URLs by the content's path, which names immutable bytes. The oldest is evicted first. */
-const cache = new Map<string, string>();
+/** Data URLs by the content's path, which names immutable bytes. */
+const cache = boundedMap<string, string>(cachedCountMax);
 
 export function Thumbnail({ folder, entry }: { readonly folder: Folder; readonly entry: Entry }) {
   const box = useRef<HTMLDivElement>(null);
@@ -63,6 +64,6 @@ async function thumbnailOf(content: Content, signal: AbortSignal): Promise<strin
   context.imageSmoothingQuality = 'high';
   context.drawImage(image, 0, 0, canvas.width, canvas.height);
   const url = canvas.toDataURL('image/webp');
-  if (cache.set(content.path, url).size > cachedCountMax) cache.delete(cache.keys().next().value!);
+  cache.set(content.path, url);
   return url;
 }

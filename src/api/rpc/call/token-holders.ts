@@ -2,21 +2,18 @@
 // permissions, as long as the caller keeps them. When a token is redeemed, its entry moves to the HTTP/2 session, or is
 // dropped if there is none.
 
+import { boundedMap } from '../../../base/bounded-map.js';
 import { limits } from '../../../base/limits.js';
 import type { Caller } from '../../auth/credentials.js';
 
 export class TokenHolders {
-  /** Tokens that are not redeemed yet, oldest first. */
-  readonly #issued = new Map<string, Caller>();
+  /** Tokens that are not redeemed yet. */
+  readonly #issued = boundedMap<string, Caller>(limits.tokenHoldersCountMax);
   readonly #owned = new WeakMap<object, Map<string, Caller>>();
 
   /** Records a token's holder, unless the caller has no credentials. */
   hold(token: string, caller: Caller): void {
     if (caller.authorization === undefined && caller.certificateName === undefined) return;
-    if (this.#issued.size >= limits.tokenHoldersCountMax) {
-      const [oldest] = this.#issued.keys();
-      this.#issued.delete(oldest!);
-    }
     this.#issued.set(token, caller);
   }
 

@@ -4,6 +4,7 @@
 
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { Semaphore } from '../../../base/async/semaphore.js';
+import { type BoundedMap, boundedMap } from '../../../base/bounded-map.js';
 import type { Clock } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
@@ -18,22 +19,22 @@ export interface PageRequest {
 }
 
 export class ChunkLists {
-  /** Least recently used first. */
-  readonly #pages = new Map<string, Uint8Array>();
-  #bytes = 0;
+  readonly #pages: BoundedMap<string, Uint8Array>;
   readonly #computing = new Semaphore(limits.chunkListConcurrencyMax);
 
   constructor(
     private readonly clock: Pick<Clock, 'monotonic'>,
-    private readonly bytesMax: number = limits.chunkListCacheBytesMax,
-  ) {}
+    bytesMax: number = limits.chunkListCacheBytesMax,
+  ) {
+    this.#pages = boundedMap(bytesMax, (rows) => rows.length + limits.chunkListEntryBytes);
+  }
 
   /** Returns the rows of the chunks from `start` on. Throws `timeout` if not even one could be read in time. */
   async page(request: PageRequest): Promise<Uint8Array> {
     const key = `${request.averageBytes} ${request.start} ${request.content.key}`;
     // Another call may compute the page while this one waits.
-    const compute = async () => this.#cached(key) ?? this.#remember(key, await this.#compute(request));
-    return this.#cached(key) ?? this.#computing.run(compute);
+    const compute = async () => this.#pages.get(key) ?? this.#remember(key, await this.#compute(request));
+    return this.#pages.get(key) ?? this.#computing.run(compute);
   }
 
   async #compute({ content, averageBytes, start, signal }: PageRequest): Promise<Uint8Array> {
@@ -47,23 +48,8 @@ export class ChunkLists {
     return rows;
   }
 
-  #cached(key: string): Uint8Array | undefined {
-    const rows = this.#pages.get(key);
-    if (rows === undefined) return undefined;
-    this.#pages.delete(key);
-    this.#pages.set(key, rows);
-    return rows;
-  }
-
   #remember(key: string, rows: Uint8Array): Uint8Array {
-    if (this.#pages.has(key)) return rows;
     this.#pages.set(key, rows);
-    this.#bytes += rows.length + limits.chunkListEntryBytes;
-    for (const [oldest, { length }] of this.#pages) {
-      if (this.#bytes <= this.bytesMax) break;
-      this.#pages.delete(oldest);
-      this.#bytes -= length + limits.chunkListEntryBytes;
-    }
     return rows;
   }
 }

@@ -2,6 +2,7 @@
 // so this gives the same rows as a replay of whole objects. The entries of a partition come from the sorted runs, and
 // from the other objects, whose entries are deferred in memory until then.
 
+import { SingleFlight } from '../../../base/async/single-flight.js';
 import { nextTurn } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { type Contents, decodeEntry, type Entry } from '../format/log-object.js';
@@ -29,7 +30,7 @@ export class PartitionLoader {
   readonly #isLoaded: Uint8Array;
   #loadedCount = 0;
   #isApplying = false;
-  readonly #inFlight = new Map<number, Promise<void>>();
+  readonly #inFlight = new SingleFlight<void>();
   readonly #coverage: ReturnType<typeof coverageOf>;
   /** For each run that is needed, the numbers of its objects; 0 for those that are not registered. */
   readonly #numbers = new Map<RunReader, number[]>();
@@ -119,11 +120,8 @@ export class PartitionLoader {
   async loadPartitionOf(hash: BlobHash): Promise<void> {
     const { total } = this;
     const start = partitionOf(hash, total);
-    if (this.#isLoaded[start] === 0 && !this.#inFlight.has(start)) {
-      const loading = this.#load({ start, end: start + 1, total }).finally(() => this.#inFlight.delete(start));
-      this.#inFlight.set(start, loading);
-    }
-    await this.#inFlight.get(start);
+    if (this.#isLoaded[start] === 0)
+      await this.#inFlight.run(start, () => this.#load({ start, end: start + 1, total }));
   }
 
   async #load(range: PartitionRange): Promise<void> {

@@ -2,6 +2,7 @@
 // blob that becomes hot again is fast. The cache is keyed by content and is never stale. Callers still read and verify
 // the frame each time, so that damage on the disk does not go unnoticed.
 
+import { boundedMap } from '../../../base/bounded-map.js';
 import { type Digest, formatHash, hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
@@ -9,9 +10,7 @@ import { decompress } from '../../../lib/zstd/zstd.js';
 
 const { blockBytes } = limits;
 
-/** Least recently used first. */
-const recent = new Map<string, Uint8Array>();
-let recentBytes = 0;
+const recent = boundedMap<string, Uint8Array>(limits.decodedBlocksBytesMax, (bytes) => Math.max(1, bytes.length));
 
 /** Decompresses the frame of a block, into `target` if it is given. Throws `corrupt` if the frame is invalid. */
 export function decodeFrame({ hash, size }: Digest, block: number, frame: Uint8Array, target?: Uint8Array): Uint8Array {
@@ -28,18 +27,7 @@ export function decodeFrameCached(digest: Digest, block: number, frame: Uint8Arr
   let bytes = recent.get(key);
   if (bytes === undefined) {
     bytes = decodeFrame(digest, block, frame);
-    recentBytes += bytes.length;
-  } else recent.delete(key);
-  recent.set(key, bytes);
-  if (recentBytes > limits.decodedBlocksBytesMax) evictHalf();
-  return bytes;
-}
-
-/** Evicts in bulk, because iterating a `Map` from its start gets slower with every entry deleted there. */
-function evictHalf(): void {
-  for (const [key, bytes] of recent) {
-    if (recentBytes <= limits.decodedBlocksBytesMax / 2) return;
-    recent.delete(key);
-    recentBytes -= bytes.length;
+    recent.set(key, bytes);
   }
+  return bytes;
 }

@@ -6,6 +6,7 @@
 import { join } from 'node:path';
 import { unlessCanceled } from '../../../base/async/interruptible.js';
 import { Semaphore } from '../../../base/async/semaphore.js';
+import { SingleFlight } from '../../../base/async/single-flight.js';
 import type { BlobStore } from '../../../base/blob-store.js';
 import {
   type BlobHash,
@@ -44,7 +45,7 @@ export class Outboards {
   readonly #store: BlobStore;
   readonly #home: OutboardsHome | undefined;
   /** Files that are being built or are queued, by blob. */
-  readonly #making = new Map<string, Promise<void>>();
+  readonly #making = new SingleFlight<void>();
   readonly #files = new Semaphore(limits.outboardFilesInFlightCountMax);
   readonly #inMemory = new Semaphore(limits.outboardsInMemoryInFlightCountMax);
   /** Idle files kept open for later slices, least recently used first. */
@@ -120,13 +121,7 @@ export class Outboards {
 
   /** Builds the file, or joins a build in flight. */
   #make(home: OutboardsHome, digest: Digest): Promise<void> {
-    const key = hashKey(digest.hash);
-    let making = this.#making.get(key);
-    if (making === undefined) {
-      making = this.#files.run(() => this.#makeFile(home, digest)).finally(() => this.#making.delete(key));
-      this.#making.set(key, making);
-    }
-    return making;
+    return this.#making.run(hashKey(digest.hash), () => this.#files.run(() => this.#makeFile(home, digest)));
   }
 
   async #makeFile(home: OutboardsHome, digest: Digest): Promise<void> {
