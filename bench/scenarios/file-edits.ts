@@ -10,6 +10,7 @@ import { systemRandom } from '../../src/base/random.js';
 import { type Chunking, defaultChunking } from '../../src/format/chunk/chunking.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
 import { FileService } from '../../src/names/file/file-service.js';
+import { noWriteHooks } from '../../test/support/no-hooks.js';
 import { withoutDeletions } from '../../test/support/without-deletions.js';
 import { openBenchStore } from '../local-store.js';
 
@@ -55,6 +56,7 @@ async function outcomes(directory: string, chunking: Chunking, original: Buffer)
   const files = new FileService({
     store,
     retention: withoutDeletions(kv),
+    ...noWriteHooks,
     kv,
     budget,
     chunking,

@@ -8,6 +8,7 @@ import { type BlobHash, type Digest, emptyDigest, formatHash } from '../base/dig
 import { CairnError, errorCode } from '../base/errors.js';
 import type { KeepRule } from '../base/keep-rule.js';
 import { limits } from '../base/limits.js';
+import { noWriteRules } from '../base/namespace.js';
 import type { Random } from '../base/random.js';
 import { nodesOf } from '../format/tree/node-source.js';
 import { decodeNode } from '../format/tree/tree-node.js';
@@ -74,7 +75,7 @@ export class BackupRepository {
       hold: () => () => {},
       release: () => {},
     };
-    this.#names = new TreeNames({ ...deps, retention });
+    this.#names = new TreeNames({ ...deps, retention, rules: noWriteRules });
   }
 
   /** Throws `failed_precondition` if the store holds other data than backups. Closes `deps` on any failure. */

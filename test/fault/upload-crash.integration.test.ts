@@ -15,6 +15,7 @@ import { withinAMinute } from '../support/hang.js';
 import { itRandom } from '../support/it-random.js';
 import { ManualClock } from '../support/manual-clock.js';
 import { MemoryRowDb } from '../support/memory-row-db.js';
+import { noWriteHooks } from '../support/no-hooks.js';
 import { randomSplit, type SeededRandom, seededRandom } from '../support/random.js';
 import { withoutDeletions } from '../support/without-deletions.js';
 import { crashDisk, type Disk, emptyDisk, Machine } from './machine.js';
@@ -50,6 +51,7 @@ async function start(disk: Disk, rows: MemoryRowDb, random: SeededRandom, settin
   const deps = {
     store: machine.store,
     retention: withoutDeletions(kv),
+    ...noWriteHooks,
     kv,
     staging: await StagingFiles.open(machine.fs, '/data/staging'),
     clock: new ManualClock(),

@@ -9,6 +9,7 @@ import { LevelKv } from '../../src/meta/level-kv.js';
 import { FileService, type FileServiceDeps } from '../../src/names/file/file-service.js';
 import { withDirectory } from './local-store.js';
 import { MemoryStore } from './memory-store.js';
+import { noWriteHooks } from './no-hooks.js';
 import { withoutDeletions } from './without-deletions.js';
 
 export interface ServedFiles {
@@ -32,6 +33,7 @@ export function withFiles<T>(
     const deps = {
       kv,
       retention: withoutDeletions(changes.kv ?? kv),
+      ...noWriteHooks,
       clock: systemClock,
       random: systemRandom,
       chunking,

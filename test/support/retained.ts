@@ -33,6 +33,7 @@ import { StoreTrust } from '../../src/store/trust/store-trust.js';
 import { MemoryRowDb } from './memory-row-db.js';
 import { MemoryStaging } from './memory-staging.js';
 import { MemoryStore } from './memory-store.js';
+import { noRetentionHooks, noWriteHooks } from './no-hooks.js';
 
 /** Chunks are small, so that small files have many. */
 const smallChunks = { kind: 'fastcdc', averageBytes: 1024 } as const;
@@ -114,6 +115,7 @@ export async function openRetainedOver<Plain extends BlobStore>({
   const shared = shareHolds(64);
   const holds = new Holds(shared, (need) => collector.release(need));
   const store = new RetainingStore({
+    ...noRetentionHooks,
     store: adapt(plain, shared),
     reachability: adaptReachability(reachability),
     holds,
@@ -135,7 +137,7 @@ export async function openRetainedOver<Plain extends BlobStore>({
     ...callbacks,
   });
   const budget = new ByteBudget(64 << 20);
-  const deps = { store, retention: store, kv, clock, random, chunking, budget };
+  const deps = { ...noWriteHooks, store, retention: store, kv, clock, random, chunking, budget };
   return {
     plain,
     kv,

@@ -19,6 +19,7 @@ import { LeasingStore } from '../../src/store/gc/leasing-store.js';
 import type { KnownMetadataStorage } from '../../src/store/trust/known-metadata.js';
 import type { Disk } from '../fault/machine.js';
 import { named, openStoreOn } from './converted-blobs.js';
+import { noEvictionHooks } from './no-hooks.js';
 import type { SeededRandom } from './random.js';
 import { openRetainedOver } from './retained.js';
 import { trusted } from './trusted.js';
@@ -123,7 +124,12 @@ export async function openSavingServer(options: SavingServerOptions) {
     background: new BackgroundTime(clock),
   });
   const chunked = { backend, claims: savings.claims, tracker: savings.tracker, retaining, clock };
-  evictor?.start({ store: local, retaining, withChunks: (...batch) => evictWithChunks(chunked, ...batch) });
+  evictor?.start({
+    ...noEvictionHooks,
+    store: local,
+    retaining,
+    withChunks: (...batch) => evictWithChunks(chunked, ...batch),
+  });
   savings.start();
   return {
     ...retained,

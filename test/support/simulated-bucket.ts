@@ -35,6 +35,7 @@ import { FaultFileSystem } from './fault-file-system.js';
 import { FaultyObjectStore, type ObjectFaults } from './faulty-object-store.js';
 import { MemoryIndex } from './memory-index.js';
 import { MemoryObjectStore } from './memory-object-store.js';
+import { noRetentionHooks, noWriteHooks } from './no-hooks.js';
 import type { SeededRandom } from './random.js';
 import { openMemoryKv } from './retained.js';
 import { ConvertingNode } from './simulated-conversions.js';
@@ -222,6 +223,7 @@ export class SimulatedBucket {
     const shared = shareHolds(64);
     const holds = new Holds(shared, () => {});
     retaining = new RetainingStore({
+      ...noRetentionHooks,
       trust: trusted,
       store: new LeasingStore({ store, leases: undefined, holds: shared }),
       reachability: new Reachability({ kv, clock, kinds: [pinRoots(store), claimRoots({ store, kv })] }),
@@ -233,7 +235,7 @@ export class SimulatedBucket {
     const killed = new Promise<void>((resolve) => {
       process.onKilled = resolve;
     });
-    const pins = new Pins({ store, retention: retaining, kv, clock });
+    const pins = new Pins({ ...noWriteHooks, store, retention: retaining, kv, clock });
     process.node = { retaining, holds, killed, pins, converting: new ConvertingNode(store, retaining, kv) };
     process.store = store;
   }

@@ -37,6 +37,7 @@ import { ReplicatedStore } from '../../src/store/replicated/replicated-store.js'
 import { readEach } from './memory-cluster.js';
 import { MemoryRowDb } from './memory-row-db.js';
 import { MemoryStore } from './memory-store.js';
+import { noRetentionHooks, noWriteHooks } from './no-hooks.js';
 import { randomSplit, type SeededRandom } from './random.js';
 import { trusted } from './trusted.js';
 import { TurnClock } from './turn-clock.js';
@@ -322,6 +323,7 @@ export class SimulatedCluster {
     const sharedHolds = shareHolds();
     const holds = new Holds(sharedHolds, () => {});
     const retaining = new RetainingStore({
+      ...noRetentionHooks,
       trust: trusted,
       store: new LeasingStore({ store: replicated, leases: undefined, holds: sharedHolds }),
       reachability: new Reachability({
@@ -338,7 +340,7 @@ export class SimulatedCluster {
       replicated,
       retaining,
       holds,
-      pins: new Pins({ store: replicated, retention: retaining, kv, clock }),
+      pins: new Pins({ ...noWriteHooks, store: replicated, retention: retaining, kv, clock }),
       local,
       map,
       mover,

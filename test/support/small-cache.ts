@@ -9,6 +9,7 @@ import { LeasingStore } from '../../src/store/gc/leasing-store.js';
 import { RetainingStore } from '../../src/store/gc/retaining-store.js';
 import { openStoreIn, withDirectory } from './local-store.js';
 import { ManualClock } from './manual-clock.js';
+import { noEvictionHooks, noRetentionHooks } from './no-hooks.js';
 import { openMemoryKv } from './retained.js';
 import { trusted } from './trusted.js';
 
@@ -62,6 +63,7 @@ async function openCache(
     findUnreachable: async (blobs: readonly BlobHash[]) => blobs.filter((hash) => !needed.has(hashHex(hash))),
   };
   const store = new RetainingStore({
+    ...noRetentionHooks,
     trust: trusted,
     store: new LeasingStore({ store: local, leases: new Leases(shared), holds: shareHolds() }),
     reachability: roots,
@@ -70,7 +72,7 @@ async function openCache(
     clock: new ManualClock(),
     kv: await openMemoryKv(),
   });
-  evictor.start({ store: local, retaining: store });
+  evictor.start({ ...noEvictionHooks, store: local, retaining: store });
   const pass = (seconds: number) => {
     for (let second = 0; second < seconds; second++) clock.advance(1000);
   };

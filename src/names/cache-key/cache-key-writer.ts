@@ -37,9 +37,9 @@ export interface CacheKeyWriterDeps {
   /** Whether blobs and key records go into one local log. */
   readonly sharesLog?: (() => boolean) | undefined;
   /** Throws while the store refuses all writes. */
-  readonly refuseWrites?: (() => void) | undefined;
+  readonly refuseWrites: () => void;
   readonly clock: Pick<Clock, 'now'>;
-  readonly rules?: KeyRules | undefined;
+  readonly rules: KeyRules;
 }
 
 /** What the settings of namespaces demand of cache keys. */
@@ -108,11 +108,11 @@ export class CacheKeyWriter {
     try {
       const known = await findCacheKey(keyRecords, name);
       const isNew = known === undefined && this.#writers.get(textOf(name)) === 1;
-      if (!isNew || rules?.isWriteOnce(nameOfKey(name)) || this.#isRefusing || !sharesLog?.()) {
+      if (!isNew || rules.isWriteOnce(nameOfKey(name)) || this.#isRefusing || !sharesLog?.()) {
         await writeValue();
         return await this.set(name, digest, details);
       }
-      this.deps.refuseWrites?.();
+      this.deps.refuseWrites();
       const record = this.#record(name, known, digest, details);
       await allDone([writeValue(), keyRecords.write([record])]);
       // A delete may have missed the key, or the key may have been dropped as stale before its value arrived.
@@ -129,16 +129,16 @@ export class CacheKeyWriter {
   /** Resolves when the cache key is durable. Throws `not_found` if the blob is missing, and `already_exists` for a write-once key with another value. */
   set(name: CacheKeyName, blob: Digest, details: CacheKey['details'] = {}): Promise<void> {
     const set = () => this.#set(name, blob, details).then(() => this.#onWritten(name, blob));
-    if (!this.deps.rules?.isWriteOnce(nameOfKey(name))) return this.#counted(name, set);
+    if (!this.deps.rules.isWriteOnce(nameOfKey(name))) return this.#counted(name, set);
     return this.#locks.hold(textOf(name), async () => {
       const known = await readCacheKey(this.deps.keyRecords, name);
-      if (known === undefined || !(await this.deps.rules!.isHit(known))) await this.#counted(name, set);
+      if (known === undefined || !(await this.deps.rules.isHit(known))) await this.#counted(name, set);
       else if (!hashesEqual(known.blob.hash, blob.hash)) throw overwriteRefusal('the key');
     });
   }
 
   #onWritten({ namespace, key }: CacheKeyName, blob: Digest): void {
-    this.deps.rules?.onWritten({ namespace, key, blob, details: {}, writtenAt: this.deps.clock.now() });
+    this.deps.rules.onWritten({ namespace, key, blob, details: {}, writtenAt: this.deps.clock.now() });
   }
 
   async #set(name: CacheKeyName, blob: Digest, details: CacheKey['details']): Promise<void> {

@@ -5,7 +5,7 @@ import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, hashHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
-import { noWriteRules, type WriteRules } from '../../base/namespace.js';
+import type { WriteRules } from '../../base/namespace.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import type { LfsIndex } from './lfs-index.js';
@@ -19,8 +19,7 @@ export interface LfsObjectsDeps {
   readonly kv: Pick<KvStore, 'get' | 'txn'>;
   readonly retention: Pick<Retention, 'commitRoot'>;
   readonly index: Pick<LfsIndex, 'reached'>;
-  /** Default: none. */
-  readonly rules?: WriteRules | undefined;
+  readonly rules: WriteRules;
 }
 
 export class LfsObjects {
@@ -33,12 +32,12 @@ export class LfsObjects {
 
   /** Throws `no_space` if this many bytes of new objects would exceed a quota. */
   async checkQuota(repository: string, bytes: number): Promise<void> {
-    if (bytes > 0) await this.deps.rules?.checkQuota(repository, bytes);
+    if (bytes > 0) await this.deps.rules.checkQuota(repository, bytes);
   }
 
   /** Durably records the blob stored under this SHA-256. Throws `conflict` if that blob is missing. */
   async add(repository: string, oid: BlobHash): Promise<void> {
-    const { store, keyRecords, retention, rules = noWriteRules } = this.deps;
+    const { store, keyRecords, retention, rules } = this.deps;
     const gone = () => new CairnError('conflict', `object ${hashHex(oid)} was deleted during the push: push it again`);
     const [blob] = await findAliased(keyRecords, [oid]);
     if (blob === undefined) throw gone();

@@ -6,8 +6,7 @@ import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { checkKeepRule, type KeepRule, type PruneVersionsOptions, versionsToPrune } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
-import type { Within } from '../../base/namespace.js';
-import { noWriteRules, overwriteRefusal, type WriteRules } from '../../base/namespace.js';
+import { overwriteRefusal, type Within, type WriteRules } from '../../base/namespace.js';
 import { prefixRange, unchanged } from '../../meta/keys.js';
 import type { KeyValue } from '../../meta/kv.js';
 import { hasNegativeCount, readCounts, sumCounts } from './file-counts.js';
@@ -43,8 +42,7 @@ import { type FoundFile, foundFile, putVersions } from './put-versions.js';
 import { type Condition, type NewVersion, nextVersion, VersionAdder, type VersionAdderDeps } from './version-adder.js';
 
 export interface FileCatalogDeps extends VersionAdderDeps {
-  /** Default: none. */
-  readonly rules?: WriteRules | undefined;
+  readonly rules: WriteRules;
 }
 
 export class FileCatalog {
@@ -55,7 +53,7 @@ export class FileCatalog {
   readonly #cursors = new ListCursors();
 
   constructor(private readonly deps: FileCatalogDeps) {
-    this.#rules = deps.rules ?? noWriteRules;
+    this.#rules = deps.rules;
     this.#adder = new VersionAdder(deps);
     this.mover = new FileMover({
       kv: deps.kv,

@@ -22,7 +22,7 @@ export interface FileDigestsDeps {
   readonly store: BlobStore;
   readonly kv: Pick<KvStore, 'get' | 'txn'>;
   /** Throws while the server must not change its data. */
-  readonly refuseWrites?: (() => void) | undefined;
+  readonly refuseWrites: () => void;
   open(info: FileInfo): OpenFile;
 }
 
@@ -66,7 +66,7 @@ export class FileDigests {
     const { kv, refuseWrites } = this.deps;
     const key = fileKeys.version(fileId, version);
     try {
-      refuseWrites?.();
+      refuseWrites();
       const item = await kv.get(key);
       if (item === undefined) return;
       const value = encodeVersionRow({ ...decodeVersionRow(item.value), hash });

@@ -12,7 +12,7 @@ import { type BlobHash, hashOfKey } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeepRule, PruneVersionsOptions } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
-import type { Within } from '../../base/namespace.js';
+import type { Within, WriteRules } from '../../base/namespace.js';
 import type { Random } from '../../base/random.js';
 import { type Chunk, digestChunk } from '../../format/chunk/chunk.js';
 import { type Chunking, uncutBytesMax } from '../../format/chunk/chunking.js';
@@ -50,6 +50,7 @@ import type { Condition } from './version-adder.js';
 export interface FileServiceDeps {
   readonly store: BlobStore;
   readonly retention: Retention;
+  readonly rules: WriteRules;
   readonly kv: KvStore;
   readonly clock: Clock;
   readonly random: Random;
@@ -60,7 +61,7 @@ export interface FileServiceDeps {
   /** The catalog shared by all writers in the process. Defaults to a private one. */
   readonly catalog?: FileCatalog | undefined;
   /** Throws while a read must not save what it has computed. */
-  readonly refuseWrites?: (() => void) | undefined;
+  readonly refuseWrites: () => void;
 }
 
 export interface UploadOptions {

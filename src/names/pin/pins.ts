@@ -4,7 +4,7 @@ import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { noWriteRules, type Within, type WriteRules } from '../../base/namespace.js';
+import type { Within, WriteRules } from '../../base/namespace.js';
 import { nextKey, prefixRange } from '../../meta/keys.js';
 import type { KeyValue, KvStore } from '../../meta/kv.js';
 import { type ListedRows, withinRanges } from '../../meta/within-ranges.js';
@@ -18,8 +18,7 @@ export interface PinsDeps {
   readonly retention: Retention;
   readonly kv: KvStore;
   readonly clock: Pick<Clock, 'now'>;
-  /** Default: none. */
-  readonly rules?: WriteRules | undefined;
+  readonly rules: WriteRules;
 }
 
 export interface ListPinsOptions extends Within {
@@ -36,7 +35,7 @@ export class Pins {
   /** Adds a pin durably. Idempotent. `checkBlobs` must throw unless every blob that the pin references is present. */
   async add(added: Omit<Pin, 'addedAt'>, checkBlobs: () => Promise<void>): Promise<Pin> {
     checkName('pin', added.name);
-    const { kv, clock, retention, rules = noWriteRules } = this.deps;
+    const { kv, clock, retention, rules } = this.deps;
     const key = pinKeys.pin(added.name, added.blob);
     return retention.commitRoot(checkBlobs, async (writer) => {
       const found = await kv.get(key);

@@ -5,7 +5,7 @@ import { setMaxListeners } from 'node:events';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { noWriteRules, type Within, type WriteRules } from '../../base/namespace.js';
+import type { Within, WriteRules } from '../../base/namespace.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
 import type { FollowedRows } from '../../meta/followed-rows.js';
 import { type AppendDeps, appendRecords } from './append-records.js';
@@ -32,8 +32,7 @@ export interface LiveStreamsDeps extends StreamCatalogDeps, Omit<AppendDeps, 'pi
   standsInFor(nodeId: string): boolean;
   /** Called when settling an ended stream (merging it into one blob) fails. It is retried later. */
   onFailed(error: unknown): void;
-  /** Default: none. */
-  readonly rules?: WriteRules | undefined;
+  readonly rules: WriteRules;
 }
 
 export interface StreamStatus {
@@ -123,8 +122,7 @@ export class LiveStreams {
       if (records.length === 0) return known;
       // Clear the publisher's name, so that it gets `conflict` if it tries to resume.
       const unclaimed = { ...known, tail: { ...known.tail, publisher: undefined } };
-      const { rules = noWriteRules } = this.deps;
-      return rules.charge(key, bytes, () => appendRecords(this.#appending, unclaimed, records));
+      return this.deps.rules.charge(key, bytes, () => appendRecords(this.#appending, unclaimed, records));
     });
     return tail;
   }

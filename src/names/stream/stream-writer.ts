@@ -3,7 +3,7 @@
 // it, the writer fails and appends nothing more.
 
 import { limits } from '../../base/limits.js';
-import { noWriteRules, type WriteRules } from '../../base/namespace.js';
+import type { WriteRules } from '../../base/namespace.js';
 import { type AppendDeps, type StoredRecords, storeRecords } from './append-records.js';
 import { takenOver } from './stream-catalog.js';
 import { checkRecord, type StreamRecord } from './stream-record.js';
@@ -13,8 +13,7 @@ import type { KnownTail } from './stream-tails.js';
 export interface StreamWriterDeps extends AppendDeps {
   /** Aborts with a `CairnError` when this server stops, so that the publisher resumes on another. */
   readonly leaving: AbortSignal;
-  /** Default: none. */
-  readonly rules?: WriteRules | undefined;
+  readonly rules: WriteRules;
 }
 
 export class StreamWriter {
@@ -101,9 +100,7 @@ export class StreamWriter {
 
   #commit(stored: StoredRecords): Promise<KnownTail | undefined> {
     const { tail, revision } = this.known;
-    return (this.deps.rules ?? noWriteRules).charge(tail.key, stored.tail.end - tail.end, () =>
-      stored.commit(revision),
-    );
+    return this.deps.rules.charge(tail.key, stored.tail.end - tail.end, () => stored.commit(revision));
   }
 
   /** Stops storing, and wakes everything that waits for queue space or records. */

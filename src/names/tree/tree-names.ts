@@ -14,7 +14,7 @@ import {
   versionsToPrune,
 } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
-import { noWriteRules, overwriteRefusal, type Within, type WriteRules } from '../../base/namespace.js';
+import { overwriteRefusal, type Within, type WriteRules } from '../../base/namespace.js';
 import type { Random } from '../../base/random.js';
 import { coversOmissions, mergeOmissions, omissionsFit } from '../../base/tree-omissions.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
@@ -41,8 +41,7 @@ export interface TreeNamesDeps {
   readonly kv: KvStore;
   readonly clock: Clock;
   readonly random: Random;
-  /** Default: none. */
-  readonly rules?: WriteRules | undefined;
+  readonly rules: WriteRules;
 }
 
 export interface NewNamedTree extends Omit<NamedTree, 'version' | 'storedAt'> {
@@ -86,7 +85,7 @@ export class TreeNames {
   }
 
   #set({ expectedVersion, ...added }: NewNamedTree, writer: RootWriter): Promise<NamedTree> {
-    const { kv, clock, rules = noWriteRules } = this.deps;
+    const { kv, clock, rules } = this.deps;
     const { name, tree, omissions } = added;
     return untilCommitted(this.deps, async () => {
       const found = await kv.get(treeNameKeys.name(name));

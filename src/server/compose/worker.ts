@@ -207,7 +207,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     clock,
   });
   const nodeFastPath = new FastPath(
-    { ...fastPathDeps, admit: nodeAdmission(nodeAuthorizer) },
+    { ...fastPathDeps, admit: nodeAdmission(nodeAuthorizer), watchRevocation: undefined },
     ownMethods({ ...fastPathDeps, outboards, store: deps.own, keptUntil: undefined }),
   );
   const currentHandlers = () => (isReplicated() ? replicated : unreplicated);

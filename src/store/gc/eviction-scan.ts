@@ -29,9 +29,9 @@ export interface EvictionStores {
   readonly store: EvictableStore;
   readonly retaining: Pick<RetainingStore, 'sweep' | 'findEvictable'>;
   /** Called before each round. Returns blobs to retain although they are unreachable. Fails if eviction is unsafe. */
-  protectedBlobs?(): Promise<Pick<HashSet, 'has'>>;
+  protectedBlobs(): Promise<Pick<HashSet, 'has'>>;
   /** Called before each round. Returns the blobs that quotas reserve. They count as referenced by names. */
-  reservedBlobs?(): Promise<Pick<HashSet, 'has'> | undefined>;
+  reservedBlobs(): Promise<Pick<HashSet, 'has'> | undefined>;
   /** Evicts and returns the unleased collectable blobs that only evictable data references. These predate the cache mode. */
   evictCollectable?(collectableBlobs: readonly BlobHash[]): Promise<readonly BlobHash[]>;
   /** Calls `evict`, and then frees the chunks of the candidates that it deleted. Returns whether any had chunks. */
@@ -74,8 +74,8 @@ export class EvictionScan {
 
   /** Must precede the other calls of a round. Fails if eviction is unsafe. */
   async begin(): Promise<void> {
-    this.#protected = await this.deps.protectedBlobs?.();
-    this.#reserved = await this.deps.reservedBlobs?.();
+    this.#protected = await this.deps.protectedBlobs();
+    this.#reserved = await this.deps.reservedBlobs();
   }
 
   survey(): Promise<CacheSurvey> {

@@ -74,15 +74,14 @@ export interface RetainingStoreDeps {
   readonly store: BlobStore;
   readonly reachability: Pick<Reachability, 'find' | 'findUnreachable'>;
   /** Returns the blobs that evictable data, such as a cache key, references. */
-  readonly findReferenced?: ((blobs: readonly BlobHash[]) => Promise<readonly BlobHash[]>) | undefined;
-  /** Returns the blobs whose leases on this server forbid their eviction. Undefined unless the server is a cache. */
-  readonly findLeased?: ((blobs: readonly BlobHash[]) => readonly BlobHash[]) | undefined;
+  readonly findReferenced: (blobs: readonly BlobHash[]) => Promise<readonly BlobHash[]>;
+  /** Returns the blobs whose leases on this server forbid their eviction. */
+  readonly findLeased: (blobs: readonly BlobHash[]) => readonly BlobHash[];
   readonly clock: Pick<Clock, 'after'>;
   readonly kv: Pick<KvStore, 'get' | 'txn'>;
   /** Returns undefined while no other server shares the blobs. */
-  readonly shared?: (() => SharedBlobs | undefined) | undefined;
-  /** Undefined if clients cannot open holds. */
-  readonly holds?: Pick<Holds, 'isHeld'> | undefined;
+  readonly shared: () => SharedBlobs | undefined;
+  readonly holds: Pick<Holds, 'isHeld'>;
   /** While it refuses, only forced deletes are allowed. */
   readonly trust: Pick<StoreTrust, 'refresh' | 'refuseDeletes'>;
   readonly onReleased?: ((referrer: Referrer) => void) | undefined;
@@ -98,7 +97,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
   readonly #onReleased: (referrer: Referrer) => void;
   readonly #onForced: RetainingStoreDeps['onForced'];
   readonly #holds = new Set<Referrer>();
-  readonly #isHeldByClient: DeleteOptions['isHeld'];
+  readonly #isHeldByClient: (hash: BlobHash) => boolean;
   readonly #epoch: DeletionEpoch;
   readonly #barrier: GcBarrier;
   readonly #shared: () => SharedBlobs | undefined;
@@ -106,13 +105,13 @@ export class RetainingStore extends ForwardingStore implements Retention {
   #sweep: Sweep | undefined;
 
   constructor(deps: RetainingStoreDeps) {
-    const { store, reachability, clock, kv, holds, trust, shared = () => undefined, onReleased = () => {} } = deps;
+    const { store, reachability, clock, kv, holds, trust, shared, onReleased = () => {} } = deps;
     super(store);
     this.#epoch = new DeletionEpoch(kv);
     this.#barrier = new GcBarrier(this.#epoch, (vetoed) => this.release(referrerOf(vetoed)));
     this.#shared = shared;
     this.#trust = trust;
-    this.#isHeldByClient = holds && ((collectable) => holds.isHeld(collectable));
+    this.#isHeldByClient = (collectable) => holds.isHeld(collectable);
     this.#onReleased = onReleased;
     this.#onForced = deps.onForced;
     this.#reachability = reachability;
@@ -253,19 +252,18 @@ export class RetainingStore extends ForwardingStore implements Retention {
    */
   async findHeld(blobs: readonly BlobHash[]): Promise<BlobHash[]> {
     if (this.#barrier.veto(blobs)) return [...blobs];
-    const free = blobs.filter((collectable) => !this.#isHeldByClient?.(collectable));
-    const leased = this.#findLeased?.(free) ?? [];
+    const free = blobs.filter((collectable) => !this.#isHeldByClient(collectable));
+    const leased = this.#findLeased(free);
     const unheld = new Set((await withoutReferenced(free, this.#holds)).map(hashKey));
     // If the keys cannot be read, any leased blob may be a value.
-    const values = leased.length > 0 ? await this.#findReferenced?.(leased).catch(() => leased) : undefined;
-    for (const value of values ?? []) unheld.delete(hashKey(value));
+    const values = leased.length > 0 ? await this.#findReferenced(leased).catch(() => leased) : [];
+    for (const value of values) unheld.delete(hashKey(value));
     return blobs.filter((collectable) => !unheld.has(hashKey(collectable)));
   }
 
   #removeCollectable(hashes: readonly BlobHash[], evicts: SweepOptions['evicts']): Promise<boolean[]> {
-    const findLeased = evicts && this.#findLeased;
-    const isInUse = findLeased && ((hash: BlobHash) => this.#isHeldByClient?.(hash) || findLeased([hash]).length > 0);
-    return this.store.delete(hashes, { collectableOnly: true, isHeld: isInUse ?? this.#isHeldByClient });
+    const isInUse = (hash: BlobHash) => this.#isHeldByClient(hash) || this.#findLeased([hash]).length > 0;
+    return this.store.delete(hashes, { collectableOnly: true, isHeld: evicts ? isInUse : this.#isHeldByClient });
   }
 
   /** Returns the blobs that neither a root nor a write in progress references. */
@@ -277,7 +275,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
     // A write that ends during the query may commit its root too late for the query to see it.
     const before = [...this.#holds];
     const unreachable = await this.#reachability.findUnreachable(blobs, pause);
-    const referenced = evicts || unreachable.length === 0 ? [] : ((await this.#findReferenced?.(unreachable)) ?? []);
+    const referenced = evicts || unreachable.length === 0 ? [] : await this.#findReferenced(unreachable);
     return withoutReferenced(unreachable, new Set([referrerOf(referenced), ...before, ...this.#holds]));
   }
 

@@ -70,6 +70,8 @@ export function testDeps({
     anonymous: new AnonymousRequests(),
     nextCallId: () => String(++callId),
     onCall: (call) => void calls.push(call),
+    refuseDeletion: undefined,
+    watchRevocation: undefined,
     ...given,
   };
   return { deps, calls, errors };

@@ -16,6 +16,7 @@ import { dropStaleLocally, StaleKeyRecords } from '../../../src/names/cache-key/
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
 import { openStoreIn } from '../../support/local-store.js';
 import { ManualClock } from '../../support/manual-clock.js';
+import { noWriteHooks } from '../../support/no-hooks.js';
 import { trusted } from '../../support/trusted.js';
 
 let directory: string;
@@ -35,6 +36,7 @@ beforeAll(async () => {
   store = await openStoreIn(directory);
   referenced = new ReferencedBlobs(store.keyRecords);
   keyWriter = new CacheKeyWriter({
+    ...noWriteHooks,
     keyRecords: store.keyRecords,
     store,
     retention,
@@ -76,6 +78,7 @@ it('rejects a cache key for a missing blob, and an oversized one', async () => {
 describe('a value that shares a group commit with its key', () => {
   const over = (writeMany: LocalStore['writeMany']) =>
     new CacheKeyWriter({
+      ...noWriteHooks,
       store: { stat: (...blobs) => store.stat(...blobs), write: (...blob) => store.write(...blob), writeMany },
       keyRecords: store.keyRecords,
       retention,

@@ -16,6 +16,7 @@ import { bytesOf, streamOf } from '../../support/file-service.js';
 import { withinAMinute } from '../../support/hang.js';
 import { itRandom } from '../../support/it-random.js';
 import { openStoreIn, withDirectory } from '../../support/local-store.js';
+import { noWriteHooks } from '../../support/no-hooks.js';
 import { randomSplit, type SeededRandom } from '../../support/random.js';
 import { withoutDeletions } from '../../support/without-deletions.js';
 
@@ -76,6 +77,7 @@ class World {
     const deps = {
       store: this.#store,
       retention: withoutDeletions(this.#kv),
+      ...noWriteHooks,
       kv: this.#kv,
       clock: systemClock,
       random: systemRandom,

@@ -13,6 +13,7 @@ import { type NewNamedTree, TreeNames } from '../../../src/names/tree/tree-names
 import { ManualClock } from '../../support/manual-clock.js';
 import { MemoryRowDb } from '../../support/memory-row-db.js';
 import { MemoryStore } from '../../support/memory-store.js';
+import { noWriteHooks } from '../../support/no-hooks.js';
 import { withoutDeletions } from '../../support/without-deletions.js';
 
 /** A blob check that always passes. */
@@ -38,7 +39,7 @@ async function begin(at = '2026-01-05T10:00:00Z') {
   const clock = new ManualClock();
   clock.advance(Date.parse(at) - clock.now());
   const kv = new LevelKv(await KvState.open(new MemoryRowDb()), 'test');
-  const names = new Names({ store, retention: withoutDeletions(kv), kv, clock, random: systemRandom });
+  const names = new Names({ ...noWriteHooks, store, retention: withoutDeletions(kv), kv, clock, random: systemRandom });
   return { clock, kv, names };
 }
 
@@ -65,7 +66,14 @@ it.each([400, -400])('finds the other versions by day after a clock was off by %
   const { clock, kv } = await begin('2026-01-05T10:00:00Z');
   for (const [index, days] of [0, offset, 2].entries()) {
     const shifted = { ...systemClock, now: () => clock.now() + days * day };
-    const names = new Names({ store, retention: withoutDeletions(kv), kv, clock: shifted, random: systemRandom });
+    const names = new Names({
+      ...noWriteHooks,
+      store,
+      retention: withoutDeletions(kv),
+      kv,
+      clock: shifted,
+      random: systemRandom,
+    });
     await names.set(added('docs', `${index}`));
     expect((await names.find('docs@2026-01-05')).version).toBe(1);
     if (index === 2) expect((await names.find('docs@2026-01-07')).version).toBe(3);
@@ -124,7 +132,14 @@ it('lets only one of two writers that expect the same version succeed', async ()
   const { kv } = await begin();
   const [names, elsewhere] = [kv, kv].map(
     (each) =>
-      new Names({ store, retention: withoutDeletions(each), kv: each, clock: systemClock, random: systemRandom }),
+      new Names({
+        ...noWriteHooks,
+        store,
+        retention: withoutDeletions(each),
+        kv: each,
+        clock: systemClock,
+        random: systemRandom,
+      }),
   );
   for (let expectedVersion = 0; expectedVersion < 20; expectedVersion++) {
     const outcomes = await Promise.allSettled(
@@ -140,6 +155,7 @@ it('lets only one of two writers that expect the same version succeed', async ()
 it('loses no version under concurrent writes', async () => {
   const { kv } = await begin();
   const names = new Names({
+    ...noWriteHooks,
     store,
     retention: withoutDeletions(kv),
     kv,
@@ -224,7 +240,14 @@ it('prunes nothing without a rule, or without the name', async () => {
 
 it('always keeps one version under concurrent prunes and removals', async () => {
   const { kv } = await begin();
-  const names = new Names({ store, retention: withoutDeletions(kv), kv, clock: systemClock, random: systemRandom });
+  const names = new Names({
+    ...noWriteHooks,
+    store,
+    retention: withoutDeletions(kv),
+    kv,
+    clock: systemClock,
+    random: systemRandom,
+  });
   for (let i = 0; i < 10; i++) await names.set(added('docs', `${i}`));
   await Promise.all([
     names.prune('docs', { last: 1 }),
@@ -242,7 +265,15 @@ it('changes the omissions of a version only if the caller gives some, and the na
   expect(await names.set(added('docs', 'a'))).toMatchObject({ omissions });
   const complete = { ...added('docs', 'a'), omissions: { patterns: [], paths: [], incomplete: false } };
   const rules = { ...noWriteRules, isWriteOnce: () => true };
-  const writeOnce = new Names({ store, retention: withoutDeletions(kv), kv, clock, random: systemRandom, rules });
+  const writeOnce = new Names({
+    ...noWriteHooks,
+    store,
+    retention: withoutDeletions(kv),
+    kv,
+    clock,
+    random: systemRandom,
+    rules,
+  });
   expect(await writeOnce.set(complete)).toMatchObject({ omissions });
   expect(await names.set(complete)).toMatchObject({ version: 1, omissions: { ...omissions, incomplete: false } });
 });

@@ -20,6 +20,7 @@ import { bytesOf, streamOf } from '../../support/file-service.js';
 import { ForgetfulRowDb } from '../../support/forgetful-row-db.js';
 import { openStoreIn } from '../../support/local-store.js';
 import { ManualClock } from '../../support/manual-clock.js';
+import { noEvictionHooks } from '../../support/no-hooks.js';
 import { type SeededRandom, seededRandom } from '../../support/random.js';
 import { memoryStorage, openRetainedOver } from '../../support/retained.js';
 import { file, sorted } from '../../support/trees.js';
@@ -122,7 +123,7 @@ export class CacheLife {
       forgets: this.#bug === 'trees are forgotten' ? 'trees' : undefined,
       adaptReachability: this.#bug === 'roots are read at two revisions' ? readOnce : undefined,
     });
-    evictor.start({ store: local, retaining: retained.store });
+    evictor.start({ ...noEvictionHooks, store: local, retaining: retained.store });
     return { ...retained, evictor, shared };
   }
 

@@ -14,6 +14,7 @@ import type { SharedBlobs } from '../../../src/store/gc/shared-blobs.js';
 import { streamOf } from '../../support/file-service.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { MemoryStore } from '../../support/memory-store.js';
+import { noRetentionHooks } from '../../support/no-hooks.js';
 import { seededRandom } from '../../support/random.js';
 import { openMemoryKv, openRetained } from '../../support/retained.js';
 import { file, sorted } from '../../support/trees.js';
@@ -165,6 +166,7 @@ it('checks reachability again behind the barrier', async () => {
   const root: Root = { mark: async () => true, describe: async () => 'the root' };
   const roots = new Map<string, Root>();
   const store: RetainingStore = new RetainingStore({
+    ...noRetentionHooks,
     trust: trusted,
     store: plain,
     clock: systemClock,
@@ -230,6 +232,7 @@ it('a sweep checks reachability again behind the barrier', async () => {
   const looks = [[digest.hash], []];
   const reachability = { find: async () => new Map(), findUnreachable: async () => looks.shift() ?? [] };
   const store = new RetainingStore({
+    ...noRetentionHooks,
     trust: trusted,
     store: plain,
     reachability,
@@ -254,6 +257,7 @@ it('keeps the blobs of an upload that finishes during the root scan', async () =
     },
   };
   const store = new RetainingStore({
+    ...noRetentionHooks,
     trust: trusted,
     store: plain,
     reachability,
@@ -279,6 +283,7 @@ it("rechecks a root's blobs when another server deletes, and vetoes its deletes 
     findUnreachable: async (parts: readonly BlobHash[]) => [...parts],
   };
   const store = new RetainingStore({
+    ...noRetentionHooks,
     trust: trusted,
     store: plain,
     reachability,
@@ -334,6 +339,7 @@ it('a refused delete does not affect the others in its batch', async () => {
   };
   const kv = await openMemoryKv();
   const store = new RetainingStore({
+    ...noRetentionHooks,
     trust: trusted,
     store: plain,
     reachability,
@@ -361,6 +367,7 @@ it('retries the delete of a blob that is written again, up to a limit', async ()
   });
   const shared = () => ({ preparesExplicitDeletes: true, prepare });
   const store = new RetainingStore({
+    ...noRetentionHooks,
     trust: trusted,
     store: plain,
     reachability,
@@ -393,6 +400,7 @@ it('uses the two-phase delete if replication begins during the reachability chec
     findUnreachable: async () => [],
   };
   const store = new RetainingStore({
+    ...noRetentionHooks,
     trust: trusted,
     store: plain,
     reachability,
@@ -416,6 +424,7 @@ it('prepares no delete of blobs whose replicas are known to be unreachable', asy
   const prepare = () => Promise.reject(new Error('a deletion was begun'));
   const shared = () => ({ preparesExplicitDeletes: true, refusals, prepare });
   const store = new RetainingStore({
+    ...noRetentionHooks,
     trust: trusted,
     store: plain,
     reachability,
@@ -439,6 +448,7 @@ it('a sweep deletes nothing if replication begins during the reachability check'
     },
   };
   const store = new RetainingStore({
+    ...noRetentionHooks,
     trust: trusted,
     store: plain,
     reachability,
@@ -467,6 +477,7 @@ it('a lookup of a blob that is being swept waits for the outcome', async () => {
     findUnreachable: async (parts: readonly BlobHash[]) => [...parts],
   };
   const store = new RetainingStore({
+    ...noRetentionHooks,
     trust: trusted,
     store: plain,
     reachability,
@@ -486,6 +497,7 @@ it('a write of a blob that is being swept stores it again', async () => {
     findUnreachable: async (parts: readonly BlobHash[]) => [...parts],
   };
   const store = new RetainingStore({
+    ...noRetentionHooks,
     trust: trusted,
     store: plain,
     reachability,

@@ -31,7 +31,7 @@ import { readSlice } from './read-slice.js';
 
 export interface BlobServiceDeps extends BlobDeps {
   /** Throws the error that deleting these blobs would cause; undefined if the store deletes any blob. */
-  readonly refuseDeletion?: ((hashes: readonly BlobHash[]) => Promise<void>) | undefined;
+  readonly refuseDeletion: ((hashes: readonly BlobHash[]) => Promise<void>) | undefined;
   readonly scrub?: { readonly scrubber: Pick<Scrubber, 'checkedSince'> } | undefined;
   /** Returns the path of a blob's plain file, which then stays. Undefined if the store never replaces its files. */
   readonly keepPath?: ((hash: BlobHash) => Promise<string | undefined>) | undefined;

@@ -15,6 +15,7 @@ import {
 } from '../../../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { CacheKeyWriter } from '../../../../src/names/cache-key/cache-key-writer.js';
 import { Sha256Store, sha256Digest } from '../../../../src/names/cache-key/sha256-store.js';
+import { noWriteHooks } from '../../../support/no-hooks.js';
 import { seededRandom } from '../../../support/random.js';
 import { keepSeconds, withCache } from '../../../support/small-cache.js';
 
@@ -25,6 +26,7 @@ it('evicts the oldest results without delay, and retains all outputs of a hit', 
   withCache({ bytesMax: 2 * 2 ** 20 }, async ({ store, local, failures, pass }) => {
     const { keyRecords } = local;
     const keyWriter = new CacheKeyWriter({
+      ...noWriteHooks,
       keyRecords,
       store,
       retention: store,

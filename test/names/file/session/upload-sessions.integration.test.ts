@@ -20,6 +20,7 @@ import { withDirectory } from '../../../support/local-store.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 import { MemoryStaging } from '../../../support/memory-staging.js';
 import { MemoryStore } from '../../../support/memory-store.js';
+import { noWriteHooks } from '../../../support/no-hooks.js';
 import { randomSplit, seededRandom } from '../../../support/random.js';
 import { withoutDeletions } from '../../../support/without-deletions.js';
 
@@ -44,6 +45,7 @@ class Process {
     return new Process({
       store,
       retention: withoutDeletions(kv),
+      ...noWriteHooks,
       kv,
       staging: await StagingFiles.open(nodeFileSystem, join(directory, 'staging')),
       clock: new ManualClock(),
