@@ -3,6 +3,7 @@
 import { freemem } from 'node:os';
 import { BatchingStore } from '../../src/base/batching-store.js';
 import type { BlobStore } from '../../src/base/blob-store.js';
+import { CairnError } from '../../src/base/errors.js';
 import { KvState } from '../../src/meta/kv-state.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
 import { tracedKv } from '../../src/meta/traced-kv.js';
@@ -33,7 +34,7 @@ export function memoryStorage(store: BlobStore): OpenStorage {
 }
 
 const nothing = async () => {};
-const needsDisk = () => Promise.reject(new Error('this test needs a store on disk'));
+const needsDisk = () => Promise.reject(new CairnError('unimplemented', 'this test needs a store on disk'));
 
 function memoryBackend(store: BlobStore): Backend {
   const list: BlobStore['list'] = (options) => store.list(options);

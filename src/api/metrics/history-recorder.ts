@@ -15,8 +15,7 @@ export interface HistoryStorage {
 
 export interface HistoryRecorderDeps {
   readonly clock: Clock;
-  /** Undefined without a data directory. */
-  readonly storage: HistoryStorage | undefined;
+  readonly storage: HistoryStorage;
   /** The totals of all threads since the server started. */
   activity(): Promise<Activity>;
   /** Undefined while unknown. */
@@ -52,7 +51,7 @@ export class HistoryRecorder {
   }
 
   static async open(deps: HistoryRecorderDeps): Promise<HistoryRecorder> {
-    const recorder = new HistoryRecorder(deps, (await deps.storage?.load().catch(deps.onFailed)) ?? []);
+    const recorder = new HistoryRecorder(deps, (await deps.storage.load().catch(deps.onFailed)) ?? []);
     recorder.#schedule();
     return recorder;
   }
@@ -117,10 +116,10 @@ export class HistoryRecorder {
     return [...earlier, { start, end, ...activityBetween(last.totals, totals), usage }];
   }
 
-  #save(): Promise<void> | undefined {
+  #save(): Promise<void> {
     this.#savedAt = this.deps.clock.monotonic();
     this.#saving ??= this.deps.storage
-      ?.save(this.#samples)
+      .save(this.#samples)
       .catch(this.deps.onFailed)
       .finally(() => {
         this.#saving = undefined;

@@ -20,7 +20,7 @@ it('yields every message, then reports the status', async () => {
     expect(found).toEqual(['b', 'a']);
     expect(next.value).toBeGreaterThan(15);
     // An in-memory store does not support scrubbing.
-    await expect((await client.scrub()).damaged().next()).rejects.toMatchObject({ code: 'unimplemented' });
+    await expect((await client.scrub()).checkAll().next()).rejects.toMatchObject({ code: 'unimplemented' });
   } finally {
     client.close();
     files.close();
