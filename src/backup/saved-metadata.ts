@@ -3,7 +3,6 @@
 
 import { join } from 'node:path';
 import { Semaphore } from '../base/async/semaphore.js';
-import { type Clock, sleep } from '../base/clock.js';
 import { hashHex, parseHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
@@ -117,22 +116,6 @@ export class SavedMetadata {
       await fs.remove(snapshot.path);
     }
     await objects.delete([...earlier, ...released]);
-  }
-
-  /** Saves periodically, until the returned function is called. After a failure, the next save catches up. */
-  savePeriodically(clock: Clock, onFailed: (error: unknown) => void): () => Promise<void> {
-    const stopping = new AbortController();
-    const saving = (async () => {
-      for (;;) {
-        await sleep(clock, limits.backupSaveMilliseconds, stopping.signal);
-        if (stopping.signal.aborted) return;
-        await this.save().catch(onFailed);
-      }
-    })();
-    return () => {
-      stopping.abort();
-      return saving;
-    };
   }
 }
 

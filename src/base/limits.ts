@@ -32,6 +32,7 @@ import { savingsLimits } from './limits/savings.js';
 import { scrubLimits } from './limits/scrub.js';
 import { storeLimits } from './limits/store.js';
 import { streamsLimits } from './limits/streams.js';
+import { tasksLimits } from './limits/tasks.js';
 import { tierLimits } from './limits/tier.js';
 import { tracesLimits } from './limits/traces.js';
 import { treesLimits } from './limits/trees.js';
@@ -68,6 +69,7 @@ export const limits = {
   ...scrubLimits,
   ...storeLimits,
   ...streamsLimits,
+  ...tasksLimits,
   ...tierLimits,
   ...tracesLimits,
   ...treesLimits,

@@ -6,17 +6,17 @@ import { Semaphore } from '../base/async/semaphore.js';
 import type { Clock } from '../base/clock.js';
 import { type BlobHash, hashesEqual, hashKey, hashOfKey } from '../base/digest.js';
 import { limits } from '../base/limits.js';
+import type { Task } from '../base/tasks/task.js';
+import type { TaskRunner } from '../base/tasks/task-runner.js';
 import type { KvStore } from '../meta/kv.js';
 import type { Pause } from '../store/cas/encoding/encodable-store.js';
 import { type CheckChunkedDeps, checkChunked, restoreChunked } from './check-chunked.js';
 import { allClaims } from './claim-rows.js';
-import type { Pacer } from './pacer.js';
 
 export interface ClaimTrackerDeps extends CheckChunkedDeps {
   readonly kv: Pick<KvStore, 'range'>;
-  readonly clock: Pick<Clock, 'after'>;
-  readonly pacer: Pacer;
-  onFailed(error: unknown): void;
+  readonly clock: Pick<Clock, 'monotonic'>;
+  readonly tasks: TaskRunner;
 }
 
 export class ClaimTracker {
@@ -25,58 +25,83 @@ export class ClaimTracker {
   readonly #damaged = new Set<string>();
   readonly #releases = new Semaphore(1);
   readonly #checks = new Semaphore(1);
-  readonly #releaseTimer: EarliestTimer;
-  readonly #checkTimer: EarliestTimer;
-  readonly #recheckTimer: EarliestTimer;
+  readonly #releaseTask: Task;
+  readonly #checkTask: Task;
+  /** When the next check of everything is due, in monotonic time. */
+  #fullCheckAt = Number.POSITIVE_INFINITY;
   #unsubscribe = () => {};
-  #isClosed = false;
 
   constructor(private readonly deps: ClaimTrackerDeps) {
-    const { clock, pacer } = deps;
-    const timer = (work: () => Promise<void>): EarliestTimer => {
-      const created = new EarliestTimer(clock, () =>
-        work().catch((error: unknown) => {
-          if (this.#isClosed) return;
-          deps.onFailed(error);
-          created.set(limits.claimCheckRetryMilliseconds);
-        }),
-      );
-      return created;
-    };
-    this.#releaseTimer = timer(() => this.releasePending());
-    this.#checkTimer = timer(async () => {
-      // A store that is still loading calls `onMissedChanges` afterwards.
-      if (Number.isFinite(deps.backend.store.chunkedCount)) await this.checkAll(pacer.pauser('soon'));
+    const { clock, tasks } = deps;
+    const retryMilliseconds = limits.claimCheckRetryMilliseconds;
+    this.#releaseTask = tasks.add({
+      name: 'claim-release',
+      retryMilliseconds,
+      backlog: () => this.#unchunked.size,
+      run: () => this.releasePending(),
     });
-    this.#recheckTimer = timer(() => this.recheckDamaged(pacer.pauser('soon')));
+    this.#checkTask = tasks.add({
+      name: 'claim-check',
+      intervalMilliseconds: () => this.#fullCheckAt - clock.monotonic(),
+      retryMilliseconds,
+      backlog: () => this.#damaged.size,
+      run: (task) => this.#checkDue(task.pacer('urgent')),
+    });
+  }
+
+  async #checkDue(pause: Pause): Promise<void> {
+    const { clock, backend } = this.deps;
+    const dueAt = this.#fullCheckAt;
+    if (clock.monotonic() < dueAt) return this.recheckDamaged(pause);
+    this.#fullCheckAt = Number.POSITIVE_INFINITY;
+    // A store that is still loading calls `onMissedChanges` afterwards.
+    if (!Number.isFinite(backend.store.chunkedCount)) return;
+    try {
+      await this.checkAll(pause);
+    } catch (error) {
+      this.#fullCheckAt = dueAt;
+      throw error;
+    }
+  }
+
+  #scheduleFullCheck(milliseconds: number): void {
+    this.#fullCheckAt = Math.min(this.#fullCheckAt, this.deps.clock.monotonic() + milliseconds);
+    this.#checkTask.wake(milliseconds);
+  }
+
+  /** See `Task.hurry`. */
+  hurry<T>(work: () => Promise<T>): Promise<T> {
+    return this.#checkTask.hurry(work);
   }
 
   start(): void {
+    this.#releaseTask.start();
     this.#unsubscribe = this.deps.backend.store.subscribe({
       onUnchunked: (hash) => this.scheduleRelease(hash),
       onDamaged: () => this.scheduleCheck(),
-      onMissedChanges: () => this.#checkTimer.set(limits.firstClaimCheckMilliseconds),
+      onMissedChanges: () => this.#scheduleFullCheck(limits.firstClaimCheckMilliseconds),
     });
-    this.#checkTimer.set(limits.firstClaimCheckMilliseconds);
+    this.#scheduleFullCheck(limits.firstClaimCheckMilliseconds);
   }
 
   /** Call this when a blob's claim may no longer be needed. */
   scheduleRelease(hash: BlobHash, delayMilliseconds = 0): void {
     if (this.#unchunked.size < limits.pendingClaimsCountMax) this.#unchunked.add(hashKey(hash));
-    else this.#checkTimer.set(limits.claimCheckRetryMilliseconds);
-    this.#releaseTimer.set(delayMilliseconds);
+    else this.#scheduleFullCheck(limits.claimCheckRetryMilliseconds);
+    this.#releaseTask.wake(delayMilliseconds);
   }
 
   /** Call this when a chunk may have been lost. */
   scheduleCheck(): void {
-    if (this.deps.backend.store.chunkedCount > 0) this.#checkTimer.set(0);
+    if (this.deps.backend.store.chunkedCount > 0) this.#scheduleFullCheck(0);
   }
 
   /** Releases the claims of the blobs that were deleted or replaced before the call, except for blobs being read. */
   releasePending(): Promise<void> {
     return this.#releases.run(async () => {
       for (const key of [...this.#unchunked]) {
-        if (this.#isClosed) return;
+        if (this.#releaseTask.isClosed) return;
+        this.#releaseTask.progress();
         this.#unchunked.delete(key);
         await this.#release(hashOfKey(key));
       }
@@ -98,10 +123,11 @@ export class ClaimTracker {
       const failures: unknown[] = [];
       const attempt = async (work: Promise<void>) => {
         await work.catch((error: unknown) => failures.length > 0 || failures.push(error));
+        this.#checkTask.progress();
         await pause();
       };
       const { store } = this.deps.backend;
-      this.#checkTimer.set(limits.claimCheckMilliseconds);
+      this.#scheduleFullCheck(limits.claimCheckMilliseconds);
       for (let after: BlobHash | undefined; store.chunkedCount > 0; ) {
         const { blobs, next } = await store.listStored({ after, chunkedOnly: true });
         for (const { hash } of blobs) await attempt(this.#check(hash, pause));
@@ -131,7 +157,7 @@ export class ClaimTracker {
     }
     // The daily check covers the blobs beyond the limit.
     if (this.#damaged.size < limits.pendingClaimsCountMax) this.#damaged.add(hashKey(hash));
-    this.#recheckTimer.set(limits.claimCheckRetryMilliseconds);
+    this.#checkTask.wake(limits.claimCheckRetryMilliseconds);
   }
 
   /** Checks whether the damaged blobs have their chunks again. */
@@ -141,39 +167,9 @@ export class ClaimTracker {
     });
   }
 
-  /** The caller must stop the pacer first. */
   async close(): Promise<void> {
-    this.#isClosed = true;
     this.#unsubscribe();
-    for (const timer of [this.#releaseTimer, this.#checkTimer, this.#recheckTimer]) timer.close();
+    await Promise.all([this.#releaseTask.close(), this.#checkTask.close()]);
     await Promise.all([this.#releases.settled(), this.#checks.settled()]);
-  }
-}
-
-/** Runs a task once after the shortest of the delays that it is given. Calls during a run share one further run. */
-class EarliestTimer {
-  readonly #runs = new Semaphore(1);
-  #pending: { readonly delay: number; readonly cancel: () => void } | undefined;
-  #isClosed = false;
-
-  constructor(
-    private readonly clock: Pick<Clock, 'after'>,
-    /** Must not reject. */
-    private readonly task: () => Promise<void>,
-  ) {}
-
-  set(delay: number): void {
-    if (this.#isClosed || (this.#pending !== undefined && this.#pending.delay <= delay)) return;
-    this.#pending?.cancel();
-    const cancel = this.clock.after(delay, () => {
-      this.#pending = undefined;
-      if (this.#runs.waitingCount === 0) void this.#runs.run(async () => this.#isClosed || this.task());
-    });
-    this.#pending = { delay, cancel };
-  }
-
-  close(): void {
-    this.#isClosed = true;
-    this.#pending?.cancel();
   }
 }

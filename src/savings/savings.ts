@@ -1,13 +1,13 @@
 // The entry point of compression at rest and chunk sharing on one server. It owns the background tasks, runs this node's
 // steps of `cairn gc`, and splits and splices blobs for build tools. docs/internals/savings.md has the design.
 
-import type { BackgroundTime } from '../base/async/background-time.js';
 import { unlessCanceled } from '../base/async/interruptible.js';
 import type { BlobStore, Durability, WriteOptions, WriteResult } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import type { BlobHash } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
+import type { TaskRunner } from '../base/tasks/task-runner.js';
 import type { Chunking } from '../format/chunk/chunking.js';
 import type { Manifest } from '../format/chunk/manifest-builder.js';
 import type { KvStore } from '../meta/kv.js';
@@ -16,7 +16,6 @@ import type { StoreTrust } from '../store/trust/store-trust.js';
 import { ChunkClaims } from './chunk-claims.js';
 import { ChunkSharing } from './chunk-sharing.js';
 import { ClaimTracker } from './claim-tracker.js';
-import { Pacer } from './pacer.js';
 import type { NodeSavings, SavingStep, SavingsBackend, StepOptions, StepResult } from './savings-backend.js';
 import { type Conversion, SpaceSaver, type SpaceSaverDeps } from './space-saver.js';
 
@@ -31,7 +30,7 @@ export interface SavingsSettings {
   readonly cache?: unknown;
 }
 
-export interface SavingsDeps extends Pick<SpaceSaverDeps, 'space' | 'onSaved' | 'onFailed'> {
+export interface SavingsDeps extends Pick<SpaceSaverDeps, 'space' | 'onSaved'> {
   readonly config: SavingsSettings;
   readonly backend: SavingsBackend;
   /** The bottom of the store stack, its delete guard, and its top. */
@@ -40,7 +39,7 @@ export interface SavingsDeps extends Pick<SpaceSaverDeps, 'space' | 'onSaved' | 
   readonly store: Pick<BlobStore, 'write'>;
   readonly kv: KvStore;
   readonly clock: Clock;
-  readonly background: BackgroundTime;
+  readonly tasks: TaskRunner;
   /** Why the store must not get compressed or chunked records now, such as a server of an older release. */
   obstacle(): Promise<string | undefined>;
   readonly trust: Pick<StoreTrust, 'state'>;
@@ -49,20 +48,16 @@ export interface SavingsDeps extends Pick<SpaceSaverDeps, 'space' | 'onSaved' | 
 export class Savings implements NodeSavings {
   readonly claims: ChunkClaims;
   readonly tracker: ClaimTracker;
-  readonly #pacer: Pacer;
   readonly #sharing: ChunkSharing;
   readonly #saver: SpaceSaver;
 
   constructor(private readonly deps: SavingsDeps) {
-    const { config, retaining, clock, background } = deps;
-    const pacer = new Pacer(clock, background);
+    const { config, retaining } = deps;
     const claims = new ChunkClaims({ ...deps, retention: retaining });
-    this.#pacer = pacer;
     this.claims = claims;
     this.tracker = new ClaimTracker({
       ...deps,
       claims,
-      pacer,
       evict: config.cache ? (hash) => this.#evict(hash) : undefined,
     });
     this.#sharing = new ChunkSharing({
@@ -75,7 +70,6 @@ export class Savings implements NodeSavings {
     this.#saver = new SpaceSaver({
       ...deps,
       sharing: this.#sharing,
-      pacer,
       coldAfterSeconds: config.coldAfterSeconds,
       isEnabled: (conversion) => (conversion === 'share' ? config.chunkSharing : config.compressionAtRest),
       obstacleTo: (conversion) => this.#obstacleTo(conversion),
@@ -125,7 +119,8 @@ export class Savings implements NodeSavings {
   async runStep(step: SavingStep, { forgetPaths, signal }: StepOptions): Promise<StepResult> {
     const { untilVerified } = this.deps.backend;
     if (untilVerified !== undefined) await unlessCanceled(untilVerified(), signal);
-    return this.#pacer.hurry(signal, async (pause) => {
+    const pause = this.#saver.task.pacer('now', signal);
+    const run = async () => {
       if (step === 'check-claims') await this.tracker.checkAll(pause);
       if (step === 'release-claims') await this.tracker.releasePending();
       // Sharing may have brought back chunks that other blobs lacked.
@@ -133,7 +128,8 @@ export class Savings implements NodeSavings {
       const converts = step === 'share' || step === 'compress';
       const pass = converts ? await this.#saver.run(step, { idleSecondsMin: 0, forgetPaths, pause }) : undefined;
       return { ...this.deps.backend.store.space, keptPathBytes: pass?.keptPathBytes ?? 0, obstacle: pass?.obstacle };
-    });
+    };
+    return this.#saver.task.hurry(() => this.tracker.hurry(run));
   }
 
   async shareBlob(hash: BlobHash, lengths: readonly number[] | undefined, signal?: AbortSignal): Promise<void> {
@@ -142,17 +138,17 @@ export class Savings implements NodeSavings {
     const chosen = isWhole && this.#sharing.accepts(lengths) ? lengths : undefined;
     if (blob === undefined || (chosen === undefined && !this.#sharing.isCandidate(blob))) return;
     if (!(await this.#mayShare()) || blob.size > (await this.deps.space()).workingBytes) return;
-    await this.#sharing.convert(hash, chosen, this.#pacer.pauser('now', signal));
+    await this.#sharing.convert(hash, chosen, this.#saver.task.pacer('now', signal));
   }
 
   /** Asks every replica of the blob to store it as chunks. A failure only leaves that to the background pass. */
   async #shareEverywhere(hash: BlobHash, lengths: readonly number[] | undefined, signal?: AbortSignal): Promise<void> {
-    const { backend, config, onFailed } = this.deps;
+    const { backend, config } = this.deps;
     const replicas = backend.replicas();
     const holders = replicas?.holdersOf(hash) ?? [config.nodeId];
     const others = replicas?.others.filter(({ nodeId, isOnline }) => isOnline && holders.includes(nodeId)) ?? [];
     const nodes: NodeSavings[] = holders.includes(config.nodeId) ? [this, ...others] : others;
-    const failed = (error: unknown) => signal?.aborted || onFailed(error);
+    const failed = (error: unknown) => signal?.aborted || this.#saver.task.warn(error);
     await Promise.all(nodes.map((node) => node.shareBlob(hash, lengths, signal).catch(failed)));
   }
 
@@ -189,7 +185,7 @@ export class Savings implements NodeSavings {
     if (isShared && backend.replicas() === undefined) {
       const created = await this.#sharing.create(
         { pieces, lengths, expect },
-        this.#pacer.pauser('now', signal),
+        this.#saver.task.pacer('now', signal),
         collectable,
       );
       return { ...created, durability: config.durability };
@@ -200,7 +196,6 @@ export class Savings implements NodeSavings {
   }
 
   async close(): Promise<void> {
-    this.#pacer.stop();
     await Promise.all([this.tracker.close(), this.#saver.close()]);
   }
 }

@@ -9,11 +9,12 @@ import type { Clock } from '../base/clock.js';
 import type { BlobHash } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
+import type { Task } from '../base/tasks/task.js';
+import type { TaskRunner } from '../base/tasks/task-runner.js';
 import { isCompressibleSize } from '../store/cas/encoding/compress-blob.js';
 import type { Pause } from '../store/cas/encoding/encodable-store.js';
 import type { StoredBlob } from '../store/cas/encoding/stored-blobs.js';
 import type { ChunkSharing } from './chunk-sharing.js';
-import type { Pacer } from './pacer.js';
 import type { SavingsBackend, StepResult } from './savings-backend.js';
 
 export type Conversion = 'share' | 'compress';
@@ -21,8 +22,7 @@ export type Conversion = 'share' | 'compress';
 export interface SpaceSaverDeps {
   readonly backend: SavingsBackend;
   readonly sharing: ChunkSharing;
-  readonly pacer: Pacer;
-  readonly clock: Pick<Clock, 'after' | 'monotonic'>;
+  readonly clock: Pick<Clock, 'monotonic'>;
   readonly coldAfterSeconds: number;
   isEnabled(conversion: Conversion): boolean;
   /** Why the conversion must not run now, if there is a reason. */
@@ -30,7 +30,7 @@ export interface SpaceSaverDeps {
   /** `workingBytes` is the space that a conversion may take before it frees the old copy. */
   space(): Promise<{ readonly isShort: boolean; readonly workingBytes: number }>;
   onSaved(savedBytes: number): void;
-  onFailed(error: unknown): void;
+  readonly tasks: TaskRunner;
 }
 
 export interface PassOptions {
@@ -50,54 +50,56 @@ type Tally = { -readonly [Name in keyof Pass]: Pass[Name] };
 
 export class SpaceSaver {
   readonly #lock = new Semaphore(1);
-  #cancelTick = () => {};
-  #background: Promise<void> | undefined;
+  /** Also paces the conversions that callers request. */
+  readonly task: Task;
+  /** A task of its own, because blobs also age during a long pass. */
+  readonly #ticks: Task;
   /** When the last background pass ended, how long the next one waits at least, and what the store held if it is done. */
   #last: { readonly endedAt: number; readonly restMin: number; readonly finishedAt: string | undefined };
 
   constructor(private readonly deps: SpaceSaverDeps) {
     this.#last = { endedAt: deps.clock.monotonic(), restMin: 0, finishedAt: undefined };
-  }
-
-  start(): void {
-    this.#cancelTick = this.deps.clock.after(1000, () => {
-      this.deps.backend.store.uses.tick();
-      this.#background ??= this.#runIfDue().finally(() => {
-        this.#background = undefined;
-      });
-      this.start();
+    const { tasks, backend } = deps;
+    this.#ticks = tasks.add({ name: 'use-clock', intervalMilliseconds: 1000, run: () => backend.store.uses.tick() });
+    this.task = tasks.add({
+      name: 'conversion',
+      intervalMilliseconds: 1000,
+      retryMilliseconds: limits.claimCheckRetryMilliseconds,
+      isDue: () =>
+        this.#contents !== this.#last.finishedAt && this.#rested >= this.#last.restMin && backend.worksInBackground(),
+      run: () => this.#convertCold(),
     });
   }
 
-  /** Never rejects. */
-  async #runIfDue(): Promise<void> {
-    const { backend, clock, pacer, coldAfterSeconds, space, onSaved, onFailed } = this.deps;
+  start(): void {
+    this.#ticks.start();
+    this.task.start();
+  }
+
+  get #contents(): string {
+    const { logicalBytes, storedBytes } = this.deps.backend.store.space;
+    return `${logicalBytes} ${storedBytes}`;
+  }
+
+  get #rested(): number {
+    return this.deps.clock.monotonic() - this.#last.endedAt;
+  }
+
+  async #convertCold(): Promise<void> {
+    const { backend, clock, coldAfterSeconds, space, onSaved } = this.deps;
     const before = backend.store.space;
-    const contents = `${before.logicalBytes} ${before.storedBytes}`;
-    const rested = clock.monotonic() - this.#last.endedAt;
-    if (contents === this.#last.finishedAt || rested < this.#last.restMin || !backend.worksInBackground()) return;
-    const passes: Pass[] = [];
-    try {
-      const { isShort } = await space();
-      const coldMilliseconds = Math.min(
-        1000 * coldAfterSeconds,
-        isShort ? limits.shortSpaceColdMilliseconds : Infinity,
-      );
-      if (rested < coldMilliseconds / limits.savingsPassesPerColdPeriod) return;
-      const options = { idleSecondsMin: coldMilliseconds / 1000, pause: pacer.pauser(isShort ? 'soon' : 'idle') };
-      passes.push(await this.run('share', options));
-      passes.push(await this.run('compress', options));
-      const saved = savedBytes(backend.store.space) - savedBytes(before);
-      if (saved > 0) onSaved(saved);
-    } catch (error) {
-      if (!pacer.isStopped) onFailed(error);
-    }
-    const hasFailed = passes.length < 2;
-    const listing = passes.reduce((sum, pass) => sum + pass.listingMilliseconds, 0);
+    const contents = this.#contents;
+    const { isShort } = await space();
+    const coldMilliseconds = Math.min(1000 * coldAfterSeconds, isShort ? limits.shortSpaceColdMilliseconds : Infinity);
+    if (this.#rested < coldMilliseconds / limits.savingsPassesPerColdPeriod) return;
+    const options = { idleSecondsMin: coldMilliseconds / 1000, pause: this.task.pacer(isShort ? 'urgent' : 'idle') };
+    const passes = [await this.run('share', options), await this.run('compress', options)];
+    const saved = savedBytes(backend.store.space) - savedBytes(before);
+    if (saved > 0) onSaved(saved);
     this.#last = {
       endedAt: clock.monotonic(),
-      restMin: hasFailed ? limits.claimCheckRetryMilliseconds : limits.savingsListRestFactor * listing,
-      finishedAt: hasFailed || passes.some(({ isUnfinished }) => isUnfinished) ? undefined : contents,
+      restMin: limits.savingsListRestFactor * passes.reduce((sum, pass) => sum + pass.listingMilliseconds, 0),
+      finishedAt: passes.some(({ isUnfinished }) => isUnfinished) ? undefined : contents,
     };
   }
 
@@ -119,7 +121,7 @@ export class SpaceSaver {
         await options.pause();
         after = next;
       } while (after !== undefined);
-      if (backend.store.space.storedBytes !== storedBytes) await backend.store.reclaim();
+      if (backend.store.space.storedBytes !== storedBytes) await this.task.waitFor(backend.store.reclaim());
       return tally;
     });
   }
@@ -166,10 +168,8 @@ export class SpaceSaver {
     }
   }
 
-  /** The caller must stop the pacer first. */
   async close(): Promise<void> {
-    this.#cancelTick();
-    await this.#background;
+    await Promise.all([this.#ticks.close(), this.task.close()]);
     await this.#lock.settled();
   }
 }

@@ -130,6 +130,18 @@ async function renderAllMetrics(): Promise<string> {
     health: async () => healthReport(['server'], [condition]),
     cache: { bytesMax: 0, counts: new EvictionCounts(), leasedBytes: async () => 0 },
     namespaces: () => ({ namespaces: [{ namespace: 'namespace', keys: 0, bytes: 0, aloneBytes: 0 }], totalBytes: 0 }),
+    tasks: () => [
+      {
+        name: 'task',
+        state: 'idle',
+        runsCount: 1,
+        failuresCount: 1,
+        lastRun: { endedAt: 0, milliseconds: 0 },
+        lastError: { at: 0, error: undefined },
+        backlog: 0,
+        hasFailureCondition: false,
+      },
+    ],
     isReadOnly: () => false,
     freeBytes: async () => 0,
     ignoredTokens: () => 0,

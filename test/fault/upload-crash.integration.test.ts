@@ -59,7 +59,6 @@ async function start(disk: Disk, rows: MemoryRowDb, random: SeededRandom, settin
     chunking: setting.chunking,
     budget: new ByteBudget(setting.budgetBytes),
     isShared: () => false,
-    report: () => {},
   };
   return { machine, sessions: new UploadSessions(deps), files: new FileService(deps) };
 }

@@ -62,7 +62,12 @@ export function httpSamples({ fileId, manifest }: Fixtures): readonly Sample[] {
       '/streams/{key...}?from=0',
     ],
     ...['/v8/artifacts/status', '/api/v1/cluster/status', '/api/v1/raft/status', '/api/v1/nodes?status=online'],
-    ...['/api/v1/recovery/{task_id}', '/api/v1/rebalance/status', '/api/v1/folders?prefix=fuzz/&after=fuzz/a'],
+    ...[
+      '/api/v1/recovery/{task_id}',
+      '/api/v1/rebalance/status',
+      '/api/v1/tasks',
+      '/api/v1/folders?prefix=fuzz/&after=fuzz/a',
+    ],
     ...[
       '/api/v1/files?page=1&page_size=5&prefix=f',
       '/api/v1/files/{file_id}?version=1',

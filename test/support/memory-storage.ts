@@ -7,7 +7,7 @@ import { CairnError } from '../../src/base/errors.js';
 import { KvState } from '../../src/meta/kv-state.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
 import { tracedKv } from '../../src/meta/traced-kv.js';
-import { type Backend, keyRecordsOf } from '../../src/server/backend/backend.js';
+import { type Backend, type BackendDeps, keyRecordsOf } from '../../src/server/backend/backend.js';
 import type { OpenStorage } from '../../src/server/backend/open-storage.js';
 import { Outboards } from '../../src/store/cas/outboards/outboards.js';
 import { MemoryKeyRecords } from './memory-key-records.js';
@@ -15,7 +15,8 @@ import { MemoryRowDb } from './memory-row-db.js';
 
 /** The server closes the store. It cannot have workers, scrub or evict: such tests need a store on disk. */
 export function memoryStorage(store: BlobStore): OpenStorage {
-  return async ({ config, tracer }) => {
+  return async (deps) => {
+    const { config, tracer } = deps;
     const kv = new LevelKv(await KvState.open(new MemoryRowDb()), config.nodeId);
     return {
       store,
@@ -28,7 +29,7 @@ export function memoryStorage(store: BlobStore): OpenStorage {
       },
       accountsMark: { isSet: async () => false, set: nothing, clear: nothing },
       hasLostRecords: false,
-      openBackend: async () => memoryBackend(store),
+      openBackend: async () => memoryBackend(deps, store),
     };
   };
 }
@@ -36,12 +37,12 @@ export function memoryStorage(store: BlobStore): OpenStorage {
 const nothing = async () => {};
 const needsDisk = () => Promise.reject(new CairnError('unimplemented', 'this test needs a store on disk'));
 
-function memoryBackend(store: BlobStore): Backend {
+function memoryBackend(deps: BackendDeps, store: BlobStore): Backend {
   const list: BlobStore['list'] = (options) => store.list(options);
   return {
     blobs: new BatchingStore(store),
     nodeStore: store,
-    keyRecords: keyRecordsOf(new MemoryKeyRecords(), { start() {}, close: nothing }),
+    keyRecords: keyRecordsOf(deps, { keyRecords: new MemoryKeyRecords(), deletedCount: 0 }, { dropStale: nothing }),
     disk: undefined,
     soleStore: undefined,
     hasOnlyCopies: false,

@@ -1,6 +1,5 @@
 // Files, uploads and named trees over a garbage-collected store, all in memory.
 
-import { BackgroundTime } from '../../src/base/async/background-time.js';
 import { ByteBudget } from '../../src/base/async/byte-budget.js';
 import type { BlobStore } from '../../src/base/blob-store.js';
 import { type Clock, systemClock } from '../../src/base/clock.js';
@@ -34,12 +33,15 @@ import { MemoryRowDb } from './memory-row-db.js';
 import { MemoryStaging } from './memory-staging.js';
 import { MemoryStore } from './memory-store.js';
 import { noRetentionHooks, noWriteHooks } from './no-hooks.js';
+import { tasksOn } from './tasks.js';
 
 /** Chunks are small, so that small files have many. */
 const smallChunks = { kind: 'fastcdc', averageBytes: 1024 } as const;
 
 export interface RetainedDeps<Plain extends BlobStore>
-  extends Partial<Pick<CollectorDeps, 'onCollected' | 'onFailed' | 'scansAll'>> {
+  extends Partial<Pick<CollectorDeps, 'onCollected' | 'scansAll'>> {
+  /** Receives the errors of background collections. */
+  readonly onFailed?: (error: unknown) => void;
   readonly clock?: Clock | undefined;
   readonly random?: Random | undefined;
   readonly chunking?: Chunking | undefined;
@@ -128,12 +130,11 @@ export async function openRetainedOver<Plain extends BlobStore>({
     store: plain,
     retaining: store,
     clock,
-    background: new BackgroundTime(clock),
+    tasks: tasksOn(clock, callbacks.onFailed),
     trust,
     scansAll: () => true,
     onAccepted: () => reachability.forget(),
     onCollected: () => {},
-    onFailed: () => {},
     ...callbacks,
   });
   const budget = new ByteBudget(64 << 20);
@@ -148,7 +149,7 @@ export async function openRetainedOver<Plain extends BlobStore>({
     saveMarks: () => store.runExclusive(() => reachability.save()),
     usage: new UsageMeter({ kv, store: plain, kinds }),
     files: new FileService(deps),
-    uploads: new UploadSessions({ ...deps, staging: new MemoryStaging(), isShared: () => false, report: () => {} }),
+    uploads: new UploadSessions({ ...deps, staging: new MemoryStaging(), isShared: () => false }),
     names: new TreeNames(deps),
     numbered: new NumberedFiles(deps),
     pins: new Pins(deps),
@@ -161,7 +162,7 @@ export async function openRetainedOver<Plain extends BlobStore>({
         diskSpace: async () => ({ totalBytes: 0, freeBytes: 0 }),
         rows: await FollowedRows.open({ kv, clock, prefix: streamKeys.tailsPrefix, onFailed: () => {} }),
         announce: (change, key) => ({ kind: 'put', key: textKey('announced'), value: Buffer.from(`${change} ${key}`) }),
-        onFailed: () => {},
+        tasks: tasksOn(clock),
         ...special,
       });
       streams.startSweeping();

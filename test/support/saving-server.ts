@@ -1,7 +1,6 @@
 // The storage of one server that compresses its blobs and shares their chunks: a local store on a simulated disk, the
 // collector, and optionally an evictor.
 
-import { BackgroundTime } from '../../src/base/async/background-time.js';
 import type { NamedBlob } from '../../src/base/blob-store.js';
 import { concatBytes } from '../../src/base/bytes.js';
 import type { Clock } from '../../src/base/clock.js';
@@ -22,6 +21,7 @@ import { named, openStoreOn } from './converted-blobs.js';
 import { noEvictionHooks } from './no-hooks.js';
 import type { SeededRandom } from './random.js';
 import { openRetainedOver } from './retained.js';
+import { tasksOn } from './tasks.js';
 import { trusted } from './trusted.js';
 
 /** With the smallest chunks that sharing uses, the server cuts blobs of more than 512 KiB. */
@@ -89,8 +89,9 @@ export async function openSavingServer(options: SavingServerOptions) {
   /** The errors of background tasks. */
   const failures: unknown[] = [];
   const onFailed = (error: unknown) => void failures.push(error);
+  const tasks = tasksOn(clock, onFailed);
   const leases = cache && new Leases(shareLeases(cache.keepSeconds, 2 ** 16));
-  const evictor = cache && new Evictor({ ...cache, clock, random, leases: leases!, onEvicted: () => {}, onFailed });
+  const evictor = cache && new Evictor({ ...cache, tasks, random, leases: leases!, onEvicted: () => {} });
   const local = await openStoreOn(disk, {
     clock,
     random,
@@ -117,11 +118,10 @@ export async function openSavingServer(options: SavingServerOptions) {
     config,
     backend,
     kv,
-    onFailed,
     blobs: local,
     retaining,
     store: retaining,
-    background: new BackgroundTime(clock),
+    tasks,
   });
   const chunked = { backend, claims: savings.claims, tracker: savings.tracker, retaining, clock };
   evictor?.start({

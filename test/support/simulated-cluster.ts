@@ -39,6 +39,7 @@ import { MemoryRowDb } from './memory-row-db.js';
 import { MemoryStore } from './memory-store.js';
 import { noRetentionHooks, noWriteHooks } from './no-hooks.js';
 import { randomSplit, type SeededRandom } from './random.js';
+import { tasksOn } from './tasks.js';
 import { trusted } from './trusted.js';
 import { TurnClock } from './turn-clock.js';
 
@@ -256,6 +257,7 @@ export class SimulatedCluster {
     });
     const tombstones = new Tombstones({ kv, map, random: this.#random });
     const replicated = new ReplicatedStore({ map, nodes, staleMarks, tombstones, clock });
+    const tasks = tasksOn(clock, onFailed);
     const mover = new Rebalancer({
       map,
       nodes,
@@ -265,7 +267,7 @@ export class SimulatedCluster {
       clock,
       kv,
       replicated,
-      onFailed,
+      tasks,
       needsComparison: generation.needsComparison,
       random: this.#random,
       throttle: async () => {},
@@ -283,10 +285,9 @@ export class SimulatedCluster {
     });
     const controller = new PlacementController({
       kv,
-      clock,
+      tasks,
       compare: () => absent(textKey('cluster/steward')),
       beginsPlacing: async () => {},
-      onFailed,
       state: () => {
         // Usually one node acts as coordinator, and sometimes two.
         const isTurn = [...this.machines.values()].find((each) => each.node !== undefined)?.name === self;

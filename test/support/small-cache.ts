@@ -11,6 +11,7 @@ import { openStoreIn, withDirectory } from './local-store.js';
 import { ManualClock } from './manual-clock.js';
 import { noEvictionHooks, noRetentionHooks } from './no-hooks.js';
 import { openMemoryKv } from './retained.js';
+import { tasksOn } from './tasks.js';
 import { trusted } from './trusted.js';
 
 /** The lease duration. */
@@ -49,12 +50,11 @@ async function openCache(
   const shared = shareLeases(keepSeconds, undefined, policy);
   const failures: unknown[] = [];
   const evictor = new Evictor({
-    clock,
     random: systemRandom,
     bytesMax,
     leases: new Leases(shared),
     onEvicted: () => {},
-    onFailed: (error) => failures.push(error),
+    tasks: tasksOn(clock, (error) => failures.push(error)),
   });
   // Small segments, because compaction needs free space to copy a segment before removing it.
   const local = await openStoreIn(directory, { quota: evictor, segmentBytesTarget: 2 ** 16 });

@@ -1,11 +1,13 @@
 // Samples a server's totals, and keeps the samples of the last day. The history is disposable: no failure to take, load
-// or save it reaches the server. Reads may run concurrently with sampling, and change nothing.
+// or save it affects a request. Reads may run concurrently with sampling, and change nothing.
 
 import { resultWithin } from '../../base/async/result-within.js';
 import type { StoreUsage } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type Activity, activityBetween, downsample, type Sample, sumOf } from '../../base/history.js';
 import { limits } from '../../base/limits.js';
+import type { Task } from '../../base/tasks/task.js';
+import type { TaskRunner } from '../../base/tasks/task-runner.js';
 
 export interface HistoryStorage {
   load(): Promise<readonly Sample[]>;
@@ -20,7 +22,7 @@ export interface HistoryRecorderDeps {
   activity(): Promise<Activity>;
   /** Undefined while unknown. */
   usage(): Promise<StoreUsage | undefined>;
-  onFailed(error: unknown): void;
+  readonly tasks: TaskRunner;
 }
 
 interface Reading {
@@ -33,26 +35,32 @@ interface Reading {
 const minute = 60_000;
 
 export class HistoryRecorder {
-  #samples: readonly Sample[];
+  #samples: readonly Sample[] = [];
   #last: Reading;
-  /** In monotonic time. */
-  #savedAt: number;
-  #saving: Promise<void> | undefined;
-  #cancel = () => {};
-  #isClosed = false;
+  readonly #sampling: Task;
+  /** A task of its own, so that a slow disk leaves no gap in the samples. */
+  readonly #saving: Task;
 
-  private constructor(
-    private readonly deps: HistoryRecorderDeps,
-    samples: readonly Sample[],
-  ) {
-    this.#samples = samples;
-    this.#last = { time: deps.clock.now(), monotonic: deps.clock.monotonic(), totals: sumOf([]) };
-    this.#savedAt = this.#last.monotonic;
+  private constructor(private readonly deps: HistoryRecorderDeps) {
+    const { clock, tasks } = deps;
+    this.#last = { time: clock.now(), monotonic: clock.monotonic(), totals: sumOf([]) };
+    this.#sampling = tasks.add({
+      name: 'history-sample',
+      intervalMilliseconds: limits.historySampleMilliseconds,
+      run: () => this.#record(),
+    });
+    this.#saving = tasks.add({
+      name: 'history-save',
+      intervalMilliseconds: limits.historySaveMilliseconds,
+      run: () => this.#save(),
+    });
   }
 
   static async open(deps: HistoryRecorderDeps): Promise<HistoryRecorder> {
-    const recorder = new HistoryRecorder(deps, (await deps.storage.load().catch(deps.onFailed)) ?? []);
-    recorder.#schedule();
+    const recorder = new HistoryRecorder(deps);
+    recorder.#samples = (await deps.storage.load().catch((error: unknown) => recorder.#saving.warn(error))) ?? [];
+    recorder.#sampling.start();
+    recorder.#saving.start();
     return recorder;
   }
 
@@ -68,28 +76,16 @@ export class HistoryRecorder {
   }
 
   async close(): Promise<void> {
-    this.#isClosed = true;
-    this.#cancel();
-    await resultWithin(this.deps.clock, limits.historyWaitMillisecondsMax, this.#record());
-    await this.#saving;
-    await this.#save();
+    const warn = (error: unknown) => this.#saving.warn(error);
+    const recording = this.#sampling.close().then(() => this.#record());
+    await resultWithin(this.deps.clock, limits.historyWaitMillisecondsMax, recording.catch(warn));
+    await this.#saving.close();
+    await this.#save().catch(warn);
   }
 
-  #schedule(): void {
-    this.#cancel = this.deps.clock.after(limits.historySampleMilliseconds, () => void this.#tick());
-  }
-
-  async #tick(): Promise<void> {
-    await this.#record();
-    if (this.#isClosed) return;
-    if (this.deps.clock.monotonic() - this.#savedAt >= limits.historySaveMilliseconds) void this.#save();
-    this.#schedule();
-  }
-
-  /** Never rejects. After a failure, the next sample covers this interval too. */
+  /** After a failure, the next sample covers this interval too. */
   async #record(): Promise<void> {
-    const reading = await this.#takeReading().catch(this.deps.onFailed);
-    if (reading === undefined) return;
+    const reading = await this.#takeReading();
     const kept = this.#samplesUntil(reading).filter(
       ({ end }) => end > reading.time - limits.historyMinutesMax * minute,
     );
@@ -116,14 +112,7 @@ export class HistoryRecorder {
     return [...earlier, { start, end, ...activityBetween(last.totals, totals), usage }];
   }
 
-  #save(): Promise<void> {
-    this.#savedAt = this.deps.clock.monotonic();
-    this.#saving ??= this.deps.storage
-      .save(this.#samples)
-      .catch(this.deps.onFailed)
-      .finally(() => {
-        this.#saving = undefined;
-      });
-    return this.#saving;
+  async #save(): Promise<void> {
+    await this.deps.storage.save(this.#samples);
   }
 }

@@ -13,6 +13,7 @@ import {
 import type { StoreUsage } from '../../base/blob-store.js';
 import { type HealthReport, healthStates } from '../../base/health.js';
 import { type Activity, sumOf } from '../../base/history.js';
+import type { TaskStatus } from '../../base/tasks/task-status.js';
 import type { NamespacesUsage } from '../../names/cache-key/namespace-tally.js';
 import type { StoreOperation } from '../../store/cas/metered-store.js';
 import type { ScrubState } from '../../store/cas/scrub/scrubber.js';
@@ -21,6 +22,7 @@ import { activityIn } from './activity.js';
 import { cacheMetrics, type MeteredCache } from './cache-metrics.js';
 import { CallTallies, OperationTallies } from './counters.js';
 import { type Lookups, LookupTallies, lookupsIn, namespaceMetrics } from './namespace-metrics.js';
+import { taskMetrics } from './task-metrics.js';
 import { addUpstreamMetrics, type UpstreamCounts } from './upstream-metrics.js';
 
 export interface MetricsDeps {
@@ -43,6 +45,7 @@ export interface MetricsDeps {
     /** The last measurement of the namespaces, if this server has one to report. */
     namespaces?(): NamespacesUsage | undefined;
     health(): Promise<HealthReport>;
+    tasks(): readonly TaskStatus[];
     isReadOnly(): boolean;
     /** Undefined without a data directory. */
     readonly freeBytes?: (() => Promise<number>) | undefined;
@@ -179,6 +182,7 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
     ...operations.metrics(),
     lookups.metric(),
     ...(once?.cache === undefined ? [] : await cacheMetrics(once.cache, !once.isUsageUnknown?.())),
+    ...(once === undefined ? [] : taskMetrics(once.tasks())),
     ...(await registry.getMetricsAsJSON()),
   ];
 

@@ -9,7 +9,7 @@ import { CairnError } from '../errors.js';
 export async function concurrently<T, R>(
   items: readonly T[],
   concurrency: number,
-  signal: AbortSignal,
+  signal: AbortSignal | undefined,
   work: (item: T, index: number) => Promise<R>,
 ): Promise<R[]> {
   const results = new Array<R>(items.length);
@@ -19,7 +19,7 @@ export async function concurrently<T, R>(
     while (next < items.length && !failed) {
       const index = next++;
       try {
-        if (signal.aborted) throw new CairnError('canceled', 'the call was canceled', { cause: signal.reason });
+        if (signal?.aborted) throw new CairnError('canceled', 'the call was canceled', { cause: signal.reason });
         results[index] = await work(items[index]!, index);
       } catch (error) {
         failed = true;

@@ -56,6 +56,4 @@ export const accountsLimits = {
   accountChangeAttemptsCountMax: 8,
   /** Delay before a failed watch on the accounts is restarted. */
   accountWatchRetryMilliseconds: 1000,
-  /** The pause before a server tries again to record beside the blobs that it has accounts. */
-  accountsMarkRetryMilliseconds: 60_000,
 } as const;

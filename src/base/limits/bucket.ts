@@ -74,6 +74,10 @@ export const bucketLimits = {
   bucketPackBytesMax: 32 * mib,
   /** Bytes read for one repack, including dead data. */
   bucketPackReadBytesMax: 64 * mib,
+  /** Objects that a repack reads concurrently. More than `bucketCommitsConcurrencyMax`, so that it outruns the writer. */
+  bucketPackReadsConcurrencyMax: 32,
+  /** With more small objects than this left to merge, packing is behind. */
+  bucketPackBacklogCountMax: 2000,
   /**
    * Accumulated records of deleted or relocated blobs that trigger a scan for obsolete ones. The scan reads the
    * contents of every object, a few concurrently, into a filter with this many bits per entry and this size.

@@ -16,12 +16,6 @@ export const gcLimits = {
   fullGcMilliseconds: 24 * hour,
   /** Blobs that GC checks and deletes per batch. An upload of one of them waits for the whole batch. */
   gcBatchCountMax: 1000,
-  /** Length of one slice of background work. All such work gets wall time divided by `backgroundTimeDivisor`. */
-  backgroundSliceMilliseconds: 4,
-  backgroundTimeDivisor: 16,
-  backgroundPauseMillisecondsMax: 200,
-  /** Longest GC pause between slices after a delete, when the space is wanted soon. */
-  gcPauseMillisecondsMax: 20,
   /** Released roots, and candidate blobs of one root, tracked for incremental GC. Beyond either, a full GC runs. */
   releasedRootsCountMax: 100_000,
   gcCandidatesCountMax: 250_000,

@@ -10,6 +10,8 @@ export const namespaceLimits = {
   quotaCountMilliseconds: 30_000,
   /** After a count, the next one waits this many times as long as it took. */
   quotaCountPauseFactor: 4,
+  /** The same for a pass over the cache keys, which also rests while it runs. */
+  quotaPassPauseFactor: 2,
   /** A namespace over its quota keeps cache keys for this share of it, so that the next write does not exceed it again. */
   quotaTrimFraction: 0.9,
   /** The share of a cache that all quotas together can reserve. */

@@ -6,6 +6,7 @@ import { CairnError } from '../../base/errors.js';
 import type { HealthReport } from '../../base/health.js';
 import { limits } from '../../base/limits.js';
 import { systemRandom } from '../../base/random.js';
+import type { ListedTask } from '../../base/tasks/task-status.js';
 import { connect } from '../../client/connect.js';
 import { HttpCaller } from '../../client/files/http-caller.js';
 import { textOf } from '../../client/files/read-body.js';
@@ -25,6 +26,8 @@ export interface ServerState {
   readonly leader: string | CairnError;
   /** Undefined while the metadata cannot be read. */
   readonly totals: Totals | CairnError | undefined;
+  /** Absent unless they were requested. */
+  readonly tasks?: readonly ListedTask[] | CairnError | undefined;
 }
 
 const readinessStatuses = ['serving', 'read_only', 'unavailable', 'draining', 'starting'] as const;
@@ -63,7 +66,11 @@ interface Totals {
 }
 
 /** Throws if the server is unreachable or is not Cairn. A single request that times out is recorded as `canceled`. */
-export async function readServerState({ url, options }: Connection, signal: AbortSignal): Promise<ServerState> {
+export async function readServerState(
+  { url, options }: Connection,
+  signal: AbortSignal,
+  withTasks: boolean,
+): Promise<ServerState> {
   const timeouts = {
     connectTimeoutMilliseconds: limits.clientConnectMilliseconds,
     timeoutMilliseconds: limits.statusMillisecondsMax,
@@ -99,16 +106,17 @@ export async function readServerState({ url, options }: Connection, signal: Abor
       : undefined;
     // The audit log would record each refused request.
     const refused = early && isScoped({ caller: early }) && new CairnError('permission_denied', 'it needs a role');
-    const [version, health, caller, stored, leader] = await Promise.all([
+    const [version, health, caller, stored, leader, tasks] = await Promise.all([
       text('/api/v1/openapi.json').then((document) => (JSON.parse(document) as OpenApi).info.version),
       refused || orError(data<HealthReport>('/api/v1/health')),
       self,
       orError(text('/metrics').then(parseStored)),
       refused || orError(data<RaftStatus>('/api/v1/raft/status').then(({ leader_id }) => leader_id)),
+      withTasks ? refused || orError(data<TaskList>('/api/v1/tasks').then((list) => list.tasks)) : undefined,
     ]);
     const hasLeader = typeof leader === 'string' && leader !== '';
     const totals = hasLeader ? await orError(data<ClusterStatus>('/api/v1/cluster/status').then(totalsOf)) : undefined;
-    return { readiness, health, version, caller, stored, leader, totals };
+    return { readiness, health, version, caller, stored, leader, totals, tasks };
   } finally {
     stopWaiting();
     http.close();
@@ -118,6 +126,9 @@ export async function readServerState({ url, options }: Connection, signal: Abor
 
 interface OpenApi {
   readonly info: { readonly version: string };
+}
+interface TaskList {
+  readonly tasks: readonly ListedTask[];
 }
 interface RaftStatus {
   readonly leader_id: string;

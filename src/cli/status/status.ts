@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander';
 import { CairnError } from '../../base/errors.js';
+import { escapeControls } from '../../base/escape-controls.js';
 import { failedToConnect } from '../../base/failed-to-connect.js';
 import type { Condition } from '../../base/health.js';
 import { commandName } from '../../base/node/command-name.js';
@@ -12,6 +13,7 @@ import { exitCodes } from '../terminal/exit-codes.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
 import { conditionLines, problemsOf } from './problems.js';
 import { isScoped, readServerState, type ServerState } from './server-state.js';
+import { taskLines } from './task-lines.js';
 
 export function addStatusCommand(program: Command): void {
   addClientCommand(program, 'status', {
@@ -20,18 +22,23 @@ export function addStatusCommand(program: Command): void {
       'Also reports problems of its cluster. Exits with 1 if there is any problem.',
       'Checks only the first server of a list; "cluster status" fails over to the others.',
     ],
-    examples: ['cairn status', 'cairn status --server https://cairn.example.com --json'],
-  }).action(withContext(status));
+    examples: ['cairn status', 'cairn status --tasks', 'cairn status --server https://cairn.example.com --json'],
+  })
+    .option('--tasks', "also list the server's background tasks")
+    .action(withContext(status));
 }
 
-async function status({ connection, signal, output, json, endWith }: CommandContext): Promise<void> {
+async function status(
+  { connection, signal, output, json, endWith }: CommandContext,
+  flags: { readonly tasks?: boolean },
+): Promise<void> {
   const { url } = connection;
-  const state = await readServerState(connection, signal).catch((error: unknown) => {
+  const state = await readServerState(connection, signal, flags.tasks ?? false).catch((error: unknown) => {
     throw failedToConnect(error) ? connectionRefused(url, error) : error;
   });
   const problems = problemsOf(state, connection.credentialsAdvice);
   if (json) output.line(JSON.stringify(toJson(state, url, problems)));
-  else for (const line of toLines(state, url, problems)) output.line(line);
+  else for (const line of [...toLines(state, url, problems), ...tasksSection(state)]) output.line(line);
   if (problems.length > 0) endWith(exitCodes.unwell);
 }
 
@@ -88,8 +95,15 @@ function toLines(state: ServerState, url: string, problems: readonly Condition[]
   return [...lines, ...conditionLines(problems, known?.nodes !== 1)];
 }
 
+function tasksSection({ tasks }: ServerState): string[] {
+  if (tasks === undefined) return [];
+  if (!(tasks instanceof CairnError)) return ['', ...taskLines(tasks)];
+  const cause = tasks.code === 'not_found' ? 'the server runs a release before 0.4.0' : escapeControls(tasks.message);
+  return ['', `the tasks cannot be listed: ${cause}`];
+}
+
 function toJson(state: ServerState, url: string, problems: readonly Condition[]): object {
-  const { readiness, health, version, caller, stored, leader, totals } = state;
+  const { readiness, health, version, caller, stored, leader, totals, tasks } = state;
   return {
     server: url,
     version,
@@ -104,6 +118,7 @@ function toJson(state: ServerState, url: string, problems: readonly Condition[])
     ...(totals !== undefined &&
       !(totals instanceof CairnError) && { files: totals.files, free_bytes: totals.freeBytes }),
     ...(!(leader instanceof CairnError) && { leader }),
+    ...(!(tasks instanceof CairnError) && { tasks }),
     problems,
   };
 }

@@ -1,33 +1,33 @@
-// Remembers the last measurement of the namespaces for the metrics, and renews it in the background. One measurement runs
-// at a time, since each takes memory for every blob.
+// Remembers the last measurement of the namespaces for the metrics, and renews it in the background. Callers are served
+// one at a time, since each measurement takes memory for every blob.
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { Clock } from '../../base/clock.js';
+import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import type { ForEachPage, KeyReader, KeyScan } from './key-scan.js';
 import type { NamespacesUsage } from './namespace-tally.js';
 import type { Namespaces } from './namespaces.js';
 
 export interface NamespaceMeterDeps {
   readonly namespaces: Pick<Namespaces, 'measure'>;
   readonly clock: Pick<Clock, 'monotonic'>;
-  /** Returns the pause for one background measurement. */
-  throttle(): () => Promise<void>;
-  readonly onFailed: (error: unknown) => void;
+  readonly scan: Pick<KeyScan, 'add' | 'wake' | 'hurry'>;
 }
 
 export class NamespaceMeter {
   readonly #lock = new Semaphore(1);
-  readonly #closing = new AbortController();
   #latest: NamespacesUsage | undefined;
   /** The namespaces that were cleared since the last measurement began. */
   readonly #cleared = new Set<string>();
-  /** In monotonic time. */
-  #dueAt = Number.NEGATIVE_INFINITY;
-  /** While callers wait, a background measurement does not pause. */
-  #callersCount = 0;
+  /** When the last background measurement becomes too old, and when the next one is due. In monotonic time. */
+  #staleAt = Number.NEGATIVE_INFINITY;
+  #dueAt = Number.POSITIVE_INFINITY;
 
-  constructor(private readonly deps: NamespaceMeterDeps) {}
+  constructor(private readonly deps: NamespaceMeterDeps) {
+    deps.scan.add({ dueAt: () => this.#dueAt, read: (forEachPage) => this.#renew(forEachPage) });
+  }
 
   /** Undefined before the first measurement. */
   get latest(): NamespacesUsage | undefined {
@@ -35,50 +35,62 @@ export class NamespaceMeter {
   }
 
   /** `within` is as in `Namespaces.measure`. Such a measurement is not remembered. */
-  async measure(signal: AbortSignal, within?: readonly string[]): Promise<NamespacesUsage> {
-    this.#callersCount++;
-    try {
-      const pause = () => nextTurn();
-      if (within === undefined) return await this.#measure(signal, pause);
-      return await this.#lock.run(() => this.deps.namespaces.measure({ signal, pause }, within));
-    } finally {
-      this.#callersCount--;
-    }
+  measure(signal: AbortSignal, within?: readonly string[]): Promise<NamespacesUsage> {
+    const { namespaces, scan } = this.deps;
+    let usage: Promise<NamespacesUsage> | undefined;
+    const reader: KeyReader = {
+      dueAt: () => (usage === undefined ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY),
+      read: async (forEachPage) => {
+        const untilCanceled: ForEachPage = (visit) =>
+          forEachPage(async (page) => {
+            throwIfCanceled(signal);
+            await visit(page);
+          });
+        usage = within === undefined ? this.#measure(untilCanceled) : namespaces.measure(untilCanceled, within);
+        await usage;
+      },
+    };
+    return this.#lock.run(async () => {
+      const remove = scan.add(reader);
+      await scan.hurry(reader).finally(remove);
+      if (usage === undefined) throw new CairnError('unavailable', 'the server is stopping');
+      return usage;
+    });
   }
 
-  /** Starts a background measurement if one is due. */
+  /** Starts a background measurement if the last one is too old. */
   refresh(): void {
-    const { clock, throttle, onFailed } = this.deps;
-    const { signal } = this.#closing;
-    if (clock.monotonic() < this.#dueAt || signal.aborted) return;
-    this.#dueAt = Number.POSITIVE_INFINITY;
-    const pause = throttle();
-    this.#measure(signal, () => (this.#callersCount > 0 ? nextTurn() : pause()))
-      .catch((error: unknown) => signal.aborted || onFailed(error))
-      .finally(() => {
-        this.#dueAt = clock.monotonic() + limits.namespaceMeasureMilliseconds;
-      });
+    const now = this.deps.clock.monotonic();
+    if (now < this.#staleAt) return;
+    this.#staleAt = Number.POSITIVE_INFINITY;
+    this.#dueAt = now;
+    this.deps.scan.wake();
   }
 
   /** Reports the namespace as empty, and makes the next `refresh` measure again, unless one is running. */
   onCleared(namespace: string): void {
     if (this.#cleared.size < limits.namespacesMeasuredCountMax) this.#cleared.add(namespace);
     this.#latest &&= withEmpty(this.#latest, new Set([namespace]));
-    if (this.#dueAt < Number.POSITIVE_INFINITY) this.#dueAt = Number.NEGATIVE_INFINITY;
+    if (this.#staleAt < Number.POSITIVE_INFINITY) this.#staleAt = Number.NEGATIVE_INFINITY;
   }
 
-  #measure(signal: AbortSignal, pause: () => Promise<void>): Promise<NamespacesUsage> {
-    return this.#lock.run(async () => {
-      this.#cleared.clear();
-      const usage = await this.deps.namespaces.measure({ signal, pause });
-      this.#latest = withEmpty(usage, this.#cleared);
-      return usage;
-    });
+  async #renew(forEachPage: ForEachPage): Promise<void> {
+    const { clock } = this.deps;
+    this.#dueAt = Number.POSITIVE_INFINITY;
+    try {
+      await this.#measure(forEachPage);
+      this.#staleAt = clock.monotonic() + limits.namespaceMeasureMilliseconds;
+    } catch (error) {
+      this.#dueAt = clock.monotonic() + limits.taskSlowRetryMilliseconds;
+      throw error;
+    }
   }
 
-  async close(): Promise<void> {
-    this.#closing.abort();
-    await this.#lock.run(async () => {});
+  async #measure(forEachPage: ForEachPage): Promise<NamespacesUsage> {
+    this.#cleared.clear();
+    const usage = await this.deps.namespaces.measure(forEachPage);
+    this.#latest = withEmpty(usage, this.#cleared);
+    return usage;
   }
 }
 

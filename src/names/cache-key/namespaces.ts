@@ -19,6 +19,7 @@ import {
   nameOfKey,
   recordKeyOf,
 } from './cache-key.js';
+import type { ForEachPage } from './key-scan.js';
 import { type NamespacesUsage, NamespaceTally } from './namespace-tally.js';
 
 export interface NamespacesDeps {
@@ -34,25 +35,29 @@ export interface NamespacesDeps {
 
 export interface ScanOptions {
   readonly signal?: AbortSignal | undefined;
-  /** Awaited between pages. */
-  readonly pause?: (() => Promise<void>) | undefined;
 }
 
 export class Namespaces {
+  readonly #forEachPage: ForEachPage = async (visit) => {
+    for await (const records of this.#pages({})) await visit(records);
+  };
+
   constructor(private readonly deps: NamespacesDeps) {}
 
   /** Yields the keys of a namespace whose values exist, in no useful order. A page may be empty. */
   async *keys(namespace: string, options: ScanOptions = {}): AsyncGenerator<LiveCacheKey[]> {
     for await (const page of this.#pages(options)) {
-      const own = page.flatMap((cacheKey) => asKeyOf(namespace, cacheKey) ?? []);
+      const own = liveKeysIn(page).flatMap((cacheKey) => asKeyOf(namespace, cacheKey) ?? []);
       yield await this.#withValues(own);
     }
   }
 
-  /** Returns the selected keys whose values exist. */
-  async find(isSelected: (key: CacheKeyName) => boolean, options: ScanOptions = {}): Promise<LiveCacheKey[]> {
+  /** Returns the selected keys whose values exist. By default it scans by itself, without pauses. */
+  async find(isSelected: (key: CacheKeyName) => boolean, forEachPage = this.#forEachPage): Promise<LiveCacheKey[]> {
     const found: LiveCacheKey[] = [];
-    for await (const page of this.#pages(options)) found.push(...(await this.#withValues(page.filter(isSelected))));
+    await forEachPage(async (records) => {
+      found.push(...(await this.#withValues(liveKeysIn(records).filter(isSelected))));
+    });
     return found;
   }
 
@@ -69,17 +74,17 @@ export class Namespaces {
   }
 
   /** Takes about 80 bytes of memory per blob. `within` limits it to the keys in those namespaces. */
-  async measure(options: ScanOptions = {}, within?: readonly string[]): Promise<NamespacesUsage> {
+  async measure(forEachPage: ForEachPage, within?: readonly string[]): Promise<NamespacesUsage> {
     const tally = new NamespaceTally();
     const reads = new Semaphore(limits.namespaceReadsCountMax);
     const add = async (cacheKey: LiveCacheKey) => {
       tally.addKey(cacheKey.namespace);
       for (const { hash, size } of await this.blobsOf(cacheKey)) tally.addBlob(cacheKey.namespace, hash, size);
     };
-    for await (const all of this.#pages(options)) {
-      const page = all.filter((cacheKey) => isWithin(within, nameOfKey(cacheKey)));
+    await forEachPage(async (records) => {
+      const page = liveKeysIn(records).filter((cacheKey) => isWithin(within, nameOfKey(cacheKey)));
       await allDone((await this.#withValues(page)).map((cacheKey) => reads.run(() => add(cacheKey))));
-    }
+    });
     return tally.read();
   }
 
@@ -91,7 +96,7 @@ export class Namespaces {
     let count = 0;
     for await (const page of this.#pages(options)) {
       // A key without a value is deleted too, because an upload of the same bytes would revive it.
-      const doomed = page.filter((cacheKey) => asKeyOf(namespace, cacheKey) !== undefined);
+      const doomed = liveKeysIn(page).filter((cacheKey) => asKeyOf(namespace, cacheKey) !== undefined);
       count += (await this.#withValues(doomed)).length;
       await this.delete(doomed);
       yield count;
@@ -125,15 +130,18 @@ export class Namespaces {
     return cacheKeys.filter((_, index) => stats[index] !== undefined);
   }
 
-  /** Yields the keys of all namespaces, without the deleted ones. */
-  async *#pages({ signal, pause }: ScanOptions): AsyncGenerator<LiveCacheKey[]> {
-    for (let after: BlobHash | undefined; ; await pause?.()) {
+  async *#pages({ signal }: ScanOptions): AsyncGenerator<readonly ListedKeyRecord[]> {
+    for (let after: BlobHash | undefined; ; ) {
       throwIfCanceled(signal);
       const records = await this.deps.keyRecords.list(after, limits.namespacePageCountMax);
       if (records.length === 0) return;
       after = records.at(-1)!.key;
-      const cacheKeys = records.map(({ bytes }) => bytes && decodeCacheKey(bytes));
-      yield cacheKeys.flatMap((cacheKey) => (cacheKey?.blob ? [{ ...cacheKey, blob: cacheKey.blob }] : []));
+      yield records;
     }
   }
+}
+
+function liveKeysIn(records: readonly ListedKeyRecord[]): LiveCacheKey[] {
+  const cacheKeys = records.map(({ bytes }) => bytes && decodeCacheKey(bytes));
+  return cacheKeys.flatMap((cacheKey) => (cacheKey?.blob ? [{ ...cacheKey, blob: cacheKey.blob }] : []));
 }

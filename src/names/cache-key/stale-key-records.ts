@@ -7,6 +7,7 @@ import type { FoundKeyRecord, LocalKeyRecordStore } from '../../base/key-record-
 import { limits } from '../../base/limits.js';
 import type { StoreTrust } from '../../store/trust/store-trust.js';
 import { deletedAt, timeOf } from './cache-key.js';
+import type { ForEachPage, KeyScan } from './key-scan.js';
 import { decodeTarget } from './target.js';
 
 /** A scan is due when the deletions since the last one exceed this fraction of the key records. */
@@ -18,61 +19,60 @@ export interface NamingKeyRecord extends FoundKeyRecord {
 }
 
 export interface StaleKeyRecordsDeps {
-  readonly keyRecords: Pick<LocalKeyRecordStore, 'count' | 'list'>;
+  readonly keyRecords: Pick<LocalKeyRecordStore, 'count'>;
+  /** A scan of those records. */
+  readonly scan: Pick<KeyScan<FoundKeyRecord>, 'add'>;
   /** Drops those of the records whose blobs are gone. */
   dropStale(keyRecords: readonly NamingKeyRecord[]): Promise<void>;
   /** A counter that increases with each blob deletion. */
   deletedCount(): number;
   /** Scans are postponed while this returns false. */
   readonly mayScan?: (() => boolean) | undefined;
-  readonly clock: Pick<Clock, 'after' | 'now'>;
-  readonly onFailed: (error: unknown) => void;
+  readonly clock: Pick<Clock, 'monotonic' | 'now'>;
 }
 
 export class StaleKeyRecords {
   /** `deletedCount` at the end of the last scan. It is not persisted, so a scan is due after each start. */
   #deletedAtLastScan = Number.NEGATIVE_INFINITY;
-  #cancel = () => {};
-  #scanning: Promise<void> = Promise.resolve();
-  #isClosed = false;
 
   constructor(private readonly deps: StaleKeyRecordsDeps) {}
 
   /** Scans wait while the store is not trusted, because a missing blob may come back. */
   start(trust: Pick<StoreTrust, 'state'>): void {
-    const { clock, keyRecords, deletedCount, onFailed, mayScan = () => true } = this.deps;
-    this.#cancel = clock.after(limits.staleKeyRecordsPauseMilliseconds, () => {
-      const isDue =
-        keyRecords.count > 0 && deletedCount() - this.#deletedAtLastScan > deletedFractionMin * keyRecords.count;
-      if (isDue && trust.state === 'trusted' && mayScan()) this.#scanning = this.scan().catch(onFailed);
-      void this.#scanning.then(() => {
-        if (!this.#isClosed) this.start(trust);
-      });
+    const { clock, scan, keyRecords, deletedCount, mayScan = () => true } = this.deps;
+    const afterPause = () => clock.monotonic() + limits.staleKeyRecordsPauseMilliseconds;
+    const hasWork = () =>
+      keyRecords.count > 0 && deletedCount() - this.#deletedAtLastScan > deletedFractionMin * keyRecords.count;
+    let restedAt = afterPause();
+    scan.add({
+      dueAt: () => (trust.state === 'trusted' && mayScan() && hasWork() ? restedAt : Number.POSITIVE_INFINITY),
+      read: (forEachPage) =>
+        this.#dropAll(forEachPage, trust).finally(() => {
+          restedAt = afterPause();
+        }),
     });
   }
 
-  async scan(): Promise<void> {
-    const { keyRecords, dropStale, deletedCount, clock } = this.deps;
+  async #dropAll(forEachPage: ForEachPage<FoundKeyRecord>, trust: Pick<StoreTrust, 'state'>): Promise<void> {
+    const { dropStale, deletedCount, clock } = this.deps;
     const now = clock.now();
     const deletedBefore = now - limits.deletedKeyMilliseconds;
-    let after: BlobHash | undefined;
-    for (let isLast = false; !isLast && !this.#isClosed; ) {
-      const found = await keyRecords.list(after, limits.keyRecordsListedCountMax);
-      // Keep a tombstone until all replicas must have seen it, or an older value could reappear. Keep a record dated in
-      // the future by a fast clock, because a writer must read it to supersede it.
-      const isOld = (record: Uint8Array) => timeOf(record) <= (deletedAt(record) === undefined ? now : deletedBefore);
-      const old = found.filter(({ bytes }) => bytes === undefined || isOld(bytes));
-      await dropStale(old.map((record) => ({ ...record, blob: record.bytes && decodeTarget(record.bytes).hash })));
-      after = found.at(-1)?.key;
-      isLast = found.length < limits.keyRecordsListedCountMax;
-    }
-    this.#deletedAtLastScan = deletedCount();
-  }
-
-  async close(): Promise<void> {
-    this.#isClosed = true;
-    this.#cancel();
-    await this.#scanning;
+    // Keep a tombstone until all replicas must have seen it, or an older value could reappear. Keep a record dated in
+    // the future by a fast clock, because a writer must read it to supersede it.
+    const isOld = (record: Uint8Array) => timeOf(record) <= (deletedAt(record) === undefined ? now : deletedBefore);
+    // Several pages share a drop, which may cost a two-phase delete.
+    const old: FoundKeyRecord[] = [];
+    const dropBatch = async () => {
+      const batch = old.splice(0, limits.keyRecordsListedCountMax);
+      if (trust.state !== 'trusted') return;
+      await dropStale(batch.map((record) => ({ ...record, blob: record.bytes && decodeTarget(record.bytes).hash })));
+    };
+    await forEachPage(async (page) => {
+      old.push(...page.filter(({ bytes }) => bytes === undefined || isOld(bytes)));
+      if (old.length >= limits.keyRecordsListedCountMax) await dropBatch();
+    });
+    await dropBatch();
+    if (trust.state === 'trusted') this.#deletedAtLastScan = deletedCount();
   }
 }
 

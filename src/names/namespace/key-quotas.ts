@@ -11,6 +11,7 @@ import { limits } from '../../base/limits.js';
 import { covers, type QuotaEvictions } from '../../base/namespace.js';
 import { HashSet } from '../../store/gc/hash-set.js';
 import { type LiveCacheKey, nameOfKey } from '../cache-key/cache-key.js';
+import type { ForEachPage, KeyReader, KeyScan } from '../cache-key/key-scan.js';
 import type { Namespaces } from '../cache-key/namespaces.js';
 import type { NameQuotas } from './name-quotas.js';
 import type { NamespaceCatalog } from './namespace-catalog.js';
@@ -19,13 +20,13 @@ export interface KeyQuotasDeps {
   readonly catalog: Pick<NamespaceCatalog, 'all'>;
   readonly names: Pick<NameQuotas, 'bytesOf' | 'estimateOf'>;
   readonly keys: Pick<Namespaces, 'find' | 'blobsOf' | 'delete'>;
-  readonly clock: Pick<Clock, 'now' | 'monotonic' | 'after'>;
+  readonly clock: Pick<Clock, 'now' | 'monotonic'>;
+  readonly scan: Pick<KeyScan, 'add' | 'wake' | 'hurry'>;
   /** Undefined unless the server is a cache. */
   readonly cacheBytesMax: number | undefined;
   /** Throws during maintenance. */
   refuseWrites(): void;
   onTrimmed(namespace: string, keysCount: number): void;
-  onFailed(error: unknown): void;
 }
 
 export interface KeyUsage {
@@ -58,22 +59,28 @@ class Share {
 export class KeyQuotas {
   #shares = new Map<string, Share>();
   readonly #evicted = new Map<string, QuotaEvictions>();
-  #passing: Promise<void> | undefined;
+  #isPassing = false;
   /** The keys written during the pass, which its scan may miss. Undefined if there were too many. */
   #overlapping: LiveCacheKey[] | undefined = [];
   #pendingCount = 0;
-  #isDue = false;
-  /** In monotonic time. */
+  /** When the last pass ended, when the pause after it ends, and when the next one is due. In monotonic time. */
   #passedAt = Number.NEGATIVE_INFINITY;
-  #cancelPause: (() => void) | undefined;
-  readonly #closing = new AbortController();
+  #restedAt = Number.NEGATIVE_INFINITY;
+  #wantedAt = Number.POSITIVE_INFINITY;
+  readonly #reader: KeyReader = {
+    isUrgent: true,
+    dueAt: () => Math.max(this.#wantedAt, this.#restedAt),
+    read: (forEachPage, pause) => this.#read(forEachPage, pause),
+  };
 
-  constructor(private readonly deps: KeyQuotasDeps) {}
+  constructor(private readonly deps: KeyQuotasDeps) {
+    deps.scan.add(this.#reader);
+  }
 
   onWritten(cacheKey: LiveCacheKey): void {
     const name = nameOfKey(cacheKey);
     if (!this.#quotas().some(({ namespace }) => covers(namespace, name))) return;
-    if (this.#passing === undefined) this.#add(cacheKey);
+    if (!this.#isPassing) this.#add(cacheKey);
     else if ((this.#overlapping?.push(cacheKey) ?? 0) > limits.quotaPendingKeysCountMax) this.#overlapping = undefined;
     if (this.#isOld()) this.#request();
   }
@@ -88,23 +95,17 @@ export class KeyQuotas {
   /** The blobs that eviction must skip. Waits only for the first pass. */
   async reserved(): Promise<Pick<HashSet, 'has'>> {
     if (this.#quotas().length > 0 && this.#isOld()) this.#request();
-    if (!Number.isFinite(this.#passedAt)) await this.#passing;
+    if (!Number.isFinite(this.#passedAt)) await this.deps.scan.hurry(this.#reader);
     return { has: (blob) => [...this.#shares.values()].some(({ reserved }) => reserved.has(blob)) };
   }
 
   /** The usage of each namespace with a quota. Starts a pass, unless one has just ended. */
   async usage(): Promise<ReadonlyMap<string, KeyUsage>> {
-    if (this.#quotas().length > 0 && this.#cancelPause === undefined && this.#passing === undefined) this.#request();
-    await this.#passing;
+    if (this.#quotas().length > 0 && this.deps.clock.monotonic() >= this.#restedAt && !this.#isPassing) this.#request();
+    await this.deps.scan.hurry(this.#reader);
     return new Map(
       [...this.#shares].map(([namespace, { bytes }]) => [namespace, { bytes, evicted: this.#evicted.get(namespace) }]),
     );
-  }
-
-  async close(): Promise<void> {
-    this.#closing.abort();
-    await this.#passing;
-    this.#cancelPause?.();
   }
 
   #quotas() {
@@ -112,7 +113,7 @@ export class KeyQuotas {
   }
 
   #isOld(): boolean {
-    return this.#passing === undefined && this.deps.clock.monotonic() - this.#passedAt > limits.quotaCountMilliseconds;
+    return !this.#isPassing && this.deps.clock.monotonic() - this.#passedAt > limits.quotaCountMilliseconds;
   }
 
   #add(cacheKey: LiveCacheKey): void {
@@ -135,67 +136,75 @@ export class KeyQuotas {
       .finally(() => this.#pendingCount--);
   }
 
-  /** Starts a pass now, or after the current one and its pause. */
+  /** Starts a pass now, or after the current scan and the pause. */
   #request(): void {
-    this.#isDue = true;
-    if (this.#passing !== undefined || this.#cancelPause !== undefined || this.#closing.signal.aborted) return;
-    const { clock, onFailed } = this.deps;
-    const start = clock.monotonic();
-    this.#isDue = false;
-    this.#overlapping = [];
-    this.#passing = this.#pass()
-      .catch((error: unknown) => {
-        if (!this.#closing.signal.aborted) onFailed(error);
-      })
-      .finally(() => {
-        this.#passing = undefined;
-        this.#passedAt = clock.monotonic();
-        this.#cancelPause = clock.after(limits.quotaCountPauseFactor * (this.#passedAt - start), () => {
-          this.#cancelPause = undefined;
-          if (this.#isDue) this.#request();
-        });
-        if (this.#overlapping === undefined) this.#request();
-        else if (!this.#closing.signal.aborted) for (const cacheKey of this.#overlapping) this.#add(cacheKey);
-      });
+    this.#wantedAt = Number.NEGATIVE_INFINITY;
+    if (!this.#isPassing) this.deps.scan.wake();
   }
 
-  async #pass(): Promise<void> {
+  async #read(forEachPage: ForEachPage, pause: () => Promise<void>): Promise<void> {
+    const { clock } = this.deps;
+    const start = clock.monotonic();
+    this.#wantedAt = Number.POSITIVE_INFINITY;
+    this.#isPassing = true;
+    this.#overlapping = [];
+    try {
+      await this.#pass(forEachPage, pause);
+    } catch (error) {
+      this.#wantedAt = Math.min(this.#wantedAt, clock.monotonic() + limits.taskRetryMilliseconds);
+      throw error;
+    } finally {
+      this.#isPassing = false;
+      this.#passedAt = clock.monotonic();
+      this.#restedAt = this.#passedAt + limits.quotaPassPauseFactor * (this.#passedAt - start);
+      if (this.#overlapping === undefined) this.#request();
+      else for (const cacheKey of this.#overlapping) this.#add(cacheKey);
+    }
+  }
+
+  async #pass(forEachPage: ForEachPage, pause: () => Promise<void>): Promise<void> {
     const { keys, names, cacheBytesMax = 0 } = this.deps;
-    const { signal } = this.#closing;
     // Inner namespaces come first, since what they lose may be enough for the outer ones.
     const quotas = this.#quotas().reverse();
     const isOutermost = (name: string) =>
       !quotas.some(({ namespace }) => namespace !== name && covers(namespace, name));
     const totalBytes = quotas.reduce((sum, each) => sum + (isOutermost(each.namespace) ? each.quotaBytes! : 0), 0);
     const reservedFraction = Math.min(1, (limits.quotaReservedFraction * cacheBytesMax) / totalBytes);
-    let found = await keys.find((key) => quotas.some(({ namespace }) => covers(namespace, nameOfKey(key))), { signal });
+    let found = await keys.find(
+      (key) => quotas.some(({ namespace }) => covers(namespace, nameOfKey(key))),
+      forEachPage,
+    );
     found.sort((a, b) => b.writtenAt - a.writtenAt);
     const shares = new Map<string, Share>();
+    const failures: unknown[] = [];
     for (const { namespace, quotaBytes } of quotas) {
       const bytesMax = Math.max(0, quotaBytes! - (await names.bytesOf(namespace)));
       const own = found.filter((key) => covers(namespace, nameOfKey(key)));
-      const fill = (limit: number) => this.#fill(new Share(quotaBytes!, reservedFraction * quotaBytes!), own, limit);
+      const fill = (limit: number) =>
+        this.#fill(new Share(quotaBytes!, reservedFraction * quotaBytes!), own, limit, pause);
       let { share, left } = await fill(bytesMax);
       if (left.length > 0) {
         ({ share, left } = await fill(limits.quotaTrimFraction * bytesMax));
-        const deleted = new Set(await this.#trim(namespace, left));
+        // A failure must not cost any namespace its reservation.
+        const deleted = new Set(await this.#trim(namespace, left).catch((error: unknown) => void failures.push(error)));
         found = found.filter((key) => !deleted.has(key));
       }
       shares.set(namespace, share);
     }
     this.#shares = shares;
+    if (failures.length > 0) throw failures[0];
   }
 
-  /** Returns the keys if it has deleted them. A failure must not cost any namespace its reservation. */
+  /** Returns the keys if it has deleted them. */
   async #trim(namespace: string, keys: readonly LiveCacheKey[]): Promise<readonly LiveCacheKey[]> {
     if (keys.length === 0) return [];
     try {
       this.deps.refuseWrites();
-      await this.deps.keys.delete(keys);
-    } catch (error) {
-      this.deps.onFailed(error);
+    } catch {
+      // Maintenance suspends the quotas.
       return [];
     }
+    await this.deps.keys.delete(keys);
     // The keys are sorted by age.
     const ageSeconds = Math.max(0, Math.round((this.deps.clock.now() - keys[keys.length >> 1]!.writtenAt) / 1000));
     this.#evicted.set(namespace, { keys: keys.length + (this.#evicted.get(namespace)?.keys ?? 0), ageSeconds });
@@ -204,10 +213,10 @@ export class KeyQuotas {
   }
 
   /** Adds keys in order until one does not fit, and returns that one and the rest. */
-  async #fill(share: Share, keys: readonly LiveCacheKey[], limit: number) {
+  async #fill(share: Share, keys: readonly LiveCacheKey[], limit: number, pause: () => Promise<void>) {
     const left: LiveCacheKey[] = [];
     for (let at = 0; at < keys.length; at += limits.namespaceReadsCountMax) {
-      this.#closing.signal.throwIfAborted();
+      await pause();
       const some = keys.slice(at, at + limits.namespaceReadsCountMax);
       for (const [index, blobs] of (await Promise.all(some.map((key) => this.deps.keys.blobsOf(key)))).entries()) {
         if (share.add(blobs, limit)) continue;

@@ -6,6 +6,8 @@ import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Within, WriteRules } from '../../base/namespace.js';
+import type { Task } from '../../base/tasks/task.js';
+import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
 import type { FollowedRows } from '../../meta/followed-rows.js';
 import { type AppendDeps, appendRecords } from './append-records.js';
@@ -30,8 +32,7 @@ export interface LiveStreamsDeps extends StreamCatalogDeps, Omit<AppendDeps, 'pi
   readonly rows: FollowedRows;
   /** Whether this node takes over the unfinished work of `nodeId`. */
   standsInFor(nodeId: string): boolean;
-  /** Called when settling an ended stream (merging it into one blob) fails. It is retried later. */
-  onFailed(error: unknown): void;
+  readonly tasks: TaskRunner;
   readonly rules: WriteRules;
 }
 
@@ -63,9 +64,17 @@ export class LiveStreams {
   readonly #settling = new Map<string, Promise<void>>();
   /** Streams that could not be settled for lack of space or because of their size, by id. */
   readonly #stuck = new Map<string, { readonly since: number; readonly error: CairnError }>();
-  #cancelSweep = () => {};
+  /** Finds the ended streams that are not settled (merged into one blob) yet. They are settled concurrently. */
+  readonly #sweeps: Task;
 
   constructor(private readonly deps: LiveStreamsDeps) {
+    this.#sweeps = deps.tasks.add({
+      name: 'stream-merge',
+      intervalMilliseconds: limits.streamSweepMilliseconds,
+      retryMilliseconds: limits.streamSweepMilliseconds,
+      backlog: () => this.#settling.size + this.#stuck.size,
+      run: () => this.#sweep(),
+    });
     this.#catalog = new StreamCatalog(deps);
     this.#tails = new StreamTails(deps.rows, this.#leaving.signal);
     const pieces = new StreamPieces(deps);
@@ -86,7 +95,7 @@ export class LiveStreams {
 
   /** Starts periodically settling the streams that an earlier process or another node left unfinished. */
   startSweeping(): void {
-    this.#sweep();
+    void this.#sweeps.runNow();
   }
 
   /** The number of live streams being published through this node. */
@@ -230,7 +239,7 @@ export class LiveStreams {
 
   async close(): Promise<void> {
     this.leave();
-    this.#cancelSweep();
+    await this.#sweeps.close();
     await Promise.all(this.#settling.values());
     this.#tails.close();
     await this.deps.rows.close();
@@ -269,7 +278,6 @@ export class LiveStreams {
       const since = this.#stuck.get(id)?.since;
       if (since === undefined || clock.now() - since >= limits.streamNoSpaceRetryMilliseconds) this.#settle(id);
     }
-    this.#cancelSweep = clock.after(limits.streamSweepMilliseconds, () => this.#sweep());
   }
 
   /** Never rejects. */
@@ -286,8 +294,10 @@ export class LiveStreams {
       .catch((error: unknown) => {
         if (this.#leaving.signal.aborted) return;
         const doesNotFit = error instanceof CairnError && (error.code === 'no_space' || error.code === 'too_large');
-        if (doesNotFit) this.#stuck.set(id, { since: this.deps.clock.now(), error });
-        this.deps.onFailed(error);
+        if (!doesNotFit) return this.#sweeps.fail(error);
+        // The stream stays readable from its pieces.
+        this.#stuck.set(id, { since: this.deps.clock.now(), error });
+        this.#sweeps.warn(error);
       })
       .finally(() => this.#settling.delete(id));
     this.#settling.set(id, settling);

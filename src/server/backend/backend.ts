@@ -3,14 +3,19 @@
 
 import type { ServingState } from '../../api/common/serving-state.js';
 import type { MetricsDeps } from '../../api/metrics/metrics.js';
-import type { BackgroundTime } from '../../base/async/background-time.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import type { History } from '../../base/history.js';
-import type { KeyRecordStore, ListableKeyRecords, ListedKeyRecord } from '../../base/key-record-store.js';
+import type {
+  KeyRecordStore,
+  ListableKeyRecords,
+  ListedKeyRecord,
+  LocalKeyRecordStore,
+} from '../../base/key-record-store.js';
 import type { LfsAccess } from '../../base/lfs-access.js';
+import { KeyScan } from '../../names/cache-key/key-scan.js';
 import { ReferencedBlobs } from '../../names/cache-key/referenced-blobs.js';
-import type { StaleKeyRecords } from '../../names/cache-key/stale-key-records.js';
+import { StaleKeyRecords, type StaleKeyRecordsDeps } from '../../names/cache-key/stale-key-records.js';
 import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
 import type { Outboards } from '../../store/cas/outboards/outboards.js';
@@ -19,7 +24,7 @@ import type { EvictableStore } from '../../store/gc/eviction-scan.js';
 import type { SharedBlobs } from '../../store/gc/shared-blobs.js';
 import type { Evidence } from '../../store/trust/store-trust.js';
 import type { ServerConfig } from '../config/config.js';
-import type { Runtime } from '../config/runtime.js';
+import type { MainRuntime } from '../config/runtime.js';
 import type { HealthCheck } from '../health/health-monitor.js';
 import type { ShareableStore } from '../threads/worker-services.js';
 import type { Replication } from './replication.js';
@@ -59,7 +64,7 @@ export interface Backend {
   freeBytes(): Promise<number>;
   /** Opens the outboards of `nodeStore`. */
   openOutboards(): Outboards;
-  openScrubber(background: BackgroundTime): Promise<Scrubbing>;
+  openScrubber(): Promise<Scrubbing>;
 }
 
 /** The key records of the whole deployment. */
@@ -70,7 +75,11 @@ export interface BackendKeyRecords extends KeyRecordStore {
   /** Like `referenced`, but always on all nodes, as the collector requires. */
   readonly referencedAnywhere: Pick<ReferencedBlobs, 'find'>;
   /** Removes the records of deleted blobs in the background. */
-  readonly cleaner: Pick<StaleKeyRecords, 'start' | 'close'>;
+  readonly cleaner: Pick<StaleKeyRecords, 'start'>;
+  /** The background scan of what `list` returns. */
+  readonly scan: Pick<KeyScan, 'add' | 'wake' | 'hurry'>;
+  /** Stops that scan and the cleaner. */
+  stopScans(): Promise<void>;
 }
 
 /** What garbage collection and eviction need from a backend. */
@@ -90,21 +99,37 @@ export interface Scrubbing {
   readonly damaged: Pick<LocalStore, 'listDamaged' | 'open'>;
 }
 
-export interface BackendDeps extends Runtime {
+export interface BackendDeps extends MainRuntime {
   readonly config: ServerConfig;
   readonly serving: Pick<ServingState, 'reason'>;
 }
 
+interface KeyRecordHolder {
+  readonly keyRecords: Omit<ListableKeyRecords, 'list'> & Pick<LocalKeyRecordStore, 'list'>;
+  readonly deletedCount: number;
+}
+
+type Cleaning = Pick<StaleKeyRecordsDeps, 'dropStale' | 'mayScan'>;
+
 /** Adapts a store that has all key records of the deployment. A node of a cluster has only some. */
-export function keyRecordsOf(records: ListableKeyRecords, cleaner: BackendKeyRecords['cleaner']): BackendKeyRecords {
-  const referenced = new ReferencedBlobs(records);
+export function keyRecordsOf(deps: BackendDeps, store: KeyRecordHolder, cleaning: Cleaning): BackendKeyRecords {
+  const referenced = new ReferencedBlobs(store.keyRecords);
   return {
-    ...forwardKeyRecords(() => records),
-    list: async (after, limit) => (records.count > 0 ? records.list(after, limit) : []),
+    ...forwardKeyRecords(() => store.keyRecords),
+    ...scanOfStore('key-scan', deps, store, cleaning),
     referenced,
     referencedAnywhere: referenced,
-    cleaner,
   };
+}
+
+/** A scan of the key records that the store holds, and the cleaner that reads it. */
+export function scanOfStore(name: string, { clock, tasks }: BackendDeps, store: KeyRecordHolder, cleaning: Cleaning) {
+  const { keyRecords } = store;
+  const list = async (after: BlobHash | undefined, limit: number) =>
+    keyRecords.count > 0 ? keyRecords.list(after, limit) : [];
+  const scan = new KeyScan({ name, list, clock, tasks });
+  const cleaner = new StaleKeyRecords({ ...cleaning, keyRecords, scan, clock, deletedCount: () => store.deletedCount });
+  return { list, scan, cleaner, stopScans: () => scan.close() };
 }
 
 export function forwardKeyRecords(current: () => KeyRecordStore): KeyRecordStore {

@@ -12,20 +12,11 @@ import { diskSpaceCheck } from '../health/node-checks.js';
 import { bucketInventoryCheck, indexLoadCheck, sortedRunsCheck } from '../health/watched-bucket.js';
 import { type Backend, type BackendDeps, keyRecordsOf, type Scrubbing } from './backend.js';
 import { bucketDirectory } from './data-directory.js';
-import { keyRecordCleaner } from './local-backend.js';
 import type { OpenedBucket } from './open-bucket.js';
 import { sweptOutboards } from './outboards.js';
 
-export function bucketBackend(
-  { config, random, serving, clock, logger }: BackendDeps,
-  { store, knownMetadata }: OpenedBucket,
-): Backend {
-  const cleaner = keyRecordCleaner(
-    { clock, logger },
-    store,
-    (found) => dropStaleLocally(store.keyRecords, (blob) => store.mayHave(blob), found),
-    () => store.dropsKeyRecords,
-  );
+export function bucketBackend(deps: BackendDeps, { store, knownMetadata }: OpenedBucket): Backend {
+  const { config, random, serving } = deps;
   return {
     blobs: new BatchingStore(store),
     nodeStore: store,
@@ -36,7 +27,10 @@ export function bucketBackend(
     replication: undefined,
     shareable: store,
     savings: bucketSavings(store),
-    keyRecords: keyRecordsOf(store.keyRecords, cleaner),
+    keyRecords: keyRecordsOf(deps, store, {
+      dropStale: (found) => dropStaleLocally(store.keyRecords, (blob) => store.mayHave(blob), found),
+      mayScan: () => store.dropsKeyRecords,
+    }),
     gc: {
       twoPhaseDelete: () => store,
       listCandidates: (options) => store.list(options),

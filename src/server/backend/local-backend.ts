@@ -3,11 +3,7 @@
 import { BatchingStore } from '../../base/batching-store.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
-import {
-  dropStaleLocally,
-  StaleKeyRecords,
-  type StaleKeyRecordsDeps,
-} from '../../names/cache-key/stale-key-records.js';
+import { dropStaleLocally } from '../../names/cache-key/stale-key-records.js';
 import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
 import { Scrubber } from '../../store/cas/scrub/scrubber.js';
@@ -18,11 +14,8 @@ import { type Backend, type BackendDeps, keyRecordsOf } from './backend.js';
 import { localOutboards } from './outboards.js';
 
 export function localBackend(deps: BackendDeps, store: LocalStore): Backend & { readonly savings: SavingsBackend } {
-  const { config, logger, clock, random, serving } = deps;
+  const { config, logger, clock, random, serving, tasks } = deps;
   const freeBytes = async () => (await diskSpaceOf(config.data)).freeBytes;
-  const cleaner = keyRecordCleaner(deps, store, (found) =>
-    dropStaleLocally(store.keyRecords, (blob) => store.has(blob), found),
-  );
   return {
     blobs: new BatchingStore(store),
     nodeStore: store,
@@ -32,7 +25,9 @@ export function localBackend(deps: BackendDeps, store: LocalStore): Backend & { 
     hasCheapReads: true,
     shareable: store,
     replication: undefined,
-    keyRecords: keyRecordsOf(store.keyRecords, cleaner),
+    keyRecords: keyRecordsOf(deps, store, {
+      dropStale: (found) => dropStaleLocally(store.keyRecords, (blob) => store.has(blob), found),
+    }),
     gc: {
       twoPhaseDelete: () => undefined,
       listCandidates: (options) => store.list(options),
@@ -53,11 +48,11 @@ export function localBackend(deps: BackendDeps, store: LocalStore): Backend & { 
     hasPeers: () => false,
     freeBytes,
     openOutboards: () => localOutboards(store, config.data, random),
-    openScrubber: async (background) => ({
+    openScrubber: async () => ({
       scrubber: await Scrubber.open({
         store,
         clock,
-        background,
+        tasks,
         place: scrubFile(nodeFileSystem, config.data),
         checkKeyRecords: (firstByte) => store.keyRecords.check(firstByte),
         report: (level, message, details) => logger[level](details, message),
@@ -65,20 +60,4 @@ export function localBackend(deps: BackendDeps, store: LocalStore): Backend & { 
       damaged: store,
     }),
   };
-}
-
-export function keyRecordCleaner(
-  { clock, logger }: Pick<BackendDeps, 'clock' | 'logger'>,
-  store: Pick<StaleKeyRecordsDeps, 'keyRecords'> & { readonly deletedCount: number },
-  dropStale: StaleKeyRecordsDeps['dropStale'],
-  mayScan?: () => boolean,
-): StaleKeyRecords {
-  return new StaleKeyRecords({
-    keyRecords: store.keyRecords,
-    clock,
-    deletedCount: () => store.deletedCount,
-    dropStale,
-    mayScan,
-    onFailed: (err) => logger.warn({ err }, 'removing the key records of deleted blobs failed'),
-  });
 }

@@ -73,6 +73,7 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
       logger,
       clock,
       tracer,
+      tasks: deps.tasks,
       onWaiting: deps.onWaiting,
       setReadOnly: (...why) => setReadOnly('metadata', ...why),
     });
@@ -92,6 +93,7 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
       objects,
       clock,
       random,
+      tasks: deps.tasks,
       directory,
       fs: nodeFileSystem,
       nodeName: config.nodeId,

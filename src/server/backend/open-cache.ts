@@ -9,7 +9,7 @@ import { IdleLeases } from '../../store/gc/idle-leases.js';
 import { Leases, type SharedLeases, shareLeases, type Unrecord } from '../../store/gc/leases.js';
 import { idleLeasesFile, readLeases, saveLeases } from '../../store/gc/leases-file.js';
 import { engineOf, type ServerConfig } from '../config/config.js';
-import type { Runtime } from '../config/runtime.js';
+import type { MainRuntime } from '../config/runtime.js';
 
 export interface Cache {
   readonly evictor: Evictor;
@@ -24,7 +24,7 @@ export interface Cache {
   close(): Promise<void>;
 }
 
-export interface CacheDeps extends Runtime {
+export interface CacheDeps extends MainRuntime {
   readonly config: ServerConfig;
 }
 
@@ -32,7 +32,7 @@ export interface CacheDeps extends Runtime {
 const usualReplicasCount = 3;
 
 /** Returns undefined unless the server is a cache. */
-export function openCache({ config, logger, clock, random }: CacheDeps): Cache | undefined {
+export function openCache({ config, logger, clock, random, tasks }: CacheDeps): Cache | undefined {
   const { cache, data, bucket } = config;
   const { isShared } = engineOf(config);
   if (cache === undefined) return undefined;
@@ -52,17 +52,16 @@ export function openCache({ config, logger, clock, random }: CacheDeps): Cache |
     leases: shared,
     storage,
     clock,
-    onFailed: (err) => logger.warn({ err }, 'recording the leases failed; a crash would delay eviction'),
+    tasks,
   });
   const unrecord: Unrecord = (cells) => idle.unrecord(cells);
   const leases = new Leases(shared, unrecord);
   const evictor = new Evictor({
-    clock,
     random,
     bytesMax,
     leases,
     onEvicted: (evicted) => logger.info(evicted, 'evicted the least recently used blobs'),
-    onFailed: (err) => logger.warn({ err }, 'eviction failed'),
+    tasks,
   });
   /** Returns the session of the process that crashed, if it was on a shared bucket and has left a record. */
   const restore = async (): Promise<string | undefined> => {

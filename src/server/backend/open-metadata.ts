@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import type { ServingState } from '../../api/common/serving-state.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError, type ErrorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { type Random, systemRandom } from '../../base/random.js';
+import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import type { Tracer } from '../../base/tracer.js';
 import { ensureClusterId } from '../../cluster/cluster-id.js';
 import { convertToCluster } from '../../cluster/convert-to-cluster.js';
@@ -25,6 +25,7 @@ import type { ServerConfig } from '../config/config.js';
 import { type EtcdAccessConfig, etcdAccess } from '../config/etcd-access.js';
 import type { createLogger } from '../config/logger.js';
 import { readPem } from '../config/read-pem.js';
+import { newTaskRunner } from '../config/runtime.js';
 import type { HealthCheck } from '../health/health-monitor.js';
 import { etcdCheck, postgresCheck, quorumCheck } from '../health/metadata-checks.js';
 import { type RaftThreadDeps, startRaftThread } from '../threads/raft-thread.js';
@@ -39,6 +40,8 @@ export interface MetadataDeps {
     >;
   readonly logger: Logger;
   readonly clock: Clock;
+  /** Default: a runner of its own. */
+  readonly tasks?: TaskRunner | undefined;
   readonly tracer?: Tracer | undefined;
   /** Frees some disk space for writes that cannot wait. */
   readonly makeSpace?: (() => Promise<void>) | undefined;
@@ -85,15 +88,13 @@ export async function openMetadata(deps: MetadataDeps): Promise<OpenedMetadata> 
   };
   const engine = await engines[config.meta](deps);
   const { kv } = engine;
-  const stopCompacting = compactRegularly(kv, clock, limits.kvHistoryMilliseconds, (error) =>
-    logger.warn({ err: error }, "compacting the metadata's history failed"),
-  );
+  const compacting = compactRegularly(kv, deps.tasks ?? newTaskRunner(deps));
   return {
     ...engine,
     kv: tracedKv(kv, tracer),
     async close() {
-      stopCompacting();
-      await kv.close();
+      // Closing the engine fails a compaction that waits for a quorum.
+      await Promise.all([compacting.close(), kv.close()]);
     },
   };
 }

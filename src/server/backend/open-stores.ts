@@ -20,10 +20,11 @@ import { generationsPrefix } from '../../store/replicated/placement/store-genera
 import { accountsMarkFile } from '../../store/trust/accounts-mark.js';
 import { trackProgress } from '../../store/trust/metadata-progress.js';
 import { engineOf, type ServerConfig } from '../config/config.js';
+import type { MainRuntime } from '../config/runtime.js';
 import { type DataDirectoryDeps, openDataDirectory } from './data-directory.js';
 import { type MetadataDeps, type OpenedMetadata, openMetadata } from './open-metadata.js';
 
-export interface OpenStoresDeps extends Pick<DataDirectoryDeps, 'logger' | 'clock' | 'random' | 'fs'> {
+export interface OpenStoresDeps extends Pick<DataDirectoryDeps, 'logger' | 'clock' | 'random' | 'fs' | 'tasks'> {
   readonly config: ServerConfig;
   readonly tracer?: Tracer | undefined;
   readonly quota?: Quota | undefined;
@@ -38,8 +39,8 @@ export interface OpenedStores {
 }
 
 /** Like `openStores`, but refuses a half-restored directory and detects a rollback of the metadata. */
-export async function openServedStores(deps: OpenStoresDeps): Promise<OpenedStores> {
-  const { config, logger, clock } = deps;
+export async function openServedStores(deps: OpenStoresDeps & MainRuntime): Promise<OpenedStores> {
+  const { config, logger, tasks } = deps;
   await refuseUnfinishedRestore(config.data);
   await refuseMissingMetadata(config);
   const opened = await openStores(deps);
@@ -47,7 +48,7 @@ export async function openServedStores(deps: OpenStoresDeps): Promise<OpenedStor
   try {
     const { store, metadata } = opened;
     const ownKey = engineOf(config).isExternal ? textKey(generationsPrefix + config.nodeId) : undefined;
-    const { kv, stop } = await trackProgress({ data: config.data, kv: metadata.kv, clock, ownKey, onFailed });
+    const { kv, stop } = await trackProgress({ data: config.data, kv: metadata.kv, tasks, ownKey, onFailed });
     return { store, metadata: { ...metadata, kv, close: () => metadata.close().finally(stop) } };
   } catch (error) {
     await opened.metadata.close().finally(() => opened.store.close());
@@ -78,6 +79,7 @@ async function open(deps: OpenStoresDeps, adaptIndex?: (home: IndexHome) => Inde
     logger,
     clock,
     random,
+    tasks: deps.tasks,
     quota,
     fs,
     ...(adaptIndex && { adaptIndex }),

@@ -12,10 +12,10 @@ import { PlacementController, type PlacementState } from '../../store/replicated
 import type { PlacementTarget } from '../../store/replicated/placement/placement-target.js';
 import type { ReplicaRebalancing } from '../../store/replicated/repair/replica-rebalancing.js';
 import type { ServerConfig } from '../config/config.js';
-import type { Runtime } from '../config/runtime.js';
+import type { MainRuntime } from '../config/runtime.js';
 import type { NodeView } from './follow-nodes.js';
 
-export interface PlacementControlDeps extends Pick<Runtime, 'clock' | 'logger'> {
+export interface PlacementControlDeps extends Pick<MainRuntime, 'clock' | 'tasks'> {
   readonly config: Pick<ServerConfig, 'raft'>;
   readonly kv: KvStore;
   readonly nodeView: NodeView;
@@ -23,7 +23,7 @@ export interface PlacementControlDeps extends Pick<Runtime, 'clock' | 'logger'> 
 }
 
 export function placementControl(deps: PlacementControlDeps, map: FollowedMap, rebalancing: ReplicaRebalancing) {
-  const { config, logger, clock, kv } = deps;
+  const { config, tasks, clock, kv } = deps;
   const { rows, nodes } = deps.nodeView;
   const openedAt = clock.monotonic();
   /** Whether initial members have yet to register. Waiting for them lets the first placement cover all of them. */
@@ -50,11 +50,10 @@ export function placementControl(deps: PlacementControlDeps, map: FollowedMap, r
     start(member: Pick<ClusterMember, 'term' | 'compare'>): void {
       controller = new PlacementController({
         kv,
-        clock,
+        tasks,
         state: () => stateFor(member.term),
         compare: () => member.compare(),
         beginsPlacing: async () => deps.members?.requireReplicas(),
-        onFailed: (err) => logger.warn({ err }, 'placement update failed; retrying'),
       });
       map.onChange(() => {
         controller?.reconcile();

@@ -4,6 +4,7 @@ import type { AgentDeps } from '../../api/rpc/services/agent-service.js';
 import { Semaphore } from '../../base/async/semaphore.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import type { Task } from '../../base/tasks/task.js';
 import type { RecoveryDeps } from '../../cluster/recovery.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
@@ -16,13 +17,13 @@ import { repairBlob } from '../../store/replicated/repair/repair-blob.js';
 import type { LocalReplica } from '../../store/replicated/replica/local-replica.js';
 import type { ReplicatedStore } from '../../store/replicated/replicated-store.js';
 import type { ServerConfig } from '../config/config.js';
-import type { Runtime } from '../config/runtime.js';
+import type { MainRuntime } from '../config/runtime.js';
 import type { ClusterKeyRecords } from './cluster-key-records.js';
 import type { ClusterStore } from './cluster-store.js';
 import type { PeerAgents } from './peer-agents.js';
 import type { ThisNode } from './this-node.js';
 
-export interface ReplicaMovesDeps extends Runtime, Pick<PeerAgents, 'onlineAgents'> {
+export interface ReplicaMovesDeps extends MainRuntime, Pick<PeerAgents, 'onlineAgents'> {
   readonly config: Pick<ServerConfig, 'nodeId'>;
   readonly kv: KvStore;
   readonly store: LocalStore;
@@ -43,7 +44,7 @@ export interface ReplicaMoves extends Pick<AgentDeps, 'fill' | 'writesSettled'> 
 }
 
 export function replicaMoves(deps: ReplicaMovesDeps): ReplicaMoves {
-  const { logger, clock, random, kv, clusterKeyRecords, rateLimiter, hasPreexistingBlobs } = deps;
+  const { tasks, clock, random, kv, clusterKeyRecords, rateLimiter, hasPreexistingBlobs } = deps;
   const { map, staleMarks, local, stores, tombstones, replicated } = deps.cluster;
   const { nodes, peers, generation } = deps.nodeView;
   const self = deps.config.nodeId;
@@ -81,10 +82,9 @@ export function replicaMoves(deps: ReplicaMovesDeps): ReplicaMoves {
     kv,
     needsComparison: generation?.needsComparison ?? false,
     onInPlace: () => nodes.dropCapability(self, holdsBlobs),
-    onFailed: (err) => logger.warn({ err }, 'rebalancing failed; retrying'),
+    tasks,
   });
-  const stopping = new AbortController();
-  let repairing: Promise<void> | undefined;
+  let repairing: Task | undefined;
 
   return {
     rebalancer,
@@ -102,12 +102,10 @@ export function replicaMoves(deps: ReplicaMovesDeps): ReplicaMoves {
     },
     start() {
       rebalancer.start();
-      const onFailed = (err: unknown) => logger.warn({ err }, 'repair of damaged replicas failed; retrying');
-      repairing = repairDamage({ ...moveDeps, store: deps.store, onFailed }, stopping.signal);
+      repairing = repairDamage({ ...moveDeps, store: deps.store, tasks });
     },
     async stopRepair() {
-      stopping.abort();
-      await repairing;
+      await repairing?.close();
     },
   };
 }

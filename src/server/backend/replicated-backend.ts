@@ -2,12 +2,13 @@
 // cluster has a placement, it behaves like the local backend.
 
 import type { BlobHash } from '../../base/digest.js';
+import { KeyScan } from '../../names/cache-key/key-scan.js';
 import { dropStaleLocally } from '../../names/cache-key/stale-key-records.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
 import { comparisonCheck } from '../health/node-checks.js';
-import { type Backend, type BackendDeps, forwardKeyRecords } from './backend.js';
+import { type Backend, type BackendDeps, type BackendKeyRecords, forwardKeyRecords, scanOfStore } from './backend.js';
 import type { NodeView } from './follow-nodes.js';
-import { keyRecordCleaner, localBackend } from './local-backend.js';
+import { localBackend } from './local-backend.js';
 import { replicatedSavings } from './replicated-savings.js';
 import type { Replication } from './replication.js';
 
@@ -23,6 +24,14 @@ export function replicatedBackend(
   const anywhere = {
     find: (blobs: readonly BlobHash[]) => (replication.isReplicated ? replicated : local).findCacheKeys(blobs),
   };
+  const list: BackendKeyRecords['list'] = (after, limit) =>
+    replication.isReplicated ? partitions.list(after) : base.keyRecords.list(after, limit);
+  const scan = new KeyScan({ name: 'key-scan', list, clock: deps.clock, tasks: deps.tasks });
+  // Each replica drops its own records, which a listing of the whole cluster does not show.
+  const replica = scanOfStore('replica-key-scan', deps, disk, {
+    dropStale: (found) =>
+      replication.isReplicated ? dropStale(found) : dropStaleLocally(disk.keyRecords, (blob) => disk.has(blob), found),
+  });
   return {
     ...base,
     blobs: replication.store,
@@ -31,15 +40,15 @@ export function replicatedBackend(
     replication,
     keyRecords: {
       ...forwardKeyRecords(() => (replication.isReplicated ? replicated : disk.keyRecords)),
-      list: (after, limit) => (replication.isReplicated ? partitions.list(after) : base.keyRecords.list(after, limit)),
+      list,
       // Without gateways an explicit delete should not wait for other nodes, or fail with them.
       referenced: deps.config.gateways.length > 0 ? anywhere : onDisk,
       referencedAnywhere: anywhere,
-      cleaner: keyRecordCleaner(deps, disk, (found) =>
-        replication.isReplicated
-          ? dropStale(found)
-          : dropStaleLocally(disk.keyRecords, (blob) => disk.has(blob), found),
-      ),
+      cleaner: replica.cleaner,
+      scan,
+      async stopScans() {
+        await Promise.all([scan.close(), replica.stopScans()]);
+      },
     },
     gc: {
       ...base.gc,

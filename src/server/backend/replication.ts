@@ -31,7 +31,7 @@ import { LocalReplica } from '../../store/replicated/replica/local-replica.js';
 import type { ReplicatedStore } from '../../store/replicated/replicated-store.js';
 import { UnreplicatedStore } from '../../store/replicated/unreplicated-store.js';
 import type { ServerConfig } from '../config/config.js';
-import type { Runtime } from '../config/runtime.js';
+import type { MainRuntime } from '../config/runtime.js';
 import { type ClusterKeyRecords, clusterKeyRecordsOf } from './cluster-key-records.js';
 import { clusterStore } from './cluster-store.js';
 import { holdSharer } from './hold-sharer.js';
@@ -42,7 +42,7 @@ import { replicaMoves } from './replica-moves.js';
 import type { ThisNode } from './this-node.js';
 import { throttledRebalancing } from './throttled-rebalancing.js';
 
-export interface ReplicationDeps extends Runtime {
+export interface ReplicationDeps extends MainRuntime {
   readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'raft' | 'cache'>;
   readonly kv: KvStore;
   /** The store on this node's disk. */

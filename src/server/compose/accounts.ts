@@ -2,28 +2,19 @@
 
 import { type Accounts, openAccounts } from '../../api/auth/accounts.js';
 import { passwordCost } from '../../api/auth/password-hasher.js';
-import { limits } from '../../base/limits.js';
 import { type AccountsMark, areAccountsLost } from '../../store/trust/accounts-mark.js';
 import { accountsLost } from '../backend/open-stores.js';
-import type { Runtime } from '../config/runtime.js';
+import type { MainRuntime } from '../config/runtime.js';
 import type { Foundation } from './foundation.js';
 
-type AccountsDeps = Runtime & Pick<Foundation, 'config' | 'kv' | 'numbers' | 'namespaces' | 'audit' | 'closers'>;
+type AccountsDeps = MainRuntime & Pick<Foundation, 'config' | 'kv' | 'numbers' | 'namespaces' | 'audit' | 'closers'>;
 
 /** Throws `failed_precondition` if the store has lost its accounts. */
 export async function composeAccounts(deps: AccountsDeps, mark: AccountsMark): Promise<Accounts> {
   const { config, kv, clock, random, logger, audit, numbers, namespaces, closers } = deps;
   const areRequired = config.requireAccounts || config.issuers.length > 0;
   const closeWorkers = () => Atomics.store(numbers.needsCredentials, 0, 1);
-  let isClosed = false;
-  const setMark = async (): Promise<void> => {
-    try {
-      if (!isClosed) await mark.set();
-    } catch (err) {
-      if (!isClosed) logger.warn({ err }, 'recording that the store has accounts failed; retrying');
-      clock.after(limits.accountsMarkRetryMilliseconds, () => void setMark());
-    }
-  };
+  const marking = deps.tasks.add({ name: 'accounts-mark', run: () => mark.set() });
   const accounts = await openAccounts({
     kv,
     clock,
@@ -36,13 +27,14 @@ export async function composeAccounts(deps: AccountsDeps, mark: AccountsMark): P
     namespaces: () => namespaces.catalog.all,
     onExist() {
       closeWorkers();
-      void setMark();
+      void marking.join();
     },
     onInvalidate: () => Atomics.add(numbers.credentialGeneration, 0, 1),
     onKeysRead: () => Atomics.add(numbers.keyGeneration, 0, 1),
   });
   closers.add(() => {
-    isClosed = true;
+    // A bucket that does not respond must not delay the shutdown. The next start sets the mark.
+    void marking.close();
     return accounts.close();
   });
   namespaces.onChange(() => accounts.authenticator.forgetAll());

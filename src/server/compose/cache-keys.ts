@@ -4,17 +4,13 @@ import { forReading } from '../../api/auth/blob-protection.js';
 import { outputsOfValue } from '../../api/gateway/outputs-of-value.js';
 import type { Metrics } from '../../api/metrics/metrics.js';
 import type { CacheKeys } from '../../api/rpc/services/namespace-calls.js';
-import type { BackgroundTime } from '../../base/async/background-time.js';
-import { limits } from '../../base/limits.js';
 import { NamespaceMeter } from '../../names/cache-key/namespace-meter.js';
 import type { NamespacesUsage } from '../../names/cache-key/namespace-tally.js';
 import { Namespaces } from '../../names/cache-key/namespaces.js';
 import { Sha256Store } from '../../names/cache-key/sha256-store.js';
-import { Throttle } from '../../store/gc/throttle.js';
 import type { Foundation } from './foundation.js';
 
 export interface CacheKeysDeps extends Foundation, Pick<CacheKeys, 'keyWriter'> {
-  readonly background: BackgroundTime;
   readonly metrics: Pick<Metrics, 'lookups'>;
   /** Whether this server does the work that one does for all. */
   scansAll(): boolean;
@@ -38,18 +34,9 @@ export function keyScanner({ config, clock, backend }: Foundation): Namespaces {
 }
 
 export function composeCacheKeys(deps: CacheKeysDeps): CacheKeysComposition {
-  const { config, logger, clock, backend, keyWriter, refuseWrites, metrics, background, scansAll } = deps;
+  const { config, clock, backend, keyWriter, refuseWrites, metrics, scansAll } = deps;
   const namespaces = keyScanner(deps);
-  const meter = new NamespaceMeter({
-    namespaces,
-    clock,
-    throttle() {
-      const throttle = new Throttle(clock, background);
-      return () => throttle.pause(limits.backgroundPauseMillisecondsMax);
-    },
-    onFailed: (err) => logger.warn({ err }, 'measuring the namespaces failed'),
-  });
-  deps.closers.add(() => meter.close());
+  const meter = new NamespaceMeter({ namespaces, clock, scan: backend.keyRecords.scan });
   // Each measurement reads every action result.
   const measuresUnasked = config.gateways.length > 0 && backend.hasCheapReads;
   return {

@@ -8,13 +8,13 @@ import type { Backend } from '../backend/backend.js';
 import type { NodeView } from '../backend/follow-nodes.js';
 import type { OpenedMetadata } from '../backend/open-metadata.js';
 import type { ServerConfig } from '../config/config.js';
-import type { Runtime } from '../config/runtime.js';
+import type { MainRuntime } from '../config/runtime.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
 import type { SharedNumbers } from '../threads/shared-numbers.js';
 import type { Tier } from '../tier/open-tier.js';
 import type { NamespacesComposition } from './namespaces.js';
 
-export interface Foundation extends Runtime {
+export interface Foundation extends MainRuntime {
   readonly config: ServerConfig;
   readonly serving: ServingState;
   readonly monitor: HealthMonitor;

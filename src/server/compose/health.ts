@@ -19,6 +19,7 @@ import { ClusterHealth } from '../health/cluster-health.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
 import { diverged } from '../health/metadata-checks.js';
 import { cacheCheck, diskFailure, earlyEvictionCheck, scrubCheck, serverCheck } from '../health/node-checks.js';
+import { taskCheck } from '../health/task-check.js';
 import type { Foundation } from './foundation.js';
 
 export interface HealthDeps extends Foundation {
@@ -35,6 +36,7 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
   const isOnBucket = config.bucket !== undefined;
   const isReplicated = () => replication?.isReplicated === true && nodes.list().length > 1;
   monitor.add(serverCheck(deps));
+  monitor.add(taskCheck(deps.tasks));
   for (const check of backend.healthChecks) monitor.add(check);
   if (cache !== undefined) monitor.add(cacheCheck(cache.evictor));
   if (cache !== undefined && !backend.hasOnlyCopies) monitor.add(earlyEvictionCheck(cache.evictor));
@@ -78,7 +80,7 @@ export async function composeHistory(
   deps: Foundation,
   metrics: Pick<Metrics, 'activity'>,
 ): Promise<(minutes: number) => Promise<History>> {
-  const { config, clock, logger, backend, closers } = deps;
+  const { config, clock, tasks, backend, closers } = deps;
   const usageOf = async (store: BlobStore) => {
     if (backend.isUsageUnknown?.()) return undefined;
     // The health checks report a store that fails.
@@ -89,7 +91,7 @@ export async function composeHistory(
     storage: historyFile(nodeFileSystem, config.data),
     activity: () => metrics.activity(),
     usage: () => usageOf(backend.nodeStore),
-    onFailed: (err) => logger.warn({ err }, 'the history of the metrics may be incomplete'),
+    tasks,
   });
   closers.add(() => recorder.close());
   return async (minutes) => {

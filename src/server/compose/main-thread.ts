@@ -6,7 +6,6 @@ import type { Accounts } from '../../api/auth/accounts.js';
 import { ServingState } from '../../api/common/serving-state.js';
 import { connectionsIn, createMetrics, type Snapshot } from '../../api/metrics/metrics.js';
 import { TransportTokens } from '../../api/rpc/call/transport-tokens.js';
-import { BackgroundTime } from '../../base/async/background-time.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import { type Closers, closingOnFailure } from '../../base/async/closers.js';
 import { limits } from '../../base/limits.js';
@@ -16,7 +15,7 @@ import { DeleteVoter, type OpenStorage } from '../backend/open-storage.js';
 import { openThisNode } from '../backend/this-node.js';
 import { accessWarnings } from '../config/access-warnings.js';
 import type { ServerConfig } from '../config/config.js';
-import type { Runtime } from '../config/runtime.js';
+import { newTaskRunner, type Runtime } from '../config/runtime.js';
 import { accessCheck } from '../health/access-check.js';
 import { HealthMonitor } from '../health/health-monitor.js';
 import { newSharedNumbers } from '../threads/shared-numbers.js';
@@ -73,7 +72,8 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   closers.add(() => auditLog?.close());
   const audit = auditLog?.record.bind(auditLog);
   const serving = new ServingState();
-  const common = { config, logger, clock, random, tracer, serving };
+  const tasks = newTaskRunner(deps);
+  const common = { config, logger, clock, random, tasks, tracer, serving };
   const monitor = new HealthMonitor({ nodeId: config.nodeId, serving, clock });
   closers.add(() => monitor.close());
   const cache = openCache(common);
@@ -147,8 +147,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   };
 
   // Scrubbing, health and metrics.
-  const background = new BackgroundTime(clock);
-  const scrub = await backend.openScrubber(background);
+  const scrub = await backend.openScrubber();
   closers.add(() => scrub.scrubber.close());
   monitor.add(accessCheck(ownAccounts.issuers, auditLog));
   const health = await composeHealth({ ...base, cache, scrub, lastWorkerDeathAt });
@@ -163,6 +162,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       isUsageUnknown: backend.isUsageUnknown,
       namespaces: () => cacheKeys.usage(),
       health: () => health.localReport(),
+      tasks: () => tasks.list(),
       isReadOnly: () => serving.reason !== undefined,
       ignoredTokens: () => tokens.ignoredCount,
       workerDeaths: deps.workerDeaths,
@@ -171,10 +171,10 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   });
 
   // The store stack.
-  const keyQuotas = namespaces.openKeyQuotas({ keys: keyScanner(base), refuseWrites });
-  closers.add(() => keyQuotas.close());
+  const keyQuotas = namespaces.openKeyQuotas({ keys: keyScanner(base), scan: backend.keyRecords.scan, refuseWrites });
+  closers.add(() => backend.keyRecords.stopScans());
   const trust = await composeTrust(base);
-  const retention = await composeRetention({ ...base, trust, metrics, background, cache, keyQuotas });
+  const retention = await composeRetention({ ...base, trust, metrics, cache, keyQuotas });
   const { store, retaining } = retention;
   voter.attach(retention);
   stackClosers.add(() => retaining.close());
@@ -209,13 +209,11 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const cacheKeys: CacheKeysComposition = composeCacheKeys({
     ...base,
     keyWriter: gateways.keys.keyWriter,
-    background,
     metrics,
     scansAll,
   });
   const retentionCalls = { ...collectorCalls, cacheKeys };
   backend.keyRecords.cleaner.start(trust);
-  closers.add(() => backend.keyRecords.cleaner.close());
   const { http, shutdown, listenersFor, admit, verifyNode } = composeHandlers({
     ...base,
     metrics,

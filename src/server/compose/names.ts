@@ -52,7 +52,7 @@ export interface NamesComposition {
 
 export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
   const { config, logger, store, retention, kv, clock, random, budget, backend, closers } = deps;
-  const { nodeView, connections, health, savings, beginHold, refuseWrites } = deps;
+  const { nodeView, connections, health, savings, beginHold, refuseWrites, tasks } = deps;
   const staging = await StagingFiles.open(nodeFileSystem, join(config.data, 'staging'));
   const { rules } = deps.namespaces;
   const catalog = new FileCatalog({ store, retention, kv, clock, random, rules });
@@ -86,7 +86,7 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
     }),
     announce: (change, key) => streamEvent(change, key, clock.now()),
     standsInFor: (nodeId) => cluster.member.term !== undefined && !nodeView.nodes.find(nodeId)?.isOnline,
-    onFailed: (err) => logger.warn({ err }, 'converting an ended stream to a blob failed'),
+    tasks,
     diskSpace: () => diskSpaceOf(config.data),
   });
   closers.add(() => streams.close());
@@ -106,11 +106,10 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
     ...fileDeps,
     staging,
     isShared: backend.hasPeers,
-    report: (err) => logger.warn({ err }, 'removing expired upload sessions failed'),
   });
   closers.add(() => uploads.close());
   const document = config.ui ? await readUiDocument() : undefined;
-  uploads.startSweeping();
+  uploads.startSweeping(tasks);
   streams.startSweeping();
   return {
     cluster,
@@ -132,6 +131,7 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
         beginHold,
         cluster: cluster.cluster,
         health,
+        tasks,
         kv,
         files,
         uploads,

@@ -15,8 +15,8 @@ export interface NamespacesComposition {
   /** The rules for writes to names. */
   readonly rules: NameQuotas;
   onChange(listener: () => void): void;
-  /** Starts the quotas of cache keys, which need the backend. The caller closes them. */
-  openKeyQuotas(deps: Pick<KeyQuotasDeps, 'keys' | 'refuseWrites'>): KeyQuotas;
+  /** Starts the quotas of cache keys, which need the backend. */
+  openKeyQuotas(deps: Pick<KeyQuotasDeps, 'keys' | 'scan' | 'refuseWrites'>): KeyQuotas;
 }
 
 export async function openNamespaces(
@@ -45,7 +45,6 @@ export async function openNamespaces(
         clock,
         cacheBytesMax: config.cache?.bytesMax,
         onTrimmed: (namespace, keys) => logger.info({ namespace, keys }, 'deleted the oldest cache keys over a quota'),
-        onFailed: (err) => logger.warn({ err }, 'applying the quotas to cache keys failed'),
       });
       rows.onChange(() => rows.isCurrent && quotas.onSettingsChanged());
       return quotas;

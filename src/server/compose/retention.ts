@@ -5,7 +5,6 @@ import type { Metrics } from '../../api/metrics/metrics.js';
 import type { RetentionDeps as RetentionCalls } from '../../api/rpc/services/retention-service.js';
 import { ChangeToken } from '../../backup/change-token.js';
 import { fingerprintsOf } from '../../backup/fingerprint.js';
-import type { BackgroundTime } from '../../base/async/background-time.js';
 import type { Closers } from '../../base/async/closers.js';
 import { Listeners } from '../../base/async/listeners.js';
 import type { BlobStore } from '../../base/blob-store.js';
@@ -42,7 +41,6 @@ import { composeWriteOnce } from './write-once.js';
 
 export interface RetentionDeps extends Foundation {
   readonly trust: StoreTrust;
-  readonly background: BackgroundTime;
   readonly metrics: Metrics;
   readonly cache: Cache | undefined;
   readonly keyQuotas: KeyQuotas;
@@ -177,7 +175,6 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
       scansAll,
       onAccepted: () => byMetadata.forget(),
       onCollected: (collected) => logger.info(collected, 'garbage collection deleted unreferenced blobs'),
-      onFailed: (err) => logger.warn({ err }, 'garbage collection failed'),
     });
     released.add((referrer) => collector.release(referrer));
     collector.start();
@@ -223,11 +220,11 @@ interface MarksComposition {
 
 /** Builds the mark phase of GC: the marks, their file, and the events after which they cannot be trusted. */
 function composeMarks(
-  deps: Foundation & { readonly background: BackgroundTime },
+  deps: Foundation,
   kinds: readonly RootKind[],
   trust: Pick<StoreTrust, 'verify'>,
 ): MarksComposition {
-  const { config, logger, kv, clock, random, background } = deps;
+  const { config, logger, kv, clock, random, tasks } = deps;
   const file = new MarksFile({
     fs: nodeFileSystem,
     directory: config.data,
@@ -247,9 +244,8 @@ function composeMarks(
       const saver = new MarksSaver({
         reachability,
         clock,
-        background,
+        tasks,
         runExclusive: (work) => retaining.runExclusive(work),
-        onFailed: (err) => logger.warn({ err }, 'saving the GC marks failed'),
       });
       saver.start();
       closers.add(() => saver.close());

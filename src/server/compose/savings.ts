@@ -1,6 +1,5 @@
 // Builds compression at rest and chunk sharing over the backend, and decides when the server may use them.
 
-import type { BackgroundTime } from '../../base/async/background-time.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import { limits } from '../../base/limits.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
@@ -15,7 +14,6 @@ import type { Foundation } from './foundation.js';
 export const encodesBlobs = 'encodes-blobs';
 
 export interface SavingsComposeDeps extends Foundation {
-  readonly background: BackgroundTime;
   readonly store: BlobStore;
   readonly retaining: RetainingStore;
   readonly trust: StoreTrust;
@@ -23,7 +21,6 @@ export interface SavingsComposeDeps extends Foundation {
 
 export function composeSavings(deps: SavingsComposeDeps, backend: SavingsBackend): Savings {
   const { logger } = deps;
-  let lastFailure: string | undefined;
   return new Savings({
     ...deps,
     backend,
@@ -31,11 +28,6 @@ export function composeSavings(deps: SavingsComposeDeps, backend: SavingsBackend
     obstacle: obstacleFinder(deps),
     space: () => spaceOf(deps, backend.store.space.storedBytes),
     onSaved: (savedBytes) => logger.info({ savedBytes }, 'compressed and chunked cold blobs'),
-    onFailed(err) {
-      const { message } = err as Error;
-      if (message !== lastFailure) logger.warn({ err }, 'converting blobs or checking their chunks failed; retrying');
-      lastFailure = message;
-    },
   });
 }
 

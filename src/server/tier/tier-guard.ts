@@ -36,7 +36,7 @@ const refusedPaths: readonly (readonly [path: RegExp, feature: string])[] = [
   [/^\/streams\//, 'live streams'],
   [/^\/files\//, 'files'],
   [/^\/links\//, 'links'],
-  [/^\/api\/v1\/(?!openapi|health$|cluster\/status$|raft\/status$)|^\/save$/, 'files or cluster operations'],
+  [/^\/api\/v1\/(?!openapi|health$|tasks$|cluster\/status$|raft\/status$)|^\/save$/, 'files or cluster operations'],
 ];
 
 function notServed(feature: string): CairnError {

@@ -8,6 +8,7 @@ import type { BlobHash, Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { type Random, uniqueName } from '../../base/random.js';
+import { TaskRunner } from '../../base/tasks/task-runner.js';
 import type { ObjectStore } from '../../lib/object-store/object-store.js';
 import { present, textKey } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
@@ -98,6 +99,8 @@ export interface LiveSessionDeps {
   readonly compressesChunks?: boolean | undefined;
   /** The part of compression and chunk sharing that outlives a session. */
   readonly encodings: EncodingListener & { readonly uses: Pick<BlobUses, 'touch'>; readonly chunks: ChunkSource };
+  /** Runs the background work. Default: a runner of the store's own. */
+  readonly tasks?: TaskRunner | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly report: StoreReport;
@@ -224,7 +227,7 @@ export class LiveSession {
       isOff: deps.isMetadataInBucket === true,
     });
     this.fence = fence;
-    const inline = new InlineObjects({ kv, objects, rows: this.#rows });
+    const inline = new InlineObjects({ kv, objects, rows: this.#rows, reads });
     const writer = new CommitWriter({
       objects,
       inline,
@@ -326,6 +329,7 @@ export class LiveSession {
       store: this.store,
       encodings,
       runWriter: usesRuns ? runWriter : undefined,
+      tasks: deps.tasks ?? new TaskRunner({ clock, report }),
       remarksMin: deps.remarksMin ?? limits.bucketRemarksCountMin,
       intervalMilliseconds: deps.maintenanceIntervalMilliseconds,
       scrubIntervalSeconds: deps.scrubIntervalSeconds,

@@ -9,6 +9,7 @@ import { type CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Quota } from '../../base/quota.js';
 import type { Random } from '../../base/random.js';
+import { TaskRunner } from '../../base/tasks/task-runner.js';
 import { DiskReserve } from '../../lib/log/disk-reserve.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import type { DamagedStretch } from '../../lib/log/scanner.js';
@@ -44,6 +45,8 @@ export interface LocalStoreOptions {
   readonly tableSaveChangesMin: number;
   /** Pause between rounds of index writing and compaction. */
   readonly maintenanceIntervalMilliseconds: number;
+  /** Runs the background work. Default: a runner of the store's own. */
+  readonly tasks?: TaskRunner | undefined;
   readonly clock: Clock;
   readonly random: Random;
   /** Called once, when a failed sync makes the store refuse writes. */
@@ -217,7 +220,7 @@ function assemble(options: LocalStoreOptions, assembly: Assembly): LocalStore {
     compactor,
     reserve,
     save: (source) => saveTable(fs, tablePath(directory, 'none'), source),
-    clock,
+    tasks: options.tasks ?? new TaskRunner({ clock, report }),
     intervalMilliseconds: options.maintenanceIntervalMilliseconds,
     report,
   });

@@ -2,7 +2,8 @@
 // segment if that is worthwhile, and restores the disk reserve. Rounds run at an interval, or early when the index
 // lags. A failure is logged and retried in the next round; it costs space or time, never a blob.
 
-import type { Clock } from '../../base/clock.js';
+import type { Task } from '../../base/tasks/task.js';
+import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import type { DiskReserve } from '../../lib/log/disk-reserve.js';
 import type { Compactor } from './compactor.js';
 import type { Catalog } from './rows/catalog.js';
@@ -15,62 +16,53 @@ export interface UpkeepDeps {
   readonly reserve: DiskReserve;
   /** Writes the table's checkpoint. */
   readonly save: (source: TableSource) => Promise<boolean>;
-  readonly clock: Clock;
+  readonly tasks: TaskRunner;
   readonly intervalMilliseconds: number;
   readonly report: StoreReport;
 }
 
 export class Upkeep {
-  #cancel: () => void = () => {};
-  #round: Promise<void> = Promise.resolve();
-  #isWaiting = false;
-  #stopped = false;
+  readonly #task: Task;
   #isThoroughDue = false;
 
   constructor(private readonly deps: UpkeepDeps) {
-    deps.catalog.onLag = () => this.#hurry();
-    this.#schedule();
-  }
-
-  #schedule(): void {
-    this.#isWaiting = !this.#stopped;
-    if (this.#isWaiting) this.#cancel = this.deps.clock.after(this.deps.intervalMilliseconds, () => this.#begin());
-  }
-
-  #begin(): void {
-    this.#isWaiting = false;
-    this.#round = this.#runRound().finally(() => this.#schedule());
+    const { tasks, catalog, intervalMilliseconds } = deps;
+    this.#task = tasks.add({
+      name: 'store-upkeep',
+      intervalMilliseconds,
+      logLevel: 'error',
+      run: () => this.#runRound(),
+    });
+    this.#task.start();
+    catalog.onLag = () => void this.#task.join();
   }
 
   /** Resolves when a round that begins after the call is over. A thorough round compacts all segments that are worth it. */
-  async runNow(isThorough = false): Promise<void> {
-    while (!this.#isWaiting && !this.#stopped) await this.#round;
-    this.#isThoroughDue = isThorough;
-    this.#hurry();
-    await this.#round;
-  }
-
-  #hurry(): void {
-    if (!this.#isWaiting) return;
-    this.#cancel();
-    this.#begin();
+  runNow(isThorough = false): Promise<void> {
+    this.#isThoroughDue ||= isThorough;
+    return this.#task.runNow();
   }
 
   async #runRound(): Promise<void> {
     const { catalog, compactor, reserve, save, report } = this.deps;
     const isThorough = this.#isThoroughDue;
     this.#isThoroughDue = false;
-    const isStopped = () => this.#stopped;
-    const failed = (err: unknown) => report('error', 'store maintenance failed', { err });
+    // Long steps poll this.
+    const isStopped = () => {
+      this.#task.progress();
+      return this.#task.isClosed;
+    };
+    const failed = (error: unknown) => this.#task.fail(error);
     try {
       await catalog.keepUp(isStopped);
       // Skip the checkpoint on a full disk, so that it does not delay compaction, which frees space.
-      if (catalog.shouldSave && !reserve.isFull && !this.#stopped) {
+      if (catalog.shouldSave && !reserve.isFull && !isStopped()) {
         await catalog.saveMemory(save, isStopped).catch(failed);
       }
       let segment: number | undefined;
       do {
         segment = await compactor.compactOne(isThorough);
+        this.#task.progress();
         if (segment !== undefined) report('info', 'compacted a log segment', { segment });
         // Keep compacting while space is scarce, since writes may be refused until there is more.
       } while (segment !== undefined && (isThorough || (await compactor.isSpaceScarce())));
@@ -83,10 +75,7 @@ export class Upkeep {
 
   /** Resolves when the current round has ended. No other starts. */
   async stop(): Promise<void> {
-    this.#stopped = true;
-    this.#isWaiting = false;
-    this.#cancel();
     this.deps.compactor.stop();
-    await this.#round;
+    await this.#task.close();
   }
 }

@@ -6,19 +6,18 @@
 // each run first asks `StoreTrust`.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { BackgroundTime } from '../../base/async/background-time.js';
-import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, hashKey } from '../../base/digest.js';
-import { CairnError, errorCode } from '../../base/errors.js';
+import { errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import type { Task, Urgency } from '../../base/tasks/task.js';
+import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import type { StoreTrust } from '../trust/store-trust.js';
 import { CallbackMarks } from './marks.js';
 import type { RetainingStore, SweepOptions } from './retaining-store.js';
 import type { Referrer } from './root.js';
-import { Throttle } from './throttle.js';
 
 export interface Collected {
   readonly blobs: number;
@@ -30,16 +29,14 @@ export interface CollectorDeps {
   /** Lists the collectable blobs. By default `store.list`; a cluster also lists what failed writes left on single nodes. */
   readonly listCandidates?: BlobStore['list'] | undefined;
   readonly retaining: Pick<RetainingStore, 'sweep'>;
-  readonly clock: Pick<Clock, 'after' | 'monotonic'>;
-  readonly background: BackgroundTime;
+  readonly clock: Pick<Clock, 'monotonic'>;
   readonly trust: Pick<StoreTrust, 'state' | 'check' | 'acceptMetadata' | 'acceptLoss'>;
   /** Called when an operator accepts other metadata or a loss, which outdates the marks. */
   onAccepted(): void;
   /** Whether this server runs the periodic full scans. Of the servers that share blobs, only one does. */
   scansAll(): boolean;
   readonly onCollected: (collected: Collected) => void;
-  /** Called when a background run fails, unless the previous run failed with the same message. */
-  readonly onFailed: (error: unknown) => void;
+  readonly tasks: TaskRunner;
 }
 
 /** An operator's decisions, which end the distrust of `StoreTrust`. */
@@ -63,15 +60,21 @@ export class Collector {
   /** Set when incremental runs cannot cover the garbage, for example because `#released` overflowed. */
   #isFullScanDue = false;
   readonly #lock = new Semaphore(1);
-  /** The number of `collectAll` calls that are waiting or running. */
-  #callersCount = 0;
   readonly #failures: CollectionFailures;
-  #cancelRun: (() => void) | undefined;
-  #cancelFullScan = () => {};
-  #isClosed = false;
+  readonly #task: Task;
+  /** When the next periodic full scan is due, in monotonic time. */
+  #periodicScanAt = Number.POSITIVE_INFINITY;
 
   constructor(private readonly deps: CollectorDeps) {
     this.#failures = new CollectionFailures(deps.clock);
+    this.#task = deps.tasks.add({
+      name: 'gc',
+      intervalMilliseconds: () => this.#periodicScanAt - deps.clock.monotonic(),
+      retryMilliseconds: limits.gcRetryMilliseconds,
+      backlog: () => this.#released.length,
+      hasFailureCondition: true,
+      run: () => this.#runInBackground(),
+    });
   }
 
   /** The error with which background runs keep failing. Any successful run clears it. */
@@ -80,24 +83,14 @@ export class Collector {
   }
 
   start(): void {
-    this.#scheduleFullScan(limits.firstFullGcMilliseconds);
-  }
-
-  #scheduleFullScan(milliseconds: number): void {
-    this.#cancelFullScan = this.deps.clock.after(milliseconds, () => {
-      const scanning = this.deps.scansAll()
-        ? this.#inBackground(() => this.#fullScan(limits.backgroundPauseMillisecondsMax))
-        : this.#markAhead();
-      void scanning.then(() => {
-        if (!this.#isClosed) this.#scheduleFullScan(limits.fullGcMilliseconds);
-      });
-    });
+    this.#periodicScanAt = this.deps.clock.monotonic() + limits.firstFullGcMilliseconds;
+    this.#task.wake(limits.firstFullGcMilliseconds);
   }
 
   /** Computes the marks, so that this server's first deletion does not have to. */
   async #markAhead(): Promise<void> {
     try {
-      await this.#lock.run(() => this.#sweep([], this.#pauser(limits.backgroundPauseMillisecondsMax)));
+      await this.#sweep([], this.#pauser('idle'));
     } catch {
       // The first run that needs the marks tries again, and reports its failure.
     }
@@ -105,27 +98,23 @@ export class Collector {
 
   /** Schedules an incremental run over the blobs that the referrer used to reference. */
   release(referrer: Referrer): void {
-    if (this.#isClosed) return;
+    if (this.#task.isClosed) return;
     if (this.#released.length < limits.releasedRootsCountMax) this.#released.push(referrer);
     else this.#isFullScanDue = true;
-    this.#scheduleRun(limits.gcDelayMilliseconds);
+    this.#scheduleRun();
   }
 
-  #scheduleRun(milliseconds: number): void {
-    if (this.#isClosed) return;
-    this.#cancelRun ??= this.deps.clock.after(milliseconds, () => {
-      this.#cancelRun = undefined;
-      void this.#inBackground(() => this.#collectDue());
-    });
+  #scheduleRun(): void {
+    this.#task.wake(this.#task.isRetrying ? limits.gcRetryMilliseconds : limits.gcDelayMilliseconds);
   }
 
   /** Runs a full scan now, unthrottled. Fails with `failed_precondition` if reachability cannot be determined. */
   async collectAll({ signal, onProgress, ...acceptance }: CollectOptions = {}): Promise<Collected> {
     return this.#forCaller(async () => {
       await this.#accept(acceptance);
-      const collected = await this.#fullScan(undefined, signal, onProgress).catch((error: unknown) => {
+      const collected = await this.#fullScan('now', signal, onProgress).catch((error: unknown) => {
         // Background runs turn a lasting failure into a health condition.
-        if (permanentCodes.includes(errorCode(error))) this.#scheduleRun(limits.gcDelayMilliseconds);
+        if (permanentCodes.includes(errorCode(error))) this.#scheduleRun();
         throw error;
       });
       this.#failures.clear();
@@ -145,48 +134,53 @@ export class Collector {
     if (acceptLoss) await trust.acceptLoss();
   }
 
-  async #forCaller<T>(work: () => Promise<T>): Promise<T> {
-    this.#callersCount++;
-    try {
-      return await this.#lock.run(work);
-    } finally {
-      this.#callersCount--;
-    }
+  #forCaller<T>(work: () => Promise<T>): Promise<T> {
+    return this.#task.hurry(() => this.#lock.run(work));
   }
 
   async close(): Promise<void> {
-    this.#isClosed = true;
-    this.#cancelRun?.();
-    this.#cancelFullScan();
+    await this.#task.close();
     await this.#lock.settled();
   }
 
-  async #inBackground(work: () => Promise<Collected>): Promise<void> {
+  async #runInBackground(): Promise<void> {
+    const { clock, trust } = this.deps;
+    const isPeriodic = clock.monotonic() >= this.#periodicScanAt;
     try {
-      await this.#lock.run(work);
+      await this.#lock.run(() => (isPeriodic ? this.#collectPeriodically() : this.#collectDue()));
       this.#failures.clear();
     } catch (error) {
-      if (this.#isClosed) return;
-      if (!this.#failures.isRepeat(error as Error)) this.deps.onFailed(error);
-      // That has a health condition of its own, and lasts until an operator acts.
-      if (this.deps.trust.state !== 'trusted') return this.#failures.clear();
-      this.#failures.add(error as Error);
-      // The failed work is still due, so a successful retry proves that the cause is gone.
-      this.#scheduleRun(limits.gcRetryMilliseconds);
+      if (this.#task.isClosed) return;
+      if (trust.state === 'trusted') {
+        this.#failures.add(error as Error);
+        // The failed work is still due, so a successful retry proves that the cause is gone.
+        throw error;
+      }
+      // Distrust has a health condition of its own, and lasts until an operator acts.
+      this.#failures.clear();
+      this.#task.warn(error);
+    } finally {
+      if (isPeriodic) this.#periodicScanAt = clock.monotonic() + limits.fullGcMilliseconds;
     }
+  }
+
+  async #collectPeriodically(): Promise<Collected> {
+    if (this.deps.scansAll()) return this.#fullScan('idle');
+    await this.#markAhead();
+    return this.#released.length > 0 || this.#isFullScanDue ? this.#collectDue() : nothing;
   }
 
   async #collectDue(): Promise<Collected> {
     if (!this.#isFullScanDue) {
-      const pause = this.#pauser(limits.gcPauseMillisecondsMax);
+      const pause = this.#pauser('soon');
       await this.deps.trust.check(() => pause(false));
       this.#report(await this.#collectReleased(false));
     }
-    return this.#isFullScanDue ? this.#fullScan(limits.gcPauseMillisecondsMax) : nothing;
+    return this.#isFullScanDue ? this.#fullScan('soon') : nothing;
   }
 
   async #collectReleased(isFullScan: boolean, signal?: AbortSignal): Promise<Collected> {
-    const pause = this.#pauser(limits.gcPauseMillisecondsMax, signal);
+    const pause = this.#pauser('soon', signal);
     const released = this.#released;
     this.#released = [];
     let collected = nothing;
@@ -212,7 +206,7 @@ export class Collector {
   }
 
   async #fullScan(
-    pauseMax: number | undefined,
+    urgency: Urgency,
     signal?: AbortSignal,
     onProgress?: (collected: Collected) => void,
   ): Promise<Collected> {
@@ -220,7 +214,7 @@ export class Collector {
     // The full scan covers their blobs.
     this.#released = [];
     try {
-      return await this.#sweepAll(pauseMax, signal, onProgress);
+      return await this.#sweepAll(urgency, signal, onProgress);
     } catch (error) {
       this.#isFullScanDue = true;
       throw error;
@@ -228,12 +222,12 @@ export class Collector {
   }
 
   async #sweepAll(
-    pauseMax: number | undefined,
+    urgency: Urgency,
     signal?: AbortSignal,
     onProgress: (collected: Collected) => void = () => {},
   ): Promise<Collected> {
     const { store, trust, listCandidates = (options) => store.list(options) } = this.deps;
-    const pause = this.#pauser(pauseMax, signal);
+    const pause = this.#pauser(urgency, signal);
     await trust.check(() => pause(false));
     let collected = nothing;
     let after: BlobHash | undefined;
@@ -269,18 +263,14 @@ export class Collector {
     return { blobs: deleted.size, bytes };
   }
 
-  /**
-   * Returns the function with which a run throttles itself, pausing for at most `pauseMax` milliseconds. It only yields
-   * to the event loop if `pauseMax` is undefined or a caller is waiting, and throws if the run has to stop.
-   */
-  #pauser(pauseMax: number | undefined, signal?: AbortSignal): Pause {
-    const throttle = new Throttle(this.deps.clock, this.deps.background);
+  /** Returns the function with which a run paces itself. It throws if the run has to stop. */
+  #pauser(urgency: Urgency, signal?: AbortSignal): Pause {
+    // Shorter pauses while there are fresh deletes, so that their space is freed soon.
+    const paced = this.#task.pacer(() => (urgency === 'idle' && this.#released.length > 0 ? 'soon' : urgency), signal);
+    const hurried = this.#task.pacer('now', signal);
     return async (isAwaited) => {
-      if (this.#isClosed) throw new CairnError('unavailable', 'garbage collection was stopped');
-      throwIfCanceled(signal);
-      if (pauseMax === undefined || isAwaited || this.#callersCount > 0) return nextTurn();
-      // Shorter pauses while there are fresh deletes, so that their space is freed soon.
-      await throttle.pause(this.#released.length > 0 ? limits.gcPauseMillisecondsMax : pauseMax);
+      await (isAwaited ? hurried() : paced());
+      await nextTurn();
     };
   }
 
@@ -300,7 +290,7 @@ const permanentCodes = ['failed_precondition', 'corrupt'];
 /** Distinguishes persistent GC failures from transient ones, such as an election or the restart of another node. */
 class CollectionFailures {
   /** The failures since the last success. `permanentSince` is undefined unless the last one has a permanent code. */
-  #streak: { readonly last: Error; readonly since: number; readonly permanentSince: number | undefined } | undefined;
+  #streak: { readonly since: number; readonly permanentSince: number | undefined } | undefined;
   #persistent: Error | undefined;
 
   constructor(private readonly clock: Pick<Clock, 'monotonic'>) {}
@@ -309,16 +299,12 @@ class CollectionFailures {
     return this.#persistent;
   }
 
-  isRepeat(error: Error): boolean {
-    return error.message === this.#streak?.last.message;
-  }
-
   add(error: Error): void {
     const now = this.clock.monotonic();
     const since = this.#streak?.since ?? now;
     const isPermanent = permanentCodes.includes(errorCode(error));
     const permanentSince = isPermanent ? (this.#streak?.permanentSince ?? now) : undefined;
-    this.#streak = { last: error, since, permanentSince };
+    this.#streak = { since, permanentSince };
     const isConfirmed = now - (permanentSince ?? now) >= limits.gcRetryMilliseconds;
     if (isConfirmed || now - since >= limits.gcOutageMilliseconds) this.#persistent = error;
   }

@@ -7,13 +7,14 @@
 // In a cluster each node watches its own space. It evicts a blob from all replicas, unless another replica has seen a
 // more recent use.
 
-import type { Clock } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { formatBytes } from '../../base/quantities.js';
 import type { Quota } from '../../base/quota.js';
 import type { Random } from '../../base/random.js';
+import type { Task } from '../../base/tasks/task.js';
+import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import { CacheSurvey } from './cache-survey.js';
 import type { Collected } from './collector.js';
 import { EvictionCounts } from './eviction-counts.js';
@@ -35,10 +36,9 @@ export function capacityOf(bytesMax: number): number {
 export interface EvictorDeps {
   readonly leases: Leases;
   readonly bytesMax: number;
-  readonly clock: Pick<Clock, 'after'>;
   readonly random: Random;
   readonly onEvicted: (evicted: Collected) => void;
-  readonly onFailed: (error: unknown) => void;
+  readonly tasks: TaskRunner;
 }
 
 /** Why eviction cannot free enough space. */
@@ -77,35 +77,44 @@ export class Evictor implements Quota {
   #refused: { readonly bytes: number; readonly until: number } | undefined;
   /** The lease times until which the cache reports that it has evicted a recently used blob, and a leased one. */
   readonly #reportedUntil = { recent: 0, leased: 0 };
-  #round: Promise<void> | undefined;
-  #cancel = () => {};
-  #isClosed = false;
+  readonly #rounds: Task;
+  /** A task of its own, because leases must also expire during a long round. */
+  readonly #ticks: Task;
 
   constructor(private readonly deps: EvictorDeps) {
     this.bytesMax = deps.bytesMax;
     this.#reservations = new Reservations((fullMark - lowWatermark) * deps.bytesMax);
+    this.#rounds = deps.tasks.add({
+      name: 'eviction',
+      isDue: () => this.#isRoundDue,
+      hasFailureCondition: true,
+      run: () => this.#runRound(),
+    });
+    this.#ticks = deps.tasks.add({
+      name: 'lease-clock',
+      intervalMilliseconds: limits.evictionCheckMilliseconds,
+      run: () => {
+        deps.leases.advanceClock();
+        if (this.#isRoundDue) void this.#rounds.join();
+      },
+    });
   }
 
   /** Until this is called, stored blobs do not count against the limit and are not evicted. */
   start(stores: EvictionStores): void {
     const { leases, random } = this.deps;
     this.#started = { ...stores, scan: new EvictionScan({ ...stores, leases, random, counts: this.counts }) };
-    this.#poll();
+    this.#ticks.start();
+    this.#rounds.start();
+    if (this.#isRoundDue) void this.#rounds.join();
   }
 
-  #poll(): void {
-    const { leases, clock } = this.deps;
-    if (this.isCrowded && leases.now >= this.#pausedUntil) void this.#joinRound();
-    this.#cancel = clock.after(limits.evictionCheckMilliseconds, () => {
-      leases.advanceClock();
-      this.#poll();
-    });
+  get #isRoundDue(): boolean {
+    return this.isCrowded && this.deps.leases.now >= this.#pausedUntil;
   }
 
   async close(): Promise<void> {
-    this.#isClosed = true;
-    this.#cancel();
-    await this.#round;
+    await Promise.all([this.#ticks.close(), this.#rounds.close()]);
   }
 
   want(hash: BlobHash): void {
@@ -149,7 +158,7 @@ export class Evictor implements Quota {
 
   /** Forgets why the cache was full. Call this when more blobs have become evictable. */
   async forgetObstacle(): Promise<void> {
-    await this.#round;
+    await this.#rounds.settled();
     [this.#shortage, this.#refused, this.#survey, this.#pausedUntil] = [undefined, undefined, undefined, 0];
   }
 
@@ -161,7 +170,7 @@ export class Evictor implements Quota {
     if (this.hasSpace(bytes) || !this.#mayEvictionHelp(bytes)) return this.take(bytes);
     const write = this.#reservations.enqueue(bytes);
     do {
-      await this.#joinRound();
+      await this.#rounds.join();
       if (write.isAdmitted) return this.#forgetRefusal(bytes);
     } while (write.failedTries < limits.evictionTriesCountMax && this.#mayEvictionHelp(bytes));
     this.#reservations.dequeue(write);
@@ -169,7 +178,7 @@ export class Evictor implements Quota {
   }
 
   #mayEvictionHelp(bytes: number): boolean {
-    if (bytes > this.#capacityBytes || this.#started === undefined || this.#isClosed) return false;
+    if (bytes > this.#capacityBytes || this.#started === undefined || this.#rounds.isClosed) return false;
     const shortage = this.#shortage;
     return shortage === undefined || bytes < shortage.bytes || this.deps.leases.now >= shortage.until;
   }
@@ -235,17 +244,8 @@ export class Evictor implements Quota {
     return seconds > 0 ? { cause: 'leases', seconds } : { cause: 'use' };
   }
 
-  #joinRound(): Promise<void> {
-    if (this.#isClosed) return Promise.resolve();
-    this.#round ??= this.#runRound().finally(() => {
-      this.#round = undefined;
-    });
-    return this.#round;
-  }
-
-  /** Never rejects. */
   async #runRound(): Promise<void> {
-    const { leases, onEvicted, onFailed } = this.deps;
+    const { leases, onEvicted } = this.deps;
     const { blobs, bytes, recentBlobs, leasedBlobs } = this.counts;
     try {
       await this.#evict(this.#started!);
@@ -253,7 +253,7 @@ export class Evictor implements Quota {
     } catch (error) {
       this.#failure = error as Error;
       this.#shortage = { bytes: 0, until: leases.now + 1 };
-      onFailed(error);
+      this.#rounds.fail(error);
     }
     const until = leases.now + limits.earlyEvictionReportedSeconds;
     if (this.counts.recentBlobs > recentBlobs) this.#reportedUntil.recent = until;
@@ -300,7 +300,7 @@ export class Evictor implements Quota {
     await this.#evictDownTo(reliefMark, rankMax());
     if (this.hasSpace(0) || !leases.breaksLeases) return;
     // The blobs in flight become evictable when they are stored.
-    await this.#reservations.untilSettled();
+    await this.#rounds.waitFor(this.#reservations.untilSettled());
     await this.#evictDownTo(reliefMark, rankMax());
   }
 
@@ -310,9 +310,11 @@ export class Evictor implements Quota {
     /** The dead bytes that compaction has left. */
     let leftBytes = 0;
     const excessBytes = () => {
+      // The scan calls this for every page.
+      this.#rounds.progress();
       const { wantedBytes, reservedBytes } = this.#reservations;
       const fitting = this.#capacityBytes - wantedBytes - reservedBytes - leftBytes;
-      return this.#isClosed ? 0 : store.liveBytes - Math.min(mark * this.bytesMax, fitting);
+      return this.#rounds.isClosed ? 0 : store.liveBytes - Math.min(mark * this.bytesMax, fitting);
     };
     for (let tries = 0; tries < limits.evictionTriesCountMax; tries++) {
       await scan.evict({ excessBytes, rankMax });
@@ -324,7 +326,7 @@ export class Evictor implements Quota {
   }
 
   async #compact(store: EvictionStores['store']): Promise<void> {
-    await store.compact();
+    await this.#rounds.waitFor(store.compact());
     this.#deadBytes = store.deadBytes();
   }
 }

@@ -10,9 +10,11 @@
 
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { BlobStore } from '../../base/blob-store.js';
-import { type Clock, sleep } from '../../base/clock.js';
+import type { Clock } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
+import type { Task } from '../../base/tasks/task.js';
+import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import { type SharedLeases, savedExpiry } from './leases.js';
 import { cellOf } from './shared-cells.js';
 
@@ -36,8 +38,8 @@ export interface IdleLeaseStorage {
 export interface IdleLeasesDeps {
   readonly leases: SharedLeases;
   readonly storage: IdleLeaseStorage;
-  readonly clock: Pick<Clock, 'after' | 'monotonic'>;
-  readonly onFailed: (error: unknown) => void;
+  readonly clock: Pick<Clock, 'monotonic'>;
+  readonly tasks: TaskRunner;
 }
 
 export class IdleLeases {
@@ -48,11 +50,24 @@ export class IdleLeases {
   #flagged: readonly number[] = [];
   /** After a failed write the storage may hold anything, so the next removal clears it. */
   #isSuspect = false;
-  #checkpoint: Promise<void> = Promise.resolve();
-  #cancel = () => {};
-  #isClosed = false;
+  readonly #task: Task;
+  #store: Pick<BlobStore, 'list'> | undefined;
 
-  constructor(private readonly deps: IdleLeasesDeps) {}
+  constructor(private readonly deps: IdleLeasesDeps) {
+    const { leases, clock, tasks } = deps;
+    const seconds = Math.min(limits.leaseCheckpointSecondsMax, leases.seconds / limits.leaseCheckpointDivisor);
+    let begunAt = 0;
+    this.#task = tasks.add({
+      name: 'lease-checkpoint',
+      // Listing a very large store must not take most of the time.
+      intervalMilliseconds: () =>
+        Math.max(1000, 1000 * seconds, limits.backgroundTimeDivisor * (clock.monotonic() - begunAt)),
+      run: () => {
+        begunAt = clock.monotonic();
+        return this.checkpoint(this.#store!);
+      },
+    });
+  }
 
   /** Loads the record of a process that crashed, which the storage still has. Must precede all leases. */
   recover({ now, seconds, entries }: IdleLeaseRecord): void {
@@ -71,25 +86,16 @@ export class IdleLeases {
 
   /** Takes a checkpoint now, and then periodically. */
   start(store: Pick<BlobStore, 'list'>): void {
-    const { leases, clock, onFailed } = this.deps;
-    const seconds = Math.min(limits.leaseCheckpointSecondsMax, leases.seconds / limits.leaseCheckpointDivisor);
-    const begunAt = clock.monotonic();
-    this.#checkpoint = this.checkpoint(store)
-      .catch(onFailed)
-      .then(() => {
-        // Listing a very large store must not take most of the time.
-        const restMilliseconds = limits.backgroundTimeDivisor * (clock.monotonic() - begunAt);
-        const pause = Math.max(1000, 1000 * seconds, restMilliseconds);
-        if (!this.#isClosed) this.#cancel = clock.after(pause, () => this.start(store));
-      });
+    this.#store = store;
+    void this.#task.runNow();
   }
 
   async checkpoint(store: Pick<BlobStore, 'list'>): Promise<void> {
-    const { leases, clock } = this.deps;
+    const { leases } = this.deps;
+    const pause = this.#task.pacer('soon');
     const idle: number[] = [];
     const isListed = new Uint8Array(leases.cells.length);
-    for (let after: BlobHash | undefined; !this.#isClosed; ) {
-      const begunAt = clock.monotonic();
+    for (let after: BlobHash | undefined; ; await pause()) {
       const page = await store.list({ after, limit: limits.gcBatchCountMax, withoutChunks: true });
       const idleUntil = this.#idleUntil;
       for (const { hash } of page) {
@@ -99,8 +105,6 @@ export class IdleLeases {
       }
       if (page.length < limits.gcBatchCountMax) return this.#record(idle);
       after = page.at(-1)!.hash;
-      const restMilliseconds = (clock.monotonic() - begunAt) * limits.backgroundTimeDivisor;
-      await sleep(clock, Math.min(restMilliseconds, limits.gcPauseMillisecondsMax));
     }
   }
 
@@ -152,13 +156,13 @@ export class IdleLeases {
   }
 
   async #remove(wanted: readonly number[]): Promise<void> {
-    const { leases, storage, onFailed } = this.deps;
+    const { leases, storage } = this.deps;
     let cells: readonly number[] = wanted.filter((cell) => leases.recorded[cell] === 1);
     if (cells.length === 0) return;
     if (!this.#isSuspect) {
       await storage.removeCells(cells).catch((error: unknown) => {
         this.#isSuspect = true;
-        onFailed(error);
+        this.#task.warn(error);
       });
     }
     if (this.#isSuspect) {
@@ -170,9 +174,7 @@ export class IdleLeases {
 
   /** Afterwards nothing writes to the storage, as long as no lease is granted. */
   async close(): Promise<void> {
-    this.#isClosed = true;
-    this.#cancel();
-    await this.#checkpoint;
+    await this.#task.close();
     await this.#lock.run(async () => {
       this.#isSuspect = true;
     });

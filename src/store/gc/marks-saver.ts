@@ -1,52 +1,46 @@
 // The upkeep of the GC marks: drops those of deleted roots and saves the rest, soon after they were computed and then
 // periodically. It also saves them at shutdown. It never starts the marking itself.
 
-import type { BackgroundTime } from '../../base/async/background-time.js';
+import { deferred } from '../../base/async/deferred.js';
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
+import type { Task } from '../../base/tasks/task.js';
+import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import type { Reachability } from './reachability.js';
-import { Throttle } from './throttle.js';
 
 export interface MarksSaverDeps {
   readonly reachability: Pick<Reachability, 'marksCount' | 'staleGroups' | 'refresh' | 'save'>;
   /** Runs work while no reachability query does. */
   runExclusive(work: () => Promise<void>): Promise<void>;
-  readonly clock: Pick<Clock, 'after' | 'monotonic'>;
-  readonly background: BackgroundTime;
-  onFailed(error: unknown): void;
+  readonly clock: Pick<Clock, 'after'>;
+  readonly tasks: TaskRunner;
 }
 
 export class MarksSaver {
-  #cancel = () => {};
-  #running: Promise<void> | undefined;
-  #isClosed = false;
+  readonly #task: Task;
   /** Aborted when a shutdown has waited long enough for the metadata, whose quorum may have stopped first. */
   readonly #deadline = new AbortController();
 
-  constructor(private readonly deps: MarksSaverDeps) {}
+  constructor(private readonly deps: MarksSaverDeps) {
+    this.#task = deps.tasks.add({
+      name: 'gc-marks',
+      intervalMilliseconds: () => (this.#isWorthSaving ? limits.marksSaveMilliseconds : limits.marksCheckMilliseconds),
+      retryMilliseconds: limits.taskSlowRetryMilliseconds,
+      isDue: () => this.#isWorthSaving,
+      run: () => this.#refreshAndSave(),
+    });
+  }
 
   start(): void {
-    this.#schedule(limits.marksCheckMilliseconds);
+    this.#task.wake(limits.marksCheckMilliseconds);
   }
 
   /** Never rejects: without saved marks, the next start only takes longer. */
   async close(): Promise<void> {
-    this.#isClosed = true;
-    this.#cancel();
     const cancel = this.deps.clock.after(limits.marksStampMilliseconds, () => this.#deadline.abort());
-    await this.#running;
-    await this.#save().catch(this.deps.onFailed);
+    await this.#task.close();
+    await this.#save().catch((error: unknown) => this.#task.warn(error));
     cancel();
-  }
-
-  #schedule(milliseconds: number): void {
-    if (this.#isClosed) return;
-    this.#cancel = this.deps.clock.after(milliseconds, () => {
-      if (!this.#isWorthSaving) return this.#schedule(limits.marksCheckMilliseconds);
-      this.#running = this.#refreshAndSave()
-        .catch(this.deps.onFailed)
-        .then(() => this.#schedule(limits.marksSaveMilliseconds));
-    });
   }
 
   get #isWorthSaving(): boolean {
@@ -54,18 +48,28 @@ export class MarksSaver {
   }
 
   async #refreshAndSave(): Promise<void> {
-    const { reachability, runExclusive, clock, background } = this.deps;
-    const throttle = new Throttle(clock, background);
+    const { reachability } = this.deps;
+    const pause = this.#task.pacer('idle');
     for (const groups of reachability.staleGroups()) {
-      if (this.#isClosed || !this.#isWorthSaving) return;
-      await runExclusive(() => reachability.refresh(groups));
-      await throttle.pause(limits.backgroundPauseMillisecondsMax);
+      if (!this.#isWorthSaving) return;
+      await this.#runExclusive(() => reachability.refresh(groups));
+      await pause();
     }
     await this.#save();
   }
 
   async #save(): Promise<void> {
-    const { reachability, runExclusive } = this.deps;
-    if (this.#isWorthSaving) await runExclusive(() => reachability.save(this.#deadline.signal));
+    if (this.#isWorthSaving) await this.#runExclusive(() => this.deps.reachability.save(this.#deadline.signal));
+  }
+
+  /** The collector may hold the lock for a long mark phase. */
+  #runExclusive(work: () => Promise<void>): Promise<void> {
+    const locked = deferred();
+    void this.#task.waitFor(locked.promise);
+    const running = this.deps.runExclusive(() => {
+      locked.resolve();
+      return work();
+    });
+    return running.finally(locked.resolve);
   }
 }

@@ -7,8 +7,8 @@
 // row that only this server writes, its generation, which stays old until the server is back.
 
 import { join } from 'node:path';
-import { type Clock, sleep } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
+import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { ProgressFile, readProgress } from '../../lib/log/progress-file.js';
 import { currentRevision } from '../../meta/current-revision.js';
@@ -33,7 +33,7 @@ export async function forgetReachedRevision(data: string): Promise<void> {
 export interface ProgressDeps {
   readonly data: string;
   readonly kv: KvStore;
-  readonly clock: Clock;
+  readonly tasks: TaskRunner;
   /** With an external database: the row that only this server writes. */
   readonly ownKey: Uint8Array | undefined;
   /** Called once if recording fails. */
@@ -45,7 +45,7 @@ export interface ProgressDeps {
  * the last transaction.
  */
 export async function trackProgress(deps: ProgressDeps): Promise<{ readonly kv: KvStore; stop(): void }> {
-  const { data, kv, clock, ownKey, onFailed } = deps;
+  const { data, kv, tasks, ownKey, onFailed } = deps;
   const isExternal = ownKey !== undefined;
   const opened = await currentRevision(kv);
   const ownRow = isExternal ? await kv.get(ownKey) : undefined;
@@ -72,21 +72,19 @@ export async function trackProgress(deps: ProgressDeps): Promise<{ readonly kv: 
     status: () => kv.status(),
     close: () => kv.close(),
   };
-  const closing = new AbortController();
-  if (isExternal) void recordPeriodically(kv, file, clock, closing.signal);
+  // Lets whichever server starts first after a restore notice it, even one that had no writes of its own.
+  const recording = tasks.add({
+    name: 'metadata-progress',
+    intervalMilliseconds: limits.reachedRevisionMilliseconds,
+    hasFailureCondition: true,
+    run: async () => file.record(await currentRevision(kv)),
+  });
+  if (isExternal) void recording.runNow();
   const stop = () => {
-    closing.abort();
+    // A database that does not respond must not delay the shutdown.
+    void recording.close();
     file.close();
     written.close();
   };
   return { kv: tracked, stop };
-}
-
-/** Lets whichever server starts first after a restore notice it, even one that had no writes of its own. Never rejects. */
-async function recordPeriodically(kv: KvStore, file: ProgressFile, clock: Clock, signal: AbortSignal): Promise<void> {
-  while (!signal.aborted) {
-    // The health checks report a database that does not respond.
-    file.record(await currentRevision(kv).catch(() => 0));
-    await sleep(clock, limits.reachedRevisionMilliseconds, signal);
-  }
 }

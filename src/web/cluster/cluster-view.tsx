@@ -1,5 +1,6 @@
-// The cluster section: health, nodes and Raft status, refreshed by polling.
+// The cluster section: health, nodes, Raft status and background tasks, refreshed by polling.
 
+import type { ListedTask } from '../../base/tasks/task-status.js';
 import type { RebalanceStatus } from '../../client/files/file-shapes.js';
 import type { ServerClusterInfo, ServerNode } from '../../client/services/cluster-client.js';
 import { Failure } from '../components/failure.js';
@@ -11,6 +12,7 @@ import { useFormat } from '../state/use-format.js';
 import { HealthSummary } from './health-summary.js';
 import { NodeCard } from './node-card.js';
 import { RaftGroup, type RaftStatus } from './raft-group.js';
+import { TaskList } from './task-list.js';
 
 const pollMilliseconds = 1000;
 
@@ -19,6 +21,7 @@ interface ClusterState {
   readonly nodes: readonly ServerNode[];
   readonly raft: RaftStatus;
   readonly rebalance: RebalanceStatus;
+  readonly tasks: readonly ListedTask[];
 }
 
 export function ClusterView() {
@@ -36,6 +39,7 @@ export function ClusterView() {
       {value && !error && <Summary {...value} />}
       {value && <Zones nodes={value.nodes} coordinatorId={value.info.steward} onChanged={reload} />}
       {value && <RaftGroup status={value.raft} />}
+      {value && <TaskList tasks={value.tasks} />}
     </>
   );
 }
@@ -45,13 +49,14 @@ async function loadClusterState(session: Session, signal: AbortSignal): Promise<
   const dataOf = async <T,>(path: string) => {
     return (JSON.parse(await readText(session, path, signal)) as { readonly data: T }).data;
   };
-  const [info, nodes, raft, rebalance] = await Promise.all([
+  const [info, nodes, raft, rebalance, { tasks }] = await Promise.all([
     cluster.info(signal),
     cluster.nodes({}, signal),
     dataOf<RaftStatus>('api/v1/raft/status'),
     dataOf<RebalanceStatus>('api/v1/rebalance/status'),
+    dataOf<Pick<ClusterState, 'tasks'>>('api/v1/tasks'),
   ]);
-  return { info, nodes, raft, rebalance };
+  return { info, nodes, raft, rebalance, tasks };
 }
 
 function Summary({ info, rebalance }: ClusterState) {

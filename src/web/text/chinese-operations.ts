@@ -141,6 +141,22 @@ export const chineseOperations: typeof englishOperations = {
   },
 
   cluster: {
+    tasks: {
+      title: '此服务器的后台任务',
+      name: '任务',
+      state: '状态',
+      lastRun: '上次运行',
+      backlog: '积压',
+      lastError: '最近错误',
+      states: {
+        idle: '空闲',
+        running: '运行中',
+        retrying: '重试中',
+        failing: '持续失败',
+        stalled: '停滞',
+        behind: '进度落后',
+      },
+    },
     healthy: '所有节点正常',
     alone: '服务器运行正常',
     aloneAdvice: '这是单节点部署，数据块没有其他副本。',

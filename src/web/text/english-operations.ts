@@ -161,6 +161,22 @@ export const englishOperations = {
   },
 
   cluster: {
+    tasks: {
+      title: 'Background tasks of this server',
+      name: 'Task',
+      state: 'State',
+      lastRun: 'Last run',
+      backlog: 'Backlog',
+      lastError: 'Last error',
+      states: {
+        idle: 'Idle',
+        running: 'Running',
+        retrying: 'Retrying',
+        failing: 'Failing',
+        stalled: 'Stalled',
+        behind: 'Behind',
+      },
+    },
     healthy: 'All nodes are healthy',
     alone: 'The server is healthy',
     aloneAdvice: 'It is a single node, so its blobs are not replicated.',

@@ -32,6 +32,7 @@ beforeEach(async () => {
     connections: () => 3,
     once: {
       usage: () => store.usage(),
+      tasks: () => [],
       isReadOnly: () => false,
       health: async () => healthReport(['server'], []),
       workerDeaths: () => 0,

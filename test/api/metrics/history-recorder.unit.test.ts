@@ -4,6 +4,7 @@ import { HistoryRecorder, type HistoryRecorderDeps } from '../../../src/api/metr
 import { type Sample, sumOf } from '../../../src/base/history.js';
 import { limits } from '../../../src/base/limits.js';
 import { ManualClock } from '../../support/manual-clock.js';
+import { tasksOn } from '../../support/tasks.js';
 
 const [minute, hour] = [60_000, 3600_000];
 
@@ -20,7 +21,7 @@ function machine() {
       },
       activity: async () => sumOf([{ requests, latency: [0, requests] }]),
       usage: async () => ({ blobs: requests, bytes: 0 }),
-      onFailed: () => void state.failures++,
+      tasks: tasksOn(clock, () => void state.failures++),
       ...deps,
     });
     /** Serves one request a second. */
@@ -97,7 +98,8 @@ it('continues in memory when it can neither load nor save', async () => {
   await run(6 * minute);
   expect(sumOf(await recorder.read(60)).requests).toBe(360);
   await recorder.close();
-  expect(state.failures).toBe(3);
+  // The same error is logged once.
+  expect(state.failures).toBe(1);
 });
 
 it('closes although a worker never responds', async () => {

@@ -10,6 +10,7 @@ import { limits } from '../../../src/base/limits.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { readCacheKey, recordKeyOf } from '../../../src/names/cache-key/cache-key.js';
 import { CacheKeyWriter } from '../../../src/names/cache-key/cache-key-writer.js';
+import { KeyScan } from '../../../src/names/cache-key/key-scan.js';
 import { ReferencedBlobs, withCacheKeys } from '../../../src/names/cache-key/referenced-blobs.js';
 import { Sha256Store, sha256Digest } from '../../../src/names/cache-key/sha256-store.js';
 import { dropStaleLocally, StaleKeyRecords } from '../../../src/names/cache-key/stale-key-records.js';
@@ -17,6 +18,7 @@ import type { LocalStore } from '../../../src/store/cas/local-store.js';
 import { openStoreIn } from '../../support/local-store.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { noWriteHooks } from '../../support/no-hooks.js';
+import { tasksOn } from '../../support/tasks.js';
 import { trusted } from '../../support/trusted.js';
 
 let directory: string;
@@ -170,23 +172,24 @@ it('drops stale key records after many deletions', async () => {
   await named.writeMany(all.map((bytes) => ({ digest: sha256Digest(bytes), bytes })));
   await keyWriter.set({ namespace: 'empty', key: 'k' }, (await store.write(new Uint8Array(0))).digest);
   const clock = new ManualClock();
+  const tasks = tasksOn(clock);
+  const scan = new KeyScan({ name: 'scan', clock, tasks, list: (after, limit) => store.keyRecords.list(after, limit) });
   const stale = new StaleKeyRecords({
+    scan,
     keyRecords: store.keyRecords,
     clock,
     deletedCount: () => store.deletedCount,
     dropStale: (found) => dropStaleLocally(store.keyRecords, (blob) => store.has(blob), found),
-    onFailed(error) {
-      throw error;
-    },
   });
-  await stale.scan();
-  const before = store.keyRecords.count;
   stale.start(trusted);
+  clock.advance(limits.staleKeyRecordsPauseMilliseconds);
+  await expect.poll(() => tasks.list()).toMatchObject([{ runsCount: 1, failuresCount: 0 }]);
+  const before = store.keyRecords.count;
   await store.delete(all.slice(5).map((bytes) => digestBlob(bytes).hash));
   clock.advance(limits.staleKeyRecordsPauseMilliseconds);
   await expect.poll(() => store.keyRecords.count).toBe(before - 15);
   const stats = await named.stat(all.map((bytes) => sha256Digest(bytes).hash));
   expect(stats.filter((stat) => stat !== undefined)).toHaveLength(5);
   expect(await readCacheKey(store.keyRecords, { namespace: 'empty', key: 'k' })).toBeDefined();
-  await stale.close();
+  await scan.close();
 });

@@ -2,11 +2,13 @@ import { expect, it } from 'vitest';
 import { hashKey, toDigest, toHash } from '../../../src/base/digest.js';
 import { limits } from '../../../src/base/limits.js';
 import { encodeCacheKey } from '../../../src/names/cache-key/cache-key.js';
+import { KeyScan } from '../../../src/names/cache-key/key-scan.js';
 import { StaleKeyRecords } from '../../../src/names/cache-key/stale-key-records.js';
 import { encodeTarget } from '../../../src/names/cache-key/target.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { MemoryKeyRecords } from '../../support/memory-key-records.js';
 import { seededRandom } from '../../support/random.js';
+import { tasksOn } from '../../support/tasks.js';
 import { trusted } from '../../support/trusted.js';
 
 const random = seededRandom(1);
@@ -27,20 +29,24 @@ it('scans all key records after a start, and keeps tombstones for a while', asyn
     { key: future, bytes: encodeCacheKey({ ...deletion, blob, writtenAt: clock.now() + 1e8 }) },
   ]);
   const rounds: string[] = [];
+  const tasks = tasksOn(clock, (error) => rounds.push(String(error)));
+  const scan = new KeyScan({ name: 'scan', clock, tasks, list: (after, limit) => keyRecords.list(after, limit) });
+  let deletedCount = 0;
   const stale = new StaleKeyRecords({
+    scan,
     keyRecords,
     clock,
-    deletedCount: () => 0,
+    deletedCount: () => deletedCount,
     async dropStale(found) {
       rounds.push(found.map(({ key }) => words.get(hashKey(key))).join());
     },
-    onFailed: (error) => rounds.push(String(error)),
   });
   stale.start(trusted);
   clock.advance(limits.staleKeyRecordsPauseMilliseconds);
   await expect.poll(() => rounds).toEqual(['name']);
+  deletedCount++;
   clock.advance(limits.deletedKeyMilliseconds);
-  await stale.scan();
+  await expect.poll(() => rounds).toHaveLength(2);
   expect(rounds[1]!.split(',').sort()).toEqual(['forgotten', 'future', 'name']);
-  await stale.close();
+  await scan.close();
 });

@@ -40,7 +40,6 @@ describeWith('files over etcd', 'etcd', etcdProgram, (program) => {
               retention: withoutDeletions(kv),
               staging: new MemoryStaging(),
               isShared: () => false,
-              report: () => {},
             }),
         );
         const { uploadId } = await sessions[0]!.create('session', 6);

@@ -86,10 +86,7 @@ class World {
     } as const;
     this.service = new FileService(deps);
     const staging = await StagingFiles.open(nodeFileSystem, join(this.directory, 'staging'));
-    const report = (error: unknown) => {
-      throw error;
-    };
-    this.sessions = new UploadSessions({ ...deps, staging, isShared: () => false, report });
+    this.sessions = new UploadSessions({ ...deps, staging, isShared: () => false });
   }
 
   async stop(): Promise<void> {

@@ -3,6 +3,7 @@ import { systemRandom } from '../../../src/base/random.js';
 import { type CacheDeps, openCache } from '../../../src/server/backend/open-cache.js';
 import { serverConfig } from '../../../src/server/config/config.js';
 import { ManualClock } from '../../support/manual-clock.js';
+import { tasksOn } from '../../support/tasks.js';
 
 it.each([
   { bytesMax: 200, warnings: [[expect.stringContaining('only 200 bytes')]] },
@@ -11,6 +12,7 @@ it.each([
   const warn = vi.fn();
   const logger = { warn } as unknown as CacheDeps['logger'];
   const config = serverConfig({ cache: { bytesMax, keepSeconds: 60 } });
-  expect(openCache({ config, logger, clock: new ManualClock(), random: systemRandom })).toBeDefined();
+  const clock = new ManualClock();
+  expect(openCache({ config, logger, clock, tasks: tasksOn(clock), random: systemRandom })).toBeDefined();
   expect(warn.mock.calls).toEqual(warnings);
 });

@@ -2,7 +2,6 @@
 // runs and nodes crash, freeze, lose their disks and return with old copies of them.
 
 import { expect } from 'vitest';
-import { BackgroundTime } from '../../../src/base/async/background-time.js';
 import type { BlobStore } from '../../../src/base/blob-store.js';
 import { sleep } from '../../../src/base/clock.js';
 import { type BlobHash, hashHex } from '../../../src/base/digest.js';
@@ -29,6 +28,7 @@ import {
   type SimulatedDisks,
   type SimulatedNode,
 } from '../../support/simulated-cluster.js';
+import { tasksOn } from '../../support/tasks.js';
 
 /** Local stores on disks that lose power whenever their process ends. */
 class SavingDisks implements SimulatedDisks {
@@ -75,8 +75,7 @@ class SavingDisks implements SimulatedDisks {
       blobs: replicated,
       config: { ...savingsSettings, nodeId: map.self, coldAfterSeconds: 10 },
       backend: replicatedSavings(localSavingsBackend(disk), disk, replication, nodeView),
-      background: new BackgroundTime(clock),
-      onFailed: (error) => error instanceof CairnError || errors.push(error),
+      tasks: tasksOn(clock, (error) => error instanceof CairnError || errors.push(error)),
     });
     savings.start();
     this.running.set(map.self, { store: retaining, local: disk, savings, kv });

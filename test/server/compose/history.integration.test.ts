@@ -16,7 +16,9 @@ it('counts the work of all threads but no monitoring, survives a restart, and ig
   const { data } = first;
   await first.put('/cache/web/a', 'x'.repeat(5000));
   const paths = ['/cache/web/a', '/cache/web/a', '/cache/web/b', '/api/v1/files'];
-  await Promise.all([...paths, '/healthz', '/metrics', '/api/v1/raft/status'].map((path) => first.get(path)));
+  await Promise.all(
+    [...paths, '/healthz', '/metrics', '/api/v1/raft/status', '/api/v1/tasks'].map((path) => first.get(path)),
+  );
   const counts = { requests: 5, receivedBytes: 5000, keyHits: 2, keyMisses: 1 };
   await expect.poll(() => historyOf(first)).toMatchObject({ ...counts, backend: 'local', usage: { bytes: 5000 } });
   await first.server.close();

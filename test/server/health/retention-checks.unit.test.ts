@@ -2,13 +2,13 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { BackgroundTime } from '../../../src/base/async/background-time.js';
 import { CairnError, type ErrorCode } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
 import { collectionCheck } from '../../../src/server/health/retention-checks.js';
 import { Collector } from '../../../src/store/gc/collector.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { MemoryStore } from '../../support/memory-store.js';
+import { tasksOn } from '../../support/tasks.js';
 
 const reported = [{ code: 'gc_fails', state: 'degraded', message: expect.stringContaining('the cause') }];
 
@@ -17,7 +17,6 @@ function openCollector() {
   const state = { code: undefined as ErrorCode | undefined, isSuspended: false, loggedCount: 0 };
   const collector = new Collector({
     clock,
-    background: new BackgroundTime(clock),
     store: new MemoryStore(),
     retaining: { sweep: async () => [] },
     trust: {
@@ -33,7 +32,7 @@ function openCollector() {
     scansAll: () => true,
     onAccepted() {},
     onCollected() {},
-    onFailed: () => state.loggedCount++,
+    tasks: tasksOn(clock, () => state.loggedCount++),
   });
   collector.release({ mark: async () => true });
   /** Makes the next background collection fail with this code, or succeed. Returns the check's findings afterwards. */

@@ -16,6 +16,7 @@ import type { BucketStore } from '../../../src/store/bucket/bucket-store.js';
 import { sessionKey } from '../../../src/store/bucket/format/commit-log-rows.js';
 import { type BucketNodes, withTurningNodes } from '../../support/bucket-nodes.js';
 import { MemoryObjectStore } from '../../support/memory-object-store.js';
+import { tasksOn } from '../../support/tasks.js';
 import { trusted } from '../../support/trusted.js';
 
 const digestOf = (text: string) => digestBlob(Buffer.from(text));
@@ -46,19 +47,20 @@ it('drops the keys of deleted blobs in the background, for all nodes and through
     const stores = [await nodes.start(), await nodes.start()] as const;
     for (const text of ['kept', 'deleted']) await stores[0].write(Buffer.from(text));
     await stores[0].keyRecords.write(['kept', '', 'deleted', 'never stored'].map(aliasOf));
-    const deps = { clock, config: serverConfig({ data: 'unused' }) } as BackendDeps;
-    const cleaners = stores.map(
-      (store) => bucketBackend(deps, { store, metadata: {} } as OpenedBucket).keyRecords.cleaner,
+    const deps = { clock, tasks: tasksOn(clock), config: serverConfig({ data: 'unused' }) } as BackendDeps;
+    const keyRecordStores = stores.map(
+      (store) => bucketBackend(deps, { store, metadata: {} } as OpenedBucket).keyRecords,
     );
     const countsAfterScan = async () => {
       await sleep(clock, 1.5 * limits.staleKeyRecordsPauseMilliseconds);
       return stores.map(({ keyRecords }) => keyRecords.count);
     };
-    for (const cleaner of cleaners) cleaner.start(trusted);
+    for (const { cleaner } of keyRecordStores) cleaner.start(trusted);
     expect(await countsAfterScan()).toEqual([3, 3]);
     await stores.find((store) => !store.dropsKeyRecords)!.delete([digestOf('deleted').hash]);
     expect(await countsAfterScan()).toEqual([2, 2]);
-    for (const closed of [...cleaners, ...stores]) await closed.close();
+    for (const keyRecords of keyRecordStores) await keyRecords.stopScans();
+    for (const store of stores) await store.close();
     const later = await nodes.start();
     await later.purge();
     await later.rebuild();

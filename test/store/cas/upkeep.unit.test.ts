@@ -4,6 +4,7 @@ import type { Compactor } from '../../../src/store/cas/compactor.js';
 import type { Catalog } from '../../../src/store/cas/rows/catalog.js';
 import { Upkeep } from '../../../src/store/cas/upkeep.js';
 import { ManualClock } from '../../support/manual-clock.js';
+import { tasksOn } from '../../support/tasks.js';
 
 it('starts no round after it is stopped, however far the index lags', async () => {
   let rounds = 0;
@@ -19,7 +20,7 @@ it('starts no round after it is stopped, however far the index lags', async () =
     compactor: compactor as Compactor,
     reserve: { refill: async () => {}, freeSpace: async () => ({}) } as unknown as DiskReserve,
     save: async () => true,
-    clock,
+    tasks: tasksOn(clock),
     intervalMilliseconds: 1000,
     report: () => {},
   });

@@ -23,6 +23,7 @@ import { ManualClock } from '../../support/manual-clock.js';
 import { noEvictionHooks } from '../../support/no-hooks.js';
 import { type SeededRandom, seededRandom } from '../../support/random.js';
 import { memoryStorage, openRetainedOver } from '../../support/retained.js';
+import { tasksOn } from '../../support/tasks.js';
 import { file, sorted } from '../../support/trees.js';
 
 const keepSeconds = 4;
@@ -100,7 +101,7 @@ export class CacheLife {
     const shared = this.#savedPromises ?? shareLeases(keepSeconds, leaseCellsCount);
     this.#savedPromises = undefined;
     const leases = new Leases(shared);
-    const evictor = new Evictor({ clock, random, bytesMax, leases, onEvicted: () => {}, onFailed: () => {} });
+    const evictor = new Evictor({ tasks: tasksOn(clock), random, bytesMax, leases, onEvicted: () => {} });
     if (this.#bug === 'leases end early') leases.expiryOf = () => 0;
     const local = await openStoreIn('/data', {
       fs: this.#disk.fs,

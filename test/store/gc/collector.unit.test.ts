@@ -119,7 +119,12 @@ function busyClock(milliseconds: number) {
     now: () => time,
     monotonic: () => (time += milliseconds),
     after(pause, callback) {
-      if (pause === limits.firstFullGcMilliseconds) beginLook = callback;
+      if (pause === limits.firstFullGcMilliseconds) {
+        beginLook = () => {
+          time += pause;
+          callback();
+        };
+      }
       if (pause > limits.backgroundPauseMillisecondsMax) return () => {};
       rests.push(pause);
       setImmediate(callback);
@@ -150,7 +155,10 @@ it('shortens its background pauses after a delete', async () => {
   beginLook();
   await expect.poll(() => plain.usage()).toEqual({ blobs: 0, bytes: 0 });
   // The last scan finds nothing, and may already have begun.
-  expect(rests.slice(0, 2)).toEqual([limits.backgroundPauseMillisecondsMax, limits.gcPauseMillisecondsMax]);
+  expect(rests.slice(0, 2)).toEqual([
+    limits.backgroundPauseMillisecondsMax,
+    limits.backgroundShortPauseMillisecondsMax,
+  ]);
   await collector.close();
 });
 

@@ -11,6 +11,7 @@ import { idleLeasesFile, readLeases } from '../../../src/store/gc/leases-file.js
 import { itRandom } from '../../support/it-random.js';
 import { withDirectory } from '../../support/local-store.js';
 import { ManualClock } from '../../support/manual-clock.js';
+import { tasksOn } from '../../support/tasks.js';
 
 const [keepSeconds, cellsCount] = [20, 1024];
 const blobs = Array.from({ length: 30 }, (_, index) => digestBlob(Buffer.from(`blob ${index}`)));
@@ -20,7 +21,8 @@ const hashes = blobs.map(({ hash }) => hash);
 async function start(directory: string, adapt = (storage: IdleLeaseStorage) => storage) {
   const shared = shareLeases(keepSeconds, cellsCount);
   const storage = adapt(idleLeasesFile(directory, () => ''));
-  const idle = new IdleLeases({ leases: shared, storage, clock: new ManualClock(), onFailed: () => {} });
+  const clock = new ManualClock();
+  const idle = new IdleLeases({ leases: shared, storage, clock, tasks: tasksOn(clock) });
   const saved = await readLeases(directory, cellsCount);
   if (saved !== undefined && 'entries' in saved) idle.recover(saved);
   const leases = new Leases(shared, (cells) => idle.unrecord(cells));

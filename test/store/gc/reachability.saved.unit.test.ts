@@ -2,7 +2,6 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { BackgroundTime } from '../../../src/base/async/background-time.js';
 import { deferred } from '../../../src/base/async/deferred.js';
 import { hashKey } from '../../../src/base/digest.js';
 import { CairnError, errorCode } from '../../../src/base/errors.js';
@@ -19,6 +18,7 @@ import { itRandom } from '../../support/it-random.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { seededRandom } from '../../support/random.js';
 import { openMemoryKv } from '../../support/retained.js';
+import { tasksOn } from '../../support/tasks.js';
 import { blobs, hashesIn, TestRoots } from './test-roots.js';
 
 const path = '/data/marks';
@@ -218,9 +218,8 @@ async function startSaver(server: Server) {
   const saver = new MarksSaver({
     reachability,
     clock,
-    background: new BackgroundTime(clock),
     runExclusive: (work) => work(),
-    onFailed: (error) => failures.push(errorCode(error)),
+    tasks: tasksOn(clock, (error) => failures.push(errorCode(error))),
   });
   saver.start();
   return { saver, failures };

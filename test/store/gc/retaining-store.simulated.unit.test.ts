@@ -9,7 +9,7 @@ itRandom('keeps leased and reachable blobs', 50, (random) => new CacheLife(rando
 
 describe('a planted bug is found', () => {
   it.each<{ bug: PlantedBug; seed: number }>([
-    { bug: 'leases end early', seed: 8 },
+    { bug: 'leases end early', seed: 13 },
     { bug: 'trees are forgotten', seed: 34 },
     { bug: 'roots are read at two revisions', seed: 25 },
   ])('$bug', async ({ bug, seed }) => {

@@ -6,6 +6,7 @@ import { type BlobHash, hashHex } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { type HealthReport, healthParts, healthStates } from '../../../base/health.js';
 import { limits } from '../../../base/limits.js';
+import type { TaskRunner } from '../../../base/tasks/task-runner.js';
 import {
   type Cluster,
   type ClusterHealthSource,
@@ -25,10 +26,12 @@ import type { FileService } from '../../../names/file/file-service.js';
 import { resolvePage } from '../../../names/file/page.js';
 import { type ApiRoute, apiRoute } from './api-route.js';
 import { count, oneOf, pageData, pageQuery, time } from './schemas.js';
+import { taskRoute } from './task-route.js';
 
 export interface ClusterRoutesDeps {
   readonly cluster: Cluster;
   readonly health: Pick<ClusterHealthSource, 'report'>;
+  readonly tasks: Pick<TaskRunner, 'list'>;
   readonly kv: Pick<KvStore, 'status'>;
   readonly version: string;
   readonly files: Pick<FileService, 'counts'>;
@@ -142,6 +145,7 @@ function statusRoutes(deps: ClusterRoutesDeps): ApiRoute[] {
       data: health,
       handle: async () => healthData(await deps.health.report()),
     }),
+    taskRoute(deps.tasks),
     apiRoute({
       method: 'GET',
       path: '/api/v1/cluster/status',

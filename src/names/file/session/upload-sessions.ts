@@ -8,6 +8,8 @@ import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { isWithin, type Within } from '../../../base/namespace.js';
 import { uniqueName } from '../../../base/random.js';
+import type { Task } from '../../../base/tasks/task.js';
+import type { TaskRunner } from '../../../base/tasks/task-runner.js';
 import { prefixRange } from '../../../meta/keys.js';
 import type { Operation } from '../../../meta/kv.js';
 import { rowsIn } from '../../../meta/within-ranges.js';
@@ -44,10 +46,7 @@ import {
   uploadUnchanged,
 } from './upload-writer.js';
 
-export interface UploadSessionsDeps extends FileServiceDeps, Pick<UploadWriterDeps, 'staging' | 'isShared'> {
-  /** Called with errors of background work. */
-  readonly report: (error: unknown) => void;
-}
+export interface UploadSessionsDeps extends FileServiceDeps, Pick<UploadWriterDeps, 'staging' | 'isShared'> {}
 
 /** A session as clients see it. The next part starts at `offset`. */
 export type UploadInfo = Required<Omit<UploadRow, 'chunking' | 'tail'>>;
@@ -82,8 +81,7 @@ export class UploadSessions {
   /** A grace period after startup, since clients could not resume while the server was down. */
   readonly #expiresFrom: number;
   #closed = false;
-  #cancelSweep = () => {};
-  #sweeping: Promise<void> = Promise.resolve();
+  #sweeps: Task | undefined;
 
   constructor(private readonly deps: UploadSessionsDeps) {
     this.#catalog = deps.catalog ?? new FileCatalog(deps);
@@ -92,8 +90,13 @@ export class UploadSessions {
   }
 
   /** Deletes expired sessions now and every `uploadSweepMilliseconds`, until `close`. */
-  startSweeping(): void {
-    this.#sweepRegularly();
+  startSweeping(tasks: TaskRunner): void {
+    this.#sweeps = tasks.add({
+      name: 'upload-expiry',
+      intervalMilliseconds: limits.uploadSweepMilliseconds,
+      run: () => this.sweep(),
+    });
+    void this.#sweeps.runNow();
   }
 
   /**
@@ -282,9 +285,7 @@ export class UploadSessions {
   /** Interrupts in-flight requests, and waits until the bytes that they received are durable. */
   async close(): Promise<void> {
     this.#closed = true;
-    this.#cancelSweep();
-    await this.#leases.interruptAll(closedError());
-    await this.#sweeping;
+    await Promise.all([this.#sweeps?.close(), this.#leases.interruptAll(closedError())]);
   }
 
   /** Deletes expired sessions. Rejects if that fails. */
@@ -293,17 +294,9 @@ export class UploadSessions {
       ...this.deps,
       expiresFrom: this.#expiresFrom,
       unlessHeld: async (uploadId, work) => {
+        this.#sweeps?.progress();
         if (!this.#closed && !this.#leases.isHeld(uploadId)) await this.#working(uploadId, work);
       },
-    });
-  }
-
-  #sweepRegularly(): void {
-    this.#sweeping = this.sweep().catch(this.deps.report);
-    this.#cancelSweep = this.deps.clock.after(limits.uploadSweepMilliseconds, () => {
-      void this.#sweeping.then(() => {
-        if (!this.#closed) this.#sweepRegularly();
-      });
     });
   }
 

@@ -23,7 +23,7 @@ import { endOfSession } from '../../../store/bucket/log/heartbeat.js';
 import { openBucketStore } from '../../../store/bucket/open-bucket-store.js';
 import { levelIndexHome } from '../../../store/cas/rows/level-index.js';
 import { serverConfig } from '../../config/config.js';
-import type { Runtime } from '../../config/runtime.js';
+import { newTaskRunner, type Runtime } from '../../config/runtime.js';
 
 export interface BucketBackupDeps extends Runtime {
   /** Closed together with the repository. */
@@ -98,9 +98,14 @@ export async function openBucketBackup(deps: BucketBackupDeps): Promise<Reposito
         await store.rebuild();
         await saved.save();
       }
-      closers.add(
-        saved.savePeriodically(clock, (err) => logger.warn({ err }, 'saving the progress of the backup failed')),
-      );
+      const saving = newTaskRunner({ clock, logger }).add({
+        name: 'backup-checkpoint',
+        intervalMilliseconds: limits.backupSaveMilliseconds,
+        retryMilliseconds: limits.backupSaveMilliseconds,
+        run: () => saved.save(),
+      });
+      saving.start();
+      closers.add(() => saving.close());
     }
     return {
       store,

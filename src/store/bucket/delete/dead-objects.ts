@@ -37,8 +37,14 @@ export function decodeReplaced({ value }: Pick<KeyValue, 'value'>): string[] {
 
 export class DeadObjects {
   #discarded: Discarded[] = [];
+  #replacedCount = 0;
 
   constructor(private readonly deps: DeadObjectsDeps) {}
+
+  /** The objects that wait for deletion. Those that packs have replaced are counted as of the last `clean`. */
+  get pendingCount(): number {
+    return this.#discarded.reduce((sum, { names }) => sum + names.length, this.#replacedCount);
+  }
 
   add(names: readonly string[], revision: number): void {
     if (names.length > 0 && this.#discarded.length < limits.bucketGarbageCountMax) {
@@ -59,6 +65,7 @@ export class DeadObjects {
     const replaced = page.items.filter(
       ({ key }) => ofAll || commitLog.maintains(sessionOf(nameAfter(replacedPrefix, key))),
     );
+    this.#replacedCount = replaced.flatMap(decodeReplaced).length;
     if (replaced.length + this.#discarded.length === 0) return;
     const oldest = await readWatermark(kv);
     const isFree = ({ revision }: { readonly revision: number }) => revision <= oldest;
@@ -68,6 +75,7 @@ export class DeadObjects {
     if (names.length === 0 || !(await fence.confirmDeletion())) return;
     await objects.delete(names);
     this.#discarded = this.#discarded.filter((each) => !free.includes(each));
+    this.#replacedCount = replaced.filter((row) => !isFree(row)).flatMap(decodeReplaced).length;
     if (freeRows.length > 0) {
       await kv.txn({ success: freeRows.map(({ key }) => ({ kind: 'delete', range: { start: key } }) as const) });
     }

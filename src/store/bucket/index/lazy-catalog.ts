@@ -136,9 +136,9 @@ export class LazyCatalog extends Catalog {
   }
 
   /** Overlapping calls share one run, which stops when the session ends. */
-  override keepUp(): Promise<void> {
+  override keepUp(isStopped = () => false): Promise<void> {
     this.#keepingUp ??= super
-      .keepUp(() => this.deps.signal.aborted)
+      .keepUp(() => isStopped() || this.deps.signal.aborted)
       .finally(() => {
         this.#keepingUp = undefined;
       });

@@ -7,6 +7,7 @@ import type { KvStore } from '../../../meta/kv.js';
 import { decodeObjectRow, objectKey } from '../format/commit-log-rows.js';
 import type { EncodedObject } from '../format/log-object.js';
 import type { ObjectRows } from './object-rows.js';
+import type { OpenReads } from './open-reads.js';
 
 /** The whole object, if its row holds all of it. */
 export async function readInlineObject(kv: Pick<KvStore, 'get'>, name: string): Promise<Uint8Array | undefined> {
@@ -19,6 +20,7 @@ export interface InlineObjectsDeps {
   readonly kv: Pick<KvStore, 'get'>;
   readonly objects: Pick<ObjectStore, 'put'>;
   readonly rows: Pick<ObjectRows, 'has'>;
+  readonly reads: Pick<OpenReads, 'begin'>;
 }
 
 export class InlineObjects {
@@ -42,12 +44,23 @@ export class InlineObjects {
     if (this.#names.size < limits.bucketGarbageCountMax) this.#names.add(name);
   }
 
-  async save(): Promise<void> {
-    const { kv, objects, rows } = this.deps;
+  get pendingCount(): number {
+    return this.#names.size;
+  }
+
+  async save(onProgress: () => void): Promise<void> {
+    const { kv, objects, rows, reads } = this.deps;
     for (const name of this.#names) {
-      const bytes = rows.has(name) ? await readInlineObject(kv, name) : undefined;
-      if (bytes !== undefined) await objects.put(name, [bytes]);
+      // A pack may replace the object meanwhile. Its deletion must wait, or this upload would bring it back.
+      const release = reads.begin();
+      try {
+        const bytes = rows.has(name) ? await readInlineObject(kv, name) : undefined;
+        if (bytes !== undefined) await objects.put(name, [bytes]);
+      } finally {
+        release();
+      }
       this.#names.delete(name);
+      onProgress();
     }
   }
 }

@@ -7,6 +7,7 @@
 // Remarks would accumulate with every deletion. When there are many, the packer reads what all objects mention (see
 // `Mentions`), and repacks the objects that are mostly remarks without those that nothing contradicts.
 
+import { concurrently } from '../../../base/async/concurrently.js';
 import { hashKey } from '../../../base/digest.js';
 import { errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
@@ -49,12 +50,21 @@ export class Packer {
   /** The lowest number of remarks since the last scan. */
   #remarksKept = 0;
   #count = 0;
+  #backlog = 0;
 
   constructor(private readonly deps: PackerDeps) {}
 
+  /** The small objects that waited to be merged when the last round began. */
+  get backlog(): number {
+    return this.#backlog;
+  }
+
   /** Runs one round of packing if it is worthwhile. Returns whether it did any work. */
   async packSome(): Promise<boolean> {
-    const chosen = choosePack(this.#candidates());
+    const candidates = this.#candidates();
+    const chosen = choosePack(candidates);
+    const isSmall = ({ bytes }: Candidate) => bytes <= limits.bucketPackBytesMax / limits.bucketPackObjectsCountMin;
+    this.#backlog = chosen.length === 0 ? 0 : candidates.filter(isSmall).length;
     if (chosen.length === 0) return !this.deps.rows.catalog.isLoading && this.#forgetRemarks();
     try {
       return await this.#packAll(chosen);
@@ -117,14 +127,15 @@ export class Packer {
     const { commitLog } = this.deps;
     // Fail early if the metadata is unreachable, since the pack could not be registered.
     await commitLog.catchUp();
-    const sources: Source[] = [];
-    for (const object of chosen) {
-      if (commitLog.hasEnded) return false;
-      if (!this.deps.rows.has(object.name)) continue;
+    const read = async (object: LogObject) => {
+      if (commitLog.hasEnded || !this.deps.rows.has(object.name)) return undefined;
       const source = await this.#read(object);
       if (source === undefined) this.#skipped.add(object.name);
-      else sources.push(source);
-    }
+      return source;
+    };
+    const found = await concurrently(chosen, limits.bucketPackReadsConcurrencyMax, undefined, read);
+    if (commitLog.hasEnded) return false;
+    const sources = found.filter((source) => source !== undefined);
     const { catalog } = this.deps.rows;
     if (catalog.isLoading || !catalog.isInMemory)
       for (const { contents } of sources) await catalog.preload(contents.hashes());

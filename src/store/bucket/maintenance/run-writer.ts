@@ -69,14 +69,14 @@ export class RunWriter {
   constructor(private readonly deps: RunWriterDeps) {}
 
   /** Writes one run if that is due. Returns whether it did any work. */
-  async writeSome(): Promise<boolean> {
+  async writeSome(onProgress: () => void): Promise<boolean> {
     const { rows, sizes } = this.deps;
     await this.#refresh();
     const uncovered = [...rows.objects()].filter((each) => !this.#coverage.has(each.name) && !this.#skipped.has(each));
     const uncoveredCount = uncovered.reduce((sum, { entriesCount }) => sum + entriesCount, 0);
     if (uncoveredCount < sizes.uncoveredEntriesMax && uncovered.length < sizes.uncoveredObjectsMax) return false;
     const batch = await this.#readBatch(uncovered);
-    if (batch.covered.length > 0) await this.#write(batch, this.#chooseMerged(batch));
+    if (batch.covered.length > 0) await this.#write(batch, this.#chooseMerged(batch), onProgress);
     return true;
   }
 
@@ -175,7 +175,7 @@ export class RunWriter {
     return merged.slice(0, limits.kvOperationsCountMax / 4);
   }
 
-  async #write(batch: Batch, merged: readonly LiveRun[]): Promise<void> {
+  async #write(batch: Batch, merged: readonly LiveRun[], onProgress: () => void): Promise<void> {
     const { commitLog, deadObjects, sizes, session } = this.deps;
     const sources = merged.filter(({ live }) => live.length > 0);
     // Dead entries count too, which bounds the bytes that are read for one file.
@@ -185,7 +185,7 @@ export class RunWriter {
     const name = `${runFolder}${session}/${++this.#count}`;
     const row = { name, blocksPerFile, filesCount: blocksCount / blocksPerFile };
     try {
-      await this.#upload(row, batch, sources);
+      await this.#upload(row, batch, sources, onProgress);
     } catch (error) {
       deadObjects.add(objectNamesOf(row), 0);
       throw error;
@@ -199,7 +199,7 @@ export class RunWriter {
   }
 
   /** Merges one file at a time, so memory does not grow with the run. */
-  async #upload(row: RunRow, batch: Batch, sources: readonly LiveRun[]): Promise<void> {
+  async #upload(row: RunRow, batch: Batch, sources: readonly LiveRun[], onProgress: () => void): Promise<void> {
     const { objects } = this.deps;
     const covered = [...batch.covered, ...sources.flatMap(({ live }) => live)];
     const newTags = new Map(covered.map((object, at) => [object, at + 1]));
@@ -214,6 +214,7 @@ export class RunWriter {
         throw new CairnError('failed_precondition', `too many hashes share the prefix of ${name}`);
       }
       await objects.put(name, [bytes], this.deps);
+      onProgress();
     }
     await objects.put(coverageName(row), encodeCoverage(row, covered), this.deps);
   }

@@ -4,8 +4,9 @@
 import { type Clock, sleep } from '../../../base/clock.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import type { Task } from '../../../base/tasks/task.js';
+import type { TaskRunner } from '../../../base/tasks/task-runner.js';
 import type { KvStore } from '../../../meta/kv.js';
-import type { StoreReport } from '../../cas/store-report.js';
 import {
   checkedKey,
   decodeScrubPass,
@@ -32,23 +33,27 @@ export interface ScrubScheduleDeps {
   /** Aborts when the session ends. */
   readonly signal: AbortSignal;
   readonly clock: Clock;
-  readonly report: StoreReport;
+  readonly tasks: TaskRunner;
 }
 
 export class ScrubSchedule {
-  constructor(private readonly deps: ScrubScheduleDeps) {}
+  readonly task: Task;
 
-  /** Runs until the session ends. Never rejects. */
-  async run(intervalMilliseconds: number): Promise<void> {
-    const { commitLog, clock, signal, report } = this.deps;
-    while (!signal.aborted) {
-      await sleep(clock, limits.scrubDelayMilliseconds, signal);
-      if (!this.#isResponsible || clock.now() < commitLog.checkedSince + intervalMilliseconds) continue;
-      await this.#runPass().catch((err: unknown) => {
-        if (!signal.aborted && errorCode(err) !== 'canceled')
-          report('warn', 'the scheduled scrub failed; retrying', { err });
-      });
-    }
+  constructor(
+    private readonly deps: ScrubScheduleDeps,
+    intervalMilliseconds: number,
+  ) {
+    const { commitLog, clock, tasks } = deps;
+    this.task = tasks.add({
+      name: 'bucket-scrub',
+      intervalMilliseconds: limits.scrubDelayMilliseconds,
+      retryMilliseconds: limits.taskSlowRetryMilliseconds,
+      isDue: () => this.#isResponsible && clock.now() >= commitLog.checkedSince + intervalMilliseconds,
+      run: () =>
+        this.#runPass().catch((error: unknown) => {
+          if (errorCode(error) !== 'canceled') throw error;
+        }),
+    });
   }
 
   get #isResponsible(): boolean {
@@ -96,6 +101,7 @@ export class ScrubSchedule {
     const { commitLog, clock, signal } = this.deps;
     let owedMilliseconds = 0;
     const pause = async (bytes: number) => {
+      this.task.progress();
       owedMilliseconds += (1000 * bytes) / limits.scrubBytesPerSecondMax;
       if (owedMilliseconds >= limits.scrubPauseMillisecondsMin) {
         await sleep(clock, owedMilliseconds, signal);

@@ -1,10 +1,17 @@
 // Runs the maintenance of one session: periodically in the background, and on an operator's request.
+//
+// The tasks run concurrently, as those of different nodes do. They rely on no order among them: a pack is conditional on
+// its sources, a scan confirms each missing object in the metadata, and a task that needs an object to stay holds the
+// read watermark.
 
+import { once } from 'node:events';
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { type Clock, sleep } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import type { Task } from '../../../base/tasks/task.js';
+import type { TaskRunner } from '../../../base/tasks/task-runner.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import type { KvStore } from '../../../meta/kv.js';
 import type { EncodingListener } from '../../cas/encoding/encodable-store.js';
@@ -23,6 +30,7 @@ import { Orphans } from './orphans.js';
 import { Packer, type PackerDeps } from './packer.js';
 import type { RunWriter } from './run-writer.js';
 import { ScrubSchedule } from './scrub-schedule.js';
+import { withProgress } from './with-progress.js';
 
 export interface SessionMaintenanceDeps extends LostObjectsDeps, PackerDeps {
   readonly kv: KvStore;
@@ -40,6 +48,7 @@ export interface SessionMaintenanceDeps extends LostObjectsDeps, PackerDeps {
   /** Undefined if the bucket is scrubbed only on request. */
   readonly scrubIntervalSeconds: number | undefined;
   readonly clock: Clock;
+  readonly tasks: TaskRunner;
   /** Aborts when the session ends. */
   readonly signal: AbortSignal;
 }
@@ -53,20 +62,57 @@ export class SessionMaintenance {
   readonly #scrubber: ObjectScrubber;
   readonly #packer: Packer;
   readonly #orphans: Orphans;
-  #sweepAt = 0;
-  /** The ended sessions that `#sweepAt` accounts for. */
+  readonly #packing: Task;
+  readonly #orphanScan: Task;
+  readonly #lossCheck: Task;
+  readonly #scheduledScrub: Task | undefined;
+  /** The ended sessions that an orphan scan was scheduled for. */
   #endedCount = 0;
   #runFailure: Error | undefined;
 
   constructor(private readonly deps: SessionMaintenanceDeps) {
-    this.lost = new LostObjects(deps);
-    this.#packer = new Packer(deps);
-    this.#orphans = new Orphans(deps);
+    const { tasks, fence, rows, intervalMilliseconds, scrubIntervalSeconds } = deps;
+    // These tasks share the comparisons of the bucket with the metadata.
+    const scanned = withProgress(deps.objects, () => {
+      for (const task of [this.#orphanScan, this.#lossCheck, this.#scheduledScrub]) task?.progress();
+    });
+    this.lost = new LostObjects({ ...deps, objects: scanned });
+    this.#orphans = new Orphans({ ...deps, objects: scanned });
+    this.#packer = new Packer({ ...deps, objects: withProgress(deps.objects, () => this.#packing.progress()) });
     this.#scrubber = new ObjectScrubber({
       ...deps,
       damaged: (hash, row, error) => deps.store.damaged(hash, row, error),
       storeAgain: (source, options) => deps.store.write(source, options),
     });
+    this.#packing = tasks.add({
+      name: 'bucket-packing',
+      intervalMilliseconds,
+      isDue: () => fence.isTrusted,
+      backlog: () => this.#packer.backlog,
+      backlogMax: limits.bucketPackBacklogCountMax,
+      run: async (task) => {
+        if (await this.#packer.packSome()) task.wake();
+      },
+    });
+    this.#lossCheck = tasks.add({
+      name: 'bucket-losses',
+      intervalMilliseconds,
+      isDue: () => !rows.catalog.isLoading,
+      run: () => this.#checkLosses(),
+    });
+    this.#orphanScan = tasks.add({
+      name: 'bucket-orphans',
+      intervalMilliseconds: limits.bucketOrphanScanMilliseconds,
+      retryMilliseconds: limits.taskSlowRetryMilliseconds,
+      run: async (task) => {
+        if (rows.catalog.isLoading || !fence.isCurrent) task.wake(intervalMilliseconds);
+        else if (deps.commitLog.isCoordinator) await this.#sweep();
+      },
+    });
+    if (scrubIntervalSeconds !== undefined) {
+      const scheduleDeps = { ...deps, scrubber: this.#scrubber, compareObjects: () => this.lost.check() };
+      this.#scheduledScrub = new ScrubSchedule(scheduleDeps, 1000 * scrubIntervalSeconds).task;
+    }
   }
 
   /** Why the last attempt to write a sorted run failed, unless the cause was transient. */
@@ -76,77 +122,68 @@ export class SessionMaintenance {
 
   /** Runs the background tasks until the session ends. `loaded` resolves when the index is complete. Never rejects. */
   async run(loaded: Promise<void>): Promise<void> {
-    await Promise.all([this.#runPeriodicTasks(), this.#writeRuns(), loaded.then(() => this.#scrubOnSchedule())]);
-  }
-
-  async #runPeriodicTasks(): Promise<void> {
-    const { rows, fence, deadObjects, inline, clock, report, intervalMilliseconds, signal } = this.deps;
-    this.#sweepAt = clock.monotonic() + limits.bucketFirstOrphanScanMilliseconds;
-    const tasks = [
-      () => rows.catalog.keepUp(),
-      async () => {
-        while (!signal.aborted && fence.isTrusted && (await this.#packer.packSome()));
-      },
-      () => this.#sweepIfDue(),
-      () => deadObjects.clean(),
-      () => inline.save(),
-    ];
-    while (!signal.aborted) {
-      const hurry = new AbortController();
-      const wake = () => hurry.abort();
-      rows.catalog.onLag = wake;
-      signal.addEventListener('abort', wake);
-      await sleep(clock, intervalMilliseconds, hurry.signal);
-      signal.removeEventListener('abort', wake);
-      for (const task of tasks) {
-        if (signal.aborted) return;
-        await task().catch((err: unknown) => report('warn', 'bucket maintenance failed', { err }));
-      }
-    }
-  }
-
-  /** Has its own loop, since a large merge takes minutes. */
-  async #writeRuns(): Promise<void> {
-    const { runWriter, commitLog, fence, clock, report, intervalMilliseconds, signal } = this.deps;
-    while (runWriter !== undefined && !signal.aborted) {
-      await sleep(clock, intervalMilliseconds, signal);
-      try {
-        while (!signal.aborted && commitLog.isCoordinator && fence.isTrusted && (await runWriter.writeSome()));
-        this.#runFailure = undefined;
-      } catch (err) {
-        // Other health checks report an outage, and the next attempt replaces a damaged run.
-        if (!['unavailable', 'timeout', 'corrupt'].includes(errorCode(err))) this.#runFailure = err as Error;
-        if (!signal.aborted) report('warn', 'writing a sorted run failed; new servers may start more slowly', { err });
-        await sleep(clock, limits.bucketRunRetryIntervalsCount * intervalMilliseconds, signal);
-      }
-    }
-  }
-
-  async #scrubOnSchedule(): Promise<void> {
-    const { scrubIntervalSeconds } = this.deps;
-    if (scrubIntervalSeconds === undefined) return;
-    const schedule = new ScrubSchedule({
-      ...this.deps,
-      scrubber: this.#scrubber,
-      compareObjects: () => this.lost.check(),
+    const { tasks, rows, deadObjects, inline, runWriter, intervalMilliseconds, signal } = this.deps;
+    const indexing = tasks.add({
+      name: 'bucket-index',
+      intervalMilliseconds,
+      run: (task) =>
+        rows.catalog.keepUp(() => {
+          task.progress();
+          return task.isClosed;
+        }),
     });
-    await schedule.run(1000 * scrubIntervalSeconds);
+    rows.catalog.onLag = () => void indexing.runNow();
+    const deleting = tasks.add({
+      name: 'bucket-deletes',
+      intervalMilliseconds,
+      backlog: () => deadObjects.pendingCount,
+      run: () => deadObjects.clean(),
+    });
+    const uploading = tasks.add({
+      name: 'bucket-uploads',
+      intervalMilliseconds,
+      backlog: () => inline.pendingCount,
+      run: (task) => inline.save(() => task.progress()),
+    });
+    const writingRuns =
+      runWriter &&
+      tasks.add({
+        name: 'bucket-runs',
+        intervalMilliseconds,
+        retryMilliseconds: limits.bucketRunRetryIntervalsCount * intervalMilliseconds,
+        hasFailureCondition: true,
+        run: (task) => this.#writeRuns(runWriter, task),
+      });
+    const periodic = [indexing, this.#packing, this.#lossCheck, this.#orphanScan, deleting, uploading, writingRuns];
+    for (const task of periodic) task?.start();
+    this.#orphanScan.wake(Math.max(intervalMilliseconds, limits.bucketFirstOrphanScanMilliseconds));
+    const loading = loaded.then(() => this.#scheduledScrub?.start());
+    if (!signal.aborted) await once(signal, 'abort');
+    await Promise.all([loading, ...[...periodic, this.#scheduledScrub].map((task) => task?.close())]);
   }
 
-  async #sweepIfDue(): Promise<void> {
-    const { rows, commitLog, fence, encodings, clock } = this.deps;
-    if (rows.catalog.isLoading) return;
+  async #writeRuns(runWriter: RunWriter, task: Task): Promise<void> {
+    const { commitLog, fence } = this.deps;
+    try {
+      if (commitLog.isCoordinator && fence.isTrusted && (await runWriter.writeSome(() => task.progress()))) task.wake();
+      this.#runFailure = undefined;
+    } catch (error) {
+      // Other health checks report an outage, and the next attempt replaces a damaged run.
+      if (!['unavailable', 'timeout', 'corrupt'].includes(errorCode(error))) this.#runFailure = error as Error;
+      throw error;
+    }
+  }
+
+  /** Follows up on the sessions that have ended, and on the lost objects that other nodes have found. */
+  async #checkLosses(): Promise<void> {
+    const { commitLog, fence, encodings } = this.deps;
     if (this.#endedCount < commitLog.endedCount) {
       this.#endedCount = commitLog.endedCount;
       // The session may have left chunk claims behind, or it was a rebuild that added chunked blobs.
       if (commitLog.isCoordinator) encodings.onMissedChanges();
-      this.#sweepAt = Math.min(this.#sweepAt, clock.monotonic() + limits.bucketFirstOrphanScanMilliseconds);
+      this.#orphanScan.wake(limits.bucketFirstOrphanScanMilliseconds);
     }
-    if (!fence.isCurrent) return;
-    if (this.lost.isOutdated) await this.lost.check();
-    if (clock.monotonic() < this.#sweepAt) return;
-    this.#sweepAt = clock.monotonic() + limits.bucketOrphanScanMilliseconds;
-    if (commitLog.isCoordinator) await this.#sweep();
+    if (fence.isCurrent && this.lost.isOutdated) await this.lost.check();
   }
 
   async #sweep(): Promise<void> {

@@ -4,13 +4,13 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { allDone } from '../../../base/async/all-done.js';
-import type { BackgroundTime } from '../../../base/async/background-time.js';
-import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { Semaphore } from '../../../base/async/semaphore.js';
-import { type Clock, sleep } from '../../../base/clock.js';
+import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, type Digest, formatHash } from '../../../base/digest.js';
-import { CairnError, errorCode } from '../../../base/errors.js';
+import { errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import type { Task } from '../../../base/tasks/task.js';
+import type { TaskRunner } from '../../../base/tasks/task-runner.js';
 import type { LocalStore } from '../local-store.js';
 import {
   emptyScrubRecord,
@@ -26,7 +26,7 @@ export interface ScrubberDeps {
   readonly store: Pick<LocalStore, 'list' | 'listDamaged' | 'verify' | 'damagedCount'>;
   readonly place: ScrubRecordStorage;
   readonly clock: Clock;
-  readonly background: BackgroundTime;
+  readonly tasks: TaskRunner;
   readonly report: StoreReport;
   /** Checks the key records whose keys start with this byte. Undefined if the store has none. */
   readonly checkKeyRecords?: ((firstByte: number) => Promise<void>) | undefined;
@@ -63,11 +63,8 @@ export class Scrubber {
   #record: ScrubRecord;
   #isSaved = true;
   #savedAt: number;
-  readonly #closing = new AbortController();
   readonly #turns = new Semaphore(1);
-  #background: Promise<void> | undefined;
-  /** The number of `scrubNow` calls in flight. Any of them disables throttling. */
-  #hurried = 0;
+  readonly #task: Task;
 
   private constructor(
     private readonly deps: ScrubberDeps,
@@ -75,6 +72,16 @@ export class Scrubber {
   ) {
     this.#record = record;
     this.#savedAt = deps.clock.monotonic();
+    this.#task = deps.tasks.add({
+      name: 'scrub',
+      intervalMilliseconds: () => this.#dueIn(),
+      retryMilliseconds: limits.taskSlowRetryMilliseconds,
+      backlog: () => this.#record.checkedAt.filter((time) => time <= deps.clock.now() - roundTime).length,
+      run: () =>
+        this.#turns.run(() =>
+          this.#checkRange(this.#record.inProgress?.range ?? this.#byAge()[0]!, undefined, () => {}),
+        ),
+    });
   }
 
   static async open(deps: ScrubberDeps): Promise<Scrubber> {
@@ -88,7 +95,7 @@ export class Scrubber {
 
   /** Starts background scrubbing. */
   start(): void {
-    this.#background ??= this.#runInBackground();
+    this.#task.wake(limits.scrubDelayMilliseconds);
   }
 
   get state(): ScrubState {
@@ -113,9 +120,8 @@ export class Scrubber {
   /** Checks every blob as fast as possible. Throws `canceled` if the signal aborts. */
   async scrubNow({ signal, onProgress = () => {} }: ScrubOptions = {}): Promise<Scrubbed> {
     let total: Scrubbed = { blobs: 0, bytes: 0, damaged: 0, unreadable: 0 };
-    this.#hurried++;
-    try {
-      await this.#turns.run(async () => {
+    await this.#task.hurry(() =>
+      this.#turns.run(async () => {
         // Blobs that were checked before the call are checked again.
         this.#change({ inProgress: undefined });
         for (const range of this.#byAge()) {
@@ -124,38 +130,16 @@ export class Scrubber {
             onProgress(total);
           });
         }
-      });
-    } finally {
-      this.#hurried--;
-    }
+      }),
+    );
     return total;
   }
 
   /** Stops at the next piece of a blob, and saves the record. */
   async close(): Promise<void> {
-    this.#closing.abort();
-    await this.#background;
+    await this.#task.close();
     await this.#turns.settled();
     if (!this.#isSaved) await this.#save();
-  }
-
-  /** Never rejects. */
-  async #runInBackground(): Promise<void> {
-    const { clock, report } = this.deps;
-    const { signal } = this.#closing;
-    for (let pause: number = limits.scrubDelayMilliseconds; ; ) {
-      await sleep(clock, pause, signal);
-      if (signal.aborted) return;
-      pause = await this.#turns
-        .run(async () => {
-          await this.#checkRange(this.#record.inProgress?.range ?? this.#byAge()[0]!, undefined, () => {});
-          return this.#dueIn();
-        })
-        .catch((err: unknown) => {
-          if (!signal.aborted) report('warn', 'background scrubbing failed', { err });
-          return rangeTime;
-        });
-    }
   }
 
   /** The delay before the next range; 0 if a range is overdue. */
@@ -190,18 +174,19 @@ export class Scrubber {
     const rest = this.#throttle(signal);
     await this.#recheckDamaged(range, rest);
     for (let isLast = false; !isLast; ) {
-      this.#refuseWhenStopped(signal);
+      this.#task.throwIfStopped(signal);
       const listed = await store.list({ after: at.after ?? hashBeforeRange(range), limit: limits.scrubListCountMax });
       const digests = listed.filter(({ hash }) => hash[0] === range);
       isLast = digests.length < limits.scrubListCountMax;
       while (digests.length > 0) {
-        this.#refuseWhenStopped(signal);
-        const group = digests.splice(0, this.#hurried > 0 ? limits.scrubConcurrencyMax : 1);
+        this.#task.throwIfStopped(signal);
+        const group = digests.splice(0, this.#task.isHurried ? limits.scrubConcurrencyMax : 1);
         // If one check fails, wait for the others, so that the store can be closed safely.
         const checks = group.map((digest) => this.#check(digest, at.unreadable, rest));
         const found = (await allDone<Scrubbed[]>(checks)).reduce(sum);
         at = { ...at, after: group.at(-1)!.hash, unreadable: at.unreadable + found.unreadable };
         this.#change({ inProgress: at });
+        this.#task.progress();
         onFound(found);
         await this.#saveSometimes();
       }
@@ -251,13 +236,14 @@ export class Scrubber {
 
   /** Returns a throttle to await after each read, which leaves the thread and the disk to other work. */
   #throttle(signal: AbortSignal | undefined): (bytes: number) => Promise<void> {
-    const { clock, background } = this.deps;
+    const { clock } = this.deps;
     let resumed = clock.monotonic();
     let worked = 0;
     let bytesRead = 0;
     return async (bytes) => {
+      this.#task.progress();
       const step = clock.monotonic() - resumed;
-      if (this.#hurried > 0) {
+      if (this.#task.isHurried) {
         if (step < limits.scrubTurnMillisecondsMax) return;
         await nextTurn();
       } else {
@@ -265,19 +251,14 @@ export class Scrubber {
         bytesRead += bytes;
         const atRate = (1000 * bytesRead) / limits.scrubBytesPerSecondMax - worked;
         if (Math.max(atRate, (limits.backgroundTimeDivisor - 1) * worked) >= limits.scrubPauseMillisecondsMin) {
-          await sleep(clock, Math.max(atRate, background.restAfter(worked)), this.#closing.signal);
+          await this.#task.rest(worked, atRate);
           worked = 0;
           bytesRead = 0;
         }
       }
-      this.#refuseWhenStopped(signal);
+      this.#task.throwIfStopped(signal);
       resumed = clock.monotonic();
     };
-  }
-
-  #refuseWhenStopped(signal: AbortSignal | undefined): void {
-    throwIfCanceled(signal);
-    if (this.#closing.signal.aborted) throw new CairnError('unavailable', 'the store is being closed');
   }
 
   async #saveSometimes(): Promise<void> {

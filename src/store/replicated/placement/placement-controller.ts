@@ -2,8 +2,9 @@
 // towards its target. Each change is one transaction, conditional on the coordinator's term and on the placement that
 // it was computed from, so two concurrent coordinators do no harm.
 
-import type { Clock } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
+import type { Task } from '../../../base/tasks/task.js';
+import type { TaskRunner } from '../../../base/tasks/task-runner.js';
 import { absent, prefixRange, textKey, unchanged } from '../../../meta/keys.js';
 import type { Compare, KeyValue, KvStore, Operation } from '../../../meta/kv.js';
 import { type MoveReport, movedKey } from './move-reports.js';
@@ -25,55 +26,38 @@ export interface PlacementState {
 
 export interface PlacementControllerDeps {
   readonly kv: Pick<KvStore, 'txn'>;
-  readonly clock: Pick<Clock, 'after'>;
   /** Undefined if the input is incomplete, or this node is not the coordinator. */
   state(): PlacementState | undefined;
   /** A condition that holds while this node is the coordinator. */
   compare(): Compare;
   /** Awaited before the first placement is written. Fails while some nodes would ignore a placement. */
   beginsPlacing(): Promise<void>;
-  /** Called for the first of a series of failed steps. The controller keeps retrying. */
-  readonly onFailed: (error: unknown) => void;
+  readonly tasks: TaskRunner;
 }
 
 export class PlacementController {
-  #cancel = () => {};
-  #working: Promise<void> | undefined;
-  #isFailing = false;
-  #isClosed = false;
+  readonly #task: Task;
 
-  constructor(private readonly deps: PlacementControllerDeps) {}
-
-  /** Runs a step unless one is running. Call this after every change; a timer also calls it periodically. */
-  reconcile(): void {
-    if (this.#isClosed || this.#working !== undefined) return;
-    this.#cancel();
-    this.#working = this.#step()
-      .then((isChanged) => {
-        this.#isFailing = false;
-        return isChanged;
-      })
-      .catch((error: unknown) => {
-        if (!this.#isFailing) this.deps.onFailed(error);
-        this.#isFailing = true;
-        return false;
-      })
-      .then((isChanged) => {
-        this.#working = undefined;
-        // After a change, the map takes a short time to reflect it.
-        if (!this.#isClosed) {
-          this.#cancel = this.deps.clock.after(
-            isChanged ? limits.placementStepMilliseconds : limits.placementCheckMilliseconds,
-            () => this.reconcile(),
-          );
-        }
-      });
+  constructor(private readonly deps: PlacementControllerDeps) {
+    let isChanged = false;
+    this.#task = deps.tasks.add({
+      name: 'placement',
+      // After a change, the map takes a short time to reflect it.
+      intervalMilliseconds: () => (isChanged ? limits.placementStepMilliseconds : limits.placementCheckMilliseconds),
+      retryMilliseconds: limits.placementCheckMilliseconds,
+      run: async () => {
+        isChanged = await this.#step();
+      },
+    });
   }
 
-  async close(): Promise<void> {
-    this.#isClosed = true;
-    this.#cancel();
-    await this.#working;
+  /** Runs a step unless one is running. Call this after every change; further steps follow periodically. */
+  reconcile(): void {
+    void this.#task.join();
+  }
+
+  close(): Promise<void> {
+    return this.#task.close();
   }
 
   /** Returns whether the placement was changed. */

@@ -4,10 +4,12 @@
 
 import { backoff } from '../../../base/async/backoff.js';
 import type { ListOptions } from '../../../base/blob-store.js';
-import { type Clock, sleep } from '../../../base/clock.js';
+import type { Clock } from '../../../base/clock.js';
 import type { BlobHash, Digest } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
 import type { Random } from '../../../base/random.js';
+import type { Task } from '../../../base/tasks/task.js';
+import type { TaskRunner } from '../../../base/tasks/task-runner.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { partitionAt } from '../quorum/replica-set.js';
 import { findDeleted, type HideDeletedDeps } from '../read/hide-deleted.js';
@@ -27,32 +29,41 @@ export interface DamageRepairDeps extends Pick<HideDeletedDeps, 'nodes' | 'tombs
   readonly store: DamagedReplicas;
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
   readonly random: Random;
-  onFailed(error: unknown): void;
+  readonly tasks: TaskRunner;
 }
 
-/** Runs until the signal aborts. Never rejects. */
-export async function repairDamage(deps: DamageRepairDeps, signal: AbortSignal): Promise<void> {
-  const { map, store, clock, random } = deps;
+export function repairDamage(deps: DamageRepairDeps): Task {
+  const { map, store, clock, random, tasks } = deps;
   let left = { count: 0, failuresCount: 0, retryAt: 0 };
-  while (!signal.aborted) {
-    const { damagedCount } = store;
-    const isDue = damagedCount > left.count || (damagedCount > 0 && clock.monotonic() >= left.retryAt);
-    if (isDue && map.isCurrent) {
-      await repairAll(deps, signal).catch((error: unknown) => signal.aborted || deps.onFailed(error));
-      const failuresCount = store.damagedCount === 0 ? 0 : left.failuresCount + 1;
-      const retryAt = clock.monotonic() + backoff(left.failuresCount, limits.damageRetryMilliseconds, random);
-      left = { count: store.damagedCount, failuresCount, retryAt };
-    }
-    left.count = Math.min(left.count, store.damagedCount);
-    await sleep(clock, limits.damageCheckMilliseconds, signal);
-  }
+  const task = tasks.add({
+    name: 'replica-repair',
+    intervalMilliseconds: limits.damageCheckMilliseconds,
+    backlog: () => store.damagedCount,
+    hasFailureCondition: true,
+    isDue() {
+      const { damagedCount } = store;
+      left.count = Math.min(left.count, damagedCount);
+      return map.isCurrent && (damagedCount > left.count || (damagedCount > 0 && clock.monotonic() >= left.retryAt));
+    },
+    run: (running) =>
+      repairAll(deps, running).finally(() => {
+        const failuresCount = store.damagedCount === 0 ? 0 : left.failuresCount + 1;
+        const retryAt = clock.monotonic() + backoff(left.failuresCount, limits.damageRetryMilliseconds, random);
+        left = { count: store.damagedCount, failuresCount, retryAt };
+      }),
+  });
+  task.wake();
+  return task;
 }
 
-async function repairAll(deps: DamageRepairDeps, signal: AbortSignal): Promise<void> {
+async function repairAll(deps: DamageRepairDeps, task: Task): Promise<void> {
   const limit = limits.comparisonWindowCountMax;
   for (let after: BlobHash | undefined; ; ) {
     const damaged = await deps.store.listDamaged({ after, limit });
-    for (const { hash } of damaged) await repairOne(deps, hash, signal);
+    for (const { hash } of damaged) {
+      await repairOne(deps, hash, task.signal);
+      task.progress();
+    }
     if (damaged.length < limit) return;
     after = damaged.at(-1)?.hash;
   }

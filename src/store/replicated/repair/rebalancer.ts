@@ -5,9 +5,10 @@
 import { setMaxListeners } from 'node:events';
 import { backoff } from '../../../base/async/backoff.js';
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
-import { sleep } from '../../../base/clock.js';
 import { errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import type { Task } from '../../../base/tasks/task.js';
+import type { TaskRunner } from '../../../base/tasks/task-runner.js';
 import { textKey } from '../../../meta/keys.js';
 import type { KvStore } from '../../../meta/kv.js';
 import { encodeOutcome, type MoveOutcome, movedKey } from '../placement/move-reports.js';
@@ -21,8 +22,7 @@ export interface RebalancerDeps extends MoveDeps {
   readonly needsComparison?: boolean;
   /** Called when this node has blobs only of partitions in which it is a replica. */
   onInPlace(): Promise<void>;
-  /** Called for the first of a series of failed moves. All moves are retried. */
-  readonly onFailed: (error: unknown) => void;
+  readonly tasks: TaskRunner;
 }
 
 interface Move {
@@ -35,7 +35,10 @@ interface Move {
 type Obstacle = number | 'no space';
 
 export class Rebalancer {
-  readonly #stopping = new AbortController();
+  /** Runs while any move is in flight. Moves are concurrent, and back off separately. */
+  readonly #moves: Task;
+  readonly #antiEntropy: Task;
+  readonly #strayScan: Task;
   readonly #inFlight = new Map<number, { readonly kind: Move['kind']; readonly ended: Promise<void> }>();
   readonly #failures = new Map<Obstacle, number>();
   readonly #backedOff = new Set<Obstacle>();
@@ -45,18 +48,43 @@ export class Rebalancer {
   readonly #done = new Map<number, number>();
   /** The partitions compared with all their replicas since startup, as `BITS/INDEX`, because a split renumbers them. */
   readonly #compared = new Set<string>();
-  #isFailing = false;
   #stopFollowing = () => {};
-  #checks: Promise<unknown> | undefined;
+  #antiEntropyTurn = 0;
 
   constructor(private readonly deps: RebalancerDeps) {
-    // Every move in progress listens to this signal.
-    setMaxListeners(0, this.#stopping.signal);
+    const { tasks, map, hasPreexistingBlobs } = deps;
+    this.#moves = tasks.add({
+      name: 'rebalance',
+      intervalMilliseconds: () => (this.#inFlight.size > 0 ? 0 : Number.POSITIVE_INFINITY),
+      hasFailureCondition: true,
+      backlog: () => [...this.#due()].length,
+      run: () => this.#awaitMoves(),
+    });
+    this.#antiEntropy = tasks.add({
+      name: 'anti-entropy',
+      intervalMilliseconds: () =>
+        Math.min(
+          limits.antiEntropyMilliseconds / map.placement.partitions.length,
+          limits.antiEntropyPauseMillisecondsMax,
+        ),
+      retryMilliseconds: limits.taskSlowRetryMilliseconds,
+      run: () => this.#compareNext(),
+    });
+    this.#strayScan = tasks.add({
+      name: 'stray-scan',
+      intervalMilliseconds: limits.strayScanMilliseconds,
+      isDue: () => this.#strayScan.isRetrying || hasPreexistingBlobs(),
+      run: () => this.#scanForStrays(),
+    });
+    // Every transfer in progress listens to one of these signals.
+    setMaxListeners(0, this.#moves.signal, this.#antiEntropy.signal);
   }
 
   start(): void {
     this.#stopFollowing = this.deps.map.onChange(() => this.#schedule());
-    this.#checks = Promise.all([this.#runAntiEntropy(), this.#reportStrays()]);
+    this.#moves.start();
+    this.#antiEntropy.start();
+    void this.#strayScan.runNow();
     this.#schedule();
   }
 
@@ -74,15 +102,17 @@ export class Rebalancer {
   }
 
   async close(): Promise<void> {
-    this.#stopping.abort();
     this.#stopFollowing();
-    await this.#checks;
+    await Promise.all([this.#moves.close(), this.#antiEntropy.close(), this.#strayScan.close(), this.#awaitMoves()]);
+  }
+
+  async #awaitMoves(): Promise<void> {
     await Promise.all([...this.#inFlight.values()].map(({ ended }) => ended));
   }
 
   #schedule(): void {
     const { map } = this.deps;
-    if (this.#stopping.signal.aborted || !map.isCurrent) return;
+    if (this.#moves.isClosed || !map.isCurrent) return;
     const isShown = (partition: number) => (this.#done.get(partition) ?? 0) <= map.revision;
     for (const move of this.#due()) {
       if (!this.#hasSlot(move)) continue;
@@ -95,6 +125,7 @@ export class Rebalancer {
         this.#schedule();
       });
       this.#inFlight.set(move.partition, { kind: move.kind, ended: moving });
+      void this.#moves.join();
     }
   }
 
@@ -141,14 +172,15 @@ export class Rebalancer {
   /** Never rejects. */
   async #move({ partition, kind }: Move): Promise<void> {
     try {
-      this.#done.set(partition, await (kind === 'leave' ? this.#leave(partition) : this.#backfill(partition)));
+      this.#done.set(
+        partition,
+        await (kind === 'leave' ? this.#leave(partition) : this.#backfill(partition, this.#moves)),
+      );
       this.#failures.delete(partition);
       if (kind !== 'leave') this.#failures.delete('no space');
-      this.#isFailing = false;
     } catch (error) {
-      if (this.#stopping.signal.aborted) return;
-      if (!this.#isFailing) this.deps.onFailed(error);
-      this.#isFailing = true;
+      if (this.#moves.isClosed) return;
+      this.#moves.fail(error);
       this.#backOff(errorCode(error) === 'no_space' ? 'no space' : partition);
     }
   }
@@ -168,13 +200,13 @@ export class Rebalancer {
   }
 
   /** Repeats the backfill until no change was missed during it. Returns the revision at which it completed. */
-  async #backfill(partition: number): Promise<number> {
+  async #backfill(partition: number, task: Task): Promise<number> {
     const { map } = this.deps;
-    const { signal } = this.#stopping;
+    const { signal } = task;
     for (;;) {
       const { bits, partitions } = map.placement;
       const areAllUp = partitions[partition]!.replicas.every((nodeId) => map.isUp(nodeId));
-      const revision = await runToEnd(backfillPartition(this.deps, partition, signal));
+      const revision = await runToEnd(task, backfillPartition(this.#depsFor(task), partition, signal));
       if (areAllUp) this.#compared.add(`${bits}/${partition}`);
       if (revision !== undefined) return revision;
       throwIfCanceled(signal);
@@ -182,7 +214,7 @@ export class Rebalancer {
   }
 
   async #leave(partition: number): Promise<number> {
-    await runToEnd(handOffPartition(this.deps, partition, this.#stopping.signal));
+    await runToEnd(this.#moves, handOffPartition(this.#depsFor(this.#moves), partition, this.#moves.signal));
     return this.#report(partition, 'left');
   }
 
@@ -192,46 +224,33 @@ export class Rebalancer {
   }
 
   /** Anti-entropy: compares the partitions round-robin, each at least once per `antiEntropyMilliseconds`. */
-  async #runAntiEntropy(): Promise<void> {
-    const { map, clock, onFailed } = this.deps;
-    const { signal } = this.#stopping;
-    for (let turn = 1; ; turn++) {
-      const pause = limits.antiEntropyMilliseconds / map.placement.partitions.length;
-      await sleep(clock, Math.min(pause, limits.antiEntropyPauseMillisecondsMax), signal);
-      if (signal.aborted) return;
-      const { partitions } = map.placement;
-      const partition = turn % partitions.length;
-      try {
-        const isFree = map.isCurrent && !this.#inFlight.has(partition);
-        if (isFree && partitions[partition]!.replicas.includes(map.self)) await this.#backfill(partition);
-      } catch (error) {
-        if (!signal.aborted) onFailed(error);
-      }
-    }
+  async #compareNext(): Promise<void> {
+    const { map } = this.deps;
+    const { partitions } = map.placement;
+    const partition = ++this.#antiEntropyTurn % partitions.length;
+    const isFree = map.isCurrent && !this.#inFlight.has(partition);
+    if (isFree && partitions[partition]!.replicas.includes(map.self))
+      await this.#backfill(partition, this.#antiEntropy);
+  }
+
+  /** A move may wait for hours, for the rate limit or for an upload. */
+  #depsFor(task: Task): MoveDeps {
+    const { deps } = this;
+    return {
+      ...deps,
+      throttle: (...args) => task.waitFor(deps.throttle(...args)),
+      writesSettled: (...args) => task.waitFor(deps.writesSettled(...args)),
+    };
   }
 
   /** Reports data in partitions that do not name this node: at startup, and while it has pre-existing blobs. */
-  async #reportStrays(): Promise<void> {
-    const { clock, onFailed, hasPreexistingBlobs } = this.deps;
-    const { signal } = this.#stopping;
-    for (let isKnown = false; !signal.aborted && (!isKnown || hasPreexistingBlobs()); ) {
-      try {
-        await this.#scanForStrays();
-        isKnown = true;
-      } catch (error) {
-        if (!signal.aborted) onFailed(error);
-      }
-      await sleep(clock, limits.strayScanMilliseconds, signal);
-    }
-  }
-
   async #scanForStrays(): Promise<void> {
     const { map, onInPlace } = this.deps;
     // There is no placement yet.
     if (map.placement.partitions.every(({ replicas }) => replicas.length === 0)) return;
     let isInPlace = true;
     for (let partition = 0; partition < map.placement.partitions.length; partition++) {
-      throwIfCanceled(this.#stopping.signal);
+      throwIfCanceled(this.#strayScan.signal);
       const { replicas, joining, leaving } = map.placement.partitions[partition]!;
       const isMoving = [...joining, ...leaving].includes(map.self);
       const isStray = !isMoving && !replicas.includes(map.self) && (await this.#hasData(partition));
@@ -245,13 +264,14 @@ export class Rebalancer {
     const { map, local, keyRecords } = this.deps;
     const [first] = await local.list({ after: lastBefore(map.placement, partition), limit: 1 });
     const hasBlob = first !== undefined && partitionOf(map.placement, first.hash) === partition;
-    return hasBlob || keyRecords.hasLocal(partition, this.#stopping.signal);
+    return hasBlob || keyRecords.hasLocal(partition, this.#strayScan.signal);
   }
 }
 
-async function runToEnd<T>(steps: AsyncGenerator<unknown, T>): Promise<T> {
+async function runToEnd<T>(task: Task, steps: AsyncGenerator<unknown, T>): Promise<T> {
   for (;;) {
     const step = await steps.next();
+    task.progress();
     if (step.done) return step.value;
   }
 }

@@ -22,6 +22,7 @@ import { MemoryStaging } from '../../../support/memory-staging.js';
 import { MemoryStore } from '../../../support/memory-store.js';
 import { noWriteHooks } from '../../../support/no-hooks.js';
 import { randomSplit, seededRandom } from '../../../support/random.js';
+import { tasksOn } from '../../../support/tasks.js';
 import { withoutDeletions } from '../../../support/without-deletions.js';
 
 const small: Chunking = { kind: 'fastcdc', averageBytes: 1024 };
@@ -53,9 +54,6 @@ class Process {
       chunking: small,
       budget: new ByteBudget(64 << 20),
       isShared: () => false,
-      report: (error) => {
-        throw error;
-      },
       ...changes,
     });
   }
@@ -349,7 +347,7 @@ describe('upload sessions', () => {
         await sessions.append(kept.uploadId, 0, streamOf([Buffer.from('ab')]));
         await deps.staging.open('u_00000000000000000000000000000000.0', 0);
         clock.advance(1);
-        sessions.startSweeping();
+        sessions.startSweeping(tasksOn(clock));
         await expect.poll(async () => (await sessions.list()).total).toBe(1);
         await expect.poll(async () => (await deps.staging.names()).length).toBe(1);
         expect((await sessions.list()).items.map(({ name }) => name)).toEqual(['kept']);

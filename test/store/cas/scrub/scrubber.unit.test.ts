@@ -1,7 +1,6 @@
 // Tests the scrubber's schedule with a fake store and a fake clock.
 
 import { expect, it } from 'vitest';
-import { BackgroundTime } from '../../../../src/base/async/background-time.js';
 import type { ListOptions } from '../../../../src/base/blob-store.js';
 import { type BlobHash, type Digest, hashHex, toDigest, toHash } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
@@ -11,6 +10,7 @@ import { type ScrubRecord, scrubRangeCount } from '../../../../src/store/cas/scr
 import type { BlobCondition, OnRead } from '../../../../src/store/cas/verify-blob.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 import { seededRandom } from '../../../support/random.js';
+import { tasksOn } from '../../../support/tasks.js';
 
 const roundTime = limits.scrubRoundMilliseconds;
 const rangeTime = roundTime / scrubRangeCount;
@@ -69,8 +69,8 @@ async function open(store: AskedStore, deps: Partial<ScrubberDeps> = {}) {
   const place = new Place();
   const reports: string[] = [];
   const report = (_level: string, message: string) => reports.push(message);
-  const background = new BackgroundTime(deps.clock ?? clock);
-  const scrubber = await Scrubber.open({ store, clock, background, place, report, ...deps });
+  const tasks = tasksOn(deps.clock ?? clock);
+  const scrubber = await Scrubber.open({ store, clock, tasks, place, report, ...deps });
   return { clock, place, reports, scrubber };
 }
 
@@ -137,7 +137,7 @@ it('starts with the least recently checked range', async () => {
     store,
     clock,
     place,
-    background: new BackgroundTime(clock),
+    tasks: tasksOn(clock),
     report: () => {},
   });
   other.start();
@@ -190,7 +190,7 @@ it('counts damaged and unreadable blobs, continues, and requests repairs', async
     store,
     clock,
     place,
-    background: new BackgroundTime(clock),
+    tasks: tasksOn(clock),
     report: () => {},
   });
   expect(again.state.unreadable).toBe(1);

@@ -18,6 +18,7 @@ import { PlacementController } from '../../../../src/store/replicated/placement/
 import type { DataNode } from '../../../../src/store/replicated/placement/placement-target.js';
 import { mayHideWrite } from '../../../../src/store/replicated/quorum/replica-set.js';
 import { MemoryCluster } from '../../../support/memory-cluster.js';
+import { tasksOn } from '../../../support/tasks.js';
 
 interface Change {
   readonly placement: Placement;
@@ -39,7 +40,7 @@ async function afterChange({ placement, reports, nodes, replicationFactor = 3, s
   const row = await kv.get(key);
   const controller = new PlacementController({
     kv,
-    clock: systemClock,
+    tasks: tasksOn(systemClock),
     state: () => ({
       row,
       placement,
@@ -55,7 +56,6 @@ async function afterChange({ placement, reports, nodes, replicationFactor = 3, s
     }),
     compare: () => absent(textKey(coordinatorKey)),
     beginsPlacing: async () => {},
-    onFailed: () => {},
   });
   controller.reconcile();
   await controller.close();

@@ -4,6 +4,7 @@ import { limits } from '../../../../src/base/limits.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { repairDamage } from '../../../../src/store/replicated/repair/damage-repair.js';
 import { MemoryCluster } from '../../../support/memory-cluster.js';
+import { tasksOn } from '../../../support/tasks.js';
 import { TurnClock } from '../../../support/turn-clock.js';
 
 const bytes = Buffer.from('damaged on a');
@@ -26,14 +27,12 @@ it.each([
   const cluster = await MemoryCluster.open({ names: [...'abc'], placement, clock });
   for (const name of holders) await cluster.stores.get(name)!.write(bytes);
   if (isDeleted) await cluster.tombstones.record([digest.hash], 'deleted');
-  const stopping = new AbortController();
   const errors: unknown[] = [];
   const store = { damagedCount: 1, listDamaged: async () => [digest] };
   const onFailed = (error: unknown) => errors.push(error);
-  const repairing = repairDamage({ ...cluster.moveDepsAt('a'), store, onFailed }, stopping.signal);
+  const repairing = repairDamage({ ...cluster.moveDepsAt('a'), store, tasks: tasksOn(clock, onFailed) });
   await sleep(clock, 3 * limits.damageCheckMilliseconds);
-  stopping.abort();
-  await repairing;
+  await repairing.close();
   expect([(await cluster.stores.get('a')!.usage()).blobs, errors]).toEqual([Number(isKept), []]);
   await cluster.close();
   clock.stop();

@@ -1,13 +1,14 @@
 // The rebalancer of a single node. The simulated cluster covers whole nodes.
 
 import { expect, it } from 'vitest';
-import { sleep } from '../../../../src/base/clock.js';
+import { sleep, systemClock } from '../../../../src/base/clock.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { limits } from '../../../../src/base/limits.js';
 import { prefixRange, textKey } from '../../../../src/meta/keys.js';
 import { movedPrefix } from '../../../../src/store/replicated/placement/move-reports.js';
 import { Rebalancer } from '../../../../src/store/replicated/repair/rebalancer.js';
 import { MemoryCluster } from '../../../support/memory-cluster.js';
+import { tasksOn } from '../../../support/tasks.js';
 import { TurnClock } from '../../../support/turn-clock.js';
 
 it.each([
@@ -28,7 +29,7 @@ it.each([
     ...cluster.moveDepsAt('a'),
     kv: cluster.kv,
     onInPlace: async () => void notifiedCount++,
-    onFailed: () => {},
+    tasks: tasksOn(clock),
   });
   mover.start();
   await sleep(clock, 5 * limits.antiEntropyPauseMillisecondsMax);
@@ -49,7 +50,7 @@ it.each(['blobs', 'key records'])('reports stray pre-existing %s soon after the 
     keyRecords: { ...deps.keyRecords, hasLocal: async () => what === 'key records' },
     kv: cluster.kv,
     onInPlace: async () => {},
-    onFailed: () => {},
+    tasks: tasksOn(clock),
   });
   mover.start();
   const readReports = async () => (await cluster.kv.range(prefixRange(textKey(movedPrefix)))).items.length;
@@ -90,7 +91,7 @@ it('moves a partition only once, even if the map shows other changes first', asy
     },
     kv: cluster.kv,
     onInPlace: async () => {},
-    onFailed: () => {},
+    tasks: tasksOn(systemClock),
   });
   mover.start();
   await expect.poll(() => endedCount).toBe(1);
@@ -118,7 +119,7 @@ it.each([
     },
     kv: cluster.kv,
     onInPlace: async () => {},
-    onFailed: () => {},
+    tasks: tasksOn(clock),
   });
   mover.start();
   await sleep(clock, 60_000);

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { BackgroundTime } from '../../../src/base/async/background-time.js';
 import { limits } from '../../../src/base/limits.js';
+import { BackgroundTime } from '../../../src/base/tasks/background-time.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
 const { backgroundTimeDivisor: parts } = limits;
@@ -22,6 +22,12 @@ it('gives concurrent tasks together as much time as one', () => {
 
 it('caps each pause, however long other tasks have worked', () => {
   const background = new BackgroundTime(new ManualClock());
-  expect(background.restAfter(1000)).toBe((parts - 1) * 1000);
+  expect(background.restAfter(100)).toBe((parts - 1) * 100);
   expect(background.restAfter(10, 20)).toBe(20);
+});
+
+it('bounds the rest that tasks with short pauses leave to another', () => {
+  const background = new BackgroundTime(new ManualClock());
+  for (let slice = 0; slice < 1000; slice++) background.restAfter(100, 200);
+  expect(background.restAfter(4)).toBe(limits.backgroundRestMillisecondsMax);
 });

@@ -1,5 +1,6 @@
 // Throttles all background work to one shared fraction of wall time. After working, a task pauses for a multiple of
-// that time. Pauses queue up behind each other, so concurrent tasks together get no more time than one would.
+// that time. Pauses queue up behind each other, so concurrent tasks together get no more time than one would. The
+// queue has a limit, so a task that never ends cannot postpone the others without bound.
 
 import type { Clock } from '../clock.js';
 import { limits } from '../limits.js';
@@ -13,7 +14,8 @@ export class BackgroundTime {
   /** Returns the milliseconds to pause after `worked` milliseconds of work, at most `restMax`. */
   restAfter(worked: number, restMax = Number.POSITIVE_INFINITY): number {
     const now = this.clock.monotonic();
-    this.#restedAt = Math.max(now, this.#restedAt) + Math.min(restMax, (limits.backgroundTimeDivisor - 1) * worked);
+    const restedAt = Math.max(now, this.#restedAt) + Math.min(restMax, (limits.backgroundTimeDivisor - 1) * worked);
+    this.#restedAt = Math.min(restedAt, now + limits.backgroundRestMillisecondsMax);
     return Math.min(restMax, this.#restedAt - now);
   }
 }

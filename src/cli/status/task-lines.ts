@@ -1,0 +1,25 @@
+// The table of `cairn status --tasks`.
+
+import { escapeControls } from '../../base/escape-controls.js';
+import type { ListedTask } from '../../base/tasks/task-status.js';
+
+const head = ['task', 'state', 'last run', 'took', 'backlog', 'last error'];
+
+export function taskLines(tasks: readonly ListedTask[]): string[] {
+  const rows = [head, ...tasks.map(cellsOf)];
+  const widths = head.map((_, column) => Math.max(...rows.map((row) => row[column]!.length)));
+  return rows.map((row) =>
+    escapeControls(row.map((cell, column) => cell.padEnd(widths[column]!)).join('  ')).trimEnd(),
+  );
+}
+
+function cellsOf({ name, state, last_run: run, last_error: error, backlog }: ListedTask): string[] {
+  return [
+    name,
+    state,
+    run?.ended_at ?? '-',
+    run ? `${run.seconds} s` : '-',
+    String(backlog ?? '-'),
+    error ? `${error.at} ${error.message}` : '-',
+  ];
+}

@@ -1,0 +1,45 @@
+import { expect, it } from 'vitest';
+import { deferred } from '../../../../src/base/async/deferred.js';
+import { sleep } from '../../../../src/base/clock.js';
+import { limits } from '../../../../src/base/limits.js';
+import { largeFolder } from '../../../../src/store/bucket/format/large-object.js';
+import { withTurningNodes } from '../../../support/bucket-nodes.js';
+import { blobItem } from '../../../support/fill-bucket.js';
+import { MemoryObjectStore } from '../../../support/memory-object-store.js';
+import { tasksOn } from '../../../support/tasks.js';
+
+it('frees the space of a deleted blob while the packer waits for its concurrent reads', () =>
+  withTurningNodes(async (nodes, clock) => {
+    const [objects, tasks, responding] = [new MemoryObjectStore(nodes.objects), tasksOn(clock), deferred()];
+    const plantedCount = limits.bucketPackReadsConcurrencyMax + 10;
+    await (await nodes.start()).close();
+    for (let at = 1; at <= plantedCount; at++)
+      await nodes.plant(`log/gone/${at}`, [blobItem(Buffer.from(`blob ${at}`))]);
+    const get = objects.get.bind(objects);
+    let readsCount = 0;
+    objects.get = async (name, range) => {
+      // Only the packer reads whole objects.
+      if (range === undefined && name.startsWith('log/gone/')) {
+        readsCount++;
+        await responding.promise;
+      }
+      return get(name, range);
+    };
+    const countBelow = (folder: string) => [...nodes.objects.keys()].filter((name) => name.startsWith(folder)).length;
+    const packing = () => tasks.list().find(({ name }) => name === 'bucket-packing');
+    const store = await nodes.start({ objects, tasks, maintenanceIntervalMilliseconds: 100 });
+    try {
+      await sleep(clock, 1000);
+      const { digest } = await store.write(new Uint8Array(limits.sharedObjectBlobBytesMax + 1));
+      expect(countBelow(largeFolder)).toBe(1);
+      await store.delete([digest.hash]);
+      await sleep(clock, 4 * limits.bucketHeartbeatMilliseconds);
+      expect(countBelow(largeFolder)).toBe(0);
+      expect(readsCount).toBe(limits.bucketPackReadsConcurrencyMax);
+      expect(packing()).toMatchObject({ state: 'running', backlog: plantedCount });
+    } finally {
+      responding.resolve();
+    }
+    await sleep(clock, 4 * limits.bucketHeartbeatMilliseconds);
+    expect([countBelow('log/gone/'), packing()?.backlog]).toEqual([0, 0]);
+  }));
