@@ -15,6 +15,8 @@ export const tasksLimits = {
   taskRetryMilliseconds: 15_000,
   /** The same for a task whose runs are expensive. */
   taskSlowRetryMilliseconds: minute,
+  /** The longest delay for a task that backs off, because even its failed runs cost requests or writes. */
+  taskRetryMillisecondsMax: 60 * minute,
   /** A task is failing when this many runs in a row have failed, over at least this time. */
   taskFailuresCountMin: 3,
   taskFailingMilliseconds: 5 * minute,

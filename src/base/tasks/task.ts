@@ -17,6 +17,8 @@ export interface TaskSpec {
   readonly intervalMilliseconds?: number | (() => number);
   /** The pause after a failed run. Default: the interval, up to `taskRetryMilliseconds`. */
   readonly retryMilliseconds?: number;
+  /** If set, that pause doubles with each further failure, up to this time. */
+  readonly retryMillisecondsMax?: number;
   /** False skips a scheduled run: there is no work, or it is suspended. The task is then neither failing nor behind. */
   isDue?(): boolean;
   /** The number of items that wait for the task. Must be cheap. */
@@ -317,8 +319,11 @@ export class Task {
 
   #pauseAfterRun(): number {
     if (this.#isWokenDuringRun) return 0;
-    if (!this.isRetrying) return this.#interval();
-    return this.spec.retryMilliseconds ?? Math.min(this.#interval(), limits.taskRetryMilliseconds);
+    if (this.#streak === undefined) return this.#interval();
+    const { retryMilliseconds, retryMillisecondsMax } = this.spec;
+    const first = retryMilliseconds ?? Math.min(this.#interval(), limits.taskRetryMilliseconds);
+    if (retryMillisecondsMax === undefined) return first;
+    return Math.min(retryMillisecondsMax, first * 2 ** (this.#streak.count - 1));
   }
 
   #restAfterSlice(worked: number, urgency: Urgency): Promise<void> {

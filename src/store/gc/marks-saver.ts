@@ -26,6 +26,7 @@ export class MarksSaver {
       name: 'gc-marks',
       intervalMilliseconds: () => (this.#isWorthSaving ? limits.marksSaveMilliseconds : limits.marksCheckMilliseconds),
       retryMilliseconds: limits.taskSlowRetryMilliseconds,
+      retryMillisecondsMax: limits.taskRetryMillisecondsMax,
       isDue: () => this.#isWorthSaving,
       run: () => this.#refreshAndSave(),
     });

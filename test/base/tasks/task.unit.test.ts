@@ -38,6 +38,20 @@ it('runs after its interval or the earliest wake, until it is closed', async () 
   expect([task.status().runsCount, clock.waiting, tasks.list()]).toEqual([2, 0, []]);
 });
 
+it('doubles the pause after each failure up to its limit, and starts over after a success', async () => {
+  const times: number[] = [];
+  const { clock, pass } = open({
+    intervalMilliseconds: 10,
+    retryMilliseconds: 1,
+    retryMillisecondsMax: 5,
+    run(): void {
+      if (times.push(clock.monotonic()) !== 6) throw new Error('broken');
+    },
+  });
+  await pass(40, 1);
+  expect(times.slice(1).map((time, at) => time - times[at]!)).toEqual([1, 2, 4, 5, 5, 10, 1, 2]);
+});
+
 it.each([
   ['join', 1],
   ['wake', 2],

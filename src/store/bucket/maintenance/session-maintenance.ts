@@ -104,6 +104,7 @@ export class SessionMaintenance {
       name: 'bucket-orphans',
       intervalMilliseconds: limits.bucketOrphanScanMilliseconds,
       retryMilliseconds: limits.taskSlowRetryMilliseconds,
+      retryMillisecondsMax: limits.taskRetryMillisecondsMax,
       run: async (task) => {
         if (rows.catalog.isLoading || !fence.isCurrent) task.wake(intervalMilliseconds);
         else if (deps.commitLog.isCoordinator) await this.#sweep();
