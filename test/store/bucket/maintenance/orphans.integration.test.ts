@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import type { BlobStore } from '../../../../src/base/blob-store.js';
-import { systemClock } from '../../../../src/base/clock.js';
+import { type Clock, sleep } from '../../../../src/base/clock.js';
 import type { Digest } from '../../../../src/base/digest.js';
 import { limits } from '../../../../src/base/limits.js';
-import { BucketNodes } from '../../../support/bucket-nodes.js';
+import { type BucketNodes, withTurningNodes } from '../../../support/bucket-nodes.js';
 import { blobItem } from '../../../support/fill-bucket.js';
 import { seededRandom } from '../../../support/random.js';
 
@@ -24,25 +24,23 @@ async function endOf(store: BlobStore, { hash, size }: Digest): Promise<Uint8Arr
 }
 
 /** A bucket whose only server stored two blobs and stopped, with a way to run orphan collection on the next server. */
-async function openUsed() {
-  let skipped = 0;
-  const nodes = await BucketNodes.open({ ...systemClock, monotonic: () => systemClock.monotonic() + skipped });
+async function useBucket(nodes: BucketNodes, clock: Clock) {
   const first = await nodes.start();
   const written = [(await first.write(small)).digest, (await first.write(large)).digest];
   const needed = [...nodes.objects.keys()].filter((name) => !name.startsWith('generation/'));
   await first.close();
   const session = needed.find((name) => name.startsWith('large/'))!.split('/')[1]!;
   const sweep = async () => {
-    const second = await nodes.start({ maintenanceIntervalMilliseconds: 10 });
-    skipped = limits.bucketFirstOrphanScanMilliseconds;
+    const second = await nodes.start();
+    await sleep(clock, 2 * limits.bucketFirstOrphanScanMilliseconds);
     return second;
   };
-  return { nodes, written, needed, session, sweep };
+  return { written, needed, session, sweep };
 }
 
-it('deletes the orphans of ended sessions, but never what may be the only copy of a blob', async () => {
-  const { nodes, written, needed, session, sweep } = await openUsed();
-  try {
+it('deletes the orphans of ended sessions, but never what may be the only copy of a blob', () =>
+  withTurningNodes(async (nodes, clock) => {
+    const { written, needed, session, sweep } = await useBucket(nodes, clock);
     const left = [`log/${session}/99-1`, `log/${session}/p9-1`];
     for (const name of left) nodes.leave(name, [blobItem(small)]);
     const alone = needed.find((name) => name.startsWith('large/'))!.replace(/\d+-/, '99-');
@@ -50,15 +48,12 @@ it('deletes the orphans of ended sessions, but never what may be the only copy o
     const kept = `log/${session}/98-1`;
     nodes.leave(kept, [blobItem(unknown)]);
     const second = await sweep();
-    await expect.poll(() => [...left, alone].filter((name) => nodes.objects.has(name))).toEqual([]);
+    expect([...left, alone].filter((name) => nodes.objects.has(name))).toEqual([]);
     expect([...needed, kept].filter((name) => !nodes.objects.has(name))).toEqual([]);
     expect(second.difference).toEqual({ forgotten: 0, missing: 0 });
     expect(await endOf(second, written[0]!)).toEqual(small.subarray(-50));
     expect(await endOf(second, written[1]!)).toEqual(large.subarray(-50));
-  } finally {
-    await nodes.close();
-  }
-});
+  }));
 
 it.each<{ name: string; leave: (nodes: BucketNodes, session: string) => void }>([
   {
@@ -69,17 +64,15 @@ it.each<{ name: string; leave: (nodes: BucketNodes, session: string) => void }>(
     name: 'that is newer than the metadata',
     leave: (nodes, session) => nodes.leave(`log/${session}/99-1000`, [blobItem(unknown)]),
   },
-])('deletes nothing when there is an object $name', async ({ leave }) => {
-  const { nodes, session, sweep } = await openUsed();
-  try {
+])('deletes nothing when there is an object $name', ({ leave }) =>
+  withTurningNodes(async (nodes, clock) => {
+    const { session, sweep } = await useBucket(nodes, clock);
     nodes.leave(`log/${session}/98-1`, [blobItem(small)]);
     leave(nodes, session);
     const before = [...nodes.objects.keys()];
     const second = await sweep();
-    await expect.poll(() => second.difference.forgotten).toBeGreaterThan(0);
+    expect(second.difference.forgotten).toBeGreaterThan(0);
     expect(before.filter((name) => !nodes.objects.has(name))).toEqual([]);
     expect(() => second.throwIfMetadataIncomplete()).toThrow('cairn rebuild');
-  } finally {
-    await nodes.close();
-  }
-});
+  }),
+);
