@@ -91,11 +91,12 @@ export class SpaceSaver {
     const contents = this.#contents;
     const { isShort } = await space();
     const coldMilliseconds = Math.min(1000 * coldAfterSeconds, isShort ? limits.shortSpaceColdMilliseconds : Infinity);
-    if (this.#rested < coldMilliseconds / limits.savingsPassesPerColdPeriod) return;
+    if (this.#rested < coldMilliseconds / limits.savingsPassesPerColdPeriod) return this.task.markEmpty();
     const options = { idleSecondsMin: coldMilliseconds / 1000, pause: this.task.pacer(isShort ? 'urgent' : 'idle') };
     const passes = [await this.run('share', options), await this.run('compress', options)];
     const saved = savedBytes(backend.store.space) - savedBytes(before);
     if (saved > 0) onSaved(saved);
+    else if (passes.some(({ obstacle }) => obstacle !== undefined)) this.task.markEmpty();
     this.#last = {
       endedAt: clock.monotonic(),
       restMin: limits.savingsListRestFactor * passes.reduce((sum, pass) => sum + pass.listingMilliseconds, 0),

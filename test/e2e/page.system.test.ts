@@ -170,6 +170,10 @@ describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
         for (const section of ['Files', 'Trees', 'Blobs', 'Store', 'Cluster', 'Accounts']) {
           await page.getByRole('link', { name: section, exact: true }).first().click();
           await page.getByRole('heading', { name: section, level: 1 }).waitFor();
+          if (section === 'Cluster') {
+            const tasks = page.getByRole('table', { name: 'Background tasks of this server' });
+            await tasks.getByRole('cell', { name: 'store-upkeep', exact: true }).waitFor();
+          }
           for (const colorScheme of ['light', 'dark'] as const) {
             await page.emulateMedia({ colorScheme });
             await expectAccessible(page);

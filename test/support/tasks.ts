@@ -4,5 +4,5 @@ import type { Clock } from '../../src/base/clock.js';
 import { TaskRunner } from '../../src/base/tasks/task-runner.js';
 
 export function tasksOn(clock: Clock, onFailed: (error: unknown) => void = () => {}): TaskRunner {
-  return new TaskRunner({ clock, report: (_level, _message, { err }) => onFailed(err) });
+  return new TaskRunner({ clock, report: (level, _message, { err }) => level === 'info' || onFailed(err) });
 }

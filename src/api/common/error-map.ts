@@ -184,3 +184,15 @@ export function toLumeoError(error: unknown, now: number): LumeoError {
     details: { ...(subject?.kind !== 'leader' && about), timestamp: formatTime(now) },
   };
 }
+
+/** `publicMessage`, with the code and call of the system error that caused the failure. Neither reveals a path. */
+export function publicMessageWithCause(error: unknown): string {
+  const seen = new Set<Error>();
+  for (let cause = error; cause instanceof Error && !seen.has(cause); cause = cause.cause) {
+    seen.add(cause);
+    const { code, syscall } = cause as NodeJS.ErrnoException;
+    // Node appends the program's path to the call `spawn`.
+    if (code && syscall) return `${publicMessage(error)} (${code}, ${syscall.split(' ')[0]})`;
+  }
+  return publicMessage(error);
+}

@@ -33,7 +33,11 @@ export interface TaskSpec {
 
 export interface TaskDeps {
   readonly clock: Clock;
-  report(level: 'warn' | 'error', message: string, details: { readonly task: string; readonly err: unknown }): void;
+  report(
+    level: 'info' | 'warn' | 'error',
+    message: string,
+    details: { readonly task: string; readonly err?: unknown },
+  ): void;
   readonly time: BackgroundTime;
   /** The tasks that the runner lists. */
   readonly active: Set<Task>;
@@ -58,6 +62,9 @@ export class Task {
   #waitsCount = 0;
   #progressAt = 0;
   #hasFailed = false;
+  #isEmptyRun = false;
+  /** Unlike `#streak`, this outlasts a suspension. */
+  #hasLastCountedRunFailed = false;
   /** The failed runs since the last success. */
   #streak: { readonly count: number; readonly firstAt: number; readonly lastAt: number } | undefined;
   /** The smallest backlog since it went above its limit. */
@@ -208,6 +215,11 @@ export class Task {
     this.warn(error);
   }
 
+  /** Leaves the current run out of the status, unless it fails. For a run that finds nothing to do, or is blocked. */
+  markEmpty(): void {
+    this.#isEmptyRun = true;
+  }
+
   status(): TaskStatus {
     const backlog = this.#sampleBacklog();
     return {
@@ -283,6 +295,7 @@ export class Task {
     this.#progressAt = since;
     this.#isWokenDuringRun = false;
     this.#isSkipping = false;
+    this.#isEmptyRun = false;
     const end = () => {
       this.#running = undefined;
       ended.resolve();
@@ -303,9 +316,15 @@ export class Task {
 
   #record(begunAt: number): void {
     const { clock } = this.deps;
+    const { name } = this.spec;
     const now = clock.monotonic();
-    this.#runsCount++;
-    this.#lastRun = { endedAt: clock.now(), milliseconds: now - begunAt };
+    if (this.#hasFailed || !this.#isEmptyRun) {
+      this.#runsCount++;
+      this.#lastRun = { endedAt: clock.now(), milliseconds: now - begunAt };
+      if (this.#hasLastCountedRunFailed && !this.#hasFailed)
+        this.deps.report('info', `the background task ${name} succeeded again`, { task: name });
+      this.#hasLastCountedRunFailed = this.#hasFailed;
+    }
     if (this.#hasFailed) {
       this.#failuresCount++;
       this.#streak = { count: (this.#streak?.count ?? 0) + 1, firstAt: this.#streak?.firstAt ?? now, lastAt: now };

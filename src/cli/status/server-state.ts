@@ -95,7 +95,17 @@ export async function readServerState(
     if (readiness === undefined) throw notCairn(healthResponse.status, url);
     if (readiness.status === 'starting') {
       const none = new CairnError('unavailable', 'the server is starting');
-      return { readiness, health: none, version: undefined, caller: none, stored: none, leader: none, totals: none };
+      const tasks = withTasks ? none : undefined;
+      return {
+        readiness,
+        health: none,
+        version: undefined,
+        caller: none,
+        stored: none,
+        leader: none,
+        totals: none,
+        tasks,
+      };
     }
     // Without its metadata a server blocks some requests for a long time, so use a deadline.
     const isReady = readiness.status === 'serving';
@@ -105,7 +115,8 @@ export async function readServerState(
       ? await Promise.race([self, sleep(systemClock, limits.statusCallerMilliseconds, waiting.signal)])
       : undefined;
     // The audit log would record each refused request.
-    const refused = early && isScoped({ caller: early }) && new CairnError('permission_denied', 'it needs a role');
+    const refused =
+      early && isScoped({ caller: early }) && new CairnError('permission_denied', 'it needs the reader role');
     const [version, health, caller, stored, leader, tasks] = await Promise.all([
       text('/api/v1/openapi.json').then((document) => (JSON.parse(document) as OpenApi).info.version),
       refused || orError(data<HealthReport>('/api/v1/health')),

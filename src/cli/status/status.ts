@@ -98,8 +98,11 @@ function toLines(state: ServerState, url: string, problems: readonly Condition[]
 function tasksSection({ tasks }: ServerState): string[] {
   if (tasks === undefined) return [];
   if (!(tasks instanceof CairnError)) return ['', ...taskLines(tasks)];
-  const cause = tasks.code === 'not_found' ? 'the server runs a release before 0.4.0' : escapeControls(tasks.message);
-  return ['', `the tasks cannot be listed: ${cause}`];
+  return ['', `the tasks cannot be listed: ${escapeControls(tasksError(tasks).message)}`];
+}
+
+function tasksError({ code, message }: CairnError): Pick<CairnError, 'code' | 'message'> {
+  return { code, message: code === 'not_found' ? 'the server runs a release before 0.4.0' : message };
 }
 
 function toJson(state: ServerState, url: string, problems: readonly Condition[]): object {
@@ -118,7 +121,7 @@ function toJson(state: ServerState, url: string, problems: readonly Condition[])
     ...(totals !== undefined &&
       !(totals instanceof CairnError) && { files: totals.files, free_bytes: totals.freeBytes }),
     ...(!(leader instanceof CairnError) && { leader }),
-    ...(!(tasks instanceof CairnError) && { tasks }),
+    ...(tasks instanceof CairnError ? { tasks_error: tasksError(tasks) } : { tasks }),
     problems,
   };
 }

@@ -3,7 +3,7 @@
 import { escapeControls } from '../../base/escape-controls.js';
 import type { ListedTask } from '../../base/tasks/task-status.js';
 
-const head = ['task', 'state', 'last run', 'took', 'backlog', 'last error'];
+const head = ['task', 'state', 'last run', 'took', 'backlog', 'failures', 'last error'];
 
 export function taskLines(tasks: readonly ListedTask[]): string[] {
   const rows = [head, ...tasks.map(cellsOf)];
@@ -13,13 +13,14 @@ export function taskLines(tasks: readonly ListedTask[]): string[] {
   );
 }
 
-function cellsOf({ name, state, last_run: run, last_error: error, backlog }: ListedTask): string[] {
+function cellsOf({ name, state, last_run: run, last_error: error, backlog, failures }: ListedTask): string[] {
   return [
     name,
     state,
     run?.ended_at ?? '-',
     run ? `${run.seconds} s` : '-',
     String(backlog ?? '-'),
+    String(failures),
     error ? `${error.at} ${error.message}` : '-',
   ];
 }

@@ -72,6 +72,7 @@ export class StaleKeyRecords {
       if (old.length >= limits.keyRecordsListedCountMax) await dropBatch();
     });
     await dropBatch();
+    // On a disk the count includes the drops above, so its value at the start would make another scan due.
     if (trust.state === 'trusted') this.#deletedAtLastScan = deletedCount();
   }
 }

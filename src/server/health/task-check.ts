@@ -1,6 +1,6 @@
 // The health check of the background tasks.
 
-import { publicMessage } from '../../api/common/error-map.js';
+import { publicMessageWithCause } from '../../api/common/error-map.js';
 import { limits } from '../../base/limits.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import type { TaskStatus } from '../../base/tasks/task-status.js';
@@ -19,7 +19,7 @@ function findingOf({ name, state, lastError, backlog, hasFailureCondition }: Tas
   });
   if (state === 'failing' && !hasFailureCondition) {
     const advice = "read the server's log, and fix the cause; the task retries by itself";
-    return finding('task_fails', `keeps failing: ${publicMessage(lastError?.error)}`, advice);
+    return finding('task_fails', `keeps failing: ${publicMessageWithCause(lastError?.error)}`, advice);
   }
   if (state === 'stalled') {
     const advice = "check that the server's storage and metadata respond; if they do, restart the server";

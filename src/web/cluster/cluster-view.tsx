@@ -1,5 +1,6 @@
 // The cluster section: health, nodes, Raft status and background tasks, refreshed by polling.
 
+import { errorCode } from '../../base/errors.js';
 import type { ListedTask } from '../../base/tasks/task-status.js';
 import type { RebalanceStatus } from '../../client/files/file-shapes.js';
 import type { ServerClusterInfo, ServerNode } from '../../client/services/cluster-client.js';
@@ -21,7 +22,8 @@ interface ClusterState {
   readonly nodes: readonly ServerNode[];
   readonly raft: RaftStatus;
   readonly rebalance: RebalanceStatus;
-  readonly tasks: readonly ListedTask[];
+  /** Undefined if a release before 0.4.0 responded, as one may behind a load balancer. */
+  readonly tasks: readonly ListedTask[] | undefined;
 }
 
 export function ClusterView() {
@@ -39,7 +41,7 @@ export function ClusterView() {
       {value && !error && <Summary {...value} />}
       {value && <Zones nodes={value.nodes} coordinatorId={value.info.steward} onChanged={reload} />}
       {value && <RaftGroup status={value.raft} />}
-      {value && <TaskList tasks={value.tasks} />}
+      {value?.tasks && <TaskList tasks={value.tasks} />}
     </>
   );
 }
@@ -54,7 +56,10 @@ async function loadClusterState(session: Session, signal: AbortSignal): Promise<
     cluster.nodes({}, signal),
     dataOf<RaftStatus>('api/v1/raft/status'),
     dataOf<RebalanceStatus>('api/v1/rebalance/status'),
-    dataOf<Pick<ClusterState, 'tasks'>>('api/v1/tasks'),
+    dataOf<Pick<ClusterState, 'tasks'>>('api/v1/tasks').catch((error: unknown) => {
+      if (errorCode(error) !== 'not_found') throw error;
+      return { tasks: undefined };
+    }),
   ]);
   return { info, nodes, raft, rebalance, tasks };
 }

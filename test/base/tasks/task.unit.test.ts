@@ -4,6 +4,7 @@ import { deferred } from '../../../src/base/async/deferred.js';
 import { sleep } from '../../../src/base/clock.js';
 import { limits } from '../../../src/base/limits.js';
 import type { TaskSpec } from '../../../src/base/tasks/task.js';
+import { TaskRunner } from '../../../src/base/tasks/task-runner.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { tasksOn } from '../../support/tasks.js';
 
@@ -142,3 +143,26 @@ it.each([
     await expect(pause()).rejects.toMatchObject({ code: 'unavailable' });
   },
 );
+
+it('does not count empty runs, and logs the first success after a failure', async () => {
+  const levels: string[] = [];
+  const tasks = new TaskRunner({ clock: new ManualClock(), report: (level) => levels.push(level) });
+  const outcomes = ['failure', 'empty', 'success', 'success'];
+  const task = tasks.add({
+    name: 'task',
+    run(running) {
+      const outcome = outcomes.shift();
+      if (outcome !== 'success') running.markEmpty();
+      if (outcome === 'failure') throw new Error('broken');
+    },
+  });
+  for (const want of [
+    [1, 'warn'],
+    [1, 'warn'],
+    [2, 'warn', 'info'],
+    [3, 'warn', 'info'],
+  ]) {
+    await task.runNow();
+    expect([task.status().runsCount, ...levels]).toEqual(want);
+  }
+});

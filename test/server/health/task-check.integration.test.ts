@@ -29,8 +29,9 @@ it('shows tasks that fail, never end or fall behind in `cairn status`, while ano
       const intervalMilliseconds = limits.taskStalledMilliseconds / 10;
       const ending = deferred();
       let isBroken = true;
+      const cause = Object.assign(new Error(data), { code: 'ENOENT', syscall: 'rename', path: data });
       const fail = () => {
-        if (isBroken) throw new CairnError('storage', `cannot write ${data}`);
+        if (isBroken) throw new CairnError('storage', `cannot write ${data}`, { cause });
       };
       const specs = [
         { name: 'broken', run: fail },
@@ -68,8 +69,14 @@ it('shows tasks that fail, never end or fall behind in `cairn status`, while ano
       await nextTurn();
       const well = await runCairn(['status', '--tasks'], { server: url });
       expect(well.code).toBe(0);
-      expect(well.stdout).toMatch(/^broken +idle .* storage failed$/m);
+      expect(well.stdout).toMatch(/^broken +idle .* 11 .* storage failed \(ENOENT, rename\)$/m);
       expect(well.stdout).toMatch(/^store-upkeep /m);
+
+      vi.spyOn(tasks, 'list').mockImplementation(() => {
+        throw new CairnError('not_found', 'no such route');
+      });
+      const old = await runCairn(['status', '--tasks', '--json'], { server: url });
+      expect(JSON.parse(old.stdout).tasks_error).toMatchObject({ code: 'not_found' });
     } finally {
       await server.close();
     }

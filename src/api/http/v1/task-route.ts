@@ -5,7 +5,7 @@ import { formatTime } from '../../../base/clock.js';
 import { errorCode } from '../../../base/errors.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
 import { type ListedTask, type TaskStatus, taskStates } from '../../../base/tasks/task-status.js';
-import { publicMessage } from '../../common/error-map.js';
+import { publicMessageWithCause } from '../../common/error-map.js';
 import { type ApiRoute, apiRoute } from './api-route.js';
 import { count, oneOf, time } from './schemas.js';
 
@@ -43,7 +43,7 @@ function taskData({ name, state, runsCount, failuresCount, lastRun, lastError, b
       last_error: {
         at: formatTime(lastError.at),
         code: errorCode(lastError.error),
-        message: publicMessage(lastError.error),
+        message: publicMessageWithCause(lastError.error),
       },
     }),
     ...(backlog !== undefined && { backlog }),

@@ -45,8 +45,9 @@ export class PlacementController {
       // After a change, the map takes a short time to reflect it.
       intervalMilliseconds: () => (isChanged ? limits.placementStepMilliseconds : limits.placementCheckMilliseconds),
       retryMilliseconds: limits.placementCheckMilliseconds,
-      run: async () => {
+      run: async (task) => {
         isChanged = await this.#step();
+        if (!isChanged) task.markEmpty();
       },
     });
   }
