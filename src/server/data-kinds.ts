@@ -1,5 +1,5 @@
 // The registry of everything that a store holds: how each kind of data is listed, what it references, and whether a cache may evict it.
-// test/server/data-kinds.integration.test.ts runs every operation over every kind here.
+// test/server/data-kinds.system.test.ts runs every operation over every kind here.
 
 import { formatHash, hashHex, parseHash, toHash } from '../base/digest.js';
 import { keyText, prefixRange } from '../meta/keys.js';

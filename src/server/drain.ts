@@ -2,7 +2,8 @@
 // calls are aborted.
 
 import type { ProtocolListener } from '../api/listener/protocol-listener.js';
-import { type Clock, sleep } from '../base/clock.js';
+import { resultWithin } from '../base/async/result-within.js';
+import type { Clock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 
@@ -26,7 +27,7 @@ export async function drainListeners(
   });
   const drainUntil = async (deadline: number) => {
     while (!allClosed && clock.monotonic() < deadline) {
-      await Promise.race([closed, sleep(clock, stepMilliseconds)]);
+      await resultWithin(clock, stepMilliseconds, closed);
       for (const listener of listeners) listener.drain();
     }
   };

@@ -93,12 +93,21 @@ export interface Metrics {
 
 const connectionsName = 'cairn_connections';
 
+let processRegistry: Registry | undefined;
+
+/** Memory, CPU, JavaScript garbage collection and event loop lag. Their samplers cannot be stopped, so a process has one set. */
+function processMetrics(): Registry {
+  if (processRegistry === undefined) {
+    processRegistry = new Registry();
+    collectDefaultMetrics({ register: processRegistry });
+  }
+  return processRegistry;
+}
+
 export function createMetrics({ connections, once }: MetricsDeps): Metrics {
   const registry = new Registry();
   const registers = [registry];
-  // Process-wide metrics: memory, CPU, JavaScript garbage collection and event loop lag.
-  const ofProcess = new Registry();
-  if (once !== undefined) collectDefaultMetrics({ register: ofProcess });
+  const ofProcess = once === undefined ? new Registry() : processMetrics();
 
   const calls = new CallTallies();
   const operations = new OperationTallies();

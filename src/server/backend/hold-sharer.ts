@@ -1,6 +1,7 @@
 // Extends a client's hold on this node to other nodes, as far as they respond in time.
 
-import { type Clock, sleep } from '../../base/clock.js';
+import { resultWithin } from '../../base/async/result-within.js';
+import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 import type { AgentClient } from '../../client/services/agent-client.js';
 
@@ -14,7 +15,7 @@ export function holdSharer(clock: Clock, agents: () => readonly AgentClient[]): 
     const ended = new AbortController();
     // Failures are ignored: a client cannot write through a node that does not respond.
     const sharing = Promise.allSettled(agents().map((agent) => agent.shareHold(ended.signal)));
-    await Promise.race([sharing, sleep(clock, limits.holdSharedMillisecondsMax)]);
+    await resultWithin(clock, limits.holdSharedMillisecondsMax, sharing);
     return () => {
       sharedHoldsCount--;
       ended.abort();

@@ -30,6 +30,7 @@ interface Source {
   readonly check: HealthCheck;
   findings: readonly Finding[];
   running?: { readonly since: number; readonly done: Promise<void> } | undefined;
+  cancelPoll?: () => void;
 }
 
 export class HealthMonitor {
@@ -47,10 +48,10 @@ export class HealthMonitor {
     this.#sources.push(source);
     const { everyMilliseconds } = check;
     if (everyMilliseconds === undefined) return;
-    const poll = () => {
-      if (this.#isClosed) return;
-      void this.#run(source, false).then(() => this.deps.clock.after(everyMilliseconds, poll));
-    };
+    const poll = () =>
+      void this.#run(source, false).then(() => {
+        if (!this.#isClosed) source.cancelPoll = this.deps.clock.after(everyMilliseconds, poll);
+      });
     poll();
   }
 
@@ -76,6 +77,7 @@ export class HealthMonitor {
 
   close(): void {
     this.#isClosed = true;
+    for (const { cancelPoll } of this.#sources) cancelPoll?.();
   }
 
   #run(source: Source, isOnDemand: boolean): Promise<void> {

@@ -1,0 +1,25 @@
+import { expect, it } from 'vitest';
+import { collectGarbage } from '../support/collect-garbage.js';
+import { MemoryStore } from '../support/memory-store.js';
+import { serve } from '../support/served.js';
+import { settle } from '../support/settle.js';
+
+async function useServer(): Promise<WeakRef<MemoryStore>> {
+  const store = new MemoryStore();
+  const { server, url } = await serve(store);
+  await (await fetch(`${url}/blobs`, { method: 'POST', body: 'a blob' })).text();
+  await server.close();
+  return new WeakRef(store);
+}
+
+it('leaves no timer that keeps it in memory', async () => {
+  const store = await useServer();
+  let isFreed = false;
+  // The compiler and closing sockets may hold on to it for a few turns.
+  for (let count = 0; count < 20 && !isFreed; count++) {
+    await settle();
+    await collectGarbage();
+    isFreed = store.deref() === undefined;
+  }
+  expect(isFreed).toBe(true);
+});
