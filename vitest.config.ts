@@ -4,6 +4,8 @@ import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { cheapPasswords } from './test/support/cheap-passwords.js';
 import { compiledSource } from './test/support/compiled-source.js';
+import { LongestFirst } from './test/support/longest-first.js';
+import { v8Flags } from './test/support/v8-flags.js';
 
 // With this variable, every start of Node loads those certificates, and the tests start Node a thousand times.
 delete process.env.NODE_EXTRA_CA_CERTS;
@@ -28,9 +30,12 @@ const tags = [{ name: 'random' }];
 
 export default defineConfig({
   test: {
-    // Tests wait for disks and other processes, so keeping the processors busy takes extra workers. `test:system` uses
-    // fewer: its tests start clusters, whose servers miss their deadlines on an overloaded machine.
-    maxWorkers: availableParallelism() + 3,
+    // Tests wait for disks and other processes, so keeping the processors busy takes an extra worker. `test:system` has
+    // a fixed number: its tests start clusters, whose servers miss their deadlines on an overloaded machine.
+    maxWorkers: availableParallelism() + 1,
+    reporters: ['minimal'],
+    silent: 'passed-only',
+    sequence: { sequencer: LongestFirst },
     globalSetup: ['test/support/bundle-command.ts'],
     tags,
     projects: tiers.map(({ name, timeout }, index) => ({
@@ -45,8 +50,8 @@ export default defineConfig({
         hookTimeout: timeout,
         // A condition that holds immediately on an idle machine may take long on a busy one.
         expect: { poll: { timeout: process.env.CI === undefined && name !== 'system' ? minute : 4 * minute } },
-        // Tests allocate many short-lived objects. With the default of 16 MiB, garbage collection takes a tenth of their time.
-        execArgv: ['--max-semi-space-size=64'],
+        // Garbage collection takes a quarter of the tests' CPU time with a young generation of 16 MiB, and helper threads.
+        execArgv: ['--max-semi-space-size=64', '--single-threaded-gc', ...v8Flags],
         // A process per file would load the same modules hundreds of times.
         isolate: false,
         // Otherwise Vite transforms the compiled code again, and every import in it becomes a slow getter.

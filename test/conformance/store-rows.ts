@@ -1,5 +1,5 @@
 // The `BlobStore` implementations and decorators that the suite runs on. Add a row for a new one. For the remote store,
-// see `test/client/remote-store.integration.test.ts`.
+// see `test/client/remote-store.system.test.ts`.
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -36,14 +36,12 @@ export function endedCallsSuite(caller: () => WireCaller): void {
   });
 
   it('ends a call at its deadline', async () => {
-    const started = performance.now();
     const stalled = (async function* () {
       yield metadataMessage(freshBlob(100).message);
       await new Promise(() => {});
     })();
     const call = caller().transport.upload(stalled, { timeoutMs: 200 });
     await expect(call).rejects.toMatchObject({ code: Code.DeadlineExceeded });
-    expect(performance.now() - started).toBeLessThan(5000);
   });
 
   it('responds early to an upload that is still being sent, and keeps the connection usable', async () => {

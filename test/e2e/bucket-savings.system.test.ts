@@ -1,6 +1,5 @@
 // Compression at rest and chunk sharing on a bucket that real servers share, also with release 0.2.0.
 
-import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
@@ -144,9 +143,8 @@ describeWith('servers that share a bucket', 'weed and etcd', programs, ({ etcd, 
 
   describeWith('with release 0.2.0', 'the whole git history', findRelease('0.2.0'), (release) => {
     it('convert nothing while it runs, and then keep it out', () =>
-      deploy('mixed', async (start, objects, directory) => {
-        await mkdir(join(directory, release));
-        const program = await compileRelease(release, join(directory, release));
+      deploy('mixed', async (start, objects) => {
+        const program = await compileRelease(release);
         const current = await start('current');
         await put(current, noise);
         expect(await gc(current)).toMatchObject({ savedBytes: 0, obstacles: [] });

@@ -1,6 +1,5 @@
 // Rolling upgrades from released versions to this one, while clients store and delete.
 
-import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import { Code } from '@connectrpc/connect';
@@ -36,9 +35,7 @@ async function storeBlobs(url: string, { blobs }: Ledger): Promise<void> {
 describeWith('a group of release 0.1.0', 'the whole git history', findRelease('0.1.0'), (release) => {
   it('loses nothing in a rolling upgrade', { timeout: 1_200_000 }, async () => {
     await withDirectory(async (directory) => {
-      const old = join(directory, release);
-      await mkdir(old);
-      const program = await compileRelease(release, old);
+      const program = await compileRelease(release);
       const group = await RaftProcesses.start(directory, 3, { program });
       // That release does not replicate blobs, so each client uses a single server.
       const [server, ...others] = group.urls as [string, ...string[]];
@@ -95,9 +92,7 @@ async function withAccounts<T>(
 
 it('upgrades a group of 0.2.0 that has accounts, and closes its peer ports', { timeout: 600_000 }, () =>
   withDirectory(async (directory) => {
-    const old = join(directory, '0.2.0');
-    await mkdir(old);
-    const program = await compileRelease('0.2.0', old);
+    const program = await compileRelease('0.2.0');
     const group = await RaftProcesses.start(directory, 3, { program, flags: ['--workers', '0'] });
     const [first, second, last] = group.names as [string, string, string];
     const soon = { timeout: 60_000 };

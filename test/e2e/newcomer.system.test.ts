@@ -4,9 +4,10 @@ import { spawnSync } from 'node:child_process';
 import { cp, mkdtemp, rm, symlink } from 'node:fs/promises';
 import { createServer, type Server } from 'node:http';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { freePorts } from '../support/free-ports.js';
+import { oldestNode } from '../support/oldest-node.js';
 import { projectRoot } from '../support/project-root.js';
 import { describeWith } from '../support/shared.js';
 import { ShellTerminal, terminalProgram } from '../support/shell-terminal.js';
@@ -22,7 +23,7 @@ function screenful(text: string): RegExp {
 const license = 'blake3:3833fc3c91a379ff509b431db1f7fd40dea69a6614249f420ec62398957087b1';
 const first = 'blake3:1770073e237993293492862d9168356b43b5de10db3c289b3fd63ea27dbdf051';
 
-describeWith('a new user', 'script of util-linux', terminalProgram, () => {
+describeWith('a new user', 'script of util-linux, and Node 20', terminalProgram && oldestNode, (node) => {
   let checkout: string;
   let webServer: Server;
   let server: ShellTerminal;
@@ -45,7 +46,12 @@ describeWith('a new user', 'script of util-linux', terminalProgram, () => {
     }
     [taken, free] = (await freePorts(2)) as [number, number];
     webServer = createServer((_, reply) => reply.end('<h1>Something else</h1>')).listen(taken, '127.0.0.1');
-    const env = { PATH: process.env.PATH, HOME: checkout, NO_UPDATE_NOTIFIER: '1', AWS_EC2_METADATA_DISABLED: 'true' };
+    const env = {
+      PATH: `${dirname(node)}:${process.env.PATH}`,
+      HOME: checkout,
+      NO_UPDATE_NOTIFIER: '1',
+      AWS_EC2_METADATA_DISABLED: 'true',
+    };
     server = new ShellTerminal(checkout, env);
     person = new ShellTerminal(checkout, env);
   });

@@ -1,9 +1,8 @@
 // Compression at rest and chunk sharing with real servers: alone, as a cluster, and next to release 0.2.0.
 
-import { mkdtemp, open, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { open, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
 import type { SavedSpace } from '../../src/client/services/retention-client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
@@ -224,13 +223,10 @@ describe('a cluster', () => {
 });
 
 describeWith('next to release 0.2.0', 'the history of releases', findRelease('0.2.0'), (version) => {
-  let releaseDirectory: string;
   let program: string;
   beforeAll(async () => {
-    releaseDirectory = await mkdtemp(join(tmpdir(), 'cairn-release-'));
-    program = await compileRelease(version, releaseDirectory);
+    program = await compileRelease(version);
   });
-  afterAll(() => rm(releaseDirectory, { recursive: true }));
   const startOld = (data: string) => startCairnServer(['--data', data], { program, ownProcess: true });
 
   it('keeps the paths that it handed out, and locks it out only with the first conversion', () =>

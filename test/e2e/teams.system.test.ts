@@ -1,7 +1,7 @@
 // Two teams and a pull request on one server, set up by the commands of docs/operating/teams.md, with real build tools
 // and a real OIDC provider; and namespaces in a cluster, on a bucket, and beside release 0.2.0.
 
-import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { installed, npmTools, run } from '../clients/toolchains.js';
@@ -203,8 +203,7 @@ describeWith('on a bucket', 'weed', weedProgram, (weed) => {
 describeWith('release 0.2.0', 'the git history', findRelease('0.2.0'), (release) => {
   it('takes no scoped token or account for an unscoped one, and creates none', { timeout }, async () => {
     const directory = await testDirectory();
-    await mkdir(join(directory, 'release'));
-    const program = await compileRelease(release, join(directory, 'release'));
+    const program = await compileRelease(release);
     const data = ['--data', join(directory, 'data')];
     const offline = async (...args: string[]) =>
       (await runCairn([...args, ...data], { input: `${password}\n` })).stdout.trim();

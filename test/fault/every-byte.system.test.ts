@@ -1,6 +1,6 @@
 // Corrupts each byte of each file of a small stopped store in turn, and expects the matching check of `cairn fsck` to
 // detect it. A large blob is read instead: its corrupt bytes must never be returned.
-// `flipped-bytes.integration.test.ts` samples bytes with the whole of fsck, and with a server.
+// `flipped-bytes.system.test.ts` samples bytes with the whole of fsck, and with a server.
 
 import { closeSync, openSync, writeSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';

@@ -153,7 +153,7 @@ export class Operator<S extends Setup = Setup> {
       if (performance.now() > deadline) {
         throw new Error(`waited in vain until ${what}; status: ${JSON.stringify(await this.problems(), undefined, 1)}`);
       }
-      await sleep(250);
+      await sleep(500);
     }
   }
 

@@ -2,10 +2,7 @@
 // between. A round with an odd seed starts on release 0.2.0, and upgrades it. A round with accounts converts blobs
 // first, so that the other actions meet compressed and chunked ones.
 
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { afterAll, beforeAll } from 'vitest';
+import { beforeAll } from 'vitest';
 import { itRandom } from '../support/it-random.js';
 import { withDirectory } from '../support/local-store.js';
 import type { SeededRandom } from '../support/random.js';
@@ -23,15 +20,11 @@ export function describeOperator<S extends Setup>(
   actions: Actions<S>,
 ): void {
   describeWith(name, 'small disks and the history of releases', smallDisks && findRelease('0.2.0'), (version) => {
-    let releaseDirectory: string;
     let release: string;
 
     beforeAll(async () => {
-      releaseDirectory = await mkdtemp(join(tmpdir(), 'cairn-release-'));
-      release = await compileRelease(version, releaseDirectory);
+      release = await compileRelease(version);
     });
-
-    afterAll(() => rm(releaseDirectory, { recursive: true }));
 
     itRandom('survives operator actions, and reports its status correctly', roundsCount, (random) =>
       withDirectory(async (directory) =>
@@ -75,7 +68,8 @@ async function runRound<S extends Setup>({ setup, actions, random, directory, re
       operator.logStep(`== ${name}`);
       await operator.traffic();
       await action(operator);
-      await operator.verify();
+      // `untilHealthy` ends with the same check.
+      if (!operator.journal.at(-1)!.endsWith(' healthy')) await operator.verify();
     }
   } catch (cause) {
     const { journal } = operator;

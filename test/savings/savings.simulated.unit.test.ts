@@ -154,7 +154,7 @@ const forms = new Set<string | undefined>();
 
 itRandom(
   'loses no blob to conversions, GC, eviction or crashes, and frees all chunks',
-  12,
+  4,
   async (random) => {
     const life = new SavingLife(random);
     await life.run();

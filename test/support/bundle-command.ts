@@ -1,11 +1,20 @@
 // Builds a second installation of the command in dist-test/, for tests that start it hundreds of times. It hashes
 // passwords cheaply and can run many command lines in one process. vitest calls `setup` before the first test.
 
-import { copyFileSync, existsSync, mkdirSync, readFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { bundleCommand } from '../../src/cli/bundle.js';
 import { cheapPasswords } from './cheap-passwords.js';
 import { projectRoot } from './project-root.js';
+import { compileCache, v8Flags } from './v8-flags.js';
+
+/** Runs before the launcher. The flags come first, because Node keeps a compile cache for each set of flags. */
+const prelude = `
+if (process.argv[2] === 'serve' && process.version === '${process.version}') {
+  require('node:v8').setFlagsFromString('${v8Flags.join(' ')}');
+}
+process.env.NODE_COMPILE_CACHE = ${JSON.stringify(compileCache)};
+require('node:module').enableCompileCache?.();`;
 
 /**
  * Does nothing if dist/ is missing or unchanged. `own-network.ts` starts vitest again while other tests run, and a
@@ -19,8 +28,14 @@ export async function setup(): Promise<void> {
     plugins: [cheapPasswords],
   });
   mkdirSync(join(home, 'bin'), { recursive: true });
-  for (const file of ['package.json', 'bin/package.json', 'bin/cairn']) {
-    const [original, copy] = [join(projectRoot, file), join(home, file)];
-    if (!existsSync(copy) || !readFileSync(copy).equals(readFileSync(original))) copyFileSync(original, copy);
+  const original = (file: string) => readFileSync(join(projectRoot, file), 'utf8');
+  const files = {
+    'package.json': original('package.json'),
+    'bin/package.json': original('bin/package.json'),
+    'bin/cairn': original('bin/cairn').replace("'use strict';", (directive) => directive + prelude),
+  };
+  for (const [file, text] of Object.entries(files)) {
+    const path = join(home, file);
+    if (!existsSync(path) || readFileSync(path, 'utf8') !== text) writeFileSync(path, text, { mode: 0o755 });
   }
 }

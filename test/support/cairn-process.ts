@@ -34,6 +34,8 @@ export interface RunOptions {
   readonly asInstalled?: boolean | undefined;
   /** The path of another version's command. */
   readonly program?: string | undefined;
+  /** The path of another Node. */
+  readonly node?: string | undefined;
   /** A command line prefix, for example to run on a host of `own-network.ts`. */
   readonly entry?: readonly string[] | undefined;
 }
@@ -51,7 +53,7 @@ function environment({ server, env: given, temporary }: RunOptions): NodeJS.Proc
 
 export function spawnCairn(args: readonly string[], options: RunOptions = {}): ChildProcessWithoutNullStreams {
   const { cwd, uid, asInstalled = false, program = asInstalled ? installedCairn : bundledCairn, entry = [] } = options;
-  const [first, ...rest] = [...entry, process.execPath, program, ...args];
+  const [first, ...rest] = [...entry, options.node ?? process.execPath, program, ...args];
   return spawn(first!, rest, {
     cwd,
     env: environment(options),
@@ -105,7 +107,7 @@ export interface CairnServerProcess {
  */
 export async function startCairnServer(
   args: readonly string[],
-  options: Pick<RunOptions, 'ownProcess' | 'entry' | 'program' | 'env'> = {},
+  options: Pick<RunOptions, 'ownProcess' | 'entry' | 'program' | 'node' | 'env'> = {},
 ): Promise<CairnServerProcess> {
   const anywhere = args.includes('--listen') ? [] : ['--listen', '127.0.0.1:0'];
   const given = ['serve', ...anywhere, '--log-level', 'warn', '--workers', '0', ...args];

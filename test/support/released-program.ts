@@ -1,7 +1,8 @@
 // Compiles a released version's command from this repository's history.
 
 import { execFileSync, spawnSync } from 'node:child_process';
-import { symlink } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { mkdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { projectRoot } from './project-root.js';
 
@@ -16,19 +17,29 @@ export function findRelease(release: Release): Release | undefined {
 }
 
 /**
- * Compiles a release in an empty directory and returns the path of its command. It uses this checkout's node_modules;
+ * Returns the path of a release's command, which is compiled on first use. It uses this checkout's node_modules;
  * packages that only a release needs are dev dependencies.
  */
-export async function compileRelease(release: Release, directory: string): Promise<string> {
+export async function compileRelease(release: Release): Promise<string> {
+  const home = join(projectRoot, 'dist-test/releases', commits[release]);
+  if (!existsSync(home)) {
+    const unfinished = `${home}-${process.pid}`;
+    await mkdir(unfinished, { recursive: true });
+    compileIn(unfinished, release);
+    // Another test process may have been faster.
+    await rename(unfinished, home).catch(() => rm(unfinished, { recursive: true }));
+  }
+  return join(home, 'bin/cairn');
+}
+
+function compileIn(cwd: string, release: Release): void {
   const paths = ['src', 'bin', 'package.json', 'tsconfig.json', 'tsconfig.build.json'];
-  const archive = join(directory, 'release.tar');
+  const archive = join(cwd, 'release.tar');
   execFileSync('git', ['archive', '--output', archive, commits[release], ...paths], { cwd: projectRoot });
-  execFileSync('tar', ['-xf', archive], { cwd: directory });
-  await symlink(join(projectRoot, 'node_modules'), join(directory, 'node_modules'));
+  execFileSync('tar', ['-xf', archive], { cwd });
   // Its types were checked when it was released.
-  const flags = ['-p', 'tsconfig.build.json', '--noCheck', '--declaration', 'false'];
-  execFileSync('node_modules/.bin/tsc', flags, { cwd: directory, stdio: 'inherit' });
+  const flags = ['-p', 'tsconfig.build.json', '--noCheck', '--declaration', 'false', '--sourceMap', 'false'];
+  execFileSync(join(projectRoot, 'node_modules/.bin/tsc'), flags, { cwd, stdio: 'inherit' });
   // From 0.2.0 on the command runs from a bundle.
-  if (release !== '0.1.0') execFileSync(process.execPath, ['dist/cli/bundle.js'], { cwd: directory, stdio: 'inherit' });
-  return join(directory, 'bin/cairn');
+  if (release !== '0.1.0') execFileSync(process.execPath, ['dist/cli/bundle.js'], { cwd, stdio: 'inherit' });
 }

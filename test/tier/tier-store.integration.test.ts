@@ -1,81 +1,12 @@
-// The blob store conformance suite on a tier's store, and what the store does with a local copy that fails.
+// What a tier's store does with a local copy that fails.
 
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { systemClock } from '../../src/base/clock.js';
 import { toDigest } from '../../src/base/digest.js';
 import { CairnError } from '../../src/base/errors.js';
-import { systemRandom } from '../../src/base/random.js';
-import { connect } from '../../src/client/connect.js';
 import { TierClient } from '../../src/client/services/tier-client.js';
-import { nodeFileSystem } from '../../src/lib/log/node-file-system.js';
 import { Sha256Store, sha256Digest } from '../../src/names/cache-key/sha256-store.js';
 import { encodeAlias } from '../../src/names/cache-key/target.js';
-import { TemporaryFiles } from '../../src/store/cas/files/temporary-files.js';
-import { tierStores } from '../../src/tier/tier-stores.js';
-import { Upstream } from '../../src/tier/upstream.js';
-import { blobStoreSuite } from '../conformance/blob-store.js';
-import { openStoreIn } from '../support/local-store.js';
-import { serve } from '../support/served.js';
-
-async function openTier(bytesMax = 2 ** 30) {
-  const directory = await mkdtemp(join(tmpdir(), 'cairn-tier-store-'));
-  const central = await serve(undefined, {
-    data: join(directory, 'central'),
-    durability: 'memory',
-    gateways: ['http'],
-  });
-  const upstream = await Upstream.open({
-    urls: [central.url],
-    id: 'tier',
-    clock: systemClock,
-    credentials: async () => ({}),
-    accept: () => {},
-  });
-  const local = await openStoreIn(join(directory, 'tier'), { durability: 'memory' });
-  const failures: unknown[] = [];
-  const { blobs, keyRecords } = tierStores({
-    upstream,
-    local,
-    bytesMax,
-    clock: systemClock,
-    onLocalFailure: (error) => failures.push(error),
-    temporary: new TemporaryFiles(nodeFileSystem, systemRandom, join(directory, 'tier')),
-  });
-  const client = connect(central.url);
-  return {
-    store: blobs,
-    keyRecords,
-    local,
-    failures,
-    client,
-    async close() {
-      await blobs.close();
-      upstream.close();
-      client.close();
-      await central.server.close();
-      await rm(directory, { recursive: true });
-    },
-  };
-}
-
-const supports = {
-  durability: 'memory' as const,
-  usage: true,
-  allStandalone: true,
-  sourceErrorsAsTheyAre: true,
-  completesOvertaken: false,
-  existedInRaces: false,
-  cancelIsFinal: false,
-} as const;
-blobStoreSuite('TierStore', () => openTier(), { ...supports, localPath: true, readsAfterDelete: true });
-blobStoreSuite('TierStore without copies', () => openTier(1), {
-  ...supports,
-  localPath: false,
-  readsAfterDelete: false,
-});
+import { openTier } from './open-tier-store.js';
 
 async function opened() {
   const tier = await openTier();

@@ -8,6 +8,7 @@ import { errorCode } from '../../../src/base/errors.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { HeldClock, memoryKv, password } from '../../support/accounts.js';
 import { cheapCost } from '../../support/cheap-passwords.js';
+import { settle } from '../../support/settle.js';
 
 let accounts: Accounts;
 let clock: HeldClock;
@@ -68,7 +69,7 @@ async function newToken(operations: Operation[] = []) {
 /** The watch of the metadata reports the creation of the token a little later, which invalidates the cache once more. */
 async function cachedToken(operations?: Operation[]) {
   const token = await newToken(operations);
-  await new Promise((resolve) => setTimeout(resolve, 20));
+  await settle();
   await vi.waitFor(async () => {
     await admit(token.header);
     expect(admit(token.header)).not.toBeInstanceOf(Promise);
@@ -101,13 +102,13 @@ it.each<{ name: string; change(id: string): unknown; want?: string }>([
 
 it('does not reuse a result that a revocation has overtaken', async () => {
   const { header, id } = await newToken();
-  await new Promise((resolve) => setTimeout(resolve, 20));
+  await settle();
   const delivery = deferred();
   delivered = delivery.promise;
   const first = outcome(header);
   await expect.poll(() => callCount).toBe(1);
   await accounts.accountStore.revokeToken('ann', id);
-  await new Promise((resolve) => setTimeout(resolve, 20));
+  await settle();
   delivery.resolve();
   expect([await first, await outcome(header)]).toEqual(['ann', 'unauthenticated']);
 });

@@ -12,6 +12,7 @@ import {
 import { LmofConnection } from '../../../src/api/lmof/lmof-connection.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import { systemClock } from '../../../src/base/clock.js';
+import { ManualClock } from '../../support/manual-clock.js';
 import { listenerDeps } from '../../support/stream-memory.js';
 
 let port: ProtocolListener | undefined;
@@ -163,11 +164,11 @@ describe('first bytes', () => {
   });
 
   it('a connection that sent its preface in time stays open', async () => {
-    // A busy machine may take a while to read the preface.
-    await open(respondWithVersion, { firstBytesMilliseconds: 1000 });
+    const clock = new ManualClock();
+    await open(respondWithVersion, { clock, firstBytesMilliseconds: 1000 });
     const session = http2Connect(`http://127.0.0.1:${number}`);
-    await once(session, 'connect');
-    await new Promise((resolve) => setTimeout(resolve, 1200));
+    await once(session, 'remoteSettings');
+    clock.advance(1200);
     const stream = session.request({ ':path': '/' });
     stream.resume();
     await once(stream, 'end');

@@ -1,5 +1,5 @@
 // Forms are tested in test/api/http/v1/multipart-body.integration.test.ts, and batch downloads in
-// test/client/files/batch.integration.test.ts.
+// test/client/files/batch.system.test.ts.
 
 import { expect, it } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';

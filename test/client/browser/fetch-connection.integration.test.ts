@@ -164,7 +164,7 @@ describe('an intermediary', () => {
         ...(start > 0 && { 'content-range': range }),
       });
       if (start > 0) response.end(large.subarray(start));
-      else response.write(large.subarray(0, 500_000), () => setTimeout(() => response.destroy(), 50));
+      else response.write(large.subarray(0, 500_000), () => response.socket!.end());
     };
     expect((await read(client.get(digest))).equals(large)).toBe(true);
     expect(asked.length).toBe(2);

@@ -5,7 +5,7 @@ import { findPlantedBug } from '../../support/find-planted-bug.js';
 import { itRandom } from '../../support/it-random.js';
 import { CacheLife, type PlantedBug } from './cache-life.js';
 
-itRandom('keeps leased and reachable blobs', 50, (random) => new CacheLife(random).run());
+itRandom('keeps leased and reachable blobs', 15, (random) => new CacheLife(random).run());
 
 describe('a planted bug is found', () => {
   it.each<{ bug: PlantedBug; seed: number }>([

@@ -17,6 +17,7 @@ import { MemoryStore } from '../../support/memory-store.js';
 import { noRetentionHooks } from '../../support/no-hooks.js';
 import { seededRandom } from '../../support/random.js';
 import { openMemoryKv, openRetained } from '../../support/retained.js';
+import { settle } from '../../support/settle.js';
 import { file, sorted } from '../../support/trees.js';
 import { trusted } from '../../support/trusted.js';
 
@@ -198,7 +199,7 @@ it('waits for a commit in flight, and blocks later ones', async () => {
   await store.write(Buffer.from('loose'));
   const deleting = store.delete([hashOf('loose')]).then(() => order.push('deleted'));
   // Once the delete is waiting.
-  await new Promise((resolve) => setTimeout(resolve, 20));
+  await settle();
   const later = store.commitRoot(here, async () => void order.push('stored later'));
   finish();
   await Promise.all([commitRoot, deleting, later]);
@@ -467,7 +468,7 @@ it('a lookup of a blob that is being swept waits for the outcome', async () => {
   const remove = plain.delete.bind(plain);
   plain.delete = async (...args) => {
     stats.push(store.stat([digest.hash]).then(([stat]) => order.push(stat === undefined ? 'absent' : 'present')));
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await settle();
     order.push('deleted');
     return remove(...args);
   };
@@ -512,7 +513,7 @@ it('a write of a blob that is being swept stores it again', async () => {
     const remove = plain.delete.bind(plain);
     plain.delete = async (...args) => {
       writing = write();
-      await new Promise((resolve) => setTimeout(resolve, 5));
+      await settle();
       return remove(...args);
     };
     expect(await store.sweep([digest.hash])).toEqual([digest.hash]);

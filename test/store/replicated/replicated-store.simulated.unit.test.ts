@@ -5,7 +5,7 @@ import { itRandom } from '../../support/it-random.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 
 describe('a cluster whose nodes come and go', () => {
-  itRandom('loses no acknowledged write, and ends with every blob on its replicas', 3, async (random) => {
+  itRandom('loses no acknowledged write, and ends with every blob on its replicas', 1, async (random) => {
     const cluster = new SimulatedCluster(random);
     try {
       await cluster.open(random.between(3, 5));

@@ -4,6 +4,7 @@ import { CairnError } from '../../../../src/base/errors.js';
 import { limits } from '../../../../src/base/limits.js';
 import type { ByteRange } from '../../../../src/base/range.js';
 import { collect, freshBlob } from '../../../conformance/wire-blobs.js';
+import { settle } from '../../../support/settle.js';
 import { streamMemory } from '../../../support/stream-memory.js';
 
 function heldBlob(size: number, read: (range: ByteRange) => Promise<void> = async () => {}) {
@@ -28,7 +29,6 @@ function heldBlob(size: number, read: (range: ByteRange) => Promise<void> = asyn
 }
 
 const never = new AbortController().signal;
-const settled = () => new Promise((resolve) => setTimeout(resolve, 10));
 
 describe('blobBlocks', () => {
   it.each([0, 1, limits.firstReadBytes, 5_000_000])(
@@ -46,7 +46,7 @@ describe('blobBlocks', () => {
     const { held, handle } = heldBlob(5_000_000);
     const blocks = blobBlocks(handle, { start: 0, end: 5_000_000 }, never, streamMemory());
     await blocks.next();
-    await settled();
+    await settle();
     expect(held.reads).toHaveLength(2);
     await blocks.return();
     expect(held.closedCount).toBe(1);
@@ -58,7 +58,7 @@ describe('blobBlocks', () => {
     const blocks = blobBlocks(handle, { start: 0, end: 5_000_000 }, abort.signal, streamMemory());
     await blocks.next();
     abort.abort();
-    await settled();
+    await settle();
     expect(held.closedCount).toBe(1);
     await expect(blocks.next()).rejects.toMatchObject({ code: 'canceled' });
     expect(held.closedCount).toBe(1);
@@ -76,7 +76,7 @@ describe('blobBlocks', () => {
     );
     const block = blobBlocks(handle, { start: 0, end: 100 }, abort.signal, streamMemory()).next();
     abort.abort();
-    await settled();
+    await settle();
     expect(held.closedCount).toBe(0);
     finishRead();
     await expect(block).rejects.toMatchObject({ code: 'canceled' });
@@ -99,7 +99,7 @@ describe('blobBlocks', () => {
     });
     const blocks = blobBlocks(handle, { start: 0, end: 200_000 }, never, streamMemory());
     expect((await blocks.next()).value).toHaveLength(limits.firstReadBytes);
-    await settled();
+    await settle();
     await expect(blocks.next()).rejects.toMatchObject({ code: 'corrupt' });
     expect(held.closedCount).toBe(1);
   });

@@ -7,6 +7,7 @@ import { TurnBudget } from '../../../../src/base/node/turn-budget.js';
 import { DigestSchema } from '../../../../src/gen/zako/v1/digest/digest_pb.js';
 import { freshBlob } from '../../../conformance/wire-blobs.js';
 import { MemoryStore } from '../../../support/memory-store.js';
+import { settle } from '../../../support/settle.js';
 
 const never = new AbortController().signal;
 const lookups = new TurnBudget(limits.lookupSliceCountMax);
@@ -20,7 +21,7 @@ class AskedStore extends MemoryStore {
   override async stat(hashes: readonly BlobHash[]) {
     this.asked.push(hashes.length);
     this.inFlightMax = Math.max(this.inFlightMax, ++this.inFlight);
-    await new Promise((resolve) => setTimeout(resolve, 5));
+    await settle();
     this.inFlight--;
     return super.stat(hashes);
   }
@@ -64,7 +65,8 @@ it('stops when it is canceled', async () => {
   const store = new AskedStore();
   const abort = new AbortController();
   const response = missingDigests({ store, negotiateConcurrency: 1, lookups }, digests(65_536), abort.signal);
-  setTimeout(() => abort.abort(), 12);
+  while (store.asked.length < 2) await new Promise(setImmediate);
+  abort.abort();
   await expect(response).rejects.toMatchObject({ code: 'canceled' });
   expect(store.asked.length).toBeLessThan(20);
 });

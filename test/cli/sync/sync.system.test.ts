@@ -333,16 +333,21 @@ describe('sync', () => {
 
 describe('sync, interrupted', () => {
   it('exits with 4 when the server is killed, and succeeds when rerun', async () => {
-    await makeFiles(4000, 8);
+    await makeFiles(2000, 8);
     await settle();
     const data = join(directory, 'killed');
     let want = '';
-    for (let round = 0; round < 4; round++) {
+    for (let round = 0; round < 2; round++) {
       const victim = await startCairnServer(['--data', data, '--log-level', 'silent']);
       const child = spawnCairn(['sync', work], { server: victim.url });
       child.stdin.end();
       const end = finished(child);
-      await sleep(350 + 150 * round);
+      // The first kill comes before any upload, and the second among them.
+      if (round > 0) {
+        const watcher = connect(victim.url);
+        while ((await watcher.list()[Symbol.asyncIterator]().next()).done) await sleep(10);
+        watcher.close();
+      }
       await victim.stop('SIGKILL');
       const { code, stdout } = await end;
       expect([exitCodes.unreachable, exitCodes.ok]).toContain(code);

@@ -103,7 +103,7 @@ describe.each([0, 1])('with %i workers', (workers) => {
       // These two are for Nx without a namespace, and have a test below.
       'GET /v1/cache/{hash}',
       'PUT /v1/cache/{hash}',
-      // namespaces.integration.test.ts has these two.
+      // namespaces.system.test.ts has these two.
       'cairn.v1.AccessService/ListNamespaces',
       'cairn.v1.TierService/GetCaller',
     ]);

@@ -3,8 +3,9 @@
 import { createServer as createHttp1Server, request } from 'node:http';
 import { createServer, type Http2Server } from 'node:http2';
 import type { AddressInfo } from 'node:net';
+import { performance } from 'node:perf_hooks';
 import { connectNodeAdapter } from '@connectrpc/connect-node';
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { cairnServer } from '../../../src/cli/demo/local-process.js';
 import { type CairnClient, type ConnectOptions, connect, digestBlob, FileClient } from '../../../src/client/client.js';
 import { BlobService } from '../../../src/gen/cairn/v1/blob_service_pb.js';
@@ -36,7 +37,32 @@ function closedLater<T extends { close(): unknown }>(resource: T): T {
 const blobClient = (url: string, options: ConnectOptions = {}) => closedLater(connect(url, options));
 const fileClient = (url: string, options: ConnectOptions = {}) =>
   closedLater(new FileClient({ addresses: [url], ...options }));
-const slowUrl = async () => closedLater(await startSlowProxy(server.url, 8_000_000)).url;
+const slowUrl = async () => (await slowProxy()).url;
+
+/**
+ * A client measures its link in the time that its thread is idle, which depends on the machine. Here all time counts
+ * while a link is throttled, and none otherwise.
+ */
+let isThrottled = false;
+beforeEach(() => {
+  let [idle, last] = [0, performance.now()];
+  const original = Object.getOwnPropertyDescriptor(performance.nodeTiming, 'idleTime')!;
+  isThrottled = false;
+  Object.defineProperty(performance.nodeTiming, 'idleTime', {
+    get() {
+      const now = performance.now();
+      if (isThrottled) idle += now - last;
+      last = now;
+      return idle;
+    },
+  });
+  return () => void Object.defineProperty(performance.nodeTiming, 'idleTime', original);
+});
+
+async function slowProxy() {
+  isThrottled = true;
+  return closedLater(await startSlowProxy(server.url, 8_000_000));
+}
 
 let seed = 0;
 const newText = (length: number) => compressibleBytes(length, ++seed);
@@ -116,8 +142,7 @@ it('counts the bytes that the server receives, and adds none to content that doe
 
 describe('a file', () => {
   it('is compressed on a slow link, but not on a fast one', async () => {
-    // The client subtracts the server's work from its own idle time. A server on this thread works while the client is not
-    // idle, so on a busy machine its work would cancel out the slow link.
+    // The client subtracts the time that the server reports as its own work, so the server needs a thread of its own.
     const [port] = await freePorts(1);
     const remote = cairnServer(bundledCairn, 'remote', {
       port: port!,
@@ -130,6 +155,7 @@ describe('a file', () => {
       [closedLater(await startSlowProxy(remote.url, 4_000_000)).url, true],
       [server.url, false],
     ] as const) {
+      isThrottled = saves;
       const content = newText(8 * mib);
       const [sender, receiver] = [fileClient(url), fileClient(url)];
       const { file_id } = await sender.upload(`file ${seed}`, content);
@@ -155,17 +181,21 @@ describe('a file', () => {
 describe('a download on a link that becomes fast', () => {
   it.each(['blob', 'file'])('stops compressing a %s', async (kind) => {
     const content = newText(40 * mib);
-    const proxy = closedLater(await startSlowProxy(server.url, 8_000_000));
+    const proxy = await slowProxy();
     const [blobs, files] = [blobClient(proxy.url), fileClient(proxy.url)];
     const pieces =
       kind === 'blob'
-        ? blobs.get((await blobClient(server.url).put(content)).digest)
-        : files.downloadAll(await files.info((await fileClient(server.url).upload('long', content)).file_id));
+        ? blobs.get((await blobClient(server.url, { compression: 'never' }).put(content)).digest)
+        : files.downloadAll(
+            await files.info((await fileClient(server.url, { compression: 'never' }).upload('long', content)).file_id),
+          );
     let at = 0;
     for await (const piece of pieces) {
       if (!content.subarray(at, at + piece.length).equals(piece)) expect.fail(`wrong bytes at ${at}`);
       at += piece.length;
-      if (at > 4 * mib) proxy.bytesPerSecond = Number.POSITIVE_INFINITY;
+      if (at <= 4 * mib) continue;
+      proxy.bytesPerSecond = Number.POSITIVE_INFINITY;
+      isThrottled = false;
     }
     const share = (kind === 'blob' ? blobs : files).traffic().receivedBytes / content.length;
     expect([at, share > 0.5, share < 1]).toEqual([content.length, true, true]);

@@ -1,0 +1,55 @@
+// A tier's store over a real upstream server.
+
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { systemClock } from '../../src/base/clock.js';
+import { systemRandom } from '../../src/base/random.js';
+import { connect } from '../../src/client/connect.js';
+import { nodeFileSystem } from '../../src/lib/log/node-file-system.js';
+import { TemporaryFiles } from '../../src/store/cas/files/temporary-files.js';
+import { tierStores } from '../../src/tier/tier-stores.js';
+import { Upstream } from '../../src/tier/upstream.js';
+import { openStoreIn } from '../support/local-store.js';
+import { serve } from '../support/served.js';
+
+export async function openTier(bytesMax = 2 ** 30) {
+  const directory = await mkdtemp(join(tmpdir(), 'cairn-tier-store-'));
+  const central = await serve(undefined, {
+    data: join(directory, 'central'),
+    durability: 'memory',
+    gateways: ['http'],
+  });
+  const upstream = await Upstream.open({
+    urls: [central.url],
+    id: 'tier',
+    clock: systemClock,
+    credentials: async () => ({}),
+    accept: () => {},
+  });
+  const local = await openStoreIn(join(directory, 'tier'), { durability: 'memory' });
+  const failures: unknown[] = [];
+  const { blobs, keyRecords } = tierStores({
+    upstream,
+    local,
+    bytesMax,
+    clock: systemClock,
+    onLocalFailure: (error) => failures.push(error),
+    temporary: new TemporaryFiles(nodeFileSystem, systemRandom, join(directory, 'tier')),
+  });
+  const client = connect(central.url);
+  return {
+    store: blobs,
+    keyRecords,
+    local,
+    failures,
+    client,
+    async close() {
+      await blobs.close();
+      upstream.close();
+      client.close();
+      await central.server.close();
+      await rm(directory, { recursive: true });
+    },
+  };
+}
