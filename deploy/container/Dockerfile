@@ -1,6 +1,6 @@
 # Builds an image of this checkout. In its root, run `docker build -f deploy/container/Dockerfile -t cairn .`
 
-FROM node:22-bookworm-slim AS build
+FROM node:24-bookworm-slim AS build
 WORKDIR /src
 COPY package.json package-lock.json ./
 # Native modules ship prebuilt for this platform.
@@ -8,7 +8,7 @@ RUN npm ci --ignore-scripts
 COPY . .
 RUN npm run build && npm prune --omit=dev --ignore-scripts
 
-FROM node:22-bookworm-slim
+FROM node:24-bookworm-slim
 WORKDIR /app
 COPY --from=build /src/package.json /src/README.md /src/CHANGELOG.md /src/SECURITY.md /src/LICENSE ./
 COPY --from=build /src/bin ./bin
