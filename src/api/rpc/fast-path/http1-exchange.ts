@@ -53,9 +53,9 @@ export class Http1Exchange implements FastPathExchange {
   }
 
   end(pieces: readonly Uint8Array[], { bytes }: ResponseEnd, sent: () => void): void {
-    this.#sink.once('finish', sent).cork();
+    this.#sink.once('finish', sent);
+    // Node joins these writes itself. In Node 24, ending a corked response sends the terminator before its chunks.
     for (const piece of pieces) this.#sink.write(piece);
-    // Uncorks.
     this.#sink.end(bytes);
   }
 
