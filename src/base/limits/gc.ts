@@ -63,6 +63,8 @@ export const gcLimits = {
   cacheKeysRememberedCountMax: 100_000,
   /** How often the metadata's LevelDB tables are reread to detect corruption on disk. */
   tableCheckMilliseconds: 24 * hour,
+  /** The newest tables of the metadata are verified at each start, up to this size. */
+  tableCheckAtStartBytesMax: 2 ** 25,
   /** Delay before rereading a LevelDB table that looks damaged, since it may still be being written. */
   tableRecheckMilliseconds: second,
 } as const;

@@ -16,6 +16,8 @@ const logBlockBytes = 32_768;
 const recordHeadBytes = 7;
 /** The record types that start a write batch: FULL and FIRST. */
 const beginnings = [1, 2];
+/** Those that end one: FULL and LAST. */
+const endings = [1, 4];
 
 export interface LevelFlaw {
   readonly path: string;
@@ -58,6 +60,24 @@ export async function tablesIn(directory: string): Promise<string[]> {
 /** Undefined if the table is intact. Throws the system's error if the file is gone. */
 export async function damageOfTable(path: string): Promise<string | undefined> {
   return tableFlaw(await readFile(path));
+}
+
+/**
+ * Finds damage in the newest tables, as far as `bytesMax` reaches. It skips the tables that the manifest does not list,
+ * since a crash may have left them unfinished. Throws the system's error if a file is missing.
+ */
+export async function damagedTable(directory: string, bytesMax: number): Promise<LevelFlaw | undefined> {
+  const [manifest] = /^MANIFEST-\d+/.exec(await readFile(join(directory, 'CURRENT'), 'latin1')) ?? [];
+  if (manifest === undefined) return undefined;
+  let bytesLeft = bytesMax;
+  for (const [number, size] of [...listedTables(await readFile(join(directory, manifest)))].sort(([a], [b]) => b - a)) {
+    const path = join(directory, `${String(number).padStart(6, '0')}.ldb`);
+    const what = await damageOfTable(path);
+    if (what !== undefined) return { path, what };
+    bytesLeft -= size;
+    if (bytesLeft <= 0) break;
+  }
+  return undefined;
 }
 
 /** Truncates the write-ahead logs at the first damaged record, which rolls the database back to that point. */
@@ -203,6 +223,42 @@ function logFlaw(bytes: Buffer, wasClosed: boolean): Flaw | undefined {
     if (at === bytes.length && !wasClosed) return undefined;
   }
   return flawAt === undefined ? undefined : { what: `its record at ${flawAt} is damaged`, at: flawAt };
+}
+
+/** The tags of a manifest's fields that are more than a number, from LevelDB's db/version_edit.cc. */
+const tags = { comparator: 1, compactPointer: 5, deletedTable: 6, newTable: 7 };
+
+/** The size of each table in a manifest, by its number. */
+function listedTables(manifest: Buffer): Map<number, number> {
+  const tables = new Map<number, number>();
+  for (const record of recordsOf(manifest)) {
+    for (const fields = new Reader(record); !fields.isAtEnd; ) {
+      const [tag, value] = [fields.number(), fields.number()];
+      const skipKey = () => fields.bytes(fields.number());
+      if (tag === tags.comparator) fields.bytes(value);
+      else if (tag === tags.compactPointer) skipKey();
+      else if (tag === tags.deletedTable) tables.delete(fields.number());
+      else if (tag === tags.newTable) {
+        tables.set(fields.number(), fields.number());
+        skipKey();
+        skipKey();
+      }
+    }
+  }
+  return tables;
+}
+
+/** The records of a log before its first flaw, each joined from its fragments. */
+function* recordsOf(bytes: Buffer): Generator<Buffer> {
+  const fragments: Buffer[] = [];
+  for (let at = 0; at < bytes.length; ) {
+    const blockEnd = at - (at % logBlockBytes) + logBlockBytes;
+    const end = recordEnd(bytes, at, Math.min(bytes.length, blockEnd));
+    if (end === undefined || !isWholeRecord(bytes, at, end)) return;
+    fragments.push(bytes.subarray(at + recordHeadBytes, end));
+    if (endings.includes(bytes[at + 6]!)) yield Buffer.concat(fragments.splice(0));
+    at = blockEnd - end < recordHeadBytes ? blockEnd : end;
+  }
 }
 
 /** Where a record ends according to its head; undefined if it cannot end there. */

@@ -20,6 +20,8 @@ import type { KvStore } from '../../meta/kv.js';
 import { LevelKv } from '../../meta/level-kv.js';
 import type { Members } from '../../meta/raft/members.js';
 import { tracedKv } from '../../meta/traced-kv.js';
+import { refuseDamagedAtStart } from '../../store/trust/checked-tables.js';
+import { knownMetadataFile } from '../../store/trust/known-metadata.js';
 import { checkEtcdPrefix } from '../config/check-etcd-prefix.js';
 import type { ServerConfig } from '../config/config.js';
 import { type EtcdAccessConfig, etcdAccess } from '../config/etcd-access.js';
@@ -155,6 +157,7 @@ async function openLocal({ data, nodeId, role }: MetadataDeps['config'], level: 
       `the metadata of ${data} belongs to a Raft group: pass --meta raft; moving ${join(data, 'raft')} away would start it without any names or accounts`,
     );
   }
+  await refuseDamagedAtStart(directory, knownMetadataFile(data));
   const kv = await LevelKv.open({ directory, nodeId, level });
   return { kv, members: undefined, directories: async () => [directory], healthChecks: async () => [] };
 }

@@ -6,7 +6,8 @@ import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { systemCode } from '../../base/node/system-error.js';
-import { damageOfTable, tablesIn } from '../../lib/leveldb/level-files.js';
+import { damagedTable, damageOfTable, type LevelFlaw, tablesIn } from '../../lib/leveldb/level-files.js';
+import type { KnownMetadataStorage } from './known-metadata.js';
 
 export interface CheckedTablesDeps {
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
@@ -52,4 +53,27 @@ export class CheckedTables {
       if (systemCode(error) !== 'ENOENT') throw error;
     }
   }
+}
+
+/** Checks the newest tables of a closed database. Missing files are left to LevelDB, which reports them when it opens. */
+export function findDamagedTable(directory: string): Promise<LevelFlaw | undefined> {
+  return damagedTable(directory, limits.tableCheckAtStartBytesMax).catch((error: unknown) => {
+    if (systemCode(error) === undefined) throw error;
+    return undefined;
+  });
+}
+
+/**
+ * Throws `corrupt` if trusted metadata has a damaged table. Call it before the database opens: LevelDB may then compact
+ * its newest tables, which gives a damaged row a valid checksum.
+ */
+export async function refuseDamagedAtStart(directory: string, storage: KnownMetadataStorage): Promise<void> {
+  const known = await storage.read().catch(() => undefined);
+  const flaw = typeof known?.revision === 'number' ? await findDamagedTable(directory) : undefined;
+  if (flaw === undefined) return;
+  const advice = 'restore a backup, or accept the damage with `cairn fsck --cut-metadata`';
+  throw new CairnError(
+    'corrupt',
+    `the metadata in ${directory} is damaged: ${basename(flaw.path)}: ${flaw.what}: ${advice}`,
+  );
 }

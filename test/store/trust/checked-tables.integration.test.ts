@@ -5,7 +5,8 @@ import { afterAll, expect, it, vi } from 'vitest';
 import { limits } from '../../../src/base/limits.js';
 import { connect } from '../../../src/client/client.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
-import { CheckedTables } from '../../../src/store/trust/checked-tables.js';
+import { CheckedTables, findDamagedTable } from '../../../src/store/trust/checked-tables.js';
+import { runCairn } from '../../support/cairn-process.js';
 import { serveDirectory } from '../../support/full-store.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
@@ -57,8 +58,16 @@ it('detects a damaged table once a day, and tolerates one that is being written'
   await refused;
 });
 
-it('keeps all chunks while the metadata is damaged', async () => {
+it('ignores a table that a crash has left unfinished', async () => {
+  await writeFile(join(meta, '000999.ldb'), sound.subarray(0, 100));
+  expect(await findDamagedTable(meta)).toBeUndefined();
+  await rm(join(meta, '000999.ldb'));
+});
+
+it('starts on a damaged table only once the operator accepts it, and then keeps all chunks', async () => {
   await damage(table);
+  await expect(serveDirectory(data, async () => {})).rejects.toMatchObject({ code: 'corrupt' });
+  expect((await runCairn(['fsck', '--data', data, '--cut-metadata'])).stdout).toContain('the server now starts');
   await serveDirectory(data, async (url) => {
     const client = connect(url);
     const collecting = (await client.retention()).collect({ trustMetadata: true });

@@ -23,6 +23,7 @@ import { loadTable } from '../../../store/cas/rows/table-file.js';
 import { scrubFile } from '../../../store/cas/scrub-record.js';
 import { lockStore, readStoreId } from '../../../store/cas/store-file.js';
 import { readLeases } from '../../../store/gc/leases-file.js';
+import { findDamagedTable } from '../../../store/trust/checked-tables.js';
 import { distrustMetadata, knownMetadataFile } from '../../../store/trust/known-metadata.js';
 import { readReachedRevision } from '../../../store/trust/metadata-progress.js';
 import { isReadOnly, openDataDirectory, refuseBucket } from '../../backend/data-directory.js';
@@ -130,10 +131,16 @@ async function markDamaged(data: string, blobs: readonly BlobHash[]): Promise<vo
 async function cutDamage({ data, report }: CheckDeps, names: readonly string[]): Promise<void> {
   const directory = join(data, 'meta');
   // A Raft member has no `meta/`: it gets its metadata from its peers.
-  const cut = names.includes('meta') ? await damagedChanges(directory) : undefined;
-  if (cut === undefined) return;
+  if (!names.includes('meta')) return;
+  const [cut, table] = [await damagedChanges(directory), await findDamagedTable(directory)];
+  if (cut === undefined && table === undefined) return;
   // Distrust the metadata first, so that GC keeps the blobs that only the lost changes reference.
   await distrustMetadata(knownMetadataFile(data));
+  if (table !== undefined) {
+    const advice = 'the server now starts, but names in that block may be wrong or missing';
+    report({ where: relative(data, table.path), what: table.what, advice });
+  }
+  if (cut === undefined) return;
   await cutChanges(directory);
   const advice = 'the metadata was truncated before that change, and all later changes are lost';
   report({ where: relative(data, cut.path), what: cut.what, advice });
