@@ -18,6 +18,16 @@ export interface TestIssuer {
   close(): void;
 }
 
+/** RSA keys are slow to generate, so the issuers take turns. No test needs more than these at a time. */
+const keyPairs: ReturnType<typeof generateKeyPair>[] = Array(4);
+let turn = 0;
+
+function nextKeyPair(): ReturnType<typeof generateKeyPair> {
+  const index = turn++ % keyPairs.length;
+  keyPairs[index] ??= generateKeyPair('RS256', { extractable: true });
+  return keyPairs[index];
+}
+
 export async function startIssuer(): Promise<TestIssuer> {
   let serve: ReturnType<Provider['callback']>;
   let extraClaims = {};
@@ -41,7 +51,7 @@ export async function startIssuer(): Promise<TestIssuer> {
       return ((await response.json()) as { access_token: string }).access_token;
     },
     async rotate() {
-      const { privateKey } = await generateKeyPair('RS256', { extractable: true });
+      const { privateKey } = await nextKeyPair();
       serve = new Provider(url, {
         jwks: { keys: [await exportJWK(privateKey)] },
         clients: [

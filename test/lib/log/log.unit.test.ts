@@ -4,6 +4,7 @@ import { limits } from '../../../src/base/limits.js';
 import type { RecordPlace } from '../../../src/lib/log/record.js';
 import type { DamagedStretch } from '../../../src/lib/log/scanner.js';
 import { FaultFileSystem } from '../../support/fault-file-system.js';
+import { lowerLimits } from '../../support/lower-limits.js';
 import { seededRandom } from '../../support/random.js';
 import { append, directory, idOf, idsOf, numbered, openLog, payloadOf, readPayload, segmentPath } from './harness.js';
 
@@ -91,7 +92,11 @@ describe('appending', () => {
 
   it('applies backpressure, and refuses callers that ignore it far beyond the limit', async () => {
     const { log } = await openLog(new FaultFileSystem());
-    const payload = new Uint8Array(32 * 2 ** 20);
+    lowerLimits({
+      appendQueueBytesMax: limits.appendQueueBytesMax / 32,
+      appendQueueBytesRefused: limits.appendQueueBytesRefused / 32,
+    });
+    const payload = new Uint8Array(2 ** 20);
     const record = { type: 1, version: 1, meta: new Uint8Array(0), payload };
     const appends = [append(log, record), append(log, record)];
     let available = false;

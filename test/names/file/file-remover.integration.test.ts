@@ -21,6 +21,7 @@ import { FileService } from '../../../src/names/file/file-service.js';
 import { CallbackMarks } from '../../../src/store/gc/marks.js';
 import type { Referrer } from '../../../src/store/gc/root.js';
 import { type ServedFiles, withFiles } from '../../support/file-service.js';
+import { lowerLimits } from '../../support/lower-limits.js';
 import { seededRandom } from '../../support/random.js';
 
 const nothing = { files: 0, versions: 0, chunks: 0, bytes: 0 };
@@ -117,6 +118,7 @@ it('deletes all versions without exceeding the limit per transaction', () =>
     const { files, deps } = served;
     const { kv } = deps;
     const stored = await storeAlike(served, 4);
+    lowerLimits({ kvDeletedCountMax: 1000 });
     const most = limits.kvDeletedCountMax;
     for (const [at, count] of [1, 0.6 * most, 0.6 * most, most + 1].entries())
       await fill(kv, stored[at]!.fileId, count);

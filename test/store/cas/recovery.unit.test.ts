@@ -10,6 +10,7 @@ import type { LocalStoreOptions } from '../../../src/store/cas/open-local-store.
 import type { IndexDb, IndexHome } from '../../../src/store/cas/rows/index-db.js';
 import { crashDisk, type Disk, emptyDisk } from '../../fault/machine.js';
 import { openStoreIn } from '../../support/local-store.js';
+import { lowerLimits } from '../../support/lower-limits.js';
 import { seededRandom } from '../../support/random.js';
 
 const large = limits.packedBlobBytesMax + 1;
@@ -126,8 +127,9 @@ describe('a store after an unclean shutdown', () => {
     const first = await open(disk, { durability: 'memory' });
     const { digest } = await first.write(random.bytes(large));
     const path = disk.fs.paths().find((file) => file.startsWith('/data/large'))!;
+    lowerLimits({ indexLagRowsMax: 6500 });
     for (let i = 0; i < 17; i++) {
-      const bytes = Array.from({ length: 4000 }, () => random.bytes(16));
+      const bytes = Array.from({ length: 400 }, () => random.bytes(16));
       await first.writeMany(bytes.map((piece) => ({ digest: digestBlob(piece), bytes: piece })));
     }
     await first.close();

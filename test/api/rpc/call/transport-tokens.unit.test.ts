@@ -3,6 +3,7 @@ import { TransportTokens } from '../../../../src/api/rpc/call/transport-tokens.j
 import { type Clock, systemClock } from '../../../../src/base/clock.js';
 import { limits } from '../../../../src/base/limits.js';
 import { systemRandom } from '../../../../src/base/random.js';
+import { lowerLimits } from '../../../support/lower-limits.js';
 
 function setUp() {
   let now = 1_700_000_000_000;
@@ -81,6 +82,7 @@ describe('TransportTokens', () => {
 
   it('bounds the spent tokens, and forgets them when they expire', () => {
     const { tokens, pass } = setUp();
+    lowerLimits({ spentTokensCountMax: 100 });
     for (let i = 0; i < limits.spentTokensCountMax; i++) tokens.redeem(tokens.issue(), undefined);
     expect(tokens.redeem(tokens.issue(), undefined)).toBe('overloaded');
     pass(60);

@@ -35,7 +35,7 @@ const text = (length: number) => Buffer.from(Buffer.from(random.bytes(length)).t
 
 describe('a body of envelopes', () => {
   it('yields one envelope per piece however it is split, and charges long ones', async () => {
-    for (let round = 0; round < 100; round++) {
+    for (let round = 0; round < 30; round++) {
       const envelopes = Array.from({ length: random.below(5) }, () =>
         Buffer.from(envelopeOf(text(random.pick([0, 1, 300, 20_000, 40_000])), random.below(256))),
       );

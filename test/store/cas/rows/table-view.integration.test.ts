@@ -22,11 +22,13 @@ describe('TableView', () => {
     for (let i = 0; i < 20_000; i++) table.set(hashOf(i), rowOf(i));
     expect(view.find(hashOf(0))).toBe('unknown');
     for (const [shard, moved] of moves.splice(0)) view.moved(shard, moved);
-    for (let i = 0; i < 20_000; i++) expect(view.find(hashOf(i))).toEqual(rowOf(i));
+    const indexes = [...Array(20_000).keys()];
+    const found = () => indexes.map((i) => view.find(hashOf(i)));
+    expect(found()).toEqual(indexes.map(rowOf));
     expect(view.find(hashOf(20_000))).toBeUndefined();
     for (let i = 0; i < 20_000; i += 2) table.delete(hashOf(i));
     for (const [shard, moved] of moves) view.moved(shard, moved);
-    for (let i = 0; i < 20_000; i++) expect(view.find(hashOf(i))).toEqual(i % 2 === 0 ? undefined : rowOf(i));
+    expect(found()).toEqual(indexes.map((i) => (i % 2 === 0 ? undefined : rowOf(i))));
   });
 
   it('reads a table that was filled before it was shared', () => {
