@@ -23,6 +23,8 @@ export const diskLimits = {
   indexMissesCountMax: 65_536,
   /** Dirty rows that trigger an index flush before the next maintenance round. */
   indexLagRowsMax: 65_536,
+  /** The newest tables of the index are verified when it opens, up to this size. */
+  indexCheckAtStartBytesMax: 2 ** 22,
   /** The Bloom filter is rebuilt when its insertions exceed twice the blob count by this many. */
   filterStaleCountMin: 100_000,
   /**

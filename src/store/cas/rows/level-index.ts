@@ -8,6 +8,7 @@ import { type BlobHash, hashKey } from '../../../base/digest.js';
 import { assert, CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { LevelDb, type LevelDbOptions, type SetRow } from '../../../lib/leveldb/level-db.js';
+import { damagedTable } from '../../../lib/leveldb/level-files.js';
 import { nodeFileSystem } from '../../../lib/log/node-file-system.js';
 import type { LogPosition } from '../../../lib/log/record.js';
 import type { BlobRow } from './blob-table.js';
@@ -65,6 +66,9 @@ export class LevelIndex implements IndexDb {
     if (await exists(join(directory, damageMarker))) {
       throw new CairnError('corrupt', `damage was found in the index ${directory}`);
     }
+    // LevelDB aborts the process if it compacts a table whose keys are out of order. It reports missing files itself.
+    const flaw = await damagedTable(directory, limits.indexCheckAtStartBytesMax).catch(() => undefined);
+    if (flaw !== undefined) throw new CairnError('corrupt', `the index table ${flaw.path} is damaged: ${flaw.what}`);
     const db = await LevelDb.open(directory, 'the index', options);
     try {
       await checkFormat(db);
