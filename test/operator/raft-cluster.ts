@@ -190,7 +190,9 @@ export const raftClusterActions: Actions<RaftCluster> = {
     await operator.traffic();
     await operator.attempt(['gc']);
     await operator.expectUnwell('a clock is wrong');
-    expect(await operator.problems()).toContainEqual(expect.objectContaining({ code: 'clock_skew' }));
+    await operator.until('status names the clock, also of a node that has gone offline', async () =>
+      (await operator.problems()).some(({ code }) => code === 'clock_skew'),
+    );
     await operator.stop([server]);
     server.env = {};
     await operator.start(server);

@@ -24,8 +24,6 @@ export const backupLimits = {
   backupVerifiedBytesMin: 4 * mib,
   /** Concurrent single-blob requests. */
   backupLookupsCountMax: 32,
-  /** Clock skew between two writers of versions above which one clock is considered wrong. */
-  clockSkewMillisecondsMax: 10 * 60_000,
   /** Attempts at a backup that has to start over because the server restarted. */
   backupRoundsCountMax: 5,
   /** How often a backup to an object store saves a checkpoint, from which an interrupted backup resumes. */

@@ -13,12 +13,14 @@ export const healthLimits = {
   /** Timeout and concurrency of a health report's requests to other nodes. */
   healthPeerMillisecondsMax: 4000,
   healthPeersConcurrencyMax: 32,
+  /** The timeout for a node that is offline, and so will probably not respond. */
+  healthOfflinePeerMillisecondsMax: 500,
   /** A report probes the bucket after this long without a good write, at the failed write's size up to this. */
   bucketProbeMilliseconds: 10_000,
   bucketProbeBytesMax: mib,
   /** A node reports it when its heartbeats have failed for this long. A coordinator failover takes less. */
   heartbeatFailureMilliseconds: 30_000,
-  /** Larger clock skew between nodes is reported. At half the node token lifetime, nodes start to reject each other. */
+  /** With a larger skew, one clock is wrong. At half the node token lifetime, nodes start to reject each other. */
   clockSkewMillisecondsMax: minute,
   /** How long a worker thread's crash stays in the health report. */
   workerDeathReportedMilliseconds: 15 * minute,

@@ -53,7 +53,7 @@ export class ClusterHealth implements ClusterHealthSource {
   }
 
   async report(): Promise<HealthReport> {
-    return this.#reportOf(await this.#query());
+    return this.#reportOf(...(await Promise.all([this.#query(), this.#findSkewedOffline()])));
   }
 
   /** Queries no other node and probes no bucket. For metrics, which are scraped from every node. */
@@ -84,7 +84,7 @@ export class ClusterHealth implements ClusterHealthSource {
     return members?.filter(({ isVoter }) => isVoter).map(({ name }) => name);
   }
 
-  async #reportOf(responses: Responses): Promise<HealthReport> {
+  async #reportOf(responses: Responses, skewed: readonly Condition[] = []): Promise<HealthReport> {
     const voters = (await this.#voters()) ?? [];
     const { monitor, rows } = this.deps;
     const view = this.#viewOf(responses);
@@ -93,7 +93,8 @@ export class ClusterHealth implements ClusterHealthSource {
     const ofCluster = rows.isCurrent
       ? [...nodeConditions(view), ...voterConditions(view, voters), ...replicaConditions(view)]
       : [{ ...staleView, part: parts.at(-1)! }, ...silent];
-    return healthReport([...monitor.parts, ...parts], [...[...responses.values()].flat(), ...ofCluster]);
+    const ofNodes = [...responses.values(), skewed.filter(({ node }) => !responses.has(node!))].flat();
+    return healthReport([...monitor.parts, ...parts], [...ofNodes, ...ofCluster]);
   }
 
   #viewOf(responses: Responses): ClusterView {
@@ -139,6 +140,19 @@ export class ClusterHealth implements ClusterHealthSource {
     const [own] = await Promise.all([monitor.conditions(true), ...queries]);
     cancel();
     return responses.set(nodeId, own);
+  }
+
+  /** A running node goes offline if a wrong clock invalidates its heartbeats. The operator must not take it for lost. */
+  async #findSkewedOffline(): Promise<Condition[]> {
+    const { nodeId, nodes, clock } = this.deps;
+    const offline = nodes.list().filter((node) => node.nodeId !== nodeId && !node.isOnline);
+    const timeout = new AbortController();
+    const cancel = clock.after(limits.healthOfflinePeerMillisecondsMax, () => timeout.abort());
+    const queries = offline.slice(0, limits.healthPeersConcurrencyMax).map(async ({ nodeId: node, url }) => {
+      const conditions = (await this.#queryNode(url, timeout.signal)) ?? [];
+      return conditions.filter(({ code }) => code === 'clock_skew').map((skew) => ({ ...skew, node }));
+    });
+    return (await Promise.all(queries).finally(cancel)).flat();
   }
 
   /** Undefined if the node does not respond. */

@@ -1,0 +1,23 @@
+import { expect, it } from 'vitest';
+import { CairnError } from '../../../src/base/errors.js';
+import { ClusterHealth, type ClusterHealthDeps } from '../../../src/server/health/cluster-health.js';
+import { ManualClock } from '../../support/manual-clock.js';
+
+it.each([
+  { cause: 'unauthenticated', want: ['clock_skew', 'node_offline'] },
+  { cause: 'unavailable', want: ['node_offline'] },
+] as const)('reports $want for an offline node whose call fails with $cause', async ({ cause, want }) => {
+  const nodes = ['a', 'b'].map((nodeId) => ({ nodeId, url: nodeId, isOnline: nodeId === 'a' }));
+  const health = new ClusterHealth({
+    nodeId: 'a',
+    monitor: { parts: [], conditions: async () => [] },
+    clock: new ManualClock(),
+    rows: { get: () => undefined, isCurrent: true },
+    nodes: { list: () => nodes as ReturnType<ClusterHealthDeps['nodes']['list']>, find: () => undefined },
+    members: undefined,
+    isOnBucket: true,
+    map: () => undefined,
+    healthAt: () => Promise.reject(new Error('failed', { cause: new CairnError(cause, 'failed') })),
+  });
+  expect((await health.report()).conditions.map(({ code }) => code).sort()).toEqual(want);
+});
