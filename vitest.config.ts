@@ -5,6 +5,7 @@ import { defineConfig } from 'vitest/config';
 import { cheapPasswords } from './test/support/cheap-passwords.js';
 import { compiledSource } from './test/support/compiled-source.js';
 import { LongestFirst } from './test/support/longest-first.js';
+import { recyclingPool } from './test/support/recycling-pool.js';
 import { v8Flags } from './test/support/v8-flags.js';
 
 // With this variable, every start of Node loads those certificates, and the tests start Node a thousand times.
@@ -51,9 +52,10 @@ export default defineConfig({
         // A condition that holds immediately on an idle machine may take long on a busy one.
         expect: { poll: { timeout: process.env.CI === undefined && name !== 'system' ? minute : 4 * minute } },
         // Garbage collection takes a quarter of the tests' CPU time with a young generation of 16 MiB, and helper threads.
-        execArgv: ['--max-semi-space-size=64', '--single-threaded-gc', ...v8Flags],
+        execArgv: ['--max-semi-space-size=32', '--single-threaded-gc', ...v8Flags],
         // A process per file would load the same modules hundreds of times.
         isolate: false,
+        pool: recyclingPool,
         // Otherwise Vite transforms the compiled code again, and every import in it becomes a slow getter.
         server: { deps: { external: [/\/dist\//] } },
       },
