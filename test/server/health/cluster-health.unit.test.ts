@@ -13,7 +13,7 @@ it.each([
     monitor: { parts: [], conditions: async () => [] },
     clock: new ManualClock(),
     rows: { get: () => undefined, isCurrent: true },
-    nodes: { list: () => nodes as ReturnType<ClusterHealthDeps['nodes']['list']>, find: () => undefined },
+    nodes: { list: () => nodes as unknown as ReturnType<ClusterHealthDeps['nodes']['list']>, find: () => undefined },
     members: undefined,
     isOnBucket: true,
     map: () => undefined,
