@@ -1,4 +1,4 @@
-// The rounds of the operator test. A round runs every action once, in an order that the seed decides, with traffic in
+// The rounds of the operator test. A round runs its actions once, in an order that the seed decides, with traffic in
 // between. A round with an odd seed starts on release 0.2.0, and upgrades it. A round with accounts converts blobs
 // first, so that the other actions meet compressed and chunked ones.
 
@@ -43,10 +43,23 @@ interface Round<S extends Setup> {
   readonly release: string;
 }
 
+/**
+ * With the seeds of a normal run, one node and the bucket each have a round with accounts and one without. These two divide
+ * the actions between them, except for those that depend on the metadata engine.
+ */
+function isInRound(action: string, index: number, { replicas, hasAccounts }: Setup, seed: number): boolean {
+  if (seed > 2 || replicas !== undefined || action.includes('meta')) return true;
+  const isWithAccounts = action === convertingAction || index % 2 === 1;
+  return isWithAccounts === (hasAccounts === true);
+}
+
 async function runRound<S extends Setup>({ setup, actions, random, directory, release }: Round<S>): Promise<void> {
   const operator = new Operator(setup, random, directory);
   // To run a single action, set CAIRN_ACTIONS=drain, for example.
-  const waiting = Object.entries(actions).filter(([name]) => name.match(process.env.CAIRN_ACTIONS ?? ''));
+  const chosen = process.env.CAIRN_ACTIONS;
+  const waiting = Object.entries(actions).filter(([name], index) =>
+    chosen === undefined ? isInRound(name, index, setup, random.seed) : name.match(chosen),
+  );
   try {
     const isUpgraded = random.seed % 2 === 1 && setup.isUnknownToRelease !== true;
     if (isUpgraded) for (const server of setup.servers) server.program = release;

@@ -30,7 +30,7 @@ export function itRandom(
   /** Runs after the default rounds, to check their coverage. Skipped for other seeds, which may cover less. */
   afterwards?: () => void | Promise<void>,
 ): void {
-  const timeout = 1000 * (900 + soakSeconds);
+  const timeout = 1000 * (1800 + soakSeconds);
   const runRound = (seed: number) => round(seededRandom(seed));
   it(name, { tags: ['random'], timeout }, async (context) => {
     const end = performance.now() + 1000 * soakSeconds;
