@@ -93,10 +93,10 @@ class Cluster {
     const path = join(this.directory, text);
     await writeFile(path, text);
     const put = () => this.cairn(1, 'put', path, '--copies', '3');
-    await expect.poll(put, { timeout: 120_000, interval: 500 }).toMatchObject({ code: 0 });
+    await expect.poll(put, { interval: 500 }).toMatchObject({ code: 0 });
     const members = async () => (await this.cairn(2, 'cluster', 'members')).stdout.trim().split('\n').sort();
     const expected = [0, 1, 2].map((at) => `cairn-${at}\t127.0.0.1:${this.ports[at]}\tvoter`);
-    await expect.poll(members, { timeout: 60_000, interval: 500 }).toEqual(expected);
+    await expect.poll(members, { interval: 500 }).toEqual(expected);
   }
 
   async kill(): Promise<void> {
@@ -126,7 +126,7 @@ describeWith('with certificates of OpenSSL', 'openssl', findProgram('openssl'), 
       await rm(join(cluster.directory, 'cairn-0'), { recursive: true });
       await expect(cluster.start(0)).rejects.toThrow('cairn cluster replace cairn-0');
       const replace = () => cluster.cairn(1, 'cluster', 'replace', 'cairn-0');
-      await expect.poll(replace, { timeout: 120_000, interval: 1000 }).toMatchObject({ code: 0 });
+      await expect.poll(replace, { interval: 1000 }).toMatchObject({ code: 0 });
       await cluster.start(0);
       await cluster.expectWhole('second');
     }));
