@@ -1,16 +1,16 @@
 // Starts nginx as a static file server; undefined if it is not installed. It gets one worker, to match single-threaded
 // Cairn.
 
-import { chmod, mkdir, readFile, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { freePorts } from '../../test/support/free-ports.js';
 import { type ServerProcess, spawnPeer } from '../processes.js';
 
-/** Serves `root`, which it makes world-readable. nginx's own files go into `directory`. */
+/** Serves `root`. nginx's own files go into `directory`. */
 export async function spawnNginx(directory: string, root: string): Promise<ServerProcess | undefined> {
   await mkdir(directory, { recursive: true });
-  // nginx may run as another user.
-  for (const folder of [join(root, '../..'), join(root, '..'), root]) await chmod(folder, 0o755);
+  // Started by root, nginx would serve as `nobody`, who cannot read the bench's directory.
+  const user = process.getuid?.() === 0 ? 'user root;' : '';
   const config = join(directory, 'nginx.conf');
   const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
     (kind) => `${kind}_temp_path ${directory}/nginx-${kind};`,
@@ -18,7 +18,7 @@ export async function spawnNginx(directory: string, root: string): Promise<Serve
   const [port] = await freePorts(1);
   await writeFile(
     config,
-    `daemon off; worker_processes 1; pid ${directory}/nginx.pid; error_log stderr crit;
+    `${user} daemon off; worker_processes 1; pid ${directory}/nginx.pid; error_log stderr crit;
      events { worker_connections 1024; }
      http { access_log off; sendfile on; keepalive_requests 1000000000; ${temporary.join(' ')}
        server { listen 127.0.0.1:${port}; root ${root}; } }\n`,
