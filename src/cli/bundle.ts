@@ -4,12 +4,22 @@
 import { existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import type { RolldownPluginOption } from 'rolldown';
+import type { Plugin, RolldownPluginOption } from 'rolldown';
 
 const project = fileURLToPath(new URL('../..', import.meta.url));
 const compiled = join(project, 'dist');
 /** Packages that load their own files at run time (native code, worker modules) cannot be bundled. */
 const leftAlone = /^(@napi-rs\/|blake3-wasm|fs-native-extensions|level|pino|piscina)/;
+
+/**
+ * An `import` of `node:http` evaluates its lazy exports, for which Node 22 and later load all of `fetch`: a tenth of a command's
+ * time. A `require` does not.
+ */
+const lazyHttp: Plugin = {
+  name: 'lazy-http',
+  resolveId: { filter: { id: /^(node:)?http$/ }, handler: () => '\0http.cjs' },
+  load: { filter: { id: /^.http\.cjs$/ }, handler: () => "module.exports = process.getBuiltinModule('node:http');" },
+};
 
 export interface BundleOptions {
   /** Additional entry points. */
@@ -30,7 +40,7 @@ export async function bundleCommand(directory: string, { more = [], plugins }: B
     input: [join(compiled, 'cli/main.js'), ...more, ...threads()],
     platform: 'node',
     external: leftAlone,
-    plugins,
+    plugins: [lazyHttp, plugins],
     // One flat directory, because worker entry points are resolved relative to the module that starts them.
     output: { dir: unfinished, entryFileNames: '[name].js', comments: false },
     logLevel: 'warn',
