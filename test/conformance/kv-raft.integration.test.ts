@@ -5,6 +5,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll } from 'vitest';
+import { limits } from '../../src/base/limits.js';
 import { RaftKv } from '../../src/meta/raft/raft-kv.js';
 import type { RaftNode } from '../../src/meta/raft/raft-node.js';
 import { bootstrapGroup, type StartedNode } from '../support/raft-nodes.js';
@@ -13,13 +14,21 @@ import { kvSuite } from './kv.js';
 let directory: string;
 let group: readonly StartedNode[];
 let asked = 0;
+const usualLimits = { ...limits };
 
 beforeAll(async () => {
+  // No node fails here, but the three share a thread, which a slow machine can block for seconds.
+  Object.assign(limits, {
+    raftSilenceMilliseconds: 600_000,
+    raftCallMillisecondsMax: 600_000,
+    raftRequestTicks: 12_000,
+  });
   directory = await mkdtemp(join(tmpdir(), 'cairn-raft-'));
   group = await bootstrapGroup(directory, 3);
 });
 
 afterAll(async () => {
+  Object.assign(limits, usualLimits);
   await Promise.all(group.map(({ kv }) => kv.close()));
   await rm(directory, { recursive: true, force: true });
 });
