@@ -6,10 +6,11 @@ import { cheapPasswords } from './test/support/cheap-passwords.js';
 import { compiledSource } from './test/support/compiled-source.js';
 import { LongestFirst } from './test/support/longest-first.js';
 import { recyclingPool } from './test/support/recycling-pool.js';
-import { v8Flags } from './test/support/v8-flags.js';
+import { compileCache, testProcessFlags } from './test/support/v8-flags.js';
 
 // With this variable, every start of Node loads those certificates, and the tests start Node a thousand times.
 delete process.env.NODE_EXTRA_CA_CERTS;
+process.env.NODE_COMPILE_CACHE = compileCache;
 
 // No test may use the developer's AWS account, or query a real instance metadata service. Child processes inherit this.
 for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) delete process.env[name];
@@ -49,10 +50,15 @@ export default defineConfig({
         setupFiles: ['test/support/equal-bytes.ts', 'test/support/watch-tests.ts'],
         testTimeout: timeout,
         hookTimeout: timeout,
-        // A condition that holds immediately on an idle machine may take long on a busy one.
-        expect: { poll: { timeout: process.env.CI === undefined && name !== 'system' ? minute : 4 * minute } },
-        // Garbage collection takes a quarter of the tests' CPU time with a young generation of 16 MiB, and helper threads.
-        execArgv: ['--max-semi-space-size=32', '--single-threaded-gc', ...v8Flags],
+        expect: {
+          poll: {
+            // A condition that holds immediately on an idle machine may take long on a busy one.
+            timeout: process.env.CI === undefined && name !== 'system' ? minute : 4 * minute,
+            // System tests poll with whole commands, which would take the processors from the awaited work.
+            interval: name === 'system' ? 200 : 50,
+          },
+        },
+        execArgv: [...testProcessFlags],
         // A process per file would load the same modules hundreds of times.
         isolate: false,
         pool: recyclingPool,

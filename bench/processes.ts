@@ -94,7 +94,7 @@ async function responds(url: URL): Promise<boolean> {
 }
 
 async function start(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<ServerProcess> {
-  const { child, ending } = launch(process.execPath, args, env);
+  const { child, ending } = launch(process.execPath, [...process.execArgv, ...args], env);
   const url = await readUrl(child);
   if (url === undefined) throw new Error(`the server ended before it was ready, ${await ending}`);
   return handleOf(child, url);

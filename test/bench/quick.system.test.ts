@@ -5,12 +5,13 @@ import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { bundledCairn } from '../support/cairn-process.js';
 import { projectRoot } from '../support/project-root.js';
+import { quickNode } from '../support/v8-flags.js';
 
 it('runs every scenario to its end', async () => {
-  const { stdout } = await promisify(execFile)('npm', ['run', '--silent', 'bench', '--', '--quick'], {
-    cwd: projectRoot,
-    env: { ...process.env, CAIRN_COMMAND: bundledCairn },
-  });
+  const options = { cwd: projectRoot, env: { ...process.env, CAIRN_COMMAND: bundledCairn, UV_THREADPOOL_SIZE: '32' } };
+  const run = (...[program, ...args]: string[]) => promisify(execFile)(program!, args, options);
+  await run('node_modules/.bin/tsc', '-p', 'bench/tsconfig.json');
+  const { stdout } = await run(...quickNode, 'dist-bench/bench/main.js', '--quick');
   const titles = [...stdout.matchAll(/^## (\w+)/gm)].map(([, title]) => title);
   expect(titles).toEqual([
     'Small',

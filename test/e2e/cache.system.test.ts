@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Code, type ConnectError, createClient } from '@connectrpc/connect';
 import { createGrpcTransport, Http2SessionManager } from '@connectrpc/connect-node';
-import { describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
 import { ActionCache } from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
@@ -15,6 +15,7 @@ import { runCairn, startCairnServer } from '../support/cairn-process.js';
 import { type Chaos, itChaos } from '../support/it-random.js';
 import { RaftProcesses } from '../support/raft-processes.js';
 import { seededRandom } from '../support/random.js';
+import { useCluster } from '../support/shared-cluster.js';
 
 const mib = 2 ** 20;
 const bytesMax = 16 * mib;
@@ -69,20 +70,6 @@ describe.each([
   itChaos('never exceeds its size limit, and evicts no leased blob', 6, (chaos) => useCache(start, chaos));
 });
 
-it('converts a cluster to a cache once all its servers have been stopped', async () => {
-  const work = mkdtempSync(join(tmpdir(), 'cairn-cache-'));
-  const group = await RaftProcesses.start(work, 3);
-  try {
-    for (const name of group.names) await group.kill(name);
-    await Promise.all(group.names.map((name) => group.start(name, flags)));
-    await group.kill('master-3');
-    await expect(group.start('master-3')).rejects.toThrow('start all servers of a cluster with --max-size');
-  } finally {
-    await group.stop();
-    rmSync(work, { recursive: true });
-  }
-});
-
 const bazelFlags = ['--max-size', '16MiB', '--workers', '2', '--gateway', 'bazel'];
 
 /** Calls the action cache over gRPC, as Bazel does. Each call has a new connection, for another worker. */
@@ -127,10 +114,18 @@ it('clears a namespace for all workers, and sums their lookups', async () => {
   }
 });
 
-it('clears a namespace on all nodes, including one that was away', async () => {
-  const work = mkdtempSync(join(tmpdir(), 'cairn-cache-'));
-  const group = await RaftProcesses.start(work, 3, { flags: ['--max-size', '16MiB', '--gateway', 'bazel'] });
-  try {
+describe('a cluster that became a cache while all its servers were stopped', () => {
+  const cluster = useCluster();
+  const cacheFlags = ['--max-size', '16MiB', '--gateway', 'bazel'];
+
+  beforeAll(async () => {
+    const { group } = cluster();
+    await group.stop();
+    await Promise.all(group.names.map((name) => group.start(name, cacheFlags)));
+  });
+
+  it('clears a namespace on all nodes, including one that was away', async () => {
+    const { group } = cluster();
     for (const index of indexes) await actionCache(group.urls[index % 3]!, index).store();
     for (const url of group.urls) expect(await findAll(url)).toEqual(new Set(['hit']));
     await group.kill('master-3');
@@ -138,12 +133,15 @@ it('clears a namespace on all nodes, including one that was away', async () => {
     const clear = () => runCairn(['cache', 'clear', 'bazel/main', '--yes'], { server: group.urls[0] });
     await expect.poll(async () => (await clear()).stderr, { interval: 500 }).toMatch(/^$|has no keys/);
     for (const url of group.urls) expect(await findAll(url)).toEqual(new Set(['NotFound']));
-    await group.start('master-3');
+    await group.start('master-3', cacheFlags);
     for (const url of group.urls) expect(await findAll(url)).toEqual(new Set(['NotFound']));
-  } finally {
-    await group.stop();
-    rmSync(work, { recursive: true });
-  }
+  });
+
+  it('refuses a server without a size limit', async () => {
+    const { group } = cluster();
+    await group.kill('master-3');
+    await expect(group.start('master-3')).rejects.toThrow('start all servers of a cluster with --max-size');
+  });
 });
 
 async function useCache(start: (work: string) => Promise<Servers>, { seed, seconds }: Chaos): Promise<void> {

@@ -6,8 +6,7 @@ import { hashHex } from '../../src/base/digest.js';
 import { connect } from '../../src/client/connect.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { runCairn } from '../support/cairn-process.js';
-import { withDirectory } from '../support/local-store.js';
-import { RaftProcesses } from '../support/raft-processes.js';
+import { useCluster } from '../support/shared-cluster.js';
 
 const key = '/cache/team/ac/key';
 const sha256 = (text: string) => createHash('sha256').update(text).digest('hex');
@@ -22,58 +21,48 @@ const get = async (url: string, path: string) => {
   return response.ok ? response.text() : response.status;
 };
 
-it('serves through every server what was stored through one', async () => {
-  await withDirectory(async (directory) => {
-    const group = await RaftProcesses.start(directory, 3, { flags: ['--gateway', 'all'] });
-    try {
-      const [first, second, third] = group.names.map((name) => group.urlOf(name)!) as [string, string, string];
-      const everywhere = (path: string) => Promise.all(group.urls.map((url) => get(url, path)));
-      await put(first, key, 'old');
-      await put(second, key, 'new');
-      expect(await everywhere(key)).toEqual(['new', 'new', 'new']);
-      const blob = `/cache/team/cas/${sha256('by its hash')}`;
-      expect(await everywhere(blob)).toEqual([404, 404, 404]);
-      await put(third, blob, 'by its hash');
-      expect(await everywhere(blob)).toEqual(['by its hash', 'by its hash', 'by its hash']);
-
-      // The cache key was written through another server.
-      const client = connect(third);
-      const { hash } = digestBlob(Buffer.from('new'));
-      await expect(client.delete([hash])).rejects.toMatchObject({ code: 'failed_precondition' });
-      client.close();
-
-      await group.kill('master-1');
-      expect(await everywhere(key)).toEqual(['new', 'new']);
-      await put(second, key, 'while one was away');
-      expect((await fetch(third + key, { method: 'DELETE' })).status).toBe(204);
-      await put(third, '/cache/team/other', 'from a time without it');
-      await group.start('master-1');
-      expect(group.urls).toHaveLength(3);
-      await expect.poll(() => everywhere(key)).toEqual([404, 404, 404]);
-      expect(await everywhere('/cache/team/other')).toEqual(Array(3).fill('from a time without it'));
-      expect(await everywhere(blob)).toEqual(Array(3).fill('by its hash'));
-    } finally {
-      await group.stop();
-    }
-  });
-});
+const cluster = useCluster(() => ({ flags: ['--gateway', 'all'] }));
 
 it('keeps the value of a key that was written after the last garbage collection', async () => {
-  await withDirectory(async (directory) => {
-    const group = await RaftProcesses.start(directory, 3, { flags: ['--gateway', 'all'] });
-    try {
-      const [server] = group.urls as [string];
-      // The first collection makes every node index its cache keys. The second must find the new key in that index.
-      for (const value of ['first', 'second']) {
-        await put(server, `/cache/team/${value}`, value);
-        expect((await runCairn(['gc'], { server })).code).toBe(0);
-        expect(await get(server, `/cache/team/${value}`)).toBe(value);
-      }
-      await put(server, '/cache/team/third', 'third');
-      const blob = `/blobs/${hashHex(digestBlob(Buffer.from('third')).hash)}`;
-      expect((await fetch(server + blob, { method: 'DELETE' })).status).toBe(409);
-    } finally {
-      await group.stop();
-    }
-  });
+  const { group } = cluster();
+  const [server] = group.urls as [string];
+  // The first collection makes every node index its cache keys. The second must find the new key in that index.
+  for (const value of ['first', 'second']) {
+    await put(server, `/cache/team/${value}`, value);
+    expect((await runCairn(['gc'], { server })).code).toBe(0);
+    expect(await get(server, `/cache/team/${value}`)).toBe(value);
+  }
+  await put(server, '/cache/team/third', 'third');
+  const blob = `/blobs/${hashHex(digestBlob(Buffer.from('third')).hash)}`;
+  expect((await fetch(server + blob, { method: 'DELETE' })).status).toBe(409);
+});
+
+it('serves through every server what was stored through one', async () => {
+  const { group } = cluster();
+  const [first, second, third] = group.names.map((name) => group.urlOf(name)!) as [string, string, string];
+  const everywhere = (path: string) => Promise.all(group.urls.map((url) => get(url, path)));
+  await put(first, key, 'old');
+  await put(second, key, 'new');
+  expect(await everywhere(key)).toEqual(['new', 'new', 'new']);
+  const blob = `/cache/team/cas/${sha256('by its hash')}`;
+  expect(await everywhere(blob)).toEqual([404, 404, 404]);
+  await put(third, blob, 'by its hash');
+  expect(await everywhere(blob)).toEqual(['by its hash', 'by its hash', 'by its hash']);
+
+  // The cache key was written through another server.
+  const client = connect(third);
+  const { hash } = digestBlob(Buffer.from('new'));
+  await expect(client.delete([hash])).rejects.toMatchObject({ code: 'failed_precondition' });
+  client.close();
+
+  await group.kill('master-1');
+  expect(await everywhere(key)).toEqual(['new', 'new']);
+  await put(second, key, 'while one was away');
+  expect((await fetch(third + key, { method: 'DELETE' })).status).toBe(204);
+  await put(third, '/cache/team/other', 'from a time without it');
+  await group.start('master-1');
+  expect(group.urls).toHaveLength(3);
+  await expect.poll(() => everywhere(key)).toEqual([404, 404, 404]);
+  expect(await everywhere('/cache/team/other')).toEqual(Array(3).fill('from a time without it'));
+  expect(await everywhere(blob)).toEqual(Array(3).fill('by its hash'));
 });

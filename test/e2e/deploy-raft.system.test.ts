@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { ask, type LocalProcess, localProcess } from '../../src/cli/demo/local-process.js';
-import { bundledCairn, runCairn } from '../support/cairn-process.js';
+import { cairnScript, runCairn } from '../support/cairn-process.js';
 import { findProgram } from '../support/find-program.js';
 import { freePorts } from '../support/free-ports.js';
 import { withDirectory } from '../support/local-store.js';
@@ -53,7 +53,7 @@ class Cluster {
   ) {}
 
   shell(script: string, env: Readonly<Record<string, string>> = {}) {
-    const cairn = `cairn() { "${process.execPath}" "${bundledCairn}" "$@"; }\n`;
+    const cairn = `cairn() { "${cairnScript}" "$@"; }\n`;
     return promisify(execFile)('sh', ['-c', cairn + script], { cwd: this.directory, env: { ...process.env, ...env } });
   }
 
@@ -75,7 +75,7 @@ class Cluster {
     await writeFile(`${home}.toml`, local(settings));
     await this.shell(local(prepare), { NAME: name, ROOT_PASSWORD: rootPassword });
     const url = this.urlOf(at);
-    const command = [process.execPath, bundledCairn, ...args.map(local), '--workers', '0'];
+    const command = [cairnScript, ...args.map(local), '--workers', '0'];
     this.running.set(at, localProcess({ url, command, isServing: async () => (await ask(`${url}/healthz`)) !== '' }));
     await this.running.get(at)!.start();
   }

@@ -12,7 +12,7 @@ import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { browserProgram, servePage, whileOpen } from '../support/browser.js';
-import { bundledCairn, runCairn, startCairnServer } from '../support/cairn-process.js';
+import { cairnScript, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { useAuthority } from '../support/certificates.js';
 import { findProgram } from '../support/find-program.js';
 import { freePorts } from '../support/free-ports.js';
@@ -63,7 +63,7 @@ describeWith('the examples of the manual', 'curl', curl, () => {
     directory = await mkdtemp(join(tmpdir(), 'cairn-pages-'));
     store = join(directory, 'store');
     await mkdir(join(directory, 'bin'));
-    await symlink(bundledCairn, join(directory, 'bin/cairn'));
+    await symlink(cairnScript, join(directory, 'bin/cairn'));
     server = await startStore();
     url = server.urls[0]!;
   });

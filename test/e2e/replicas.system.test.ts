@@ -3,7 +3,7 @@
 import { readdir, rm } from 'node:fs/promises';
 import { request } from 'node:http';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
 import { errorCode } from '../../src/base/errors.js';
 import { connect } from '../../src/client/connect.js';
@@ -12,10 +12,12 @@ import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { textKey } from '../../src/meta/keys.js';
 import { decodePlacement, partitionOf, placementKey } from '../../src/store/replicated/placement/placement.js';
 import { startCairnServer } from '../support/cairn-process.js';
+import { countUnsettled } from '../support/cluster-replicas.js';
 import { withDirectory } from '../support/local-store.js';
 import { killWorker, mortalWorkers } from '../support/mortal-workers.js';
 import { RaftProcesses } from '../support/raft-processes.js';
 import { seededRandom } from '../support/random.js';
+import { useCluster } from '../support/shared-cluster.js';
 import { TraceCollector } from '../support/trace-collector.js';
 
 const random = seededRandom(3);
@@ -97,109 +99,120 @@ async function statesOf(url: string): Promise<string[]> {
   return data.nodes.map(({ status }) => status);
 }
 
-async function withGroup(count: number, body: (group: RaftProcesses) => Promise<void>): Promise<void> {
-  await withDirectory(async (directory) => {
-    const group = await RaftProcesses.start(directory, count);
-    try {
-      await body(group);
-    } finally {
-      await group.stop();
-    }
-  });
-}
-
 describe('three servers', () => {
-  it('all serve a blob written through one of them, even after one is lost', async () => {
-    await withGroup(3, async (group) => {
-      const blobs = [random.bytes(700), random.bytes(200_000), random.bytes(3_000_000)];
-      for (const [at, bytes] of blobs.entries()) await put(group.urls[at]!, bytes);
-      await expectAt(group.urls, blobs);
-      await areSettled(group.urls);
-      expect(await putOn(group.urls[0]!, 3)).toEqual([201, '3']);
-      expect(await putOn(group.urls[0]!, 4)).toEqual([412, null]);
-      await group.kill('master-2');
-      expect(await putOn(group.urls[0]!, 3)).toEqual([503, null]);
-      await expectAt(group.urls, blobs);
-      const later = [random.bytes(800), random.bytes(1_500_000)];
-      for (const [at, bytes] of later.entries()) await put(group.urls[at]!, bytes);
-      await expectAt(group.urls, later);
-      await group.start('master-2');
-      await expectAt(group.urls, [...blobs, ...later]);
-    });
-  });
-
-  it('propagate a trace from one to the others', async () => {
-    const collector = await TraceCollector.start();
-    await withDirectory(async (directory) => {
-      // Workers replicate the blobs that they receive. The main thread replicates those of files.
-      const group = await RaftProcesses.start(directory, 3, { flags: ['--workers', '1'], env: collector.variables });
-      try {
-        const bytes = earlyBlob(100_000);
-        await areSettled(group.urls, [bytes]);
-        await put(group.urls[0]!, bytes);
-        await upload(group.urls[0]!, 'traced', new Uint8Array(random.bytes(100_000)));
-        const nodesOf = (name: string) => {
-          const { spans } = collector;
-          const call = spans.find((span) => span.name === name);
-          const asked = spans.filter(({ parentSpanId }) => parentSpanId === call?.spanId).map(({ spanId }) => spanId);
-          const children = spans.filter(({ parentSpanId }) => asked.includes(parentSpanId));
-          return [...new Set(children.map(({ source }) => source['service.instance.id']))];
-        };
-        await expect.poll(() => nodesOf('PUT /blobs/{hash}')).toHaveLength(2);
-        await expect.poll(() => nodesOf('POST /api/v1/files')).not.toEqual([]);
-      } finally {
-        await group.stop();
-        collector.close();
-      }
-    });
-  });
+  const cluster = useCluster();
 
   it('reclaim the space of a deleted file, and keep the chunks that another file shares', async () => {
-    await withGroup(3, async ({ urls }) => {
-      await areSettled(urls);
-      const [shared, first, second] = [4, 3, 2].map((mib) => new Uint8Array(random.bytes(mib << 20)));
-      const kept = new Uint8Array([...shared!, ...first!]);
-      const keptId = await upload(urls[0]!, 'kept', kept);
-      const before = await storedBytes(urls);
-      const goneId = await upload(urls[1]!, 'gone', new Uint8Array([...shared!, ...second!]));
-      for (const [at, bytes] of (await storedBytes(urls)).entries()) expect(bytes).toBeGreaterThan(before[at]! + 1e6);
-      const deleted = await fetch(`${urls[2]}/api/v1/files/${goneId}`, { method: 'DELETE' });
-      expect(deleted.status).toBe(200);
-      await expect.poll(() => storedBytes(urls), { interval: 500 }).toEqual(before);
-      const client = connect([urls[0]!]);
-      for await (const { blobs } of (await client.retention()).collect()) expect(blobs).toBe(0);
-      client.close();
-      expect(await storedBytes(urls)).toEqual(before);
-      for (const url of urls) {
-        const response = await fetch(`${url}/api/v1/files/${keptId}`);
-        expect(Buffer.from(await response.arrayBuffer()).equals(kept)).toBe(true);
-      }
-    });
+    const { urls } = cluster().group;
+    await areSettled(urls);
+    const [shared, first, second] = [4, 3, 2].map((mib) => new Uint8Array(random.bytes(mib << 20)));
+    const kept = new Uint8Array([...shared!, ...first!]);
+    const keptId = await upload(urls[0]!, 'kept', kept);
+    const before = await storedBytes(urls);
+    const goneId = await upload(urls[1]!, 'gone', new Uint8Array([...shared!, ...second!]));
+    for (const [at, bytes] of (await storedBytes(urls)).entries()) expect(bytes).toBeGreaterThan(before[at]! + 1e6);
+    const deleted = await fetch(`${urls[2]}/api/v1/files/${goneId}`, { method: 'DELETE' });
+    expect(deleted.status).toBe(200);
+    await expect.poll(() => storedBytes(urls), { interval: 500 }).toEqual(before);
+    const client = connect([urls[0]!]);
+    for await (const { blobs } of (await client.retention()).collect()) expect(blobs).toBe(0);
+    client.close();
+    expect(await storedBytes(urls)).toEqual(before);
+    for (const url of urls) {
+      const response = await fetch(`${url}/api/v1/files/${keptId}`);
+      expect(Buffer.from(await response.arrayBuffer()).equals(kept)).toBe(true);
+    }
+  });
+
+  it('all serve a blob written through one of them, even after one is lost', async () => {
+    const { group } = cluster();
+    const blobs = [random.bytes(700), random.bytes(200_000), random.bytes(3_000_000)];
+    for (const [at, bytes] of blobs.entries()) await put(group.urls[at]!, bytes);
+    await expectAt(group.urls, blobs);
+    await areSettled(group.urls);
+    expect(await putOn(group.urls[0]!, 3)).toEqual([201, '3']);
+    expect(await putOn(group.urls[0]!, 4)).toEqual([412, null]);
+    await group.kill('master-2');
+    expect(await putOn(group.urls[0]!, 3)).toEqual([503, null]);
+    await expectAt(group.urls, blobs);
+    const later = [random.bytes(800), random.bytes(1_500_000)];
+    for (const [at, bytes] of later.entries()) await put(group.urls[at]!, bytes);
+    await expectAt(group.urls, later);
+    await group.start('master-2');
+    await expectAt(group.urls, [...blobs, ...later]);
   });
 
   it('rebuild the replicas that one has lost with its disk', async () => {
-    await withDirectory(async (directory) => {
-      const group = await RaftProcesses.start(directory, 3);
-      try {
-        const blobs = [random.bytes(600), earlyBlob(300_000)];
-        for (const bytes of blobs) await put(group.urls[0]!, bytes);
-        await group.kill('master-3');
-        await rm(join(directory, 'master-3'), { recursive: true });
-        const client = connect(group.urls);
-        const members = await client.members();
-        // The first attempt may have reached a leader that was killed.
-        await expect.poll(() => members.remove('master-3').catch(errorCode)).toBe('not_found');
-        client.close();
-        await group.join('master-3');
-        const { hash } = digestBlob(blobs[1]!);
-        const copy = join(directory, 'master-3/large', hashHex(hash).slice(0, 2));
-        await expect.poll(() => readdir(copy).catch(() => [])).toHaveLength(1);
-      } finally {
-        await group.stop();
-      }
-    });
+    const { group, directory } = cluster();
+    await expect.poll(() => countUnsettled(group.urls)).toBe(0);
+    const blobs = [random.bytes(600), earlyBlob(300_000)];
+    for (const bytes of blobs) await put(group.urls[0]!, bytes);
+    await group.kill('master-3');
+    await rm(join(directory, 'master-3'), { recursive: true });
+    const client = connect(group.urls);
+    const members = await client.members();
+    // The first attempt may have reached a leader that was killed.
+    await expect.poll(() => members.remove('master-3').catch(errorCode)).toBe('not_found');
+    client.close();
+    await group.join('master-3');
+    const { hash } = digestBlob(blobs[1]!);
+    const copy = join(directory, 'master-3/large', hashHex(hash).slice(0, 2));
+    await expect.poll(() => readdir(copy).catch(() => [])).toContainEqual(expect.stringContaining(hashHex(hash)));
+  });
+});
+
+describe('three servers with workers', () => {
+  let collector: TraceCollector;
+  beforeAll(async () => {
+    collector = await TraceCollector.start();
+    return () => collector.close();
+  });
+  const cluster = useCluster(() => ({ flags: ['--workers', '1'], env: { ...mortalWorkers, ...collector.variables } }));
+
+  // Workers replicate the blobs that they receive. The main thread replicates those of files.
+  it('propagate a trace from one to the others', async () => {
+    const { group } = cluster();
+    const bytes = earlyBlob(100_000);
+    await areSettled(group.urls, [bytes]);
+    await put(group.urls[0]!, bytes);
+    await upload(group.urls[0]!, 'traced', new Uint8Array(random.bytes(100_000)));
+    const nodesOf = (name: string) => {
+      const { spans } = collector;
+      const call = spans.find((span) => span.name === name);
+      const asked = spans.filter(({ parentSpanId }) => parentSpanId === call?.spanId).map(({ spanId }) => spanId);
+      const children = spans.filter(({ parentSpanId }) => asked.includes(parentSpanId));
+      return [...new Set(children.map(({ source }) => source['service.instance.id']))];
+    };
+    await expect.poll(() => nodesOf('PUT /blobs/{hash}')).toHaveLength(2);
+    await expect.poll(() => nodesOf('POST /api/v1/files')).not.toEqual([]);
   });
 
+  it('store, copy and delete blobs after their workers have died in the middle of a write', async () => {
+    const { group, directory } = cluster();
+    const { urls, names } = group;
+    const bytes = earlyBlob(2 << 20);
+    await areSettled(urls, [bytes]);
+    const headers = { 'content-length': bytes.length };
+    request(urls[0] + pathOf(bytes), { method: 'PUT', headers })
+      .on('error', () => {})
+      .write(bytes.subarray(0, -1));
+    const temporaryFiles = async () =>
+      (await Promise.all(names.map((name) => readdir(join(directory, name, 'temp'))))).flat();
+    await expect.poll(temporaryFiles).not.toEqual([]);
+    await Promise.all(urls.map(killWorker));
+    await expect.poll(() => names.every((name) => group.log(name).includes('a worker has died'))).toBe(true);
+    await expect.poll(temporaryFiles).toEqual([]);
+    const status = (method: string, url: string) =>
+      fetch(url + pathOf(bytes), { method, ...(method === 'PUT' && { body: bytes }) }).then(({ ok }) => ok);
+    // The servers have to connect to each other again.
+    await expect.poll(() => status('PUT', urls[1]!), { interval: 250 }).toBe(true);
+    await expectAt(urls, [bytes]);
+    await expect.poll(() => status('DELETE', urls[2]!), { interval: 250 }).toBe(true);
+    expect(await Promise.all(urls.map((url) => status('HEAD', url)))).toEqual([false, false, false]);
+  });
+});
+
+describe('servers that begin to replicate', () => {
   it('replicate an upload that one of them accepted before replication began', async () => {
     await withDirectory(async (directory) => {
       const group = await RaftProcesses.start(directory, 3, { flags: ['--workers', '1'] });
@@ -261,32 +274,3 @@ describe('three servers', () => {
     });
   });
 });
-
-it('servers store, copy and delete blobs after their workers have died in the middle of a write', () =>
-  withDirectory(async (directory) => {
-    const group = await RaftProcesses.start(directory, 3, { flags: ['--workers', '1'], env: mortalWorkers });
-    try {
-      const { urls, names } = group;
-      const bytes = earlyBlob(2 << 20);
-      await areSettled(urls, [bytes]);
-      const headers = { 'content-length': bytes.length };
-      request(urls[0] + pathOf(bytes), { method: 'PUT', headers })
-        .on('error', () => {})
-        .write(bytes.subarray(0, -1));
-      const temporaryFiles = async () =>
-        (await Promise.all(names.map((name) => readdir(join(directory, name, 'temp'))))).flat();
-      await expect.poll(temporaryFiles).not.toEqual([]);
-      await Promise.all(urls.map(killWorker));
-      await expect.poll(() => names.every((name) => group.log(name).includes('a worker has died'))).toBe(true);
-      await expect.poll(temporaryFiles).toEqual([]);
-      const status = (method: string, url: string) =>
-        fetch(url + pathOf(bytes), { method, ...(method === 'PUT' && { body: bytes }) }).then(({ ok }) => ok);
-      // The servers have to connect to each other again.
-      await expect.poll(() => status('PUT', urls[1]!), { interval: 250 }).toBe(true);
-      await expectAt(urls, [bytes]);
-      await expect.poll(() => status('DELETE', urls[2]!), { interval: 250 }).toBe(true);
-      expect(await Promise.all(urls.map((url) => status('HEAD', url)))).toEqual([false, false, false]);
-    } finally {
-      await group.stop();
-    }
-  }));

@@ -7,7 +7,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { installed, npmTools, run } from '../clients/toolchains.js';
 import { basic, password } from '../support/accounts.js';
 import { BazelWorkspace, bazelProgram, grpcCache, remoteHits } from '../support/bazel-workspace.js';
-import { bundledCairn, runCairn, startCairnServer } from '../support/cairn-process.js';
+import { cairnScript, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { formHeaders, formOf } from '../support/multipart.js';
 import { startIssuer } from '../support/oidc-provider.js';
 import { RaftProcesses } from '../support/raft-processes.js';
@@ -33,7 +33,7 @@ async function followGuide(directory: string) {
   const [first, ...later] = blocksOf('teams', 'sh');
   const [addRoot, serve] = first!.replaceAll('\\\n', '').trim().split('\n');
   const bash = (code: string, server?: string) => {
-    const cairn = `cairn() { '${process.execPath}' '${bundledCairn}' "$@" <<< '${password}'; }\n`;
+    const cairn = `cairn() { '${cairnScript}' "$@" <<< '${password}'; }\n`;
     const env = {
       PATH: process.env.PATH,
       CAIRN_SERVER: server,

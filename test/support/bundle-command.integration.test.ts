@@ -6,7 +6,8 @@ import { projectRoot } from './project-root.js';
 
 function changeTimes(): Record<string, bigint> {
   const home = join(projectRoot, 'dist-test');
-  const files = readdirSync(home, { encoding: 'utf8', recursive: true });
+  const filesIn = (folder: string) => readdirSync(join(home, folder)).map((name) => join(folder, name));
+  const files = ['cairn', 'package.json', ...filesIn('bin'), ...filesIn('dist/bundle')];
   return Object.fromEntries(files.map((file) => [file, statSync(join(home, file), { bigint: true }).ctimeNs]));
 }
 

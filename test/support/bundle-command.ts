@@ -6,15 +6,13 @@ import { join } from 'node:path';
 import { bundleCommand } from '../../src/cli/bundle.js';
 import { cheapPasswords } from './cheap-passwords.js';
 import { projectRoot } from './project-root.js';
-import { compileCache, v8Flags } from './v8-flags.js';
+import { compileCache, quickNode, v8Flags } from './v8-flags.js';
 
-/** Runs before the launcher. The flags come first, because Node keeps a compile cache for each set of flags. */
+/** Runs before the launcher. */
 const prelude = `
 if (process.argv[2] === 'serve' && process.version === '${process.version}') {
   require('node:v8').setFlagsFromString('${v8Flags.join(' ')}');
-}
-process.env.NODE_COMPILE_CACHE = ${JSON.stringify(compileCache)};
-require('node:module').enableCompileCache?.();`;
+}`;
 
 /**
  * Does nothing if dist/ is missing or unchanged. `own-network.ts` starts vitest again while other tests run, and a
@@ -29,7 +27,9 @@ export async function setup(): Promise<void> {
   });
   mkdirSync(join(home, 'bin'), { recursive: true });
   const original = (file: string) => readFileSync(join(projectRoot, file), 'utf8');
+  const command = [...quickNode, join(home, 'bin/cairn')].map((word) => `'${word}'`).join(' ');
   const files = {
+    cairn: `#!/bin/sh\nNODE_COMPILE_CACHE='${compileCache}' exec ${command} "$@"\n`,
     'package.json': original('package.json'),
     'bin/package.json': original('bin/package.json'),
     'bin/cairn': original('bin/cairn').replace("'use strict';", (directive) => directive + prelude),

@@ -6,10 +6,13 @@ import { join } from 'node:path';
 import { type RunningCommand, startInCommandProcess } from './command-processes.js';
 import { projectRoot } from './project-root.js';
 import { silentUrl } from './silent-address.js';
+import { quickNode } from './v8-flags.js';
 
 const installedCairn = join(projectRoot, 'bin/cairn');
 /** Made by `bundle-command.ts`. */
 export const bundledCairn = join(projectRoot, 'dist-test/bin/cairn');
+/** A shell script that runs `bundledCairn` with `quickNode`. */
+export const cairnScript = join(projectRoot, 'dist-test/cairn');
 
 export interface Finished {
   /** Undefined when a signal ended the process. */
@@ -53,7 +56,8 @@ function environment({ server, env: given, temporary }: RunOptions): NodeJS.Proc
 
 export function spawnCairn(args: readonly string[], options: RunOptions = {}): ChildProcessWithoutNullStreams {
   const { cwd, uid, asInstalled = false, program = asInstalled ? installedCairn : bundledCairn, entry = [] } = options;
-  const [first, ...rest] = [...entry, options.node ?? process.execPath, program, ...args];
+  const node = asInstalled || options.node !== undefined ? [options.node ?? process.execPath] : quickNode;
+  const [first, ...rest] = [...entry, ...node, program, ...args];
   return spawn(first!, rest, {
     cwd,
     env: environment(options),

@@ -142,6 +142,7 @@ export class ClusterLoad {
           () => false,
         );
         if (isDone) deletedBlobs.set(name, digest);
+        else await pause(500);
       }
     }
     client.close();
@@ -182,6 +183,7 @@ export class ClusterLoad {
       const { code, stdout } = await runCairn(['sync', source, '--name', tree, '--json'], { server, env });
       // The command's only server may have been lost meanwhile.
       if (code === 0 && stdout !== '') this.ledger.trees.set(tree, new Map(checksums));
+      await pause(500);
     }
     await rm(source, { recursive: true, force: true });
   }

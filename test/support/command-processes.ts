@@ -8,7 +8,6 @@ import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { projectRoot } from './project-root.js';
 import type { CommandEnd, CommandLine } from './resident-command.js';
-import { compileCache } from './v8-flags.js';
 
 /** Made by `bundle-command.ts`. */
 const program = join(projectRoot, 'dist-test/dist/bundle/resident-command.js');
@@ -29,7 +28,7 @@ class CommandProcess {
 
   constructor() {
     // The same thread pool size as `bin/cairn`.
-    const env = { ...process.env, UV_THREADPOOL_SIZE: '32', NODE_COMPILE_CACHE: compileCache };
+    const env = { ...process.env, UV_THREADPOOL_SIZE: '32' };
     this.child = fork(program, { stdio: ['ignore', 'pipe', 'pipe', 'ipc'], serialization: 'advanced', env });
     this.#ready = this.#becomeReady();
     this.child.on('exit', () => this.#lost.abort(new Error('the process of commands has ended')));

@@ -9,9 +9,26 @@ export const compileCache = join(projectRoot, 'dist-test/compile-cache');
 
 const isNode20 = process.versions.node.startsWith('20.');
 
+/** A running process may still set these. */
 export const v8Flags: readonly string[] = [
-  ...(isNode20 ? ['--interrupt-budget=500000', '--no-turbo-inlining'] : ['--invocation-count-for-turbofan=60000']),
+  ...(isNode20
+    ? ['--interrupt-budget=500000', '--no-turbo-inlining']
+    : ['--invocation-count-for-maglev=3000', '--invocation-count-for-turbofan=60000']),
   '--no-flush-bytecode',
   // As in `bin/cairn`.
   '--heap-growing-percent=300',
 ];
+
+export const testProcessFlags: readonly string[] = [
+  // Garbage collection takes a quarter of the tests' CPU time with a young generation of 16 MiB, and helper threads.
+  '--max-semi-space-size=32',
+  '--single-threaded-gc',
+  ...(isNode20 ? [] : ['--min-semi-space-size=8']),
+  ...v8Flags,
+];
+
+/** Flags invalidate the precompiled code of Node's own modules. The official builds have such code; conda-forge's do not. */
+const isPrecompiled = process.features.cached_builtins;
+
+/** Starts Node for a command. */
+export const quickNode: readonly string[] = [process.execPath, ...(isPrecompiled ? [] : testProcessFlags)];

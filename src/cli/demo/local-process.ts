@@ -65,7 +65,7 @@ export function localProcess({ url, command, directory, variables, user, isServi
       );
       while (!(await isServing().catch(() => false))) {
         if (failure !== undefined) throw failure;
-        await sleep(systemClock, 20);
+        await sleep(systemClock, 100);
       }
     },
     async kill() {
@@ -87,7 +87,8 @@ export function cairnServer(
 ): LocalProcess {
   const url = `http://127.0.0.1:${port}`;
   const own = ['--node-id', name, '--data', join(directory, name), '--listen', `127.0.0.1:${port}`];
-  const command = [process.execPath, program, 'serve', ...own, '--workers', '0', '--log-level', 'error', ...flags];
+  const node = [process.execPath, ...process.execArgv];
+  const command = [...node, program, 'serve', ...own, '--workers', '0', '--log-level', 'error', ...flags];
   return localProcess({ url, command, variables, isServing: async () => (await ask(`${url}/healthz`)) !== '' });
 }
 

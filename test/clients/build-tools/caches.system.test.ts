@@ -200,7 +200,7 @@ describeWith('Gradle', 'gradle', installed('gradle'), () => {
         }`,
         in: input,
       });
-      const env = { GRADLE_USER_HOME: home.path, CAIRN_TOKEN: token };
+      const env = { GRADLE_USER_HOME: home.path, CAIRN_TOKEN: token, JAVA_TOOL_OPTIONS: '-XX:TieredStopAtLevel=1' };
       const said = await place.run('gradle', ['--no-daemon', '--build-cache', '--console=plain', 'make'], env);
       return { isHit: said.includes('FROM-CACHE'), output: await read(place, 'out') };
     });
