@@ -68,7 +68,10 @@ async function run(start: WorkerStart): Promise<void> {
   const isReplicated = () => Atomics.load(numbers.isReplicated, 0) !== 0;
   replica?.readChunksFrom(localChunksFirst(replica, () => (isReplicated() ? cluster() : nowhere)));
   const { directory, temporaryPrefix } = shared;
-  const outboards = new Outboards(store, { fs: nodeFileSystem, directory, random, temporaryPrefix });
+  const outboards = new Outboards(
+    { open: (hash) => (isReplicated() && replication !== undefined ? replication.blobs : store).open(hash) },
+    { fs: nodeFileSystem, directory, clock, random, temporaryPrefix },
+  );
   const connections = () => listeners.reduce((sum, listener) => sum + listener.connections(), 0);
   const leases = numbers.leases && new Leases(numbers.leases, channel.proxy('leases').unrecord);
   const own = replica === undefined ? store : new LocalReplicaProxy(replica, channel, numbers, leases);
@@ -89,10 +92,7 @@ async function run(start: WorkerStart): Promise<void> {
     connections,
   });
   channel.expose('worker', {
-    changed(change) {
-      disk?.changed(change);
-      if (change.kind === 'large-blob-removed') outboards.forget(change.hash).catch(() => {});
-    },
+    changed: (change) => disk?.changed(change),
     snapshot: () => composition.metrics.snapshot(),
     reloadCertificates: async () => tls?.files.reload(),
     writesSettled: async (...args) => replication?.settled(...args),

@@ -4,6 +4,7 @@ import { cp, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/pro
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import { systemClock } from '../../src/base/clock.js';
 import { formatHash, hashHex } from '../../src/base/digest.js';
 import { limits } from '../../src/base/limits.js';
 import { systemRandom } from '../../src/base/random.js';
@@ -149,7 +150,12 @@ it('detects a damaged outboard', async () => {
   });
   const memory = new MemoryStore();
   await memory.write(long);
-  const outboards = new Outboards(memory, { fs: nodeFileSystem, directory: data, random: systemRandom });
+  const outboards = new Outboards(memory, {
+    fs: nodeFileSystem,
+    directory: data,
+    clock: systemClock,
+    random: systemRandom,
+  });
   await (await outboards.open(digest)).close();
   await outboards.close();
   expect(await check()).toEqual([]);

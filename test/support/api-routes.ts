@@ -7,7 +7,7 @@ import { createProtocolListener } from '../../src/api/listener/protocol-listener
 import { createMetrics } from '../../src/api/metrics/metrics.js';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
-import { Outboards } from '../../src/store/cas/outboards/outboards.js';
+import { memoryOutboards } from './memory-outboards.js';
 import { MemoryStore } from './memory-store.js';
 import { openAuthorizer } from './open-authorizer.js';
 import { listenerDeps, streamMemory } from './stream-memory.js';
@@ -27,7 +27,7 @@ export async function serveRoutes(routes: readonly ApiRoute[], clock: Clock = sy
   const faults: object[] = [];
   const http = httpHandler({
     store,
-    outboards: new Outboards(store),
+    outboards: memoryOutboards(store),
     authorizer: openAuthorizer,
     ...streamMemory({ clock }),
     random: systemRandom,

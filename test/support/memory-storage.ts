@@ -1,6 +1,8 @@
 // A server's complete storage over a test's blob store, with the metadata and the key records in memory.
 
+import { mkdir } from 'node:fs/promises';
 import { freemem } from 'node:os';
+import { join } from 'node:path';
 import { BatchingStore } from '../../src/base/batching-store.js';
 import type { BlobStore } from '../../src/base/blob-store.js';
 import { CairnError } from '../../src/base/errors.js';
@@ -9,7 +11,6 @@ import { LevelKv } from '../../src/meta/level-kv.js';
 import { tracedKv } from '../../src/meta/traced-kv.js';
 import { type Backend, type BackendDeps, keyRecordsOf } from '../../src/server/backend/backend.js';
 import type { OpenStorage } from '../../src/server/backend/open-storage.js';
-import { Outboards } from '../../src/store/cas/outboards/outboards.js';
 import { MemoryKeyRecords } from './memory-key-records.js';
 import { MemoryRowDb } from './memory-row-db.js';
 
@@ -17,6 +18,7 @@ import { MemoryRowDb } from './memory-row-db.js';
 export function memoryStorage(store: BlobStore): OpenStorage {
   return async (deps) => {
     const { config, tracer } = deps;
+    await mkdir(join(config.data, 'temp'), { recursive: true });
     const kv = new LevelKv(await KvState.open(new MemoryRowDb()), config.nodeId);
     return {
       store,
@@ -64,7 +66,7 @@ function memoryBackend(deps: BackendDeps, store: BlobStore): Backend {
     label: () => 'local',
     hasPeers: () => false,
     freeBytes: async () => freemem(),
-    openOutboards: () => new Outboards(store),
+    outboards: { directory: deps.config.data, local: undefined },
     openScrubber: async () => ({
       scrubber: {
         state: { checkedSince: 0, checkedPart: 0, damaged: 0, unreadable: 0 },

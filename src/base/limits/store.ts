@@ -88,8 +88,16 @@ export const storeLimits = {
   /** Blobs hashed concurrently per thread: to build outboard files, and to compute parent nodes for a single slice. */
   outboardFilesInFlightCountMax: 2,
   outboardsInMemoryInFlightCountMax: 8,
-  /** Idle outboard files kept open per thread. */
+  /** Idle outboard files kept open per thread, and for how long. */
   idleOutboardsCountMax: 64,
+  idleOutboardMillisecondsMax: 5000,
+  /** Attempts to build an outboard file and open it before it is removed. */
+  outboardBuildsCountMax: 2,
+  /** Pause between the sweeps of outboard files. */
+  outboardSweepMilliseconds: 5 * 60_000,
+  /** Budget for the outboards of blobs on other machines: a share of the disk, or a size if the disk reports none. */
+  remoteOutboardsDiskShareMax: 0.05,
+  remoteOutboardsBytesDefault: 1024 * mib,
   /** Size of one read from an outboard file. */
   outboardPageBytes: 8 * kib,
   /** Largest outboard held in memory when no file can be written: that of a 4 GiB blob. */

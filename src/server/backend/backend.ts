@@ -18,7 +18,6 @@ import { ReferencedBlobs } from '../../names/cache-key/referenced-blobs.js';
 import { StaleKeyRecords, type StaleKeyRecordsDeps } from '../../names/cache-key/stale-key-records.js';
 import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
-import type { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { Scrubber } from '../../store/cas/scrub/scrubber.js';
 import type { EvictableStore } from '../../store/gc/eviction-scan.js';
 import type { SharedBlobs } from '../../store/gc/shared-blobs.js';
@@ -27,6 +26,7 @@ import type { ServerConfig } from '../config/config.js';
 import type { MainRuntime } from '../config/runtime.js';
 import type { HealthCheck } from '../health/health-monitor.js';
 import type { ShareableStore } from '../threads/worker-services.js';
+import type { OutboardsLocation } from './outboards.js';
 import type { Replication } from './replication.js';
 
 export interface Backend {
@@ -49,6 +49,7 @@ export interface Backend {
   readonly shareable: ShareableStore | undefined;
   /** Undefined unless the blobs can have replicas on other nodes. */
   readonly replication: Replication | undefined;
+  readonly outboards: OutboardsLocation;
   readonly gc: BackendGc;
   /** Undefined for a tier. */
   readonly savings: SavingsBackend | undefined;
@@ -62,8 +63,6 @@ export interface Backend {
   isUsageUnknown?(): boolean;
   /** The free space for blobs. */
   freeBytes(): Promise<number>;
-  /** Opens the outboards of `nodeStore`. */
-  openOutboards(): Outboards;
   openScrubber(): Promise<Scrubbing>;
 }
 

@@ -13,10 +13,9 @@ import { bucketInventoryCheck, indexLoadCheck, sortedRunsCheck } from '../health
 import { type Backend, type BackendDeps, keyRecordsOf, type Scrubbing } from './backend.js';
 import { bucketDirectory } from './data-directory.js';
 import type { OpenedBucket } from './open-bucket.js';
-import { sweptOutboards } from './outboards.js';
 
 export function bucketBackend(deps: BackendDeps, { store, knownMetadata }: OpenedBucket): Backend {
-  const { config, random, serving } = deps;
+  const { config, serving } = deps;
   return {
     blobs: new BatchingStore(store),
     nodeStore: store,
@@ -52,7 +51,7 @@ export function bucketBackend(deps: BackendDeps, { store, knownMetadata }: Opene
     label: () => 'bucket',
     hasPeers: () => engineOf(config).isShared,
     freeBytes: async () => limits.bucketCapacityBytes,
-    openOutboards: () => sweptOutboards(store, bucketDirectory(config.data), random),
+    outboards: { directory: bucketDirectory(config.data), local: undefined },
     openScrubber: async () => ({ scrubber: onDemandScrubber(store), damaged: store }),
   };
 }

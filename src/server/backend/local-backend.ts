@@ -11,10 +11,9 @@ import { scrubFile } from '../../store/cas/scrub-record.js';
 import { knownMetadataFile } from '../../store/trust/known-metadata.js';
 import { diskSpaceCheck } from '../health/node-checks.js';
 import { type Backend, type BackendDeps, keyRecordsOf } from './backend.js';
-import { localOutboards } from './outboards.js';
 
 export function localBackend(deps: BackendDeps, store: LocalStore): Backend & { readonly savings: SavingsBackend } {
-  const { config, logger, clock, random, serving, tasks } = deps;
+  const { config, logger, clock, serving, tasks } = deps;
   const freeBytes = async () => (await diskSpaceOf(config.data)).freeBytes;
   return {
     blobs: new BatchingStore(store),
@@ -47,7 +46,7 @@ export function localBackend(deps: BackendDeps, store: LocalStore): Backend & { 
     label: () => 'local',
     hasPeers: () => false,
     freeBytes,
-    openOutboards: () => localOutboards(store, config.data, random),
+    outboards: { directory: config.data, local: store },
     openScrubber: async () => ({
       scrubber: await Scrubber.open({
         store,

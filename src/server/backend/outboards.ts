@@ -1,24 +1,49 @@
-// Opens the outboards of a backend, which are files on this machine's disk.
+// Opens the main thread's outboards, and removes the files that any thread has built once they are no longer needed.
 
 import type { BlobStore } from '../../base/blob-store.js';
-import type { Random } from '../../base/random.js';
-import { nodeFileSystem } from '../../lib/log/node-file-system.js';
+import type { BlobHash } from '../../base/digest.js';
+import { limits } from '../../base/limits.js';
+import { nodeFileSystem as fs } from '../../lib/log/node-file-system.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
+import { outboardPath } from '../../store/cas/outboards/outboard-paths.js';
+import { OutboardSweeper } from '../../store/cas/outboards/outboard-sweeper.js';
 import { Outboards } from '../../store/cas/outboards/outboards.js';
+import type { MainRuntime } from '../config/runtime.js';
 
-/** The outboard of a local blob is removed together with the blob. */
-export function localOutboards(store: LocalStore, directory: string, random: Random): Outboards {
-  const outboards = sweptOutboards(store, directory, random);
-  store.watch((change) => {
-    // If the removal fails, the next start removes the file.
-    if (change.kind === 'large-blob-removed') outboards.remove(change.hash).catch(() => {});
-  });
-  return outboards;
+export interface OutboardsLocation {
+  /** The directory that contains `outboards/` and `temp/`. */
+  readonly directory: string;
+  /** The store on the same disk, if there is one. It may have only some of the blobs. */
+  readonly local: Pick<LocalStore, 'has' | 'watch'> | undefined;
 }
 
-/** Removes, in the background, the outboards of blobs that no longer exist. */
-export function sweptOutboards(store: BlobStore, directory: string, random: Random): Outboards {
-  const outboards = new Outboards(store, { fs: nodeFileSystem, directory, random });
-  outboards.sweep();
-  return outboards;
+/** `blobs` are all blobs of the deployment. Close the result before them. */
+export function openOutboards(
+  { clock, random, tasks }: Pick<MainRuntime, 'clock' | 'random' | 'tasks'>,
+  blobs: BlobStore,
+  { directory, local }: OutboardsLocation,
+): Pick<Outboards, 'open' | 'close'> {
+  const outboards = new Outboards(blobs, { fs, directory, clock, random });
+  const isLocal = (hash: BlobHash) => local?.has(hash) === true;
+  const removeIfDeleted = async (hash: BlobHash) => {
+    // A conversion also removes the blob's file, but its outboard stays valid.
+    if (!isLocal(hash)) await fs.remove(outboardPath(directory, hash));
+  };
+  local?.watch((change) => {
+    // If the removal fails, the next sweep repeats it.
+    if (change.kind === 'large-blob-removed') removeIfDeleted(change.hash).catch(() => {});
+  });
+  const sweeper = new OutboardSweeper({ fs, directory, blobs, isLocal });
+  const sweeps = tasks.add({
+    name: 'outboard-sweep',
+    intervalMilliseconds: limits.outboardSweepMilliseconds,
+    run: (task) => sweeper.sweep(task),
+  });
+  sweeps.wake();
+  return {
+    open: (digest, signal) => outboards.open(digest, signal),
+    async close() {
+      await Promise.all([sweeps.close(), outboards.close()]);
+    },
+  };
 }

@@ -5,7 +5,6 @@ import { errorCode } from '../../base/errors.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { TemporaryFiles } from '../../store/cas/files/temporary-files.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
-import { Outboards } from '../../store/cas/outboards/outboards.js';
 import { tierStores } from '../../tier/tier-stores.js';
 import type { Upstream } from '../../tier/upstream.js';
 import { upstreamCheck } from '../health/upstream-check.js';
@@ -52,6 +51,5 @@ export function tierBackend(deps: BackendDeps, store: LocalStore, upstream: Upst
       }),
     },
     label: () => 'tier',
-    openOutboards: () => new Outboards(blobs),
   };
 }

@@ -35,8 +35,8 @@ import { limits } from '../../base/limits.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import type { KeyQuotas } from '../../names/namespace/key-quotas.js';
-import { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { Scrubbing } from '../backend/backend.js';
+import { openOutboards } from '../backend/outboards.js';
 import type { ListenAddress } from '../config/config.js';
 import { originChecksFor } from '../config/origin-checks.js';
 import type { Sharing } from '../threads/worker-services.js';
@@ -89,9 +89,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     ...callObservers(deps, callIds()),
   };
 
-  const ownOutboards = backend.openOutboards();
-  closers.add(() => ownOutboards.close());
-  const outboards = replication === undefined ? ownOutboards : new Outboards(backend.blobs);
+  const outboards = openOutboards(deps, backend.blobs, backend.outboards);
   closers.add(() => outboards.close());
   const { tier } = deps;
   const blobs = { store, outboards, keptUntil: tier ? tier.keptUntil : keptUntil(clock, numbers.leases) };
@@ -141,7 +139,6 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     config,
     clients: rpcDeps,
     store: backend.nodeStore,
-    outboards: ownOutboards,
     http,
     admit: nodeAdmission(new NodeAuthorizer({ verify: verifyNode, keyGeneration, clock })),
     agent: disk && agentDepsOf({ config, store: disk, clock, replication, beginHold, savings: deps.retention.savings }),

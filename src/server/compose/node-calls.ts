@@ -26,7 +26,6 @@ export interface NodeCallsDeps {
   readonly clients: RpcDeps & ServiceDeps;
   /** The local replica. It does not check references before a delete; the calling node has done that. */
   readonly store: BlobStore;
-  readonly outboards: ServiceDeps['outboards'];
   readonly admit: RpcDeps['admit'];
   readonly agent: AgentDeps | undefined;
   readonly http: Pick<HttpHandler, 'refuse'>;
@@ -55,11 +54,10 @@ export function agentDepsOf({ config, store, clock, beginHold, replication, savi
 }
 
 export function composeNodeCalls(deps: NodeCallsDeps): NodeCalls {
-  const { config, clients, store, outboards, admit, agent, http } = deps;
+  const { config, clients, store, admit, agent, http } = deps;
   const rpcDeps: RpcDeps & ServiceDeps = {
     ...clients,
     store,
-    outboards,
     admit,
     agent,
     keptUntil: undefined,

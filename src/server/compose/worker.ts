@@ -42,7 +42,7 @@ import { TurnBudget } from '../../base/node/turn-budget.js';
 import { WholeBlobs } from '../../base/whole-blobs.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import { LfsFilter } from '../../names/cache-key/lfs-filter.js';
-import { Outboards } from '../../store/cas/outboards/outboards.js';
+import type { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { WorkerStore } from '../../store/cas/worker-store.js';
 import type { Leases } from '../../store/gc/leases.js';
 import { UnreplicatedStore } from '../../store/replicated/unreplicated-store.js';
@@ -157,11 +157,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       refuseWrites,
       guardDeletes: (store) => new DelegatedDeletes(store, deps.store),
     }).store;
-  const handlersOver = (
-    store: BlobStore,
-    outboards: Outboards,
-    gatewayMethods: readonly FastPathMethod[] = [],
-  ): ClientHandlers => {
+  const handlersOver = (store: BlobStore, gatewayMethods: readonly FastPathMethod[] = []): ClientHandlers => {
     const over = { ...fastPathDeps, store, outboards };
     const files = filesProxy(channel.proxy('files'), { store, budget, clock });
     const apiRoutes = routerRows([fileContentRoute({ files, random }), fileUploadRoute({ files })]);
@@ -194,11 +190,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     lfsAccess: lfsAccessProxy(channel, new LfsFilter(numbers.lfsFilter)),
     countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
   };
-  const unreplicated = handlersOver(
-    store,
-    outboards,
-    enabledGateways(config.gateways).fastPathMethods(reading, fastPathDeps),
-  );
+  const unreplicated = handlersOver(store, enabledGateways(config.gateways).fastPathMethods(reading, fastPathDeps));
   const { http } = unreplicated;
   let replicated: ClientHandlers | undefined;
   const nodeAuthorizer = new NodeAuthorizer({
@@ -223,7 +215,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       await Promise.all([unreplicated.http.settled(), replicated?.http.settled()]);
     },
     useReplication({ blobs, refuseWrites }) {
-      replicated = handlersOver(stackOver(blobs, refuseWrites), new Outboards(blobs));
+      replicated = handlersOver(stackOver(blobs, refuseWrites));
     },
     listenersFor({ protocol, host }, forwarder) {
       const hasFastPath = protocol !== 'http' && config.fastPath;

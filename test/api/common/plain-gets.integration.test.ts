@@ -17,7 +17,7 @@ import { CairnError } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { Outboards } from '../../../src/store/cas/outboards/outboards.js';
+import { memoryOutboards } from '../../support/memory-outboards.js';
 import { openAuthorizer } from '../../support/open-authorizer.js';
 import { seededRandom } from '../../support/random.js';
 import { ReadyStore } from '../../support/ready-store.js';
@@ -45,7 +45,7 @@ async function open(corsOrigins: readonly string[] = [], authorizer = openAuthor
   [calls, fastPathCount] = [[], 0];
   const http = httpHandler({
     store,
-    outboards: new Outboards(store),
+    outboards: memoryOutboards(store),
     authorizer,
     ...streamMemory(),
     random: systemRandom,

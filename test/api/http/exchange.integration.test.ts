@@ -13,9 +13,9 @@ import { hashHex } from '../../../src/base/digest.js';
 import { limits } from '../../../src/base/limits.js';
 import { systemRandom } from '../../../src/base/random.js';
 import type { LiveStreams } from '../../../src/names/stream/live-streams.js';
-import { Outboards } from '../../../src/store/cas/outboards/outboards.js';
 import { ask } from '../../support/http-client.js';
 import { ManualClock } from '../../support/manual-clock.js';
+import { memoryOutboards } from '../../support/memory-outboards.js';
 import { openAuthorizer } from '../../support/open-authorizer.js';
 import { openRetained } from '../../support/retained.js';
 import { WatchedStore } from '../../support/served.js';
@@ -42,7 +42,7 @@ beforeEach(async () => {
   calls = ours;
   const handler = httpHandler({
     store,
-    outboards: new Outboards(store),
+    outboards: memoryOutboards(store),
     authorizer: openAuthorizer,
     ...streamMemory({ clock: { ...systemClock, after: (...alarm) => clock.after(...alarm) } }),
     random: systemRandom,

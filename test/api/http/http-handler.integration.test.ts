@@ -9,8 +9,8 @@ import { emptyDigest, hashHex } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { healthReport } from '../../../src/base/health.js';
 import { systemRandom } from '../../../src/base/random.js';
-import { Outboards } from '../../../src/store/cas/outboards/outboards.js';
 import { ask } from '../../support/http-client.js';
+import { memoryOutboards } from '../../support/memory-outboards.js';
 import { openAuthorizer } from '../../support/open-authorizer.js';
 import { WatchedStore } from '../../support/served.js';
 import { streamMemory } from '../../support/stream-memory.js';
@@ -41,7 +41,7 @@ beforeEach(async () => {
   });
   const handler = httpHandler({
     store,
-    outboards: new Outboards(store),
+    outboards: memoryOutboards(store),
     authorizer: openAuthorizer,
     ...streamMemory(),
     random: systemRandom,

@@ -11,8 +11,8 @@ import { createMetrics } from '../../../src/api/metrics/metrics.js';
 import { formatHash, hashHex } from '../../../src/base/digest.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { Outboards } from '../../../src/store/cas/outboards/outboards.js';
 import { ask, type TestRequest } from '../../support/http-client.js';
+import { memoryOutboards } from '../../support/memory-outboards.js';
 import { openAuthorizer } from '../../support/open-authorizer.js';
 import { seededRandom } from '../../support/random.js';
 import { ReadyStore } from '../../support/ready-store.js';
@@ -32,7 +32,7 @@ beforeEach(async () => {
   calls = [];
   const handler = httpHandler({
     store,
-    outboards: new Outboards(store),
+    outboards: memoryOutboards(store),
     authorizer: openAuthorizer,
     ...streamMemory(),
     random: systemRandom,

@@ -18,7 +18,7 @@ import { systemClock } from '../../../src/base/clock.js';
 import { limits } from '../../../src/base/limits.js';
 import { TurnBudget } from '../../../src/base/node/turn-budget.js';
 import { systemRandom } from '../../../src/base/random.js';
-import { Outboards } from '../../../src/store/cas/outboards/outboards.js';
+import { memoryOutboards } from '../../support/memory-outboards.js';
 import { MemoryStore } from '../../support/memory-store.js';
 import { openAuthorizer } from '../../support/open-authorizer.js';
 
@@ -54,7 +54,7 @@ export function testDeps({
   let callId = 0;
   const deps: RpcDeps & ServiceDeps = {
     store,
-    outboards: new Outboards(store),
+    outboards: memoryOutboards(store),
     logger: { error: (fields) => void errors.push(fields), warn: () => {} },
     clock: systemClock,
     admit: admission({ awaitsFirstAccount: () => false, authorizer, tokens, tokenHolders, transportTokens }),

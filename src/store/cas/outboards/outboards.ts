@@ -3,20 +3,12 @@
 // any time, and are untrusted, since `SliceEncoder` verifies every parent and has wrong ones recomputed. Several
 // threads may use one directory.
 
-import { join } from 'node:path';
 import { unlessCanceled } from '../../../base/async/interruptible.js';
 import { Semaphore } from '../../../base/async/semaphore.js';
 import { SingleFlight } from '../../../base/async/single-flight.js';
 import type { BlobStore } from '../../../base/blob-store.js';
-import {
-  type BlobHash,
-  type Digest,
-  formatHash,
-  hashHex,
-  hashKey,
-  isHashText,
-  parseHash,
-} from '../../../base/digest.js';
+import type { Clock } from '../../../base/clock.js';
+import { type Digest, formatHash, hashKey } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { Random } from '../../../base/random.js';
@@ -26,6 +18,7 @@ import type { Parents } from '../../../lib/blake3/slice/slice-encoder.js';
 import { parentBytes, SubtreeHasher } from '../../../lib/blake3/slice/subtree-hasher.js';
 import type { FileSystem } from '../../../lib/log/file-system.js';
 import { TemporaryFiles } from '../files/temporary-files.js';
+import { outboardPath, outboardsDirectory } from './outboard-paths.js';
 import { StoredParents } from './stored-parents.js';
 
 export interface OpenParents extends Parents {
@@ -36,25 +29,25 @@ export interface OutboardsHome {
   readonly fs: FileSystem;
   /** The store's data directory. */
   readonly directory: string;
+  readonly clock: Pick<Clock, 'after'>;
   readonly random: Random;
   /** See `SharedDeps`. Absent in the main thread. */
   readonly temporaryPrefix?: string;
 }
 
 export class Outboards {
-  readonly #store: BlobStore;
-  readonly #home: OutboardsHome | undefined;
+  readonly #store: Pick<BlobStore, 'open'>;
+  readonly #home: OutboardsHome;
   /** Files that are being built or are queued, by blob. */
   readonly #making = new SingleFlight<void>();
   readonly #files = new Semaphore(limits.outboardFilesInFlightCountMax);
   readonly #inMemory = new Semaphore(limits.outboardsInMemoryInFlightCountMax);
   /** Idle files kept open for later slices, least recently used first. */
   readonly #idle: { readonly key: string; readonly parents: StoredParents }[] = [];
-  #sweeping: Promise<void> = Promise.resolve();
+  #cancelIdleTimer: (() => void) | undefined;
   #isClosed = false;
 
-  /** Without a home, all parents are computed for every slice. */
-  constructor(store: BlobStore, home?: OutboardsHome) {
+  constructor(store: Pick<BlobStore, 'open'>, home: OutboardsHome) {
     this.#store = store;
     this.#home = home;
   }
@@ -64,32 +57,32 @@ export class Outboards {
    * caller's wait. Fails with `corrupt` if the blob's bytes do not match its digest.
    */
   async open(digest: Digest, signal?: AbortSignal): Promise<OpenParents> {
-    const home = this.#home;
     const computed = () =>
       unlessCanceled(
         this.#inMemory.run(() => this.#compute(digest)),
         signal,
       );
-    if (home === undefined || digest.size <= limits.outboardlessBlobBytesMax) return computed();
+    if (digest.size <= limits.outboardlessBlobBytesMax) return computed();
     try {
-      return await this.#openStored(home, digest, signal);
+      return await this.#openStored(digest, signal);
     } catch (error) {
+      // A full or failed disk must not stop reads: the blob may even be stored elsewhere.
       const fits = allParentsBytes(digest.size) <= limits.outboardInMemoryBytesMax;
-      if (errorCode(error) === 'no_space' && fits) return computed();
+      if (['no_space', 'storage'].includes(errorCode(error)) && fits) return computed();
       throw error;
     }
   }
 
-  async #openStored(home: OutboardsHome, digest: Digest, signal: AbortSignal | undefined): Promise<OpenParents> {
+  async #openStored(digest: Digest, signal: AbortSignal | undefined): Promise<OpenParents> {
     const key = hashKey(digest.hash);
     const at = this.#idle.findLastIndex((idle) => idle.key === key);
     const parents =
       at >= 0
         ? this.#idle.splice(at, 1)[0]!.parents
         : new StoredParents({
-            fs: home.fs,
-            path: pathOf(home, digest.hash),
-            make: (signal) => unlessCanceled(this.#make(home, digest), signal),
+            fs: this.#home.fs,
+            path: outboardPath(this.#home.directory, digest.hash),
+            make: (signal) => unlessCanceled(this.#make(digest), signal),
           });
     await parents.open(signal);
     return {
@@ -100,16 +93,19 @@ export class Outboards {
   }
 
   async #keep(key: string, parents: StoredParents): Promise<void> {
-    if (parents.isOpen) this.#idle.push({ key, parents });
-    if (this.#isClosed || this.#idle.length > limits.idleOutboardsCountMax) await this.#idle.shift()?.parents.close();
+    if (this.#isClosed || !parents.isOpen) return parents.close();
+    this.#idle.push({ key, parents });
+    // An open file keeps its disk space after it is removed. Nothing is lost if a read-only file fails to close.
+    this.#cancelIdleTimer ??= this.#home.clock.after(limits.idleOutboardMillisecondsMax, () => {
+      this.#closeIdle().catch(() => {});
+    });
+    if (this.#idle.length > limits.idleOutboardsCountMax) await this.#idle.shift()?.parents.close();
   }
 
-  /** Closes the idle files of a deleted blob, which would otherwise keep their disk space. */
-  async forget(hash: BlobHash): Promise<void> {
-    const key = hashKey(hash);
-    const forgotten = this.#idle.filter((idle) => idle.key === key);
-    for (const idle of forgotten) this.#idle.splice(this.#idle.indexOf(idle), 1);
-    await Promise.all(forgotten.map(({ parents }) => parents.close()));
+  async #closeIdle(): Promise<void> {
+    this.#cancelIdleTimer?.();
+    this.#cancelIdleTimer = undefined;
+    await Promise.all(this.#idle.splice(0).map(({ parents }) => parents.close()));
   }
 
   async #compute(digest: Digest): Promise<OpenParents> {
@@ -120,27 +116,23 @@ export class Outboards {
   }
 
   /** Builds the file, or joins a build in flight. */
-  #make(home: OutboardsHome, digest: Digest): Promise<void> {
-    return this.#making.run(hashKey(digest.hash), () => this.#files.run(() => this.#makeFile(home, digest)));
+  #make(digest: Digest): Promise<void> {
+    return this.#making.run(hashKey(digest.hash), () => this.#files.run(() => this.#makeFile(digest)));
   }
 
-  async #makeFile(home: OutboardsHome, digest: Digest): Promise<void> {
-    const { fs, directory, random } = home;
-    const temporary = new TemporaryFiles(fs, random, directory, undefined, home.temporaryPrefix);
+  async #makeFile(digest: Digest): Promise<void> {
+    const { fs, directory, random, temporaryPrefix } = this.#home;
+    const temporary = new TemporaryFiles(fs, random, directory, undefined, temporaryPrefix);
     const file = await temporary.create();
-    const path = pathOf(home, digest.hash);
     try {
       await this.#run(digest, (parents, index) => file.write([parents], index * parentBytes));
       await file.close();
-      await fs.makeDirectory(directoryOf(home));
-      await fs.rename(file.path, path);
+      await fs.makeDirectory(outboardsDirectory(directory));
+      await fs.rename(file.path, outboardPath(directory, digest.hash));
     } catch (error) {
       await temporary.remove(file);
       throw error;
     }
-    // If the blob was deleted meanwhile, `remove` may have come too early.
-    const [stat] = await this.#store.stat([digest.hash]);
-    if (stat === undefined) await fs.remove(path);
   }
 
   /** Computes all parents of a blob. */
@@ -160,40 +152,10 @@ export class Outboards {
     }
   }
 
-  /** Removes the file of a deleted blob, for all threads. */
-  async remove(hash: BlobHash): Promise<void> {
-    await this.forget(hash);
-    if (this.#home !== undefined) await this.#home.fs.remove(pathOf(this.#home, hash));
-  }
-
-  /** Starts removing the files of deleted blobs, which a crash may have left. */
-  sweep(): void {
-    if (this.#home === undefined) return;
-    // After a failure, the next start tries again.
-    this.#sweeping = this.#sweep(this.#home).catch(() => {});
-  }
-
-  async #sweep(home: OutboardsHome): Promise<void> {
-    const names = (await home.fs.list(directoryOf(home))).filter(isHashText);
-    for (let start = 0; start < names.length && !this.#isClosed; start += limits.batchItemsCountMax) {
-      const hashes = names.slice(start, start + limits.batchItemsCountMax).map(parseHash);
-      const stats = await this.#store.stat(hashes);
-      for (const [at, stat] of stats.entries()) if (stat === undefined) await this.remove(hashes[at]!);
-    }
-  }
-
   /** Stops the work in flight. Call before closing the store. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    await Promise.all([this.#files.settled(), this.#inMemory.settled(), this.#sweeping]);
-    await Promise.all(this.#idle.splice(0).map(({ parents }) => parents.close()));
+    await Promise.all([this.#files.settled(), this.#inMemory.settled()]);
+    await this.#closeIdle();
   }
-}
-
-function directoryOf({ directory }: OutboardsHome): string {
-  return join(directory, 'outboards');
-}
-
-function pathOf(home: OutboardsHome, hash: BlobHash): string {
-  return join(directoryOf(home), hashHex(hash));
 }

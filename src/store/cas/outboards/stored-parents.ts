@@ -50,9 +50,13 @@ export class StoredParents implements Parents {
     return this.read(index);
   }
 
+  /** The file may be removed before it is opened. If its blob was deleted too, the next build fails with `not_found`. */
   async #openNew(): Promise<void> {
-    await this.deps.make(this.#signal);
-    if (!(await this.#openFile())) throw new CairnError('not_found', 'the blob was deleted meanwhile');
+    for (let count = 0; count < limits.outboardBuildsCountMax; count++) {
+      await this.deps.make(this.#signal);
+      if (await this.#openFile()) return;
+    }
+    throw new CairnError('unavailable', "the blob's outboard was removed before it could be read");
   }
 
   async #openFile(): Promise<boolean> {

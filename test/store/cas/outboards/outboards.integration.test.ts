@@ -1,12 +1,9 @@
-// Outboards on a real disk: when their files are created and removed, and that their contents are never trusted.
+// Outboards on a real disk: when their files are created, and that their contents are never trusted.
 
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
-import type { BlobHandle } from '../../../../src/base/blob-store.js';
-import type { BlobHash } from '../../../../src/base/digest.js';
+import { expect, it, vi } from 'vitest';
 import { CairnError } from '../../../../src/base/errors.js';
-import { ForwardingStore } from '../../../../src/base/forwarding-store.js';
 import { limits } from '../../../../src/base/limits.js';
 import { systemRandom } from '../../../../src/base/random.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
@@ -17,9 +14,11 @@ import { nodeFileSystem } from '../../../../src/lib/log/node-file-system.js';
 import type { LocalStore } from '../../../../src/store/cas/local-store.js';
 import { Outboards } from '../../../../src/store/cas/outboards/outboards.js';
 import { openStoreIn, withDirectory } from '../../../support/local-store.js';
+import { ManualClock } from '../../../support/manual-clock.js';
 import { seededRandom } from '../../../support/random.js';
 import { sliceOf } from '../../../support/slices.js';
 
+const clock = new ManualClock();
 const blob = seededRandom(3).bytes(2 * 2 ** 20 + 5);
 const digest = digestBlob(blob);
 /** One parent for each group of 16 KiB but the first. */
@@ -30,7 +29,7 @@ async function withStore(
 ): Promise<void> {
   await withDirectory(async (directory) => {
     const store = await openStoreIn(directory, { durability: 'memory' });
-    const outboards = new Outboards(store, { fs: nodeFileSystem, directory, random: systemRandom });
+    const outboards = new Outboards(store, { fs: nodeFileSystem, directory, clock, random: systemRandom });
     try {
       await store.write(blob);
       await body(store, outboards, directory);
@@ -57,7 +56,7 @@ async function slice(outboards: Outboards, bytes = blob): Promise<Uint8Array> {
 
 /** The same from an earlier process, which leaves only its file. */
 async function earlierSlice(store: LocalStore, directory: string): Promise<Uint8Array> {
-  const outboards = new Outboards(store, { fs: nodeFileSystem, directory, random: systemRandom });
+  const outboards = new Outboards(store, { fs: nodeFileSystem, directory, clock, random: systemRandom });
   try {
     return await slice(outboards);
   } finally {
@@ -109,26 +108,20 @@ it('rebuilds an unreadable file', () =>
         return file && (failures === 0 ? Object.assign(file, { read, readNow: undefined }) : file);
       },
     };
-    const outboards = new Outboards(store, { fs, directory, random: systemRandom });
+    const outboards = new Outboards(store, { fs, directory, clock, random: systemRandom });
     expect(Buffer.compare(await slice(outboards), whole)).toBe(0);
     expect(failures).toBe(1);
   }));
 
-it('rebuilds deleted files, and removes those of deleted blobs', () =>
+it('rebuilds deleted files', () =>
   withStore(async (store, outboards, directory) => {
     await earlierSlice(store, directory);
     await rm(join(directory, 'outboards'), { recursive: true });
     await slice(outboards);
     expect((await filesIn(directory)).length).toBe(1);
-    await writeFile(join(directory, 'outboards', 'f'.repeat(64)), 'left behind');
-    outboards.sweep();
-    await expect.poll(async () => (await filesIn(directory)).length).toBe(1);
-    await store.delete([digest.hash]);
-    await outboards.remove(digest.hash);
-    expect(await filesIn(directory)).toEqual([]);
   }));
 
-it('keeps a limited number of files open for later slices, and closes those of deleted blobs', () =>
+it('keeps a limited number of files open for later slices, for a limited time', () =>
   withStore(async (store, _, directory) => {
     let openCount = 0;
     let openedCount = 0;
@@ -143,7 +136,7 @@ it('keeps a limited number of files open for later slices, and closes those of d
         return Object.assign(file, { close: () => close().then(() => void openCount--) });
       },
     };
-    const outboards = new Outboards(store, { fs, directory, random: systemRandom });
+    const outboards = new Outboards(store, { fs, directory, clock, random: systemRandom });
     const whole = await slice(outboards);
     expect(Buffer.compare(await slice(outboards), whole)).toBe(0);
     expect([openCount, openedCount]).toEqual([1, 1]);
@@ -151,30 +144,30 @@ it('keeps a limited number of files open for later slices, and closes those of d
     expect(openCount).toBe(70);
     for (const reader of readers) await reader.close();
     expect(openCount).toBe(limits.idleOutboardsCountMax);
-    await outboards.remove(digest.hash);
-    expect(openCount).toBe(0);
+    clock.advance(limits.idleOutboardMillisecondsMax);
+    await expect.poll(() => openCount).toBe(0);
   }));
 
-it('leaves no file for a blob that is deleted during the build', () =>
+it('rebuilds a file that is removed before it is opened', () =>
   withStore(async (store, _, directory) => {
-    /** Deletes the blob and its file after the last byte is read, but before the new file is in place. */
-    class DeletingStore extends ForwardingStore {
-      override async open(hash: BlobHash): Promise<BlobHandle> {
-        const handle = (await store.open(hash))!;
-        const read: BlobHandle['read'] = async (range, scratch) => {
-          const bytes = await handle.read(range, scratch);
-          if (range.end < digest.size) return bytes;
-          await store.delete([hash]);
-          await outboards.remove(hash);
-          return bytes;
-        };
-        return { digest, localPath: undefined, read, close: () => handle.close() };
-      }
-    }
-    const outboards = new Outboards(new DeletingStore(store), { fs: nodeFileSystem, directory, random: systemRandom });
-    await expect(outboards.open(digest)).rejects.toMatchObject({ code: 'not_found' });
-    expect(await filesIn(directory)).toEqual([]);
+    const rename = vi.fn(nodeFileSystem.rename).mockImplementationOnce((from) => rm(from));
+    const outboards = new Outboards(store, {
+      fs: { ...nodeFileSystem, rename },
+      directory,
+      clock,
+      random: systemRandom,
+    });
+    expect(Buffer.compare(await slice(outboards), await sliceOf(blob, { start: 0 }))).toBe(0);
+    await outboards.close();
   }));
+
+it.each(['no_space', 'storage'] as const)('serves slices while the disk fails with %s', (code) =>
+  withStore(async (store, _, directory) => {
+    const fs = { ...nodeFileSystem, create: () => Promise.reject(new CairnError(code, 'no new files')) };
+    const outboards = new Outboards(store, { fs, directory, clock, random: systemRandom });
+    expect(Buffer.compare(await slice(outboards), await sliceOf(blob, { start: 0 }))).toBe(0);
+  }),
+);
 
 it('lets one waiting caller cancel, and continues for the others', () =>
   withStore(async (_store, outboards) => {

@@ -1,0 +1,74 @@
+// In every deployment, a verified range costs about its length once the outboard exists. All servers run in this process,
+// so the kernel's count of the bytes that it has read covers their files and sockets.
+
+import { existsSync, readFileSync } from 'node:fs';
+import { expect, it } from 'vitest';
+import { sliceType } from '../../src/api/http/read-slice.js';
+import { hashHex } from '../../src/base/digest.js';
+import { hashBytes } from '../../src/lib/blake3/hasher.js';
+import { serverConfig } from '../../src/server/config/config.js';
+import { freePorts } from '../support/free-ports.js';
+import { MemoryObjectStore } from '../support/memory-object-store.js';
+import { seededRandom } from '../support/random.js';
+import { describeWith } from '../support/shared.js';
+import { sliceOf } from '../support/slices.js';
+import { startTestServer, startTier, type TestServer } from '../support/tiers.js';
+
+const mib = 2 ** 20;
+const blob = Buffer.from(seededRandom(5).bytes(3 * mib));
+const path = `/blobs/${hashHex(hashBytes(blob))}`;
+const counters = '/proc/self/io';
+const bytesRead = () => Number(/rchar: (\d+)/.exec(readFileSync(counters, 'utf8'))![1]);
+
+async function costOfRange(server: TestServer, start: number): Promise<number> {
+  const end = start + 4096;
+  const before = bytesRead();
+  const response = await server.request(path, { headers: { accept: sliceType, range: `bytes=${start}-${end - 1}` } });
+  const slice = Buffer.from(await response.arrayBuffer());
+  const cost = bytesRead() - before;
+  expect(slice.equals(await sliceOf(blob, { start, end }))).toBe(true);
+  return cost;
+}
+
+/** Polls, because the count includes background work. Without an outboard, every attempt reads the whole blob. */
+async function expectCheapRanges(server: TestServer): Promise<void> {
+  await expect.poll(() => costOfRange(server, 0)).toBeGreaterThan(0);
+  await expect.poll(() => costOfRange(server, 2 * mib)).toBeLessThanOrEqual(mib);
+}
+
+describeWith(
+  'a second verified range of 4 KiB reads at most 1 MiB',
+  counters,
+  existsSync(counters) || undefined,
+  () => {
+    it('on a server with a worker, and on its tiers with and without a copy', async () => {
+      const central = await startTestServer({ workers: 1, gateways: ['http'] });
+      await central.put(path, blob);
+      await expectCheapRanges(central);
+      for (const bytesMax of [64 * mib, 2 * mib]) {
+        await expectCheapRanges(await startTier({ urls: [central.url] }, { cache: { bytesMax, keepSeconds: 1 } }));
+      }
+    });
+
+    it.each([0, 1])('on a bucket with %i workers', async (workers) => {
+      const bucket = { url: 's3://test', cacheBytesMax: 64 * mib, objects: new MemoryObjectStore() };
+      const server = await startTestServer({ bucket, workers });
+      await server.put(path, blob);
+      await expectCheapRanges(server);
+    });
+
+    it('on cluster nodes with and without a worker', async () => {
+      const ports = await freePorts(2);
+      const initialMembers = ports.map((port, at) => ({ name: `n${at}`, address: `127.0.0.1:${port}` }));
+      const nodes = await Promise.all(
+        ports.map((port, at) => {
+          const raft = { ...serverConfig({}).raft, listen: { host: '127.0.0.1', port }, initialMembers };
+          return startTestServer({ meta: 'raft', nodeId: `n${at}`, raft, workers: at });
+        }),
+      );
+      const put = { method: 'PUT', body: blob, headers: { 'cairn-copies': '2' } };
+      await expect.poll(() => nodes[1]!.status(path, put), { interval: 500 }).toBeLessThan(300);
+      for (const node of nodes) await expectCheapRanges(node);
+    });
+  },
+);

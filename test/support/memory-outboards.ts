@@ -1,0 +1,14 @@
+// Outboards whose files are in memory.
+
+import type { BlobStore } from '../../src/base/blob-store.js';
+import { systemClock } from '../../src/base/clock.js';
+import { systemRandom } from '../../src/base/random.js';
+import { Outboards } from '../../src/store/cas/outboards/outboards.js';
+import { FaultFileSystem } from './fault-file-system.js';
+
+export function memoryOutboards(store: BlobStore): Outboards {
+  const fs = new FaultFileSystem();
+  // This takes effect before it returns.
+  void fs.makeDirectory('/data/temp');
+  return new Outboards(store, { fs, directory: '/data', clock: systemClock, random: systemRandom });
+}
