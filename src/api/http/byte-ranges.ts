@@ -7,8 +7,8 @@ import type { ByteRange } from '../../base/range.js';
 
 /**
  * Returns non-empty ranges in request order, with overlapping and adjacent ones merged. Undefined if the header must be
- * ignored: it has another unit or is malformed, or the blob is empty. Throws `out_of_range` if no range is satisfiable
- * or there are too many.
+ * ignored: it has another unit or too many ranges, it is malformed, or the blob is empty. Throws `out_of_range` if no
+ * range is satisfiable.
  */
 export function parseByteRanges(header: string, size: number): ByteRange[] | undefined {
   if (size === 0) return undefined;
@@ -24,10 +24,7 @@ export function parseByteRanges(header: string, size: number): ByteRange[] | und
     if (!isBytes(header)) return undefined;
     throw new CairnError('out_of_range', `range ${header} is outside the blob of ${size} bytes`);
   }
-  if (!isBytes(ranges.type)) return undefined;
-  if (ranges.length > limits.rangesPerRequestCountMax) {
-    throw new CairnError('out_of_range', `a request must not have more than ${limits.rangesPerRequestCountMax} ranges`);
-  }
+  if (!isBytes(ranges.type) || ranges.length > limits.rangesPerRequestCountMax) return undefined;
   return ranges.map(({ start, end }) => ({ start, end: end + 1 }));
 }
 

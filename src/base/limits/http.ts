@@ -4,8 +4,8 @@ const kib = 1024;
 const mib = 1024 * kib;
 
 export const httpLimits = {
-  /** Ranges in one GET, after overlapping ones have been merged. */
-  rangesPerRequestCountMax: 64,
+  /** Ranges in one GET, after overlapping ones have been merged. A request with more gets the whole content. */
+  rangesPerRequestCountMax: 256,
   /** Size of a JSON request body after decompression, and the number of values in it. */
   jsonBodyBytesMax: mib,
   jsonBodyFieldsCountMax: 65_536,

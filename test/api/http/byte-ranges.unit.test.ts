@@ -64,10 +64,10 @@ describe('parseByteRanges', () => {
     expect(outcome(header, size)).toEqual(Array.isArray(want) ? want.map(([start, end]) => ({ start, end })) : want);
   });
 
-  it('accepts ranges up to the limit', () => {
+  it('accepts ranges up to the limit, and ignores a header with more', () => {
     const apart = (count: number) => `bytes=${Array.from({ length: count }, (_, i) => `${2 * i}-${2 * i}`).join(',')}`;
     expect(outcome(apart(limits.rangesPerRequestCountMax), 10_000)).toHaveLength(limits.rangesPerRequestCountMax);
-    expect(outcome(apart(limits.rangesPerRequestCountMax + 1), 10_000)).toBe('refused');
+    expect(outcome(apart(limits.rangesPerRequestCountMax + 1), 10_000)).toBe('ignored');
   });
 });
 
