@@ -11,12 +11,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { json, text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { unrestrictedPrincipal } from '../../src/api/auth/principal.js';
 import { AllUploads } from '../../src/api/gateway/remote-execution/open-uploads.js';
 import { systemClock } from '../../src/base/clock.js';
 import { formatHash, hashHex } from '../../src/base/digest.js';
 import { limits } from '../../src/base/limits.js';
+import { connect as connectClient } from '../../src/client/connect.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { serverConfig } from '../../src/server/config/config.js';
 import { RequestWorkers, type RequestWorkersDeps } from '../../src/server/request-workers.js';
@@ -27,6 +28,7 @@ import { killWorker, mortalWorkers } from '../support/mortal-workers.js';
 import { openAuthorizer } from '../support/open-authorizer.js';
 import { seededRandom } from '../support/random.js';
 import { RawHttp2, request as rawRequest } from '../support/raw-http2.js';
+import { testDirectory } from '../support/tiers.js';
 
 const random = seededRandom(11);
 const small = random.bytes(3000);
@@ -363,8 +365,30 @@ describe('connections', () => {
     await expect.poll(() => counted('cairn_connections', '')).toBe(4);
     expect([await workerOfNew(), await workerOfNew()]).toEqual([second, second]);
   });
+
+  it('get trees, files and links from their worker, each in its latest version', async () => {
+    const client = connectClient(server.url);
+    onTestFinished(() => client.close());
+    const source = await testDirectory();
+    const read = async (path: string) =>
+      (await fetch(new URL(path, server.url), { headers: { connection: 'close' } })).text();
+    for (const content of ['first', 'the second']) {
+      await upload(Buffer.from(content));
+      await writeFile(join(source, 'a'), content);
+      await client.sync(source, { name: 'site' });
+      const link = await (await client.access()).createLink({ file: 'film' }, 3600);
+      for (const path of ['/trees/@site/a', '/files/film', link.url]) expect(await read(path)).toBe(content);
+    }
+    expect(await read('/files/film?version=1')).toBe('first');
+    expect(await read('/files/')).toContain('film');
+    expect(await read('/files/none')).toContain('not_found');
+    const ids = () => [...server.stderr().matchAll(/"id":"([\w.]+)".*"method":"GET \/(?:trees|files|links)\//g)];
+    await expect.poll(() => ids().length).toBe(9);
+    for (const [, id] of ids()) expect(id).toMatch(/^\d+\./);
+  });
 });
 
+const noNames = () => Promise.reject(new Error('there are no names'));
 const noKeys = () => Promise.reject(new Error('there are no keys'));
 
 /** The dependencies of one worker, over its own store. */
@@ -380,10 +404,15 @@ async function withDeps(body: (deps: Omit<RequestWorkersDeps, 'onFailure'>) => P
           numbers: newSharedNumbers(),
           maintenance: { refuseWrites: () => {} },
           files: {
-            find: () => Promise.reject(new Error('there are no files')),
-            upload: () => Promise.reject(new Error('there are no files')),
+            find: noNames,
+            findByName: noNames,
+            listAfter: noNames,
+            folder: noNames,
+            upload: noNames,
             hold: () => () => {},
           },
+          treeNames: { find: noNames },
+          links: { open: noNames },
           authorizer: openAuthorizer,
           admit: () => unrestrictedPrincipal,
           verifyNode: () => Promise.reject(new Error('there are no other nodes')),

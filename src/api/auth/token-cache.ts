@@ -6,7 +6,7 @@ import { boundedMap } from '../../base/bounded-map.js';
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 import type { Caller } from './credentials.js';
-import { authorize, type Permission, type Principal } from './principal.js';
+import { anonymousPrincipal, authorize, type Permission, type Principal } from './principal.js';
 
 export interface TokenCacheDeps {
   /** Calls `Authorizer.admit` in the main thread. */
@@ -30,10 +30,12 @@ export class TokenCache {
 
   /** Same contract as `Authorizer.admit` on a server with accounts. Synchronous on a cache hit. */
   admit(caller: Caller, permission: Permission): Principal | Promise<Principal> {
+    // Handlers recognize this principal by identity, which a copy from the main thread would lack.
+    if (permission === 'public') return anonymousPrincipal;
     const { admit, generation, clock } = this.deps;
     const { authorization = '', certificateName } = caller;
     const hasNothing = caller.authorization === undefined && certificateName === undefined;
-    if (permission === 'public' || !(hasNothing || /^bearer /i.test(authorization))) return admit(caller, permission);
+    if (!(hasNothing || /^bearer /i.test(authorization))) return admit(caller, permission);
     // Read before the call, so that a change during the call voids its result.
     const current = generation();
     const entry = this.#entries.peek(authorization);

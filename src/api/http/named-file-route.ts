@@ -18,7 +18,7 @@ import { downloadFile } from './v1/download-file.js';
 import { versionQuery } from './v1/schemas.js';
 
 export interface NamedFileDeps {
-  readonly files: FileService;
+  readonly files: Pick<FileService, 'findByName' | 'open' | 'openVersion' | 'listAfter' | 'folder'>;
   /** Generates multipart boundaries. */
   readonly random: Random;
 }
@@ -65,7 +65,7 @@ async function serveName({ files, random }: NamedFileDeps, exchange: Exchange, p
 }
 
 async function* entriesOf(
-  files: FileService,
+  files: Pick<FileService, 'folder'>,
   prefix: string,
   within: string[] | undefined,
 ): AsyncGenerator<IndexEntry> {

@@ -66,7 +66,7 @@ export interface HandlersDeps extends Foundation {
   readonly tiers: ServiceDeps['tiers'];
 }
 
-export interface Handlers extends Pick<Sharing, 'admit' | 'verifyNode'> {
+export interface Handlers extends Pick<Sharing, 'admit' | 'verifyNode' | 'links'> {
   readonly http: HttpHandler;
   /** Aborts the calls that are still in flight when the drain ends. */
   readonly shutdown: AbortController;
@@ -151,6 +151,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     shutdown,
     admit: rpcDeps.admit,
     verifyNode,
+    links,
     listenersFor: ({ protocol, host }) => ({
       ...createDispatcher({
         originCheck: originCheckFor(host),

@@ -214,7 +214,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   });
   const retentionCalls = { ...collectorCalls, cacheKeys };
   backend.keyRecords.cleaner.start(trust);
-  const { http, shutdown, listenersFor, admit, verifyNode } = composeHandlers({
+  const { http, shutdown, listenersFor, admit, verifyNode, links } = composeHandlers({
     ...base,
     metrics,
     tokens,
@@ -254,6 +254,8 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       numbers,
       maintenance: cluster.cluster,
       files: files.files,
+      treeNames: files.treeNames,
+      links,
       authorizer: accounts.authorizer,
       admit,
       verifyNode,

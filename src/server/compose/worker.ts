@@ -1,6 +1,6 @@
-// The composition root of a worker thread. A worker serves the RPC fast path and, over plain HTTP, blobs, file contents
-// and short uploads. It reads the main thread's store directly, or calls the replicas in a cluster. It forwards all
-// other requests to the main thread.
+// The composition root of a worker thread. A worker serves the RPC fast path and, over plain HTTP, blobs, trees, links,
+// file contents and short uploads. It reads the main thread's store directly, or calls the replicas in a cluster. The main
+// thread resolves each name and link, and serves all other requests.
 
 import { setMaxListeners } from 'node:events';
 import { AnonymousRequests } from '../../api/auth/anonymous-requests.js';
@@ -16,6 +16,8 @@ import { ServingState } from '../../api/common/serving-state.js';
 import type { GatewayReading } from '../../api/gateway/gateway-deps.js';
 import { enabledGateways } from '../../api/gateway/gateways.js';
 import { type HttpHandler, httpHandler } from '../../api/http/http-handler.js';
+import { linkRoutes } from '../../api/http/link-routes.js';
+import { namedFileRoute } from '../../api/http/named-file-route.js';
 import { routerRows } from '../../api/http/v1/api-route.js';
 import { fileContentRoute } from '../../api/http/v1/file-content-route.js';
 import { fileUploadRoute, isShortForm } from '../../api/http/v1/file-upload-route.js';
@@ -160,10 +162,15 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   const handlersOver = (store: BlobStore, gatewayMethods: readonly FastPathMethod[] = []): ClientHandlers => {
     const over = { ...fastPathDeps, store, outboards };
     const files = filesProxy(channel.proxy('files'), { store, budget, clock });
-    const apiRoutes = routerRows([fileContentRoute({ files, random }), fileUploadRoute({ files })]);
+    const httpDeps = { ...over, authorizer, random, treeNames: channel.proxy('treeNames') };
+    const apiRoutes = [
+      ...routerRows([fileContentRoute({ files, random }), fileUploadRoute({ files })]),
+      namedFileRoute({ files, random }),
+      ...linkRoutes({ ...httpDeps, files, links: channel.proxy('links') }),
+    ];
     return {
       fastPath: new FastPath({ ...over, watchRevocation: authorizer.watch }, [...ownMethods(over), ...gatewayMethods]),
-      http: httpHandler({ ...over, authorizer, anonymous, random, metrics, apiRoutes }),
+      http: httpHandler({ ...httpDeps, metrics, apiRoutes }),
     };
   };
   const isReplicated = () => Atomics.load(numbers.isReplicated, 0) !== 0;
@@ -228,7 +235,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       const enters = createPrecheck({ originCheck, cors, http, serving });
       const takesStream = fastPathStreams({ originCheck, cors, fastPathFor });
       const httpFor = (request: NodeRequest) =>
-        protocol !== 'grpc' && (isBlobPath(request.url) || isFileRead(request) || isShortUpload(request))
+        protocol !== 'grpc' && (hasContentPath(request) || isFileRead(request) || isShortUpload(request))
           ? currentHandlers()?.http
           : undefined;
       return {
@@ -256,8 +263,8 @@ function lfsAccessProxy(channel: WorkerChannel, filter: LfsFilter): GatewayReadi
   return { readersOf, addUploader, mayBeRecorded: (oid) => filter.mayHave(oid) };
 }
 
-function isBlobPath(path: string | undefined): boolean {
-  return path === '/blobs' || path?.startsWith('/blobs/') === true || path?.startsWith('/blobs?') === true;
+function hasContentPath({ url = '' }: NodeRequest): boolean {
+  return /^\/(blobs([/?]|$)|(trees|files|links)\/)/.test(url);
 }
 
 function isFileRead({ method, url = '' }: NodeRequest): boolean {

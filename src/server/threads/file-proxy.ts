@@ -12,14 +12,17 @@ import type { FileService, UploadOptions } from '../../names/file/file-service.j
 import { type OpenFileDeps, openFile } from '../../names/file/open-file.js';
 import type { Remote } from './channel.js';
 
-export type SharedFiles = Pick<FileService, 'find' | 'hold' | 'upload'>;
+type Listings = Pick<FileService, 'listAfter' | 'folder'>;
+
+export type SharedFiles = Listings & Pick<FileService, 'find' | 'findByName' | 'hold' | 'upload'>;
 
 /** Hashes cross the channel as `hashKey` strings, because each typed array costs a buffer on both sides. */
 type SentInfo = Omit<FileInfo, 'manifest'> & { readonly manifest: string };
 type SentChunk = readonly [offset: number, size: number, hash: string, sha256: string];
 
-export interface FilesService {
+export interface FilesService extends Listings {
   find(fileId: string, version: number | undefined): Promise<SentInfo>;
+  findByName(name: string): Promise<SentInfo | undefined>;
   /** Holds the manifest until `release` is called with the same id. */
   hold(id: number, root: string): void;
   release(id: number): void;
@@ -37,6 +40,12 @@ export function filesService(files: SharedFiles): FilesService {
   const releases = new TransientMap<() => void>();
   return {
     find: async (fileId, version) => sentInfo((await files.find(fileId, { version })).info),
+    async findByName(name) {
+      const info = await files.findByName(name);
+      return info && sentInfo(info);
+    },
+    listAfter: (request) => files.listAfter(request),
+    folder: (request) => files.folder(request),
     hold: (id, root) => releases.set(id, files.hold(hashOfKey(root))),
     release(id) {
       releases.get(id)?.();
@@ -61,7 +70,7 @@ let holdsCount = 0;
 export function filesProxy(
   remote: Remote<FilesService>,
   deps: Pick<OpenFileDeps, 'store' | 'budget' | 'clock'>,
-): Pick<FileService, 'open' | 'upload'> {
+): Listings & Pick<FileService, 'findByName' | 'open' | 'openVersion' | 'upload'> {
   // These calls fail only when the server stops.
   const ignore = () => {};
   let hasHeld = false;
@@ -73,11 +82,16 @@ export function filesProxy(
     return () => void remote.release(id).catch(ignore);
   };
   const openDeps = { ...deps, hold };
+  const openVersion = (info: FileInfo) => openFile({ info, manifest: manifestOfFile(info) }, openDeps);
   return {
-    async open(fileId, { version } = {}) {
-      const info = receivedInfo(await remote.find(fileId, version));
-      return openFile({ info, manifest: manifestOfFile(info) }, openDeps);
+    openVersion,
+    open: async (fileId, { version } = {}) => openVersion(receivedInfo(await remote.find(fileId, version))),
+    async findByName(name) {
+      const info = await remote.findByName(name);
+      return info && receivedInfo(info);
     },
+    listAfter: remote.listAfter,
+    folder: remote.folder,
     async upload(name, source, { ifExists, when, contentType, copiesMin } = {}) {
       assert(when === undefined, 'only the main thread checks preconditions');
       const bytes = new Uint8Array(source instanceof Uint8Array ? source : await buffer(source));

@@ -4,6 +4,7 @@
 import type { RecordAudit } from '../../api/audit/audit-entry.js';
 import type { Authorizer } from '../../api/auth/authorizer.js';
 import type { Caller } from '../../api/auth/credentials.js';
+import type { Links } from '../../api/auth/links.js';
 import type { TokenClaims } from '../../api/auth/signed-tokens.js';
 import type { GatewayReading } from '../../api/gateway/gateway-deps.js';
 import type { AllUploads, UploadHolder } from '../../api/gateway/remote-execution/open-uploads.js';
@@ -15,6 +16,7 @@ import type { BlobStore, WriteResult } from '../../base/blob-store.js';
 import type { Cluster } from '../../cluster/cluster.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { CacheKeyName } from '../../names/cache-key/cache-key.js';
+import type { TreeNames } from '../../names/tree/tree-names.js';
 import type { SharedBucket } from '../../store/bucket/workers/bucket-calls.js';
 import type { BucketShare } from '../../store/bucket/workers/share-bucket.js';
 import type {
@@ -45,6 +47,8 @@ interface MainThreadServices {
   readonly disk: DiskService;
   readonly bucket: BucketService;
   readonly files: FilesService;
+  readonly treeNames: Sharing['treeNames'];
+  readonly links: Sharing['links'];
   readonly auth: AuthService;
   /** Exists only with an audit log. */
   readonly audit: { record: RecordAudit };
@@ -95,6 +99,8 @@ export interface Sharing {
   readonly unrecord: Unrecord | undefined;
   readonly maintenance: Pick<Cluster, 'refuseWrites'>;
   readonly files: SharedFiles;
+  readonly treeNames: Pick<TreeNames, 'find'>;
+  readonly links: Pick<Links, 'open'>;
   readonly authorizer: Authorizer;
   readonly admit: Admission;
   readonly audit?: RecordAudit | undefined;
@@ -141,6 +147,8 @@ export function shareWithWorker(sharing: Sharing): SharedWithWorker {
     if ('bucket' in share) channel.expose('bucket', bucketService(share.bucket));
     else channel.expose('disk', share.mainThread);
     channel.expose('files', filesService(sharing.files));
+    channel.expose('treeNames', sharing.treeNames);
+    channel.expose('links', sharing.links);
     channel.expose('auth', authService(sharing));
     if (sharing.audit !== undefined) channel.expose('audit', { record: sharing.audit });
     const { putValue, uploads, lfsAccess } = sharing.gateways;

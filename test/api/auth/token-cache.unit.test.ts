@@ -1,7 +1,12 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { type Accounts, openAccounts } from '../../../src/api/auth/accounts.js';
 import { mintToken } from '../../../src/api/auth/mint-token.js';
-import { type Operation, type Permission, unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
+import {
+  anonymousPrincipal,
+  type Operation,
+  type Permission,
+  unrestrictedPrincipal,
+} from '../../../src/api/auth/principal.js';
 import { TokenCache } from '../../../src/api/auth/token-cache.js';
 import { deferred } from '../../../src/base/async/deferred.js';
 import { errorCode } from '../../../src/base/errors.js';
@@ -123,4 +128,15 @@ it('caches nothing while the main thread cannot watch the accounts', async () =>
 it('does not cache passwords', async () => {
   const header = `Basic ${btoa(`ann:${password}`)}`;
   expect([await outcome(header), await outcome(header), callCount]).toEqual(['ann', 'ann', 2]);
+});
+
+it('admits a public request as the anonymous principal itself, so that the limits for strangers apply', () => {
+  const worker = new TokenCache({
+    admit: async () => structuredClone(anonymousPrincipal),
+    generation: () => 0,
+    clock: { now: () => 0 },
+  });
+  expect(worker.admit({ authorization: undefined, address: '127.0.0.1', certificateName: undefined }, 'public')).toBe(
+    anonymousPrincipal,
+  );
 });

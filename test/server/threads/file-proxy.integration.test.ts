@@ -19,7 +19,7 @@ it('holds a file for each read, until the read ends or the worker exits', async 
     const index = isHeld.push(true) - 1;
     return () => void isHeld.splice(index, 1, false);
   };
-  main.expose('files', filesService({ find: files.find.bind(files), upload: files.upload.bind(files), hold }));
+  main.expose('files', filesService(Object.assign(files, { hold })));
   const proxy = () => filesProxy(remote, { store, budget: new ByteBudget(0), clock: systemClock });
 
   const { chunks, ...info } = await proxy().upload('name', Buffer.from('content'));
