@@ -1,5 +1,5 @@
 // cairn get: writes a blob or a range to standard output or a file. A regular file is renamed into place only when it
-// is complete, so an interrupted download leaves nothing behind.
+// is complete.
 
 import type { Command } from 'commander';
 import type { Digest } from '../base/digest.js';

@@ -1,9 +1,11 @@
 import { execFileSync, spawn } from 'node:child_process';
-import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
+import { limits } from '../../src/base/limits.js';
+import type { TransferCounts } from '../../src/cli/delta/transfer-meter.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import {
@@ -22,6 +24,7 @@ import { seededRandom } from '../support/random.js';
 const bytes = seededRandom(3).bytes(9_000_000);
 const small = Buffer.from('a small blob');
 const name = formatHash(digestBlob(bytes).hash);
+const partial = `file.${name.slice(7, 39)}.part`;
 const smallName = formatHash(digestBlob(small).hash);
 const emptyName = formatHash(digestBlob(new Uint8Array(0)).hash);
 
@@ -160,17 +163,79 @@ describe('get', () => {
     expect(Buffer.compare(got, bytes)).toBe(0);
   });
 
-  it.each(['1', '3'])('keeps the old file when interrupted, with %s jobs', async (jobs) => {
-    await writeFile(join(work, 'file'), 'old');
-    // The proxy stalls, so the download is certain to be in progress.
+  /** Starts a download, and waits until it has written some bytes. The proxy stalls, so it cannot finish. */
+  async function startStalled(jobs: string) {
     proxy.bytesUntilStall = 3_000_000;
     const child = spawnCairn(['get', name, '--jobs', jobs, '-o', 'file'], { server: proxy.url, cwd: work });
     const ended = finished(child);
-    await expect.poll(async () => (await readdir(work)).length).toBe(2);
-    child.kill('SIGINT');
-    const { code, stdout, stderr } = await ended;
-    expect({ code, stdout, stderr }).toEqual({ code: exitCodes.interrupted, stdout: '', stderr: '' });
+    const hasBytes = async () =>
+      (await readFile(join(work, partial))).subarray(0, 100_000).equals(bytes.subarray(0, 100_000));
+    await expect.poll(hasBytes).toBe(true);
+    return { child, ended };
+  }
+
+  /** Downloads past the proxy, and checks the file. */
+  async function complete(...flags: string[]): Promise<TransferCounts> {
+    const { stdout, stderr } = await runCairn(['get', name, '-o', 'file', '--json', ...flags], {
+      server: server.url,
+      cwd: work,
+    });
+    expect(stderr).toBe('');
+    expect(Buffer.compare(await readFile(join(work, 'file')), bytes)).toBe(0);
+    return JSON.parse(stdout).transfer;
+  }
+
+  it.each(['1', '3'])(
+    'keeps the old file when interrupted with %s jobs, and continues in the next run',
+    async (jobs) => {
+      await writeFile(join(work, 'file'), 'old');
+      const { child, ended } = await startStalled(jobs);
+      child.kill('SIGINT');
+      const { code, stdout, stderr } = await ended;
+      expect({ code, stdout, stderr }).toEqual({ code: exitCodes.interrupted, stdout: '', stderr: '' });
+      expect(await readdir(work)).toEqual(['file', partial]);
+      expect(await readFile(join(work, 'file'), 'utf8')).toBe('old');
+      expect((await complete()).reusedBytes).toBeGreaterThan(99_000);
+      expect(await readdir(work)).toEqual(['file']);
+    },
+  );
+
+  it("leaves a running download's file alone, and continues it after a kill", async () => {
+    const { child, ended } = await startStalled('1');
+    // A stopped process cannot time out.
+    child.kill('SIGSTOP');
+    const second = await complete().finally(() => child.kill('SIGKILL'));
+    expect(second.reusedBytes).toBe(0);
+    await ended;
+    await rm(join(work, 'file'));
+    expect((await complete('--verify')).reusedBytes).toBeGreaterThan(99_000);
     expect(await readdir(work)).toEqual(['file']);
-    expect(await readFile(join(work, 'file'), 'utf8')).toBe('old');
+  });
+
+  it('fetches only the gaps that concurrent jobs have left', async () => {
+    const left = Buffer.from(bytes.subarray(0, 8_900_000)).fill(0, 8_000_000, limits.downloadPartBytes);
+    await writeFile(join(work, partial), left);
+    expect((await complete('--jobs', '2')).receivedBytes).toBeLessThan(600_000);
+  });
+
+  it.each([
+    ['is damaged', () => Buffer.from(bytes.subarray(0, 8_900_000)).fill(1, 10, 20)],
+    ['is too long', () => Buffer.concat([bytes, small])],
+  ])('starts again if the partial file %s', async (_, content) => {
+    await writeFile(join(work, partial), content());
+    expect((await complete()).reusedBytes).toBe(0);
+    expect(await readdir(work)).toEqual(['file']);
+  });
+
+  it('leaves no partial file of a delta, which is cheaper to repeat', async () => {
+    await writeFile(join(work, 'file'), bytes.subarray(0, 3_000_000));
+    proxy.bytesUntilStall = 1_000_000;
+    const child = spawnCairn(['get', name, '-o', 'file'], { server: proxy.url, cwd: work });
+    const ended = finished(child);
+    const writtenBytes = async () => (await stat(join(work, (await readdir(work))[1]!))).size;
+    await expect.poll(writtenBytes).toBeGreaterThan(0);
+    child.kill('SIGINT');
+    await ended;
+    expect(await readdir(work)).toEqual(['file']);
   });
 });

@@ -56,6 +56,8 @@ export const commandLimits = {
   pipeReaderPollMilliseconds: 50,
   /** Size of one range of a parallel download. */
   downloadPartBytes: 8 * mib,
+  /** Smallest blob whose interrupted download leaves a file for the next run. */
+  resumableDownloadBytesMin: mib,
   /** Ranges of one download fetched concurrently. */
   downloadJobsCountMax: 32,
   /** Patterns listed in the warning that they match nothing. */

@@ -5,7 +5,7 @@ import { formatBytes } from '../terminal/format.js';
 
 /** The `transfer` field of JSON output. */
 export interface TransferCounts extends Traffic {
-  /** Bytes of content that deltas copied from a base. */
+  /** Bytes of content that deltas copied from a base, or that an interrupted download had left. */
   readonly reusedBytes: number;
 }
 

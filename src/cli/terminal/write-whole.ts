@@ -3,38 +3,50 @@
 // no sibling can be created, the file is overwritten in place.
 
 import { constants, createReadStream, type Stats } from 'node:fs';
-import { chmod, chown, type FileHandle, open, readlink, rename, rm, stat } from 'node:fs/promises';
-import { basename, dirname, isAbsolute } from 'node:path';
+import { chmod, chown, type FileHandle, open, readlink, rename, stat } from 'node:fs/promises';
+import { dirname, isAbsolute } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { systemRandom, uniqueName } from '../../base/random.js';
 import { unwritable } from '../../client/local/unwritable.js';
+import { TemporaryFile } from './temporary-file.js';
 
-/** Writes and closes `file`, which is at `path` in the meantime. */
-export type FileWork = (file: FileHandle, path: string) => Promise<void>;
+/** Writes and closes `file`. It is at `path` until the work calls `stopResuming`, which keeps later runs from continuing it. */
+export type FileWork = (file: FileHandle, path: string, stopResuming: () => Promise<void>) => Promise<void>;
 
-/** If `work` fails, an existing file is unchanged, unless it had to be overwritten in place. */
-export async function writeWhole(path: string, work: FileWork): Promise<void> {
+/** The failures after which a later run can continue. */
+const interruptions: readonly ErrorCode[] = ['canceled', 'unavailable', 'timeout', 'overloaded', 'unauthenticated'];
+
+/**
+ * If `work` fails, an existing file is unchanged, unless it had to be overwritten in place. With a `contentId`, interrupted
+ * work leaves its file, and the next work with that id may get it, open for reading too. It must verify what it finds.
+ */
+export async function writeWhole(path: string, work: FileWork, contentId?: string): Promise<void> {
   try {
     const target = await followLinks(path);
     const old = await stat(target).catch(() => undefined);
     if (old !== undefined) await checkWritable(target);
-    const temporary = `${dirname(target)}/${basename(target).slice(0, 50)}.${uniqueName(systemRandom)}.part`;
     // The temporary file must not be more readable than the existing one.
-    const file = await open(temporary, 'wx', old === undefined ? 0o666 : 0o600).catch((error: unknown) => {
+    const temporary = await TemporaryFile.create(target, old === undefined ? 0o666 : 0o600).catch((error: unknown) => {
       if (old === undefined || !isForbidden(error)) throw error;
       return undefined;
     });
-    if (file === undefined) {
-      await work(await openOver(target), target);
+    if (temporary === undefined) {
+      await work(await openOver(target), target, async () => {});
       return;
     }
+    let isInterrupted = false;
     try {
-      await work(file, temporary);
-      await moveOver(temporary, target, old);
+      if (contentId !== undefined) await temporary.resume(contentId);
+      await work(temporary.file, temporary.path, () => temporary.stopResuming());
+      // Once the file has moved, its resumable name may belong to another run, and `close` must not remove it.
+      await temporary.stopResuming();
+      await moveOver(temporary.path, target, old);
+    } catch (error) {
+      isInterrupted = interruptions.includes(errorCode(error));
+      throw error;
     } finally {
-      await rm(temporary, { force: true });
+      await temporary.close(isInterrupted);
     }
   } catch (error) {
     throw error instanceof CairnError ? error : unwritable(path, error);

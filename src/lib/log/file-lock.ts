@@ -6,10 +6,10 @@
 
 import { statSync } from 'node:fs';
 import { rm, symlink } from 'node:fs/promises';
-import { createRequire } from 'node:module';
 import { basename, dirname, join, resolve } from 'node:path';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { type LockAddon, loadLockAddon } from '../../base/node/lock-addon.js';
 import { makeScratchDirectory } from '../../base/node/scratch-directory.js';
 import { levelError } from '../leveldb/level-error.js';
 import type { LockAttempt, OpenFile } from './file-system.js';
@@ -17,23 +17,11 @@ import type { LockAttempt, OpenFile } from './file-system.js';
 /** Returns a function that unlocks the file, to be called before it is closed; undefined when another process has locked it. */
 type TryLock = (file: OpenFile) => Promise<(() => Promise<void>) | undefined>;
 
-interface LockAddon {
-  tryLock(fd: number): boolean;
-}
-
-function loadAddon(): LockAddon | undefined {
-  try {
-    return createRequire(import.meta.url)('fs-native-extensions') as LockAddon;
-  } catch {
-    return undefined;
-  }
-}
-
 let loaded: LockAddon | undefined | 'not loaded' = 'not loaded';
 
 /** Implements `FileSystem.lock`. `open` must create the file if it does not exist. */
 export async function lockFile(path: string, ownerText: string, open: () => Promise<OpenFile>): Promise<LockAttempt> {
-  if (loaded === 'not loaded') loaded = loadAddon();
+  if (loaded === 'not loaded') loaded = loadLockAddon();
   return loaded === undefined ? lockForProcess(path, ownerText, open) : attempt(ownerText, open, lockOpenFile(loaded));
 }
 
