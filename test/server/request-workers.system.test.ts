@@ -375,7 +375,7 @@ describe('connections', () => {
     for (const content of ['first', 'the second']) {
       await upload(Buffer.from(content));
       await writeFile(join(source, 'a'), content);
-      await client.sync(source, { name: 'site' });
+      await client.sync(source, { name: 'site', cache: false });
       const link = await (await client.access()).createLink({ file: 'film' }, 3600);
       for (const path of ['/trees/@site/a', '/files/film', link.url]) expect(await read(path)).toBe(content);
     }
