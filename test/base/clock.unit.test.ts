@@ -1,10 +1,11 @@
 import { getEventListeners } from 'node:events';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type Clock, formatTime, sleep, systemClock } from '../../src/base/clock.js';
 
 describe('systemClock', () => {
   it('returns the wall-clock time', () => {
-    expect(Math.abs(systemClock.now() - Date.now())).toBeLessThan(1000);
+    const times = [Date.now(), systemClock.now(), Date.now()];
+    expect(times).toEqual(times.toSorted((a, b) => a - b));
   });
 
   it('is monotonic', () => {
@@ -20,11 +21,11 @@ describe('systemClock', () => {
     const calls: string[] = [];
     const start = systemClock.monotonic();
     await new Promise<void>((resolve) => {
+      systemClock.after(10, () => calls.push('early'));
       systemClock.after(40, () => {
         calls.push('late');
         resolve();
       });
-      systemClock.after(10, () => calls.push('early'));
       // Timers do not keep the process alive, so something else has to.
       setTimeout(() => {}, 200);
     });
@@ -40,6 +41,13 @@ describe('systemClock', () => {
     cancel();
     await new Promise((resolve) => setTimeout(resolve, 40));
     expect(called).toBe(0);
+  });
+
+  it('sets no negative timer, for which Node prints a warning', () => {
+    const set = vi.spyOn(globalThis, 'setTimeout');
+    onTestFinished(() => set.mockRestore());
+    systemClock.after(-5, () => {})();
+    expect(set).toHaveBeenLastCalledWith(expect.any(Function), 0);
   });
 
   it('does not keep the process alive', () => {

@@ -96,7 +96,7 @@ export const storeLimits = {
   /** Pause between the sweeps of outboard files. */
   outboardSweepMilliseconds: 5 * 60_000,
   /** Budget for the outboards of blobs on other machines: a share of the disk, or a size if the disk reports none. */
-  remoteOutboardsDiskShareMax: 0.05,
+  remoteOutboardsDiskFractionMax: 0.05,
   remoteOutboardsBytesDefault: 1024 * mib,
   /** Size of one read from an outboard file. */
   outboardPageBytes: 8 * kib,

@@ -31,7 +31,7 @@ export function addFsckCommand(program: Command): void {
     .option('--repair', 'rebuild a damaged index or saved blob table, and quarantine damaged blobs')
     .option(
       '--cut-metadata',
-      'truncate the metadata at its first damaged change, dropping all later changes of names and accounts',
+      'truncate the metadata at its first damaged change, dropping all later changes of names and accounts, and accept a damaged table',
     )
     .option('--json', 'print JSON lines instead of text')
     .action((_flags: object, fsck: Command) => runFsck(fsck.optsWithGlobals<FsckFlags>(), bucketConfigOf(fsck)));

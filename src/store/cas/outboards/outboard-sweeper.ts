@@ -68,7 +68,7 @@ export class OutboardSweeper {
   async #removeOldest(): Promise<void> {
     const { totalBytes } = await this.deps.fs.space(this.deps.directory);
     const bytesMax =
-      totalBytes === 0 ? limits.remoteOutboardsBytesDefault : totalBytes * limits.remoteOutboardsDiskShareMax;
+      totalBytes === 0 ? limits.remoteOutboardsBytesDefault : totalBytes * limits.remoteOutboardsDiskFractionMax;
     let bytes = [...this.#remote.values()].reduce((sum, size) => sum + size, 0);
     for (const [name, size] of this.#remote) {
       if (bytes <= bytesMax || this.#remote.size === 1) return;

@@ -12,7 +12,7 @@ const task = { pacer: () => async () => {}, progress() {}, signal: new AbortCont
 /** The budget is 250 bytes. Only the blob `local` is on this disk. */
 async function start() {
   const fs = new FaultFileSystem();
-  fs.capacityBytes = 250 / limits.remoteOutboardsDiskShareMax;
+  fs.capacityBytes = 250 / limits.remoteOutboardsDiskFractionMax;
   await fs.makeDirectory('/data/outboards');
   const blobs = new MemoryStore();
   const labels = new Map<string, string>();

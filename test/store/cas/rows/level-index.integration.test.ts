@@ -169,6 +169,18 @@ describe('LevelIndex on disk', () => {
     await fresh.close();
   });
 
+  test('counts as damaged if a new table has a wrong bit, before LevelDB can compact it', async () => {
+    const index = await LevelIndex.open(directory);
+    await index.apply([{ hash: hashOf(1), row: row(1) }], at(1, 8));
+    await index.close();
+    // A start turns the write-ahead log into a table.
+    await (await LevelIndex.open(directory)).close();
+    const table = join(directory, (await readdir(directory)).find((name) => name.endsWith('.ldb'))!);
+    const bytes = await fs.readFile(table);
+    await fs.writeFile(table, bytes.with(20, bytes[20]! ^ 1));
+    await expect(LevelIndex.open(directory)).rejects.toMatchObject({ code: 'corrupt', message: expect.stringContaining(table) });
+  });
+
   test('counts as damaged after an interrupted destroy', async () => {
     const index = await LevelIndex.open(directory);
     await index.apply([{ hash: hashOf(1), row: row(1) }], at(1, 1));
