@@ -172,7 +172,7 @@ describeWith('Bazel 9', 'Bazel from conda-forge', installed(bazelProgram), () =>
 
         server = await startServer('--listen', new URL(server.url).host);
         const status = async () => (await runCairn(['status', '--token', writer], { server: office.url })).stdout;
-        await expect.poll(status, { timeout: 30_000 }).toContain('is connected');
+        await expect.poll(status).toContain('is connected');
         const expectLaterHits = await store('during the outage', grpcCache(office.url, writer));
         await expectLaterHits(grpcCache(server.url, reader));
       } finally {

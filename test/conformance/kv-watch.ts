@@ -78,7 +78,7 @@ export function watchTests(subject: KvUnderTest): void {
   itOn(subject, 'a watch may begin in the future', async (test) => {
     const { kv, key, all } = test;
     const now = await putOne(kv, key('a'));
-    const waiting = take(iterate(kv.watch(all(), { from: now + 2, signal: AbortSignal.timeout(20_000) })), 1);
+    const waiting = take(iterate(kv.watch(all(), { from: now + 2 })), 1);
     await putOne(kv, key('b'));
     await putOne(kv, key('c'));
     expect((await waiting).map(({ revision }) => revision)).toEqual([now + 2]);
@@ -88,7 +88,7 @@ export function watchTests(subject: KvUnderTest): void {
     const from = (await putOne(kv, key('start'))) + 1;
     const count = 300;
     const watches = Array.from({ length: 4 }, (_, i) =>
-      take(iterate(kv.watch(all('k'), { from, signal: AbortSignal.timeout(60_000) })), i === 0 ? 1 : count),
+      take(iterate(kv.watch(all('k'), { from })), i === 0 ? 1 : count),
     );
     const writes = Array.from({ length: count }, (_, i) => putOne(kv, key(`k${i}`)));
     const revisions = new Map((await Promise.all(writes)).map((revision, i) => [revision, `k${i}`]));

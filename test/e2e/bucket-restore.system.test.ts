@@ -60,7 +60,7 @@ describeWith('with SeaweedFS and etcd', 'weed and etcd', programs, ({ etcd, weed
           const { stdout } = await runCairn(['status', '--json'], { server: server.url });
           return JSON.parse(stdout || '{}').problems?.map(({ code }: { readonly code: string }) => code);
         };
-        await expect.poll(problems, { timeout: 180_000, interval: 1000 }).toEqual(['forgotten_objects']);
+        await expect.poll(problems, { interval: 1000 }).toEqual(['forgotten_objects']);
         expect(await run('rebuild')).toMatchObject({ code: exitCodes.ok, stderr: '' });
         await readAll();
         await expect.poll(problems).toEqual(['metadata_distrusted']);

@@ -17,7 +17,6 @@ import { describeWith } from '../support/shared.js';
 
 const blobBytes = 400_000;
 const cacheFlags = (keep: string) => ['--max-size', '16MiB', '--keep', keep];
-const timeout = 240_000;
 
 interface Deployment {
   urls(): readonly string[];
@@ -177,27 +176,24 @@ async function survive(expect: ExpectStatic, directory: string, deployment: Depl
     await deployment.kill();
     await deployment.start(cacheFlags('1h'));
     await builds.run(16);
-    await expect
-      .poll(async () => (await builds.present(old)).length, { timeout: 60_000, interval: 300 })
-      .toBeLessThanOrEqual(7);
+    await expect.poll(async () => (await builds.present(old)).length, { interval: 300 }).toBeLessThanOrEqual(7);
     expect(await builds.present(builds.leased)).toEqual(builds.leased);
   } finally {
     await deployment.close();
   }
 }
 
-it.concurrent.for([0, 1])('keeps taking writes on a disk with %i workers', { timeout }, (workers, { expect }) =>
+it.concurrent.for([0, 1])('keeps taking writes on a disk with %i workers', (workers, { expect }) =>
   withDirectory(async (directory) =>
     survive(expect, directory, await servers(directory, { count: 1, flags: ['--workers', `${workers}`] })),
   ),
 );
 
-it.concurrent('keeps taking writes on three replicas', { timeout }, ({ expect }) =>
+it.concurrent('keeps taking writes on three replicas', ({ expect }) =>
   withDirectory(async (directory) => {
     await mkdir(join(directory, 'nodes'));
     await survive(expect, directory, replicas(join(directory, 'nodes')));
-  }),
-);
+  }));
 
 const programs = etcdProgram && weedProgram ? { etcd: etcdProgram, weed: weedProgram } : undefined;
 
@@ -209,17 +205,15 @@ describeWith('on a bucket', 'weed and etcd', programs, ({ etcd, weed }) => {
   });
   afterAll(() => Promise.all([bucket.stop(), metadata.stop()]));
 
-  it.concurrent('keeps evicting with one server', { timeout }, ({ expect }) =>
+  it.concurrent('keeps evicting with one server', ({ expect }) =>
     withDirectory(async (directory) => {
       const options = { count: 1, flags: ['--store', 's3://cairn/one'], variables: bucket.variables };
       await survive(expect, directory, await servers(directory, options));
-    }),
-  );
+    }));
 
-  it.concurrent('keeps evicting with two servers, of which one is killed', { timeout }, ({ expect }) =>
+  it.concurrent('keeps evicting with two servers, of which one is killed', ({ expect }) =>
     withDirectory(async (directory) => {
       const flags = ['--store', 's3://cairn/two', '--meta', 'etcd', '--etcd', metadata.endpoints[0]!];
       await survive(expect, directory, await servers(directory, { count: 2, flags, variables: bucket.variables }));
-    }),
-  );
+    }));
 });

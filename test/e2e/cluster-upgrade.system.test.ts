@@ -95,7 +95,6 @@ it('upgrades a group of 0.2.0 that has accounts, and closes its peer ports', { t
     const program = await compileRelease('0.2.0');
     const group = await RaftProcesses.start(directory, 3, { program, flags: ['--workers', '0'] });
     const [first, second, last] = group.names as [string, string, string];
-    const soon = { timeout: 60_000 };
     const root = { user: 'root', password };
     const create = (name: string, as: ConnectOptions) =>
       withAccounts(group.urlOf(name)!, as, (accounts) => accounts.createToken({}));
@@ -107,7 +106,7 @@ it('upgrades a group of 0.2.0 that has accounts, and closes its peer ports', { t
           ({ account }) => account?.name,
           ({ code }) => code,
         );
-      for (const url of group.urls) await expect.poll(() => outcomeAt(url), soon).toBe(want);
+      for (const url of group.urls) await expect.poll(() => outcomeAt(url)).toBe(want);
     };
     const hello = (name: string) => withPeerClient(group.peerAddressOf(name), (client) => client.hello({}));
     try {
@@ -131,7 +130,7 @@ it('upgrades a group of 0.2.0 that has accounts, and closes its peer ports', { t
       // A quorum of one old and one new node commits while the third is down. So does a quorum of two new nodes.
       for (const name of [second, last]) {
         await group.kill(name);
-        await expect.poll(() => create(first, root), soon).toBeDefined();
+        await expect.poll(() => create(first, root)).toBeDefined();
         const missed = await create(first, root);
         await group.start(name);
         await expectEverywhere(missed, 'root');

@@ -18,7 +18,6 @@ import { readProjectFile } from '../support/source-tree.js';
 import { TeamCaller } from '../support/teams.js';
 import { testDirectory } from '../support/tiers.js';
 
-const timeout = 400_000;
 const blocksOf = (page: string, language: string) =>
   [...readProjectFile(`docs/operating/${page}.md`).matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, 'gms'))].map(
     ([, code]) => code!,
@@ -91,7 +90,7 @@ async function play({ main, pullRequest, mobile }: Tokens, undeclared: string, b
 }
 
 describeWith('Bazel 9', 'Bazel from conda-forge', installed(bazelProgram), () => {
-  it('cannot be poisoned by a pull request or by another team', { timeout }, async () => {
+  it('cannot be poisoned by a pull request or by another team', async () => {
     const directory = await testDirectory();
     const tokens = await followGuide(directory);
     const undeclared = join(directory, 'undeclared');
@@ -112,7 +111,7 @@ describeWith('Bazel 9', 'Bazel from conda-forge', installed(bazelProgram), () =>
 });
 
 describeWith('Turborepo', 'Linux on x64', (process.platform === 'linux' && process.arch === 'x64') || undefined, () => {
-  it('cannot be poisoned by a pull request or by another team', { timeout }, async () => {
+  it('cannot be poisoned by a pull request or by another team', async () => {
     const [directory, tools] = [await testDirectory(), await npmTools()];
     const tokens = await followGuide(directory);
     const undeclared = join(directory, 'undeclared');
@@ -181,7 +180,7 @@ async function share(urls: readonly string[]): Promise<void> {
   await expect.poll(() => far.get('/cache/web/pr/large')).toBe(404);
 }
 
-it('namespaces hold on every node of a cluster', { timeout }, async () => {
+it('namespaces hold on every node of a cluster', async () => {
   const cluster = await RaftProcesses.start(await testDirectory(), 3, {
     flags: ['--gateway', 'http', '--workers', '1'],
   });
@@ -190,7 +189,7 @@ it('namespaces hold on every node of a cluster', { timeout }, async () => {
 });
 
 describeWith('on a bucket', 'weed', weedProgram, (weed) => {
-  it('namespaces hold', { timeout }, async () => {
+  it('namespaces hold', async () => {
     const bucket = await startSeaweed(weed);
     onTestFinished(() => bucket.stop());
     const flags = ['--data', await testDirectory(), '--store', 's3://cairn/teams', '--gateway', 'http'];
@@ -201,7 +200,7 @@ describeWith('on a bucket', 'weed', weedProgram, (weed) => {
 });
 
 describeWith('release 0.2.0', 'the git history', findRelease('0.2.0'), (release) => {
-  it('takes no scoped token or account for an unscoped one, and creates none', { timeout }, async () => {
+  it('takes no scoped token or account for an unscoped one, and creates none', async () => {
     const directory = await testDirectory();
     const program = await compileRelease(release);
     const data = ['--data', join(directory, 'data')];

@@ -101,7 +101,7 @@ describeWith('a small real disk', 'root and unshare', smallDisks, () => {
 
   it('fails the health probe of an idle server while no byte is free', async () => {
     const { server, url } = await serve(undefined, { data: join(disk.directory, 'server') });
-    const health = () => expect.poll(async () => (await fetch(`${url}/healthz`)).json(), { timeout: 15_000 });
+    const health = () => expect.poll(async () => (await fetch(`${url}/healthz`)).json());
     try {
       await fill(0);
       await health().toMatchObject({ status: 'read_only', reason: 'no_space' });

@@ -91,7 +91,7 @@ const addFile = (name: string, manifest: BlobHash) =>
     body: JSON.stringify({ file_name: name, manifest: formatHash(manifest) }),
   });
 
-describe('a manifest that repeats its nodes', { timeout: 60_000 }, () => {
+describe('a manifest that repeats its nodes', () => {
   let fileId: string;
   beforeAll(async () => {
     const added = (await (await addFile('long', await manifestOfHeight(3))).json()) as { data: { file_id: string } };
@@ -146,7 +146,7 @@ describe('a manifest that repeats its nodes', { timeout: 60_000 }, () => {
   });
 });
 
-describe('a tree that repeats its nodes', { timeout: 60_000 }, () => {
+describe('a tree that repeats its nodes', () => {
   it.each<[string, (tree: string, directory: string, other: string) => string[]]>([
     ['ls', (tree) => ['ls', tree]],
     ['diff', (tree, _, other) => ['diff', other, tree]],
@@ -187,7 +187,7 @@ it("lets fsck look up the paths of only some of a tree's missing blobs", async (
   expect([found.size, withoutPath.length]).toEqual([items.length, items.length - limits.fsckPathsCountMax]);
 });
 
-describe('the Remote Execution API', { timeout: 60_000 }, () => {
+describe('the Remote Execution API', () => {
   const digestFunction = DigestFunction_Value.BLAKE3;
   const transport = () => createGrpcTransport({ baseUrl: served.url, sessionManager });
   const named = ({ hash, size }: Digest) => ({ hash: hashHex(hash), sizeBytes: BigInt(size) });
@@ -225,12 +225,11 @@ describe('the Remote Execution API', { timeout: 60_000 }, () => {
   });
 });
 
-it('backs up, restores and checks a store that has such a manifest', { timeout: 120_000 }, () =>
+it('backs up, restores and checks a store that has such a manifest', () =>
   withDirectory(async (directory) => {
     await cairn('pin', 'add', 'backed-up', formatHash(await manifestOfHeight(5)));
     const [backup, restored] = [join(directory, 'backup'), join(directory, 'restored')];
     expect(await cairn('backup', backup)).toMatchObject({ code: 0 });
     expect(await cairn('restore', backup, '--data', restored)).toMatchObject({ code: 0 });
     expect(await cairn('fsck', '--data', restored)).toMatchObject({ code: 0 });
-  }),
-);
+  }));

@@ -71,7 +71,7 @@ describe('workers', () => {
     server = await startCairnServer(['--data', directory, '--workers', '2', '--drain-seconds', '5']);
   });
   afterEach(async () => {
-    await server.stop('SIGKILL');
+    await server.stop();
     await rm(directory, { recursive: true, force: true });
   });
 

@@ -64,7 +64,7 @@ async function openCalls(url: string, token: string, stream: string) {
   return { open, close };
 }
 
-it('ends the calls of a revoked token, and no others', { timeout: 120_000 }, () =>
+it('ends the calls of a revoked token, and no others', () =>
   withDirectory(async (data) => {
     const server = await startCairnServer(['--data', data, '--workers', '1'], { ownProcess: true });
     const admin = connect(server.url, { user: 'root', password });
@@ -83,5 +83,4 @@ it('ends the calls of a revoked token, and no others', { timeout: 120_000 }, () 
       admin.close();
       await server.stop('SIGKILL');
     }
-  }),
-);
+  }));

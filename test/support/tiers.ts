@@ -111,7 +111,7 @@ export async function startTiers({ token, ...settings }: TiersOptions = {}) {
   const upstream = { urls: [link.url], token };
   const tier = await startTier(upstream, settings.tier);
   const expectConnected = (isConnected: boolean, caller?: string) =>
-    expect.poll(() => tier.metric('cairn_upstream_connected', caller), { timeout: 30_000 }).toBe(Number(isConnected));
+    expect.poll(() => tier.metric('cairn_upstream_connected', caller)).toBe(Number(isConnected));
   return {
     central,
     tier,

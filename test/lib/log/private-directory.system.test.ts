@@ -33,38 +33,35 @@ async function filesWithSecrets(directory: string): Promise<string[]> {
 it.each([
   { engine: 'level', secret: 'meta', flags: [] },
   { engine: 'raft', secret: 'raft', flags: ['--peer-listen', '127.0.0.1:0'] },
-])(
-  'keeps the secrets of $engine and of its backup from other users',
-  { timeout: 120_000 },
-  ({ engine, secret, flags }) =>
-    withDirectory(async (directory) => {
-      await chmod(directory, 0o755);
-      const [data, backup] = [join(directory, 'data'), join(directory, 'backup')];
-      const start = () => startCairnServer(['--data', data, '--workers', '0', '--meta', engine, ...flags], openUmask);
-      const first = await start();
-      try {
-        const options = { ...openUmask, server: first.url, env: { CAIRN_PASSWORD: password } };
-        await runCairn(['user', 'add', 'root', '--role', 'admin'], { server: first.url, input: password });
-        await runCairn(['put', '-', '--user', 'root'], { ...options, input: 'large'.repeat(100_000) });
-        await mkdir(backup, { mode: 0o755 });
-        const backUp = () => runCairn(['backup', backup, '--user', 'root'], options);
-        expect(await backUp()).toMatchObject({ code: 0, stderr: expect.not.stringContaining('chmod') });
-        expect(await openAmong([backup, ...(await filesWithSecrets(backup))])).toEqual([]);
-        await chmod(backup, 0o755);
-        expect((await backUp()).stderr).toContain(`chmod -R go-rwx ${backup}`);
-      } finally {
-        await first.stop('SIGTERM');
-      }
-      expect(first.stderr()).not.toContain('chmod');
-      expect(await openAmong([...(await pathsIn(join(data, secret))), ...(await filesWithSecrets(data))])).toEqual([]);
-      // The file that `cairn path` prints, and its parent directories.
-      const blobs = [data, ...(await pathsIn(join(data, 'large')))];
-      expect(blobs.length).toBeGreaterThan(2);
-      expect(await openAmong(blobs)).toEqual(blobs);
+])('keeps the secrets of $engine and of its backup from other users', ({ engine, secret, flags }) =>
+  withDirectory(async (directory) => {
+    await chmod(directory, 0o755);
+    const [data, backup] = [join(directory, 'data'), join(directory, 'backup')];
+    const start = () => startCairnServer(['--data', data, '--workers', '0', '--meta', engine, ...flags], openUmask);
+    const first = await start();
+    try {
+      const options = { ...openUmask, server: first.url, env: { CAIRN_PASSWORD: password } };
+      await runCairn(['user', 'add', 'root', '--role', 'admin'], { server: first.url, input: password });
+      await runCairn(['put', '-', '--user', 'root'], { ...options, input: 'large'.repeat(100_000) });
+      await mkdir(backup, { mode: 0o755 });
+      const backUp = () => runCairn(['backup', backup, '--user', 'root'], options);
+      expect(await backUp()).toMatchObject({ code: 0, stderr: expect.not.stringContaining('chmod') });
+      expect(await openAmong([backup, ...(await filesWithSecrets(backup))])).toEqual([]);
+      await chmod(backup, 0o755);
+      expect((await backUp()).stderr).toContain(`chmod -R go-rwx ${backup}`);
+    } finally {
+      await first.stop('SIGTERM');
+    }
+    expect(first.stderr()).not.toContain('chmod');
+    expect(await openAmong([...(await pathsIn(join(data, secret))), ...(await filesWithSecrets(data))])).toEqual([]);
+    // The file that `cairn path` prints, and its parent directories.
+    const blobs = [data, ...(await pathsIn(join(data, 'large')))];
+    expect(blobs.length).toBeGreaterThan(2);
+    expect(await openAmong(blobs)).toEqual(blobs);
 
-      await chmod(join(data, secret), 0o755);
-      const second = await start();
-      await second.stop('SIGTERM');
-      expect(second.stderr()).toContain(`chmod -R go-rwx ${join(data, secret)}`);
-    }),
+    await chmod(join(data, secret), 0o755);
+    const second = await start();
+    await second.stop('SIGTERM');
+    expect(second.stderr()).toContain(`chmod -R go-rwx ${join(data, secret)}`);
+  }),
 );

@@ -15,13 +15,12 @@ const account = textKey('auth/account/root');
 const addAccount = ({ kv }: StartedNode) => kv.txn({ success: [{ kind: 'put', key: account, value: textKey('{}') }] });
 const hasAccount = async ({ kv }: StartedNode) => (await kv.get(account).catch(() => undefined)) !== undefined;
 const hello = ({ node }: StartedNode) => withPeerClient(node.self.address, (client) => client.hello({}));
-const soon = { timeout: 30_000 };
 
 function withGroup(count: number, work: (nodes: StartedNode[], directory: string) => Promise<void>) {
   return withDirectory(async (directory) => {
     const nodes = await bootstrapGroup(directory, count);
     try {
-      await expect.poll(() => nodes[0]!.node.readable().then(() => true), soon).toBe(true);
+      await expect.poll(() => nodes[0]!.node.readable().then(() => true)).toBe(true);
       await work(nodes, directory);
     } finally {
       await Promise.all(nodes.map(({ kv }) => kv.close()));
@@ -29,16 +28,16 @@ function withGroup(count: number, work: (nodes: StartedNode[], directory: string
   });
 }
 
-it('refuses strangers once an account exists, and admits a member that was down', { timeout: 90_000 }, () =>
+it('refuses strangers once an account exists, and admits a member that was down', () =>
   withGroup(3, async (nodes, directory) => {
     const [first, , away] = nodes as [StartedNode, StartedNode, StartedNode];
     const { groupId } = await hello(first);
     expect(groupId).not.toBe('');
     await away.kv.close();
-    await expect.poll(() => addAccount(first), soon).toMatchObject({ succeeded: true });
+    await expect.poll(() => addAccount(first)).toMatchObject({ succeeded: true });
     nodes[2] = await restartNode(directory, away);
     for (const node of nodes) {
-      await expect.poll(() => hasAccount(node), soon).toBe(true);
+      await expect.poll(() => hasAccount(node)).toBe(true);
       await expect(hello(node)).rejects.toMatchObject({ code: Code.Unauthenticated });
     }
     await withPeerClient(first.node.self.address, async (client) => {
@@ -53,17 +52,16 @@ it('refuses strangers once an account exists, and admits a member that was down'
       const refused = { status: 'rejected', reason: { code: Code.PermissionDenied } };
       expect(await Promise.allSettled(calls)).toMatchObject(calls.map(() => refused));
     });
-  }),
-);
+  }));
 
-it("admits a new node that can read a member's secret, and no other", { timeout: 90_000 }, () =>
+it("admits a new node that can read a member's secret, and no other", () =>
   withGroup(1, async (nodes, directory) => {
     const first = nodes[0]!;
     await addAccount(first);
     const enter = async (name: string, joinSecretFile?: string) => {
       const listen = { host: '127.0.0.1', port: 0 };
       nodes.push(await startNode(directory, { name, listen, join: [first.node.self.address], joinSecretFile }));
-      await expect.poll(() => hasAccount(nodes.at(-1)!), soon).toBe(true);
+      await expect.poll(() => hasAccount(nodes.at(-1)!)).toBe(true);
     };
     await enter('same-user');
 
@@ -84,15 +82,14 @@ it("admits a new node that can read a member's secret, and no other", { timeout:
     await expect(enter('typo', original)).rejects.toMatchObject({ code: 'invalid_argument' });
     await enter('other-machine', copy);
     expect(first.node.group!.members.map(({ name }) => name).sort()).toEqual(['node-1', 'other-machine', 'same-user']);
-  }),
-);
+  }));
 
 it('survives a request with a host that no URL can have', () =>
   withGroup(1, async ([node]) => {
     const client = RawHttp2.open(Number(node!.node.self.address.split(':')[1]));
     const path = '/cairn.raft.v1.PeerService/Hello';
     client.send(request(1, { ':path': path, ':authority': 'a:b', 'content-type': 'application/grpc' }));
-    await expect.poll(() => client.of(frameTypes.headers, 1), soon).toHaveLength(1);
+    await expect.poll(() => client.of(frameTypes.headers, 1)).toHaveLength(1);
     expect(client.fields(client.of(frameTypes.headers, 1)[0]!)).toContain(':status: 400');
     client.socket.destroy();
     expect((await hello(node!)).groupId).not.toBe('');

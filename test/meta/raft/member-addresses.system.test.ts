@@ -28,7 +28,7 @@ const addressesAt = ({ node }: StartedNode) => node.group!.members.map(({ addres
 async function expectSettled(): Promise<void> {
   const addresses = nodes.map(({ node }) => node.self.address).sort();
   for (const each of nodes) {
-    await expect.poll(() => addressesAt(each), { timeout: 60_000 }).toEqual(addresses);
+    await expect.poll(() => addressesAt(each)).toEqual(addresses);
     const put = { kind: 'put', key: textKey(each.name), value: textKey('') } as const;
     await expect.poll(() => each.kv.txn({ success: [put] }).then(() => true, String)).toBe(true);
   }

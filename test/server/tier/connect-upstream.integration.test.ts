@@ -97,7 +97,7 @@ it('does not start without an upstream that last refused its token, and says so'
   const upstream = { urls: [central.url], token };
   const tier = await startTier(upstream);
   await admin.revokeToken('office', id);
-  await expect.poll(() => tier.status('/healthz'), { timeout: 30_000 }).toBe(503);
+  await expect.poll(() => tier.status('/healthz')).toBe(503);
   await tier.server.close();
   await central.server.close();
   await expect(startTier(upstream, { data: tier.data })).rejects.toThrow(

@@ -27,7 +27,6 @@ import {
 const key = '/cache/team/key';
 const casPath = (bytes: string | Uint8Array) => `/cache/team/cas/${createHash('sha256').update(bytes).digest('hex')}`;
 const text = (size: number) => randomBytes(size / 2).toString('hex');
-const poll = <T>(read: () => Promise<T>) => expect.poll(read, { timeout: 30_000 });
 
 describe('while the upstream is reachable', () => {
   it('writes through and reads through, on every HTTP gateway', async () => {
@@ -142,7 +141,7 @@ describe('while the upstream is reachable', () => {
       await tier.get(`${key}10`);
       return (await tier.metric('cairn_upstream_fetched_bytes_total')) - before;
     };
-    await poll(fetchedBy).toBe(0);
+    await expect.poll(fetchedBy).toBe(0);
     const files = await readdir(tier.data, { recursive: true });
     const sizes = files
       .filter((name) => /\/(large|temp)\//.test(name))
@@ -153,8 +152,8 @@ describe('while the upstream is reachable', () => {
 
   it('reports an upstream that is full', async () => {
     const { tier } = await startTiers({ central: { cache: { bytesMax: 2 ** 21, keepSeconds: 3600 } } });
-    await poll(() => tier.status(key, { method: 'PUT', body: randomBytes(500_000) })).toBe(413);
-    await poll(() => tier.get('/api/v1/health')).toContain('upstream_full');
+    await expect.poll(() => tier.status(key, { method: 'PUT', body: randomBytes(500_000) })).toBe(413);
+    await expect.poll(() => tier.get('/api/v1/health')).toContain('upstream_full');
     const { code, stdout } = await runCairn(['status'], { server: tier.url });
     expect([code, stdout]).toEqual([1, expect.stringContaining('the upstream refuses new blobs: the cache is full')]);
     expect(await tier.status('/healthz')).toBe(200);
@@ -172,7 +171,7 @@ describe('while the upstream is reachable', () => {
     }
     expect((await runCairn(['status'], { server: tier.url })).stdout).toContain('all is well');
     cut();
-    await poll(() => tier.metric('cairn_upstream_connected')).toBe(0);
+    await expect.poll(() => tier.metric('cairn_upstream_connected')).toBe(0);
     expect(await Promise.all(paths.map((path) => tier.status(path)))).toEqual([404, 404, 404, 404, 200, 200, 200, 200]);
   });
 
@@ -206,7 +205,7 @@ describe('while the upstream is reachable', () => {
     await laptop.put(key, 'value');
     expect([await central.get(casPath('blob')), await central.get(key)]).toEqual(['blob', 'value']);
     cut();
-    await poll(() => laptop.status(casPath('blob'), { method: 'PUT', body: 'blob' })).toBe(503);
+    await expect.poll(() => laptop.status(casPath('blob'), { method: 'PUT', body: 'blob' })).toBe(503);
     expect(await laptop.get(key)).toBe('value');
   });
 });
@@ -323,7 +322,7 @@ describe('while the upstream is away', () => {
     await tier.put(casPath(value), value);
     await lost.server.close();
     const central = await startTestServer(settings);
-    await poll(() => tier.get(key)).toBe(404);
+    await expect.poll(() => tier.get(key)).toBe(404);
     expect(await tier.status(casPath(value), { method: 'HEAD' })).toBe(404);
     await tier.put(casPath(value), value);
     expect((await central.get(casPath(value))) === value).toBe(true);
@@ -338,7 +337,7 @@ describe('while the upstream is away', () => {
     await other.put(key, 'unrelated');
     await tier.put(key, 'value');
     await central.server.close();
-    await poll(() => tier.get('/api/v1/health')).toContain(`${other.url} belongs to another deployment`);
+    await expect.poll(() => tier.get('/api/v1/health')).toContain(`${other.url} belongs to another deployment`);
     expect(await tier.get(key)).toBe('value');
   });
 
@@ -383,7 +382,7 @@ describe('with accounts', () => {
     await admin.revokeToken('ci', idle.id);
     await admin.revokeToken('ci', used.id);
     const versionAt = async (server: TestServer) => (await server.tierClient(writer).info()).credentialsVersion;
-    await poll(async () => (await versionAt(tier)) === (await versionAt(central))).toBe(true);
+    await expect.poll(async () => (await versionAt(tier)) === (await versionAt(central))).toBe(true);
     expect(await tier.get(key, used.token)).toBe(401);
     for (const token of [reader, writer]) expect(await tier.get(key, token)).toBe('value');
     cut();
@@ -409,7 +408,7 @@ describe('with accounts', () => {
     const unleasedFor = async (token: string) =>
       (await tier.client(token).stat(digests, { withoutParts: true })).map((stat) => stat!.isUnleased);
     // Extending the writer's leases costs the reader nothing until the lease clock has advanced.
-    await poll(() => unleasedFor(reader)).toContain(true);
+    await expect.poll(() => unleasedFor(reader)).toContain(true);
     expect(await unleasedFor(writer)).not.toContain(true);
   });
 
@@ -432,22 +431,24 @@ describe('with accounts', () => {
     expect(await tier.get(key, reader)).toBe('value');
     await admin.revokeToken('office', id);
     expect(await tier.get(key, reader)).toBeTypeOf('number');
-    await poll(async () => (await tier.request('/healthz')).json()).toEqual({
-      status: 'unavailable',
-      reason: 'upstream_unusable',
-    });
+    await expect
+      .poll(async () => (await tier.request('/healthz')).json())
+      .toEqual({
+        status: 'unavailable',
+        reason: 'upstream_unusable',
+      });
     const { stdout } = await runCairn(['status'], { server: tier.url, env: { CAIRN_TOKEN: reader } });
     expect(stdout).toMatch(/failing +upstream: .*the upstream refused this tier's token/);
     expect(await tier.get(key, reader)).toBe(503);
     await writeFile(tokenFile, (await admin.createToken({ account: 'office' })).token);
-    await poll(() => tier.get(key, reader)).toBe('value');
+    await expect.poll(() => tier.get(key, reader)).toBe('value');
   });
 
   it('stops serving anyone when an open upstream gets its first account', async () => {
     const { central, tier } = await startTiers();
     const { digest } = await tier.client().put('blob');
     await (await central.client().accounts()).addAccount({ name: 'root', roles: ['admin'], password: 'correct horse' });
-    await poll(() => tier.get(`/blobs/${hashHex(digest.hash)}`)).toBe(503);
+    await expect.poll(() => tier.get(`/blobs/${hashHex(digest.hash)}`)).toBe(503);
   });
 });
 
