@@ -38,8 +38,9 @@ describe.each([0, 1])('a server with %i workers', (workers) => {
     return session.request(head).on('error', () => {});
   }
 
+  /** Expects a Trailers-Only response. */
   async function grpcStatus(path: string, envelope: Uint8Array, headers = {}): Promise<string> {
-    const [trailers] = await once(call(open(), path, headers).end(envelope).resume(), 'trailers');
+    const [trailers] = await once(call(open(), path, headers).end(envelope).resume(), 'response');
     return `${trailers['grpc-status']} ${trailers['grpc-message']}`;
   }
 

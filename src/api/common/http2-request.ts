@@ -11,6 +11,7 @@ import { errorCodes } from '../../lib/http2/protocol.js';
 import type { ServerStream } from '../../lib/http2/server-stream.js';
 import { requestInterrupted } from '../flow/cut-off.js';
 import { RunList } from '../flow/run-list.js';
+import { isTrailersOnly } from './trailers-only.js';
 
 type Callback = (error?: Error | null) => void;
 
@@ -119,6 +120,8 @@ type Headers = Readonly<Record<string, string | number | readonly string[] | und
 export class Http2Response extends Writable {
   statusCode = 200;
   headersSent = false;
+  /** Whether the headers have gRPC metadata, which a Trailers-Only response would turn into trailers. */
+  hasMetadata = false;
   readonly #headers: Record<string, HeaderFields[string]> = {};
   #trailers: HeaderBlock | undefined;
   /** Whether the headers have been sent. `headersSent` only means that they are final. */
@@ -180,7 +183,10 @@ export class Http2Response extends Writable {
   }
 
   override _final(callback: Callback): void {
-    if (!this.#hasBegun && this.#trailers === undefined) {
+    const trailers = this.#trailers?.fields;
+    const isOneFrame = trailers === undefined || (!this.hasMetadata && isTrailersOnly(this.http2.headers, trailers));
+    if (!this.#hasBegun && isOneFrame) {
+      Object.assign(this.#headers, trailers);
       this.#begin(true);
       callback();
       return;

@@ -154,6 +154,7 @@ async function serve(
     // Connect would compress every message or none.
     if (protocol && compression) received.header.set(protocol.acceptEncodingHeader, 'identity');
     const result = await handler({ ...received, body: recordFailure(call, messages) });
+    if ('http2' in response) response.hasMetadata = hasMetadata(result.header);
     if (isText) result.header?.set('content-type', textResponseType);
     if (result.status === 401) response.setHeader('www-authenticate', challengeFor(headerOf));
     if (result.status === 405) response.setHeader('allow', handler.allowedMethods.join(', '));
@@ -263,6 +264,11 @@ function asHttp1(request: NodeRequest): IncomingMessage;
 function asHttp1(response: NodeResponse): ServerResponse;
 function asHttp1(either: NodeRequest | NodeResponse): unknown {
   return either;
+}
+
+/** Whether the method has set response headers of its own. */
+function hasMetadata(header: Headers | undefined): boolean {
+  return [...(header?.keys() ?? [])].some((name) => name !== 'content-type' && !name.startsWith('grpc-'));
 }
 
 function protocolOf({ headers }: NodeRequest): CallRecord['protocol'] {

@@ -119,9 +119,8 @@ export class ClientCall {
   get lacksTrailers(): boolean {
     const headers = this.#headers;
     if (headers === undefined || this.#failure !== undefined || this.#stream.rstCode) return false;
-    return (
-      Number(headers[':status']) === 505 || (this.#hasAllBytes && !isForeign(headers) && this.#trailers === undefined)
-    );
+    const hasTrailers = this.#trailers !== undefined || headers['grpc-status'] !== undefined;
+    return Number(headers[':status']) === 505 || (this.#hasAllBytes && !isForeign(headers) && !hasTrailers);
   }
 
   /** True if the call failed only because of its choice of compression, and can safely be repeated. */

@@ -51,6 +51,16 @@ afterEach(async () => {
   await new Promise((resolve) => server.close(resolve));
 });
 
+it('reads a Trailers-Only error, and stays with gRPC', async () => {
+  const types: unknown[] = [];
+  server.on('stream', (_, headers) => types.push(headers['content-type']));
+  const head = { ':status': 200, 'content-type': 'application/grpc', 'grpc-status': '8', 'cairn-error': 'no_space' };
+  onStream = (stream) => stream.resume().respond(head, { endStream: true });
+  for (const path of ['/1', '/2'])
+    await expect(connection.call(path, envelope)).rejects.toMatchObject({ code: 'no_space' });
+  expect(types).toEqual(['application/grpc+proto', 'application/grpc+proto']);
+});
+
 describe('a session', () => {
   it('starts with a large window and frame size, also after a reconnect', async () => {
     for (const round of [1, 2]) {

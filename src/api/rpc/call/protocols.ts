@@ -21,6 +21,13 @@ export interface ResponseEnd {
   readonly trailers?: Readonly<Record<string, string>>;
 }
 
+/** A response without trailers, whose headers depend on the outcome of the call. */
+export interface WholeResponse {
+  readonly status: number;
+  readonly headers: Readonly<Record<string, string | number | string[]>>;
+  readonly body: readonly Uint8Array[];
+}
+
 export interface StreamingProtocol {
   readonly name: CallRecord['protocol'];
   /** The content type of responses, whichever alias the request used. */

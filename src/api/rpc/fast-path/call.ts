@@ -10,6 +10,7 @@ import { limits } from '../../../base/limits.js';
 import { protectionFor } from '../../auth/blob-protection.js';
 import { anonymousPrincipal, type Principal } from '../../auth/principal.js';
 import type { ErrorContext } from '../../common/error-map.js';
+import { isTrailersOnly } from '../../common/trailers-only.js';
 import { callerStalled } from '../../flow/cut-off.js';
 import { HeldBytes } from '../../flow/held-bytes.js';
 import type { BatchCall } from '../blobs/batch-call.js';
@@ -221,19 +222,25 @@ export class FastPathCall implements CallSignal {
       this.#exchange.destroy();
       return;
     }
-    this.#begin();
     const before = this.#sentBytes;
     this.#count(pieces);
     // Short responses are not charged to the budget.
     if (!this.aborted && this.#sentBytes - before <= limits.firstReadBytes) this.held.release();
     if (last.bytes !== undefined) this.#count([last.bytes]);
-    this.#exchange.end(pieces, last, () => {
+    const sent = () => {
       // Only now is the buffer safe to reuse: the bytes of an aborted response may still be queued.
       if (this.#lent !== undefined) this.#pool.give(this.#lent);
       this.whenSent?.();
       this.#isSent = true;
       this.envelopes.discard(this.#deps.clock);
-    });
+    };
+    if (!this.#hasBegun && last.trailers !== undefined && isTrailersOnly(this.#exchange.headers, last.trailers)) {
+      const headers = { 'content-type': this.#protocol.contentType, ...last.trailers };
+      this.#exchange.respond({ status: 200, headers, body: [] }, sent);
+      return;
+    }
+    this.#begin();
+    this.#exchange.end(pieces, last, sent);
   }
 }
 

@@ -2,7 +2,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Connection } from '../../auth/connection.js';
-import type { ResponseEnd } from '../call/protocols.js';
+import type { ResponseEnd, WholeResponse } from '../call/protocols.js';
 
 export interface ExchangeListener {
   data(piece: Uint8Array): void;
@@ -29,6 +29,8 @@ export interface FastPathExchange {
   write(pieces: readonly Uint8Array[], sent: () => void): void;
   /** Sends the pieces and ends the response. `sent` is called when everything has been sent. */
   end(pieces: readonly Uint8Array[], last: ResponseEnd, sent: () => void): void;
+  /** Sends a whole response, instead of `begin`, `write` and `end`. */
+  respond(response: WholeResponse, sent: () => void): void;
   /** Terminates a request that is still arriving after its response. */
   giveUp(): void;
   /** Aborts the response; the client sees it truncated. */

@@ -2,7 +2,7 @@
 
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import { type Connection, connectionOf } from '../../auth/connection.js';
-import type { ResponseEnd } from '../call/protocols.js';
+import type { ResponseEnd, WholeResponse } from '../call/protocols.js';
 import type { ExchangeListener, FastPathExchange } from './exchange.js';
 
 export class Http1Exchange implements FastPathExchange {
@@ -57,6 +57,11 @@ export class Http1Exchange implements FastPathExchange {
     // Node joins these writes itself. In Node 24, ending a corked response sends the terminator before its chunks.
     for (const piece of pieces) this.#sink.write(piece);
     this.#sink.end(bytes);
+  }
+
+  respond({ status, headers, body }: WholeResponse, sent: () => void): void {
+    this.#sink.writeHead(status, headers);
+    this.end(body, {}, sent);
   }
 
   giveUp(): void {

@@ -4,7 +4,7 @@ import { HeaderBlock } from '../../../lib/http2/header-block.js';
 import { errorCodes } from '../../../lib/http2/protocol.js';
 import type { ServerStream } from '../../../lib/http2/server-stream.js';
 import { type Connection, connectionOf } from '../../auth/connection.js';
-import type { ResponseEnd } from '../call/protocols.js';
+import type { ResponseEnd, WholeResponse } from '../call/protocols.js';
 import type { ExchangeListener, FastPathExchange } from './exchange.js';
 
 /** Encoded response headers, by content type, without and with the announcement of zstd. */
@@ -75,6 +75,12 @@ export class Http2Exchange implements FastPathExchange {
     for (const piece of pieces) this.#stream.write(piece);
     if (bytes !== undefined) this.#stream.write(bytes);
     this.#stream.end(trailers && blockOf(trailers), sent);
+  }
+
+  respond({ status, headers, body }: WholeResponse, sent: () => void): void {
+    this.#stream.respond(new HeaderBlock({ ':status': status, ...headers, ...this.#extraHeaders }), body.length === 0);
+    if (body.length === 0) sent();
+    else this.end(body, {}, sent);
   }
 
   giveUp(): void {

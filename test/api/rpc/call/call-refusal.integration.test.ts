@@ -1,6 +1,7 @@
 // Calls that are refused before they reach a method, as their clients see them.
 
-import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node:http2';
+import { once } from 'node:events';
+import { type ClientHttp2Session, connect } from 'node:http2';
 import { Code, ConnectError, createClient } from '@connectrpc/connect';
 import { Client, credentials } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -31,7 +32,7 @@ describe.each(allProtocols)('$name', (protocol) => {
 });
 
 it.each(['application/grpc', 'application/grpc+json'])(
-  'reports a foreign host to %s in trailers',
+  'reports a foreign host to %s as Trailers-Only',
   async (contentType) => {
     const stream = session.request({
       ':method': 'POST',
@@ -41,11 +42,9 @@ it.each(['application/grpc', 'application/grpc+json'])(
       te: 'trailers',
     });
     stream.resume().end();
-    const [headers, trailers] = await Promise.all(
-      ['response', 'trailers'].map((name) => new Promise<IncomingHttpHeaders>((resolve) => stream.once(name, resolve))),
-    );
+    const [headers] = await once(stream, 'response');
     expect(headers).toMatchObject({ ':status': 200, 'content-type': contentType });
-    expect(trailers).toMatchObject({ 'grpc-status': String(Code.PermissionDenied) });
+    expect(headers).toMatchObject({ 'grpc-status': String(Code.PermissionDenied) });
   },
 );
 

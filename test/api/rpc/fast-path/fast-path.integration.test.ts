@@ -18,6 +18,7 @@ import {
   UploadRequestSchema,
 } from '../../../../src/gen/zako/v1/transport/transport_pb.js';
 import { chunkMessage, freshBlob, metadataMessage } from '../../../conformance/wire-blobs.js';
+import { grpcTrailers } from '../../../support/grpc-trailers.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 import { MemoryStore } from '../../../support/memory-store.js';
 import { type GivenDeps, startRpcServer } from '../rpc-server.js';
@@ -42,11 +43,8 @@ async function open(method: 'Upload' | 'Download', given: GivenDeps = {}, header
   return { server, session, stream };
 }
 
-function status(stream: ClientHttp2Stream): Promise<number> {
-  return new Promise((resolve) => {
-    stream.on('trailers', (trailers) => resolve(Number(trailers['grpc-status'])));
-    stream.resume();
-  });
+async function status(stream: ClientHttp2Stream): Promise<number> {
+  return Number((await grpcTrailers(stream))['grpc-status']);
 }
 
 const encode = (message: ReturnType<typeof metadataMessage>) =>
