@@ -1,6 +1,5 @@
-// Runs the Connect conformance suite against Cairn's listener and general RPC handler: Connect, gRPC and gRPC-Web over
-// both HTTP versions. conformance/features.yaml lists what is unsupported, and why. The RPC fast path serves only
-// Cairn's own methods, which the suite cannot call, so a differential test compares it with the handler tested here.
+// Runs the Connect conformance suite against Cairn's listener with each RPC handler: Connect, gRPC and gRPC-Web over
+// both HTTP versions. The feature files in conformance/ list what is unsupported, and why.
 
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -13,7 +12,10 @@ import { clientsDirectory, goProgram, installed, madeDirectory, run } from './to
 const suiteModule = 'connectrpc.com/conformance';
 
 describeWith('the Connect conformance suite', 'go', installed('go'), (go) => {
-  it('passes', async () => {
+  it.each([
+    { handler: 'general', featuresFile: 'features.yaml' },
+    { handler: 'fast-path', featuresFile: 'fast-path-features.yaml' },
+  ])('passes with the $handler handler', async ({ handler, featuresFile }) => {
     const suite = await goProgram('connectconformance', `${suiteModule}/cmd/connectconformance`);
     const { stdout: source } = await run(go, [
       ...['list', '-C', join(clientsDirectory, 'go'), '-m', '-f', '{{.Dir}}'],
@@ -30,11 +32,11 @@ describeWith('the Connect conformance suite', 'go', installed('go'), (go) => {
       output: { file: server, codeSplitting: false },
       logLevel: 'warn',
     });
-    const features = join(clientsDirectory, 'conformance/features.yaml');
+    const features = join(clientsDirectory, 'conformance', featuresFile);
     const failed = join(madeDirectory, 'failed-cases.txt');
     const runCases = async (chosen: readonly string[]) => {
       const options = ['--mode', 'server', '--max-servers', '2', '--conf', features, ...chosen];
-      const { stdout } = await run(suite, [...options, '--', process.execPath, server, protoFiles], [0, 1]);
+      const { stdout } = await run(suite, [...options, '--', process.execPath, server, protoFiles, handler], [0, 1]);
       expect(stdout).toMatch(/^\d+ passed, \d+ failed$/m);
       await writeFile(failed, [...stdout.matchAll(/^FAILED: (.*):$/gm)].map(([, name]) => name).join('\n'));
       return stdout;

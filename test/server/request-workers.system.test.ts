@@ -5,7 +5,7 @@ import { hash } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { request } from 'node:http';
-import { connect as connectHttp2 } from 'node:http2';
+import { connect as connectHttp2, constants } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -110,6 +110,14 @@ describe('workers', () => {
     raw.send(rawRequest(1, { ':method': 'GET', ':path': '/healthz', 'http2-settings': 'AAMAAABk' }));
     await expect.poll(() => raw.body(1).toString() || raw.resets[1]).toContain('serving');
     raw.socket.destroy();
+  });
+
+  it.each(['FindMissing', 'List'])('send an early gRPC error of %s as Trailers-Only', async (method) => {
+    const session = connectHttp2(server.url).on('error', () => {});
+    const head = { ':method': 'POST', ':path': `/cairn.v1.BlobService/${method}`, 'content-type': 'application/grpc' };
+    const [headers, flags] = await once(session.request(head).end(), 'response');
+    session.destroy();
+    expect([headers['grpc-status'], flags & constants.NGHTTP2_FLAG_END_STREAM]).toEqual(['12', 1]);
   });
 
   it('serve whole blobs or none while these are deleted and stored again', async () => {

@@ -50,6 +50,9 @@ export function linger(
   return () => cancel();
 }
 
+/** Makes `lingerOver` treat an RPC as refused. The real status is always 200 in most RPC protocols. */
+export const refusedStatus = 400;
+
 /** Discards the rest of a request whose response had this status. */
 export function lingerOver(request: NodeRequest, status: number, clock: Pick<Clock, 'after'>): void {
   if (request.complete || ('http2' in request && request.http2.isClosed)) return;

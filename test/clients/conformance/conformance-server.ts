@@ -1,10 +1,11 @@
 // The server under test of the Connect conformance suite, which starts it once per protocol and transport. It reads its
 // configuration from standard input and writes its address to standard output. It uses Cairn's listener, dispatcher and
-// general RPC handler with the suite's service. The only argument is the suite's compiled proto files.
+// one RPC handler with the suite's service. The arguments are the suite's compiled proto files, and `general` or `fast-path`.
 
 import { readFileSync, readSync, writeSync } from 'node:fs';
 import { create, createFileRegistry, fromBinary, type Message, toBinary } from '@bufbuild/protobuf';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
+import type { ConnectRouter } from '@connectrpc/connect';
 import { unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
 import type { NodeRequest, NodeResponse } from '../../../src/api/common/request-listener.js';
 import { createCors } from '../../../src/api/listener/cors.js';
@@ -12,10 +13,12 @@ import { createDispatcher } from '../../../src/api/listener/dispatcher.js';
 import { loopbackOriginCheck } from '../../../src/api/listener/origin-check.js';
 import { createProtocolListener } from '../../../src/api/listener/protocol-listener.js';
 import { createTlsServer } from '../../../src/api/listener/tls-server.js';
+import { FastPath } from '../../../src/api/rpc/fast-path/fast-path.js';
 import { rpcHandler } from '../../../src/api/rpc/rpc-handler.js';
 import { limits } from '../../../src/base/limits.js';
 import { testDeps } from '../../api/rpc/rpc-server.js';
-import { conformanceRoutes } from './conformance-service.js';
+import { conformanceService } from './conformance-service.js';
+import { fastPathMethods } from './fast-path-methods.js';
 
 interface ServerRequest extends Message {
   readonly useTls: boolean;
@@ -33,11 +36,16 @@ Object.assign(limits.ordinaryMessage, { bytesMax: wanted.messageReceiveLimit || 
 
 const { deps } = testDeps({ admit: () => unrestrictedPrincipal });
 const descriptor = registry.getService('connectrpc.conformance.v1.ConformanceService')!;
+const service = conformanceService(registry);
+const fastPath = process.argv[3] === 'fast-path' ? new FastPath(deps, fastPathMethods(descriptor, service)) : undefined;
+// A call that the fast path declines fails as unimplemented.
+const register = (router: ConnectRouter) =>
+  router.service(descriptor, fastPath ? {} : service, { jsonOptions: { registry } });
 const front = createDispatcher({
   originCheck: loopbackOriginCheck({ allowedHosts: [], corsOrigins: [] }),
   cors: createCors([]),
-  rpc: (fallback) => rpcHandler(deps, [{ descriptor, register: conformanceRoutes(registry) }], fallback),
-  fastPath: undefined,
+  rpc: (fallback) => rpcHandler(deps, [{ descriptor, register }], fallback, fastPath),
+  fastPath,
   nodeCalls: undefined,
   http: { handler: refuse, refuse, settled: async () => {}, gets: { admits: () => false, serve: () => false } },
   servesHttp: true,

@@ -47,7 +47,9 @@ interface RequestInfo extends Message {
 
 type Request<W> = Message & { readonly responseDefinition?: W; readonly fullDuplex?: boolean };
 
-export function conformanceRoutes(registry: Registry): (router: ConnectRouter) => void {
+type Implementation = Parameters<ConnectRouter['service']>[1];
+
+export function conformanceService(registry: Registry): Implementation {
   const message = (name: string) => registry.getMessage(`${packageName}.${name}`)!;
   const requestInfo = message('ConformancePayload.RequestInfo');
 
@@ -115,24 +117,17 @@ export function conformanceRoutes(registry: Registry): (router: ConnectRouter) =
   }
 
   const unary = (request: Request<WantedResponse>, context: HandlerContext) => reply(context, [request]);
-  return (router) => {
-    router.service(
-      registry.getService(`${packageName}.ConformanceService`)!,
-      {
-        unary,
-        idempotentUnary: unary,
-        async clientStream(requests: AsyncIterable<Request<WantedResponse>>, context: HandlerContext) {
-          const all: Request<WantedResponse>[] = [];
-          for await (const request of requests) all.push(request);
-          return reply(context, all);
-        },
-        serverStream: (request: Request<WantedStream>, context: HandlerContext) => stream(context, only(request)),
-        bidiStream: (requests: AsyncIterable<Request<WantedStream>>, context: HandlerContext) =>
-          stream(context, requests),
-      } as unknown as Parameters<ConnectRouter['service']>[1],
-      { jsonOptions: { registry } },
-    );
-  };
+  return {
+    unary,
+    idempotentUnary: unary,
+    async clientStream(requests: AsyncIterable<Request<WantedResponse>>, context: HandlerContext) {
+      const all: Request<WantedResponse>[] = [];
+      for await (const request of requests) all.push(request);
+      return reply(context, all);
+    },
+    serverStream: (request: Request<WantedStream>, context: HandlerContext) => stream(context, only(request)),
+    bidiStream: (requests: AsyncIterable<Request<WantedStream>>, context: HandlerContext) => stream(context, requests),
+  } as unknown as Implementation;
 }
 
 /** The timeout as requested. The time remaining when a call starts depends on the machine. */

@@ -76,6 +76,11 @@ export class EnvelopeReader {
     return run;
   }
 
+  /** Takes the next buffered bytes of a body that has no envelopes. */
+  takeUnframed(): Uint8Array | undefined {
+    return this.#take(this.heldBytes);
+  }
+
   #take(bytesMax: number): Uint8Array | undefined {
     const first = this.#pieces.runs[0];
     if (first === undefined) return undefined;

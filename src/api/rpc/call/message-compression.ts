@@ -11,7 +11,7 @@ import { concatBytes } from '../../../base/bytes.js';
 import { compressionHeader, envelopeHeadBytes, type ResponseCompression } from '../../../base/envelope.js';
 import { zstdEnvelope } from '../../../lib/zstd/compress-in-steps.js';
 import { compress } from '../../../lib/zstd/zstd.js';
-import type { StreamingProtocol } from './protocols.js';
+import type { RpcProtocol } from './protocols.js';
 
 export type MessageEncoding = 'gzip' | 'zstd';
 
@@ -30,13 +30,13 @@ export function messageEncoding(name: string | null | undefined): MessageEncodin
   return name === 'gzip' || name === 'zstd' ? name : undefined;
 }
 
-/** Returns what a request asks for with `cairn-compression`, provided that it accepts zstd. */
+/** Returns what a request asks for with `cairn-compression`, provided that it accepts zstd in envelopes. */
 export function responseCompression(
   headers: Readonly<Record<string, string | string[] | undefined>>,
-  { acceptEncodingHeader }: StreamingProtocol,
+  { acceptEncodingHeader, hasEnvelopes }: RpcProtocol,
 ): ResponseCompression | undefined {
   const wanted = headers[compressionHeader];
-  if (wanted !== 'all' && wanted !== 'stored') return undefined;
+  if (!hasEnvelopes || (wanted !== 'all' && wanted !== 'stored')) return undefined;
   return /\bzstd\b/.test(String(headers[acceptEncodingHeader])) ? wanted : undefined;
 }
 

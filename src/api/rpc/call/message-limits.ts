@@ -76,6 +76,12 @@ export function messageTooLong(
   return new ConnectError(`a message of this method must not exceed ${bytesMax} bytes; this one has ${length}`, code);
 }
 
+/** Checks the length of a message without an envelope, as it arrives. */
+export function refuseLongBody(ofMethod: MessageLimits, declaredBytes: number, receivedBytes: number): void {
+  if (declaredBytes > ofMethod.bytesMax) throw messageTooLong(ofMethod, declaredBytes);
+  if (receivedBytes > ofMethod.bytesMax) throw messageTooLong(ofMethod);
+}
+
 /** Tracks the cost of a call's current message. All methods throw ConnectErrors. */
 export class MessageCost {
   readonly limits: MessageLimits;

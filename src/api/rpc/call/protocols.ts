@@ -1,7 +1,7 @@
-// The differences between the three streaming protocols: content types, header names, deadline format, and how a
-// response ends. gRPC ends with HTTP trailers and so needs HTTP/2; gRPC-Web ends with an envelope of trailers as text,
-// and Connect with an envelope of JSON. The fast path serves only binary messages, and encodes errors with the same
-// functions as the general handler.
+// The differences between the RPC protocols: content types, header names, deadline format, and how a response ends.
+// gRPC ends with HTTP trailers and so needs HTTP/2; gRPC-Web ends with an envelope of trailers as text, and a Connect
+// stream with an envelope of JSON. Unary Connect has no envelopes. The fast path encodes errors with the same functions
+// as the general handler.
 
 import type { ConnectError } from '@connectrpc/connect';
 import {
@@ -21,14 +21,7 @@ export interface ResponseEnd {
   readonly trailers?: Readonly<Record<string, string>>;
 }
 
-/** A response without trailers, whose headers depend on the outcome of the call. */
-export interface WholeResponse {
-  readonly status: number;
-  readonly headers: Readonly<Record<string, string | number | string[]>>;
-  readonly body: readonly Uint8Array[];
-}
-
-export interface StreamingProtocol {
+interface ProtocolHeaders {
   readonly name: CallRecord['protocol'];
   /** The content type of responses, whichever alias the request used. */
   readonly contentType: string;
@@ -37,10 +30,22 @@ export interface StreamingProtocol {
   readonly acceptEncodingHeader: string;
   readonly timeoutHeader: string;
   readonly parseTimeout: typeof parseGrpcTimeout;
+}
+
+export interface StreamingProtocol extends ProtocolHeaders {
+  readonly hasEnvelopes: true;
   /** The flag of the end-of-stream envelope. Such envelopes are ignored in requests. */
   readonly endFlag: number;
-  end(error: ConnectError | undefined): ResponseEnd;
+  /** `own` has the trailers that the method has set. */
+  end(error: ConnectError | undefined, own?: Headers): ResponseEnd;
 }
+
+/** Each body is one message, and an error is an HTTP status. */
+interface UnaryProtocol extends ProtocolHeaders {
+  readonly hasEnvelopes: false;
+}
+
+export type RpcProtocol = StreamingProtocol | UnaryProtocol;
 
 const grpcOk: ResponseEnd = { trailers: { 'grpc-status': '0' } };
 const grpcWebOk: ResponseEnd = { bytes: envelopeOf(Buffer.from('grpc-status: 0\r\n'), trailerFlag) };
@@ -58,9 +63,10 @@ const grpc: StreamingProtocol = {
   name: 'grpc',
   contentType: 'application/grpc+proto',
   needsHttp2: true,
+  hasEnvelopes: true,
   endFlag: 0,
-  end: (error) =>
-    error === undefined ? grpcOk : { trailers: Object.fromEntries(withPlainMessage(errorTrailers(error))) },
+  end: (error, own) =>
+    (error ?? own) === undefined ? grpcOk : { trailers: Object.fromEntries(withPlainMessage(trailersOf(error, own))) },
 };
 
 const grpcWeb: StreamingProtocol = {
@@ -68,9 +74,12 @@ const grpcWeb: StreamingProtocol = {
   name: 'grpc-web',
   contentType: 'application/grpc-web+proto',
   needsHttp2: false,
+  hasEnvelopes: true,
   endFlag: trailerFlag,
-  end: (error) =>
-    error === undefined ? grpcWebOk : { bytes: envelopeOf(trailerSerialize(errorTrailers(error)), trailerFlag) },
+  end: (error, own) =>
+    (error ?? own) === undefined
+      ? grpcWebOk
+      : { bytes: envelopeOf(trailerSerialize(trailersOf(error, own)), trailerFlag) },
 };
 
 const connect: StreamingProtocol = {
@@ -81,28 +90,41 @@ const connect: StreamingProtocol = {
   acceptEncodingHeader: 'connect-accept-encoding',
   timeoutHeader: 'connect-timeout-ms',
   parseTimeout: parseConnectTimeout,
+  hasEnvelopes: true,
   endFlag: endStreamFlag,
-  end: (error) => {
-    if (error === undefined) return connectOk;
-    const json = JSON.stringify(endStreamToJson(new Headers(), error, undefined));
+  end: (error, own) => {
+    if ((error ?? own) === undefined) return connectOk;
+    const json = JSON.stringify(endStreamToJson(new Headers(own), error, undefined));
     return { bytes: envelopeOf(Buffer.from(json), endStreamFlag) };
   },
 };
 
-function errorTrailers(error: ConnectError): Headers {
-  return setTrailerStatus(new Headers(), error);
+const unaryConnect: UnaryProtocol = {
+  name: 'connect',
+  contentType: 'application/proto',
+  hasEnvelopes: false,
+  needsHttp2: false,
+  encodingHeader: 'content-encoding',
+  acceptEncodingHeader: 'accept-encoding',
+  timeoutHeader: 'connect-timeout-ms',
+  parseTimeout: parseConnectTimeout,
+};
+
+function trailersOf(error: ConnectError | undefined, own: Headers | undefined): Headers {
+  return setTrailerStatus(new Headers(own), error);
 }
 
-const byContentType = new Map<string, StreamingProtocol>([
+const byContentType = new Map<string, RpcProtocol>([
   ['application/grpc', grpc],
   ['application/grpc+proto', grpc],
   ['application/grpc-web', grpcWeb],
   ['application/grpc-web+proto', grpcWeb],
   ['application/connect+proto', connect],
+  ['application/proto', unaryConnect],
 ]);
 
 /** Undefined for content types that only the general handler serves. */
-export function fastPathProtocol(contentType: string | undefined): StreamingProtocol | undefined {
+export function fastPathProtocol(contentType: string | undefined): RpcProtocol | undefined {
   return contentType === undefined ? undefined : byContentType.get(contentType);
 }
 

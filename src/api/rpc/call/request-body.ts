@@ -4,12 +4,9 @@
 
 import type { Clock } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
-import { endRequest, linger, lingerOver } from '../../common/linger.js';
+import { endRequest, linger, lingerOver, refusedStatus } from '../../common/linger.js';
 import type { NodeRequest } from '../../common/request-listener.js';
 import { callerStalled, requestInterrupted } from '../../flow/cut-off.js';
-
-/** Makes `lingerOver` treat the call as refused. The real status is always 200 in most RPC protocols. */
-const refusedStatus = 400;
 
 export interface RequestBodyDeps {
   readonly request: NodeRequest;

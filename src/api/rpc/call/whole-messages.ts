@@ -9,7 +9,7 @@ import { envelopeHeadBytes, envelopeOf, writeEnvelopeHead } from '../../../base/
 import { RunList } from '../../flow/run-list.js';
 import { EnvelopeReader, incompleteEnvelope } from './envelope-reader.js';
 import { type MessageEncoding, messageEncoding } from './message-compression.js';
-import { type MessageCost, messageTooLong } from './message-limits.js';
+import { type MessageCost, refuseLongBody } from './message-limits.js';
 import { streamingProtocol } from './protocols.js';
 
 export interface MessageSource {
@@ -61,8 +61,7 @@ async function* bareMessage(
   let bytes = 0;
   for await (const piece of pieces) {
     bytes += piece.length;
-    if (declaredBytes > cost.limits.bytesMax) throw messageTooLong(cost.limits, declaredBytes);
-    if (bytes > cost.limits.bytesMax) throw messageTooLong(cost.limits);
+    refuseLongBody(cost.limits, declaredBytes, bytes);
     cost.add(piece.length);
     runs.push(piece);
   }

@@ -1,7 +1,8 @@
 // One call on the fast path. It ends with its response, its deadline, a disconnect or the server's shutdown, whichever
 // comes first. It is recorded once, when its exchange closes.
 
-import { Code } from '@connectrpc/connect';
+import type { IncomingHttpHeaders } from 'node:http';
+import { Code, type ConnectError } from '@connectrpc/connect';
 import type { BufferPool } from '../../../base/async/buffer-pool.js';
 import type { Protection } from '../../../base/blob-store.js';
 import type { ResponseCompression } from '../../../base/envelope.js';
@@ -9,8 +10,8 @@ import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { protectionFor } from '../../auth/blob-protection.js';
 import { anonymousPrincipal, type Principal } from '../../auth/principal.js';
+import type { AuditMark } from '../../common/call-log.js';
 import type { ErrorContext } from '../../common/error-map.js';
-import { isTrailersOnly } from '../../common/trailers-only.js';
 import { callerStalled } from '../../flow/cut-off.js';
 import { HeldBytes } from '../../flow/held-bytes.js';
 import type { BatchCall } from '../blobs/batch-call.js';
@@ -19,10 +20,11 @@ import { callRecorder } from '../call/call-recorder.js';
 import type { CallState } from '../call/call-state.js';
 import { compressEnvelopes, responseCompression } from '../call/message-compression.js';
 import { MessageCost, type MessageLimitTable, messageLimitsOf } from '../call/message-limits.js';
-import type { ResponseEnd, StreamingProtocol } from '../call/protocols.js';
+import type { RpcProtocol } from '../call/protocols.js';
 import type { RpcDeps } from '../call/rpc-deps.js';
 import type { FastPathExchange } from './exchange.js';
 import { RequestEnvelopes } from './request-envelopes.js';
+import { type ResponseMetadata, ResponseWriter } from './response-writer.js';
 
 export class FastPathCall implements CallSignal {
   readonly envelopes: RequestEnvelopes;
@@ -35,7 +37,8 @@ export class FastPathCall implements CallSignal {
   readonly #deps: RpcDeps;
   readonly #pool: BufferPool;
   readonly #exchange: FastPathExchange;
-  readonly #protocol: StreamingProtocol;
+  readonly #protocol: RpcProtocol;
+  readonly #response: ResponseWriter;
   readonly #state: CallState;
   /** Called when the whole response has been sent, so that its memory can be reused. */
   whenSent: (() => void) | undefined;
@@ -46,10 +49,11 @@ export class FastPathCall implements CallSignal {
   readonly compression: ResponseCompression | undefined;
   #controller: AbortController | undefined;
   #wake: (() => void) | undefined;
-  #hasBegun = false;
   #hasEnded = false;
   #hasStalled = false;
-  #sentBytes = 0;
+  #isAdmitted = false;
+  /** Set while the call counts towards the limit on requests without valid credentials. */
+  #leaveAnonymous: (() => void) | undefined;
   /** The buffer from `lendMemory`. */
   #lent: Uint8Array | undefined;
   #isSent = false;
@@ -60,7 +64,7 @@ export class FastPathCall implements CallSignal {
     deps: RpcDeps,
     pool: BufferPool,
     exchange: FastPathExchange,
-    protocol: StreamingProtocol,
+    protocol: RpcProtocol,
     { name: method, messageLimits }: { readonly name: string; readonly messageLimits?: MessageLimitTable },
     closed: () => void,
   ) {
@@ -69,6 +73,7 @@ export class FastPathCall implements CallSignal {
     this.#exchange = exchange;
     this.#protocol = protocol;
     this.compression = responseCompression(exchange.headers, protocol);
+    this.#response = new ResponseWriter(exchange, protocol, this.compression !== undefined);
     this.#state = { id: deps.nextCallId(), method, account: '', code: undefined };
     this.held = new HeldBytes(deps.messageBudget);
     this.messageCost = new MessageCost(messageLimitsOf(method, messageLimits), this.held);
@@ -80,18 +85,33 @@ export class FastPathCall implements CallSignal {
       end: () => envelopes.end(),
       closed: () => {
         closed();
+        this.#leaveAnonymous?.();
         this.held.release();
         envelopes.close();
         if (!this.#hasEnded) this.abort(undefined);
-        record(this.#hasEnded, envelopes.receivedBytes, this.#sentBytes);
+        record(this.#hasEnded, envelopes.receivedBytes, this.#response.sentBytes);
       },
     });
   }
 
   admitted(principal: Principal): void {
+    this.#isAdmitted = true;
     this.principal = principal;
     this.#state.account = principal.name;
     this.protection = protectionFor(principal, (name) => this.#exchange.headers[name]);
+  }
+
+  get requestHeaders(): IncomingHttpHeaders {
+    return this.#exchange.headers;
+  }
+
+  /** The headers may change until the first message, and the trailers until the end. */
+  setMetadata(metadata: ResponseMetadata): void {
+    this.#response.metadata = metadata;
+  }
+
+  markForAudit(mark: AuditMark): void {
+    this.#state.audit = mark;
   }
 
   /** The dependencies of streaming buffers. */
@@ -135,7 +155,7 @@ export class FastPathCall implements CallSignal {
    */
   checkProgress(mayBeIdle: boolean): void {
     const { envelopes } = this;
-    const movedBytes = envelopes.receivedBytes + this.#sentBytes;
+    const movedBytes = envelopes.receivedBytes + this.#response.sentBytes;
     const awaitsRequest = envelopes.awaitsSender && (envelopes.reader.isInside || !mayBeIdle);
     const isWaiting = this.#hasEnded || this.#wake !== undefined || awaitsRequest;
     const hasStalled = isWaiting && movedBytes === this.#waitingAtBytes;
@@ -173,25 +193,8 @@ export class FastPathCall implements CallSignal {
     return new Promise((resolve) => {
       this.#wake = resolve;
       if (this.aborted) this.#awaken();
-      else this.#write(pieces, () => this.#awaken());
+      else this.#response.write(pieces, () => this.#awaken());
     });
-  }
-
-  #write(pieces: readonly Uint8Array[], written: () => void): void {
-    this.#begin();
-    this.#count(pieces);
-    this.#exchange.write(pieces, written);
-  }
-
-  #count(pieces: readonly Uint8Array[]): void {
-    for (const piece of pieces) this.#sentBytes += piece.length;
-  }
-
-  #begin(): void {
-    if (this.#hasBegun) return;
-    this.#hasBegun = true;
-    const { contentType, encodingHeader } = this.#protocol;
-    this.#exchange.begin(contentType, this.compression && encodingHeader);
   }
 
   /** Returns a pooled buffer for a whole small response. It goes back to the pool when the response has been sent. */
@@ -203,44 +206,44 @@ export class FastPathCall implements CallSignal {
   /** Sends the last pieces and a success status. */
   succeed(pieces: readonly Uint8Array[]): void {
     this.#state.code = 'ok';
-    this.#end(pieces, this.#protocol.end(undefined));
+    this.#end(pieces, undefined);
   }
 
   /** Ends the response with an error status. */
   fail(error: unknown): void {
-    this.#end([], this.#protocol.end(refusalOf(this.#deps, this.#state, error, this)));
+    const refusal = refusalOf(this.#deps, this.#state, error, this);
+    if (!this.#isAdmitted && refusal.code !== Code.PermissionDenied) this.#countAnonymous();
+    this.#end([], refusal);
   }
 
-  #end(pieces: readonly Uint8Array[], last: ResponseEnd): void {
+  /** A client can hold a refusal open by not reading its body. That of gRPC has none. */
+  #countAnonymous(): void {
+    const exchange = this.#exchange;
+    if (exchange.isGone || this.#protocol.name === 'grpc') return;
+    this.#leaveAnonymous = this.#deps.anonymous.enter(exchange.connection.address, () => exchange.destroy());
+  }
+
+  #end(pieces: readonly Uint8Array[], error: ConnectError | undefined): void {
     this.#hasEnded = true;
     if (this.#exchange.isGone) {
       this.#exchange.destroy();
       return;
     }
-    if (this.#hasStalled && this.#hasBegun) {
+    if (this.#hasStalled && this.#response.hasBegun) {
       // A client that has stopped reading would not read the status either.
       this.#exchange.destroy();
       return;
     }
-    const before = this.#sentBytes;
-    this.#count(pieces);
     // Short responses are not charged to the budget.
-    if (!this.aborted && this.#sentBytes - before <= limits.firstReadBytes) this.held.release();
-    if (last.bytes !== undefined) this.#count([last.bytes]);
-    const sent = () => {
+    const bytes = pieces.reduce((sum, { length }) => sum + length, 0);
+    if (!this.aborted && bytes <= limits.firstReadBytes) this.held.release();
+    this.#response.end(pieces, error, () => {
       // Only now is the buffer safe to reuse: the bytes of an aborted response may still be queued.
       if (this.#lent !== undefined) this.#pool.give(this.#lent);
       this.whenSent?.();
       this.#isSent = true;
       this.envelopes.discard(this.#deps.clock);
-    };
-    if (!this.#hasBegun && last.trailers !== undefined && isTrailersOnly(this.#exchange.headers, last.trailers)) {
-      const headers = { 'content-type': this.#protocol.contentType, ...last.trailers };
-      this.#exchange.respond({ status: 200, headers, body: [] }, sent);
-      return;
-    }
-    this.#begin();
-    this.#exchange.end(pieces, last, sent);
+    });
   }
 }
 

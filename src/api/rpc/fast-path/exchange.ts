@@ -1,14 +1,22 @@
 // The fast path's view of a request and its response, independent of the HTTP version.
 
 import type { IncomingHttpHeaders } from 'node:http';
+import type { Clock } from '../../../base/clock.js';
 import type { Connection } from '../../auth/connection.js';
-import type { ResponseEnd, WholeResponse } from '../call/protocols.js';
+import type { ResponseEnd } from '../call/protocols.js';
 
 export interface ExchangeListener {
   data(piece: Uint8Array): void;
   end(): void;
   /** Called once, when the exchange is closed in both directions. */
   closed(): void;
+}
+
+/** A response without trailers, whose headers depend on the outcome of the call. */
+export interface WholeResponse {
+  readonly status: number;
+  readonly headers: Readonly<Record<string, string | number | string[]>>;
+  readonly body: readonly Uint8Array[];
 }
 
 export interface FastPathExchange {
@@ -24,15 +32,15 @@ export interface FastPathExchange {
   pause(): void;
   resume(): void;
   /** Sends status 200 and the headers. `zstdHeader` names the header that announces zstd, if messages may use it. */
-  begin(contentType: string, zstdHeader?: string): void;
+  begin(contentType: string, zstdHeader?: string, metadata?: Readonly<Record<string, string>>): void;
   /** `sent` is called when the pieces' memory can be reused. */
   write(pieces: readonly Uint8Array[], sent: () => void): void;
   /** Sends the pieces and ends the response. `sent` is called when everything has been sent. */
   end(pieces: readonly Uint8Array[], last: ResponseEnd, sent: () => void): void;
   /** Sends a whole response, instead of `begin`, `write` and `end`. */
   respond(response: WholeResponse, sent: () => void): void;
-  /** Terminates a request that is still arriving after its response. */
-  giveUp(): void;
+  /** Terminates a request that continues after its response, once that exceeds the limits of `linger`. */
+  linger(clock: Clock, receivedBytes: () => number): void;
   /** Aborts the response; the client sees it truncated. */
   destroy(): void;
 }

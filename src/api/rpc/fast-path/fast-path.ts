@@ -9,6 +9,7 @@ import { BufferPool } from '../../../base/async/buffer-pool.js';
 import { limits } from '../../../base/limits.js';
 import { TransientMap } from '../../../base/transient-map.js';
 import type { ServerStream } from '../../../lib/http2/server-stream.js';
+import { authorizationOf } from '../../auth/challenge.js';
 import { permissionOfMethod } from '../../auth/method-permissions.js';
 import { isHost } from '../../common/authority.js';
 import { logException } from '../../common/contain-errors.js';
@@ -21,7 +22,7 @@ import {
   messageEncoding,
   responseCompression,
 } from '../call/message-compression.js';
-import { fastPathProtocol, type StreamingProtocol } from '../call/protocols.js';
+import { fastPathProtocol, type RpcProtocol } from '../call/protocols.js';
 import type { RpcDeps } from '../call/rpc-deps.js';
 import { FastPathCall } from './call.js';
 import { messageHeadBytesMax } from './download.js';
@@ -33,12 +34,13 @@ import type { FastPathMethod } from './method.js';
 import { RequestMessages } from './request-messages.js';
 
 /** Undefined if the protocol is unsupported, or if Connect would compress the response of a text method. */
-function protocolOf({ isText, isUnary }: FastPathMethod, headers: IncomingHttpHeaders): StreamingProtocol | undefined {
+function protocolOf({ isText, isUnary }: FastPathMethod, headers: IncomingHttpHeaders): RpcProtocol | undefined {
   const protocol = fastPathProtocol(headers['content-type']);
-  if (protocol === undefined || (isUnary && protocol.name === 'connect')) return undefined;
+  // Connect has one content type for unary methods, and another for streams.
+  if (protocol === undefined || protocol.hasEnvelopes === (isUnary && protocol.name === 'connect')) return undefined;
   if (!isText || responseCompression(headers, protocol) !== undefined) return protocol;
-  // Without `grpc-accept-encoding`, the response uses the request's encoding.
-  const taken = headers['grpc-accept-encoding'] || headers['grpc-encoding'];
+  // If the client names no accepted encodings, the response uses the request's encoding.
+  const taken = headers[protocol.acceptEncodingHeader] || headers[protocol.encodingHeader];
   return taken !== undefined && /\b(gzip|zstd)\b/.test(String(taken)) ? undefined : protocol;
 }
 
@@ -86,7 +88,7 @@ export class FastPath {
     return () => this.#serve(method, protocol, new Http1Exchange(request, response));
   }
 
-  #serve(method: FastPathMethod, protocol: StreamingProtocol, exchange: FastPathExchange): void {
+  #serve(method: FastPathMethod, protocol: RpcProtocol, exchange: FastPathExchange): void {
     const id = ++this.#lastId;
     let cancelDeadline: (() => void) | undefined;
     const call: FastPathCall = new FastPathCall(this.deps, this.#pool, exchange, protocol, method, () => {
@@ -127,13 +129,13 @@ export class FastPath {
   async #run(
     call: FastPathCall,
     exchange: FastPathExchange,
-    protocol: StreamingProtocol,
+    protocol: RpcProtocol,
     timeoutError: ConnectError | undefined,
     { name, serve, needsHttp2 }: FastPathMethod,
   ): Promise<void> {
     let stopWatching: (() => void) | undefined;
     try {
-      const caller = { authorization: exchange.headers.authorization, ...exchange.connection };
+      const caller = { authorization: authorizationOf(call.requestHeaders), ...exchange.connection };
       const headers = { get: (key: string) => header(exchange, key) };
       const admitted = this.deps.admit(name, headers, caller, exchange.session);
       const principal = admitted instanceof Promise ? await admitted : admitted;
@@ -163,7 +165,7 @@ function header({ headers }: FastPathExchange, name: string): string | null {
 }
 
 /** The encoding of the request's compressed messages. Throws `unimplemented` for an unsupported one. */
-function requestEncoding(exchange: FastPathExchange, protocol: StreamingProtocol): MessageEncoding | undefined {
+function requestEncoding(exchange: FastPathExchange, protocol: RpcProtocol): MessageEncoding | undefined {
   const encoding = header(exchange, protocol.encodingHeader);
   if (encoding === null) return undefined;
   const { request, error } = compressionNegotiate(acceptedCompression, encoding, null, protocol.acceptEncodingHeader);

@@ -1,9 +1,11 @@
 // A fast-path exchange over HTTP/1.1. It carries gRPC-Web and Connect, which need no HTTP trailers.
 
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
+import type { Clock } from '../../../base/clock.js';
 import { type Connection, connectionOf } from '../../auth/connection.js';
-import type { ResponseEnd, WholeResponse } from '../call/protocols.js';
-import type { ExchangeListener, FastPathExchange } from './exchange.js';
+import { lingerOver, refusedStatus } from '../../common/linger.js';
+import type { ResponseEnd } from '../call/protocols.js';
+import type { ExchangeListener, FastPathExchange, WholeResponse } from './exchange.js';
 
 export class Http1Exchange implements FastPathExchange {
   readonly session = undefined;
@@ -39,8 +41,12 @@ export class Http1Exchange implements FastPathExchange {
     if (this.#source.isPaused()) this.#source.resume();
   }
 
-  begin(contentType: string, zstdHeader?: string): void {
-    this.#sink.writeHead(200, { 'content-type': contentType, ...(zstdHeader && { [zstdHeader]: 'zstd' }) });
+  begin(contentType: string, zstdHeader?: string, metadata?: Readonly<Record<string, string>>): void {
+    this.#sink.writeHead(200, {
+      'content-type': contentType,
+      ...(zstdHeader && { [zstdHeader]: 'zstd' }),
+      ...metadata,
+    });
   }
 
   write(pieces: readonly Uint8Array[], sent: () => void): void {
@@ -64,8 +70,8 @@ export class Http1Exchange implements FastPathExchange {
     this.end(body, {}, sent);
   }
 
-  giveUp(): void {
-    if (!this.#source.complete) this.#source.socket.destroy();
+  linger(clock: Clock): void {
+    lingerOver(this.#source, refusedStatus, clock);
   }
 
   destroy(): void {

@@ -1,11 +1,13 @@
 // A fast-path exchange directly on an HTTP/2 stream. Request and response objects would cost more than a small call.
 
+import type { Clock } from '../../../base/clock.js';
 import { HeaderBlock } from '../../../lib/http2/header-block.js';
 import { errorCodes } from '../../../lib/http2/protocol.js';
 import type { ServerStream } from '../../../lib/http2/server-stream.js';
 import { type Connection, connectionOf } from '../../auth/connection.js';
-import type { ResponseEnd, WholeResponse } from '../call/protocols.js';
-import type { ExchangeListener, FastPathExchange } from './exchange.js';
+import { linger } from '../../common/linger.js';
+import type { ResponseEnd } from '../call/protocols.js';
+import type { ExchangeListener, FastPathExchange, WholeResponse } from './exchange.js';
 
 /** Encoded response headers, by content type, without and with the announcement of zstd. */
 const plainHeads = new Map<string, HeaderBlock>();
@@ -20,6 +22,7 @@ export class Http2Exchange implements FastPathExchange {
   #isPaused = false;
   /** Bytes received while paused. Their flow-control credit is withheld until `resume`. */
   #pausedBytes = 0;
+  #cancelLinger: (() => void) | undefined;
 
   constructor(stream: ServerStream, extraHeaders: Readonly<Record<string, string>>) {
     this.#stream = stream;
@@ -47,7 +50,10 @@ export class Http2Exchange implements FastPathExchange {
         else this.#stream.taken(piece.length);
       },
       end,
-      closed,
+      closed: () => {
+        this.#cancelLinger?.();
+        closed();
+      },
     });
   }
 
@@ -62,8 +68,9 @@ export class Http2Exchange implements FastPathExchange {
     this.#pausedBytes = 0;
   }
 
-  begin(contentType: string, zstdHeader?: string): void {
-    this.#stream.respond(headOf(contentType, zstdHeader, this.#extraHeaders));
+  begin(contentType: string, zstdHeader?: string, metadata?: Readonly<Record<string, string>>): void {
+    const extraHeaders = metadata ? { ...metadata, ...this.#extraHeaders } : this.#extraHeaders;
+    this.#stream.respond(headOf(contentType, zstdHeader, extraHeaders));
   }
 
   write(pieces: readonly Uint8Array[], sent: () => void): void {
@@ -83,8 +90,8 @@ export class Http2Exchange implements FastPathExchange {
     else this.end(body, {}, sent);
   }
 
-  giveUp(): void {
-    this.#stream.reset(errorCodes.noError);
+  linger(clock: Clock, receivedBytes: () => number): void {
+    this.#cancelLinger = linger(clock, receivedBytes, () => this.#stream.reset(errorCodes.noError));
   }
 
   destroy(): void {

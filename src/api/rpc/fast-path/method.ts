@@ -10,6 +10,7 @@ import {
   toBinary,
 } from '@bufbuild/protobuf';
 import { envelopeOf } from '../../../base/envelope.js';
+import { auditedMethod, auditMarkOf } from '../../audit/audited-methods.js';
 import type { Principal } from '../../auth/principal.js';
 import type { BatchCall } from '../blobs/batch-call.js';
 import type { MessageLimitTable } from '../call/message-limits.js';
@@ -50,11 +51,13 @@ export function unaryMethod<Input extends DescMessage, Output extends DescMessag
 ): FastPathMethod {
   const { input, output } = method;
   const read = messageReader(input);
+  const isAudited = auditedMethod(method) !== undefined;
   return fastPathMethod(method, async (call, messages) => {
     // Copy the bytes: the decoded message refers to them, and may be kept or cloned to another thread with its whole
     // buffer.
     const request = await messages.only('unary', (bytes, cost) => read(new Uint8Array(bytes), cost));
     messages.release();
+    if (isAudited) call.markForAudit(auditMarkOf(method, request));
     return [envelopeOf(toBinary(output, create(output, await implementation(request, call.batch, call.principal))))];
   });
 }

@@ -3,10 +3,9 @@
 
 import type { Clock } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
-import { linger } from '../../common/linger.js';
 import { requestInterrupted } from '../../flow/cut-off.js';
 import { EnvelopeReader, incompleteEnvelope } from '../call/envelope-reader.js';
-import type { MessageLimits } from '../call/message-limits.js';
+import { type MessageLimits, refuseLongBody } from '../call/message-limits.js';
 import type { FastPathExchange } from './exchange.js';
 
 export class RequestEnvelopes {
@@ -19,7 +18,6 @@ export class RequestEnvelopes {
   #failure: { readonly reason: unknown } | undefined;
   #discarding = false;
   #isPaused = false;
-  #cancelLinger = () => {};
 
   constructor(exchange: FastPathExchange, ofMethod: MessageLimits) {
     this.#exchange = exchange;
@@ -42,14 +40,12 @@ export class RequestEnvelopes {
   }
 
   end(): void {
-    this.#cancelLinger();
     this.hasEnded = true;
     this.onChange();
   }
 
   /** Called when the exchange closes. Fails an incomplete request. */
   close(): void {
-    this.#cancelLinger();
     if (!this.hasEnded) this.fail(requestInterrupted());
   }
 
@@ -90,15 +86,18 @@ export class RequestEnvelopes {
     return run;
   }
 
+  /** Takes the next bytes of a body without envelopes; undefined if none have arrived. Throws if it is too long. */
+  nextUnframedRun(ofMethod: MessageLimits): Uint8Array | undefined {
+    this.throwIfFailed();
+    refuseLongBody(ofMethod, Number(this.#exchange.headers['content-length']), this.receivedBytes);
+    return this.reader.takeUnframed();
+  }
+
   /** Discards the rest of the request, and terminates it if that exceeds the limits of `linger`. */
   discard(clock: Clock): void {
     if (this.hasEnded || this.#exchange.isGone) return;
     this.#discarding = true;
-    this.#cancelLinger = linger(
-      clock,
-      () => this.receivedBytes,
-      () => this.#exchange.giveUp(),
-    );
+    this.#exchange.linger(clock, () => this.receivedBytes);
     this.#exchange.resume();
   }
 }

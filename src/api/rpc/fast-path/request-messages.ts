@@ -7,7 +7,7 @@ import { limits } from '../../../base/limits.js';
 import { RunList } from '../../flow/run-list.js';
 import type { MessageEncoding } from '../call/message-compression.js';
 import { type MessageCost, malformedMessage } from '../call/message-limits.js';
-import type { StreamingProtocol } from '../call/protocols.js';
+import type { RpcProtocol } from '../call/protocols.js';
 import type { MessageMemory } from './message-memory.js';
 import type { RequestEnvelopes } from './request-envelopes.js';
 
@@ -22,7 +22,7 @@ type Step<T> = T | undefined | typeof waits | typeof nothing;
 
 export class RequestMessages {
   readonly envelopes: RequestEnvelopes;
-  readonly #protocol: StreamingProtocol;
+  readonly #protocol: RpcProtocol;
   readonly #encoding: MessageEncoding | undefined;
   readonly #memory: MessageMemory;
   /** Charged with each message until the next one begins, or until `release`. */
@@ -36,7 +36,7 @@ export class RequestMessages {
 
   constructor(
     envelopes: RequestEnvelopes,
-    protocol: StreamingProtocol,
+    protocol: RpcProtocol,
     encoding: MessageEncoding | undefined,
     { memory, cost }: { readonly memory: MessageMemory; readonly cost: MessageCost },
   ) {
@@ -82,6 +82,7 @@ export class RequestMessages {
 
   /** Reads a request that must have exactly one message. */
   async only<T>(kind: 'unary' | 'server-streaming', read: Read<T>): Promise<T> {
+    if (!this.#protocol.hasEnvelopes) return read(await this.#wholeBody(), this.#cost);
     await this.#arrival();
     const first = this.next(read);
     const message = first instanceof Promise ? await first : first;
@@ -90,6 +91,20 @@ export class RequestMessages {
     const extra = second instanceof Promise ? await second : second;
     if (extra !== undefined) throw miscounted(`received extra input message for ${kind} method`);
     return message;
+  }
+
+  /** The decompressed message of a request without envelopes. */
+  async #wholeBody(): Promise<Uint8Array> {
+    for (;;) {
+      const run = this.envelopes.nextUnframedRun(this.#cost.limits);
+      if (run !== undefined) {
+        this.#cost.add(run.length);
+        this.#runs.push(run);
+      } else if (this.envelopes.hasEnded) break;
+      else await this.#change();
+    }
+    const bytes = this.#join();
+    return this.#encoding === undefined ? bytes : this.#cost.decompress(bytes, this.#encoding);
   }
 
   /** Resolves when the request is complete or fills the buffer, so that a small request waits only once. */
@@ -135,16 +150,20 @@ export class RequestMessages {
   /** Parses the collected message; undefined for an end-of-stream envelope. */
   decode<T>(read: Read<T>): Promise<T | undefined> | T | undefined {
     const { flags } = this.envelopes.reader;
-    const { runs } = this.#runs;
-    const bytes = runs.length === 1 ? runs[0]! : this.#memory.join(runs);
-    this.#joined = runs.length === 1 ? undefined : bytes;
-    this.#runs = new RunList();
-    const isEnd = this.#protocol.endFlag !== 0 && (flags & this.#protocol.endFlag) === this.#protocol.endFlag;
+    const bytes = this.#join();
+    const isEnd = this.#protocol.hasEnvelopes && (flags & this.#protocol.endFlag) !== 0;
     if ((flags & compressedFlag) === 0) return isEnd ? undefined : read(bytes, this.#cost);
     if (this.#encoding === undefined) {
       throw new ConnectError('received compressed envelope, but do not know how to decompress', Code.Internal);
     }
     return this.#cost.decompress(bytes, this.#encoding).then((plain) => (isEnd ? undefined : read(plain, this.#cost)));
+  }
+
+  #join(): Uint8Array {
+    const { runs } = this.#runs;
+    this.#runs = new RunList();
+    this.#joined = runs.length === 1 ? undefined : this.#memory.join(runs);
+    return this.#joined ?? runs[0]!;
   }
 
   #change(): Promise<void> {

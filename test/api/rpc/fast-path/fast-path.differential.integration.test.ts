@@ -19,7 +19,7 @@ import { itRandom } from '../../../support/it-random.js';
 import { MemoryRowDb } from '../../../support/memory-row-db.js';
 import { MemoryStore } from '../../../support/memory-store.js';
 import { type RpcServer, startRpcServer } from '../rpc-server.js';
-import { type KnownBlobs, knownKeys, type RandomCall, randomCall } from './random-calls.js';
+import { type KnownBlobs, knownKeys, type RandomCall, randomCall, unary } from './random-calls.js';
 import { rawCall } from './raw-call.js';
 
 const concurrentCalls = 12;
@@ -139,7 +139,9 @@ async function seen({ server, session, spentToken, presents }: Side, call: Rando
     ...(authorization !== undefined && { authorization }),
   };
   const response = await rawCall(server.baseUrl, session, { ...call, headers });
-  return response && { ...response, body: readable(response.body) };
+  if (response === undefined) return undefined;
+  const isBare = 'content-length' in response.headers;
+  return { ...response, body: isBare ? [textOf(response.body)] : readable(response.body) };
 }
 
 /** Formats envelopes as flags, length and short text, so that differences are easy to read. */
@@ -148,11 +150,14 @@ function readable(body: Buffer): string[] {
   for (let at = 0; at + 5 <= body.length; ) {
     const length = body.readUInt32BE(at + 1);
     const message = body.subarray(at + 5, at + 5 + length);
-    const text = length < 400 ? message.toString('latin1') : `${hash(message)}`;
-    lines.push(`${body[at]} ${length} ${message.length} ${text}`);
+    lines.push(`${body[at]} ${length} ${message.length} ${textOf(message)}`);
     at += 5 + length;
   }
   return lines;
+}
+
+function textOf(message: Buffer): string {
+  return message.length < 400 ? message.toString('latin1') : `${hash(message)}`;
 }
 
 function hash(bytes: Buffer): number {
@@ -160,8 +165,6 @@ function hash(bytes: Buffer): number {
   for (const byte of bytes) state = (Math.imul(state, 31) + byte) | 0;
   return state;
 }
-
-const unary = /\/(FindMissing|BatchRead|BatchWrite|GetKey|RangeKeys|CommitTxn)$/;
 
 /** Header errors of unary calls. The general handler reports them before authorization, the fast path after. */
 function isRefusedInTwoOrders({ path, story }: RandomCall): boolean {

@@ -47,7 +47,17 @@ const protocols = [
   { name: 'connect', types: ['application/connect+proto'], encoding: 'connect-content-encoding', endFlag: 2 },
 ] as const;
 
-type Protocol = (typeof protocols)[number];
+const unaryConnect = {
+  name: 'connect',
+  types: ['application/proto'],
+  encoding: 'content-encoding',
+  endFlag: 0,
+} as const;
+
+type Protocol = (typeof protocols)[number] | typeof unaryConnect;
+
+/** Matches the end of a unary method's path. */
+export const unary = /\b(FindMissing|BatchRead|BatchWrite|GetKey|RangeKeys|CommitTxn)$/;
 
 const methods = [
   { service: 'zako.v1.transport.Transport', name: 'Download', messages: downloadMessages },
@@ -70,21 +80,24 @@ function oneOf<T>(random: SeededRandom, chance: number, mistakes: readonly T[]):
 }
 
 export function randomCall(random: SeededRandom, known: KnownBlobs): RandomCall {
-  const protocol = random.pick(protocols);
   const version = random.pick(['h1', 'h2', 'h2'] as const);
   const method = random.pick(methods);
-  const story: string[] = [version, protocol.name, method.name];
+  const isBare = unary.test(method.name) && random.chance(0.4);
+  const protocol = isBare ? unaryConnect : random.pick(protocols);
+  const story: string[] = [version, isBare ? 'unary connect' : protocol.name, method.name];
   const headers: Record<string, string> = { 'content-type': random.pick(protocol.types), te: 'trailers' };
   const type = oneOf(random, 0.03, strangeTypes);
   if (type !== undefined) {
     headers['content-type'] = type;
     story.push(`type ${type}`);
   }
+  if (random.chance(0.1)) headers['cairn-ignore-basic'] = '1';
+  if (isBare && random.chance(0.3)) headers['accept-encoding'] = 'gzip';
   const encoding = random.chance(0.25) ? random.pick(['gzip', 'zstd']) : undefined;
   if (encoding !== undefined) headers[protocol.encoding] = encoding;
   const encode = (bytes: Uint8Array) => (encoding === 'gzip' ? gzipSync(bytes) : compress(bytes, 1));
   const envelope = (bytes: Uint8Array) =>
-    encoding !== undefined && random.chance(0.7) ? framed(1, encode(bytes)) : framed(0, bytes);
+    encoding !== undefined && random.chance(isBare ? 0.95 : 0.7) ? framed(1, encode(bytes)) : framed(0, bytes);
 
   const deadline = random.chance(0.1);
   const isValid = deadline || random.chance(0.4);
@@ -92,7 +105,7 @@ export function randomCall(random: SeededRandom, known: KnownBlobs): RandomCall 
   const messages = method.messages(random, known, isValid, story);
   const envelopes = messages.map(envelope);
   if (!isValid) spoil(random, protocol, headers, envelopes, story);
-  let body: Uint8Array = Buffer.concat(envelopes);
+  let body: Uint8Array = Buffer.concat(isBare ? envelopes.map((each) => each.subarray(5)) : envelopes);
   // The fast path refuses an excess chunk at its head, the general handler once it is complete.
   const isExcess = story.includes('too many bytes') || story.includes('two payloads in one');
   if (!isValid && !isExcess && body.length > 6 && random.chance(0.2)) {
