@@ -21,6 +21,8 @@ export const rpcLimits = {
   /** Responses up to this size are copied next to their envelope header; the pool keeps this many idle buffers. */
   fastPathCopiedBytesMax: 16 * kib,
   fastPathPoolCountMax: 256,
+  /** In JSON on the fast path, `bytes` values of at least this length use Node's base64. */
+  nativeBase64BytesMin: 256,
   /** Payload of one Download message. */
   downloadMessageBytesMax: 256 * kib,
   /** Longest deadline that a caller may set: the limit of Node's timers. */

@@ -7,11 +7,11 @@
 import { Code, ConnectError } from '@connectrpc/connect';
 import type { Compression } from '@connectrpc/connect/protocol';
 import { compressionGzip } from '@connectrpc/connect-node';
-import { concatBytes } from '../../../base/bytes.js';
-import { compressionHeader, envelopeHeadBytes, type ResponseCompression } from '../../../base/envelope.js';
+import { compressionHeader, type ResponseCompression } from '../../../base/envelope.js';
 import { zstdEnvelope } from '../../../lib/zstd/compress-in-steps.js';
 import { compress } from '../../../lib/zstd/zstd.js';
 import type { RpcProtocol } from './protocols.js';
+import { splitEnvelopes } from './split-envelopes.js';
 
 export type MessageEncoding = 'gzip' | 'zstd';
 
@@ -42,14 +42,8 @@ export function responseCompression(
 
 /** Compresses each message that shrinks. Together, the pieces must be whole envelopes. */
 export async function compressEnvelopes(pieces: readonly Uint8Array[]): Promise<Uint8Array[]> {
-  const bytes = concatBytes(pieces);
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const envelopes: Uint8Array[] = [];
-  for (let start = 0; start < bytes.length; ) {
-    const end = start + envelopeHeadBytes + view.getUint32(start + 1);
-    envelopes.push(await zstdEnvelope(bytes.subarray(start, end)));
-    start = end;
-  }
+  for (const envelope of splitEnvelopes(pieces)) envelopes.push(await zstdEnvelope(envelope));
   return envelopes;
 }
 

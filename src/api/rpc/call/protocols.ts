@@ -14,6 +14,7 @@ import { trailerFlag, trailerSerialize } from '@connectrpc/connect/protocol-grpc
 import { envelopeOf } from '../../../base/envelope.js';
 import type { CallRecord } from '../../common/call-log.js';
 import { withPlainMessage } from './grpc-message.js';
+import { textResponseType } from './web-text.js';
 
 /** The end of a response: a final envelope, or HTTP trailers. */
 export interface ResponseEnd {
@@ -25,6 +26,8 @@ interface ProtocolHeaders {
   readonly name: CallRecord['protocol'];
   /** The content type of responses, whichever alias the request used. */
   readonly contentType: string;
+  /** Set if the messages are JSON, or the bodies are base64. */
+  readonly format?: 'json' | 'base64';
   readonly needsHttp2: boolean;
   readonly encodingHeader: string;
   readonly acceptEncodingHeader: string;
@@ -114,6 +117,8 @@ function trailersOf(error: ConnectError | undefined, own: Headers | undefined): 
   return setTrailerStatus(new Headers(own), error);
 }
 
+const grpcWebText: StreamingProtocol = { ...grpcWeb, contentType: textResponseType, format: 'base64' };
+
 const byContentType = new Map<string, RpcProtocol>([
   ['application/grpc', grpc],
   ['application/grpc+proto', grpc],
@@ -121,6 +126,10 @@ const byContentType = new Map<string, RpcProtocol>([
   ['application/grpc-web+proto', grpcWeb],
   ['application/connect+proto', connect],
   ['application/proto', unaryConnect],
+  ['application/grpc-web-text', grpcWebText],
+  ['application/grpc-web-text+proto', grpcWebText],
+  ['application/connect+json', { ...connect, contentType: 'application/connect+json', format: 'json' }],
+  ['application/json', { ...unaryConnect, contentType: 'application/json', format: 'json' }],
 ]);
 
 /** Undefined for content types that only the general handler serves. */

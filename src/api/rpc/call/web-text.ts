@@ -12,16 +12,30 @@ export function binaryTypeOf(contentType: string): string | undefined {
 
 export const textResponseType = 'application/grpc-web-text+proto';
 
+/** Decodes a body piece by piece. Both methods throw `invalid_argument` for invalid base64. */
+export class WebTextDecoder {
+  #rest = '';
+
+  push(piece: Uint8Array): Uint8Array {
+    const text = this.#rest + Buffer.from(piece.buffer, piece.byteOffset, piece.length).toString('latin1');
+    const end = text.length - (text.length % 4);
+    this.#rest = text.slice(end);
+    return decodeGroups(text.slice(0, end));
+  }
+
+  end(): void {
+    if (this.#rest !== '') throw notText();
+  }
+}
+
 /** Throws `invalid_argument` for invalid base64. */
 export async function* decodeText(body: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  let rest = '';
+  const decoder = new WebTextDecoder();
   for await (const piece of body) {
-    const text = rest + Buffer.from(piece.buffer, piece.byteOffset, piece.length).toString('latin1');
-    const end = text.length - (text.length % 4);
-    rest = text.slice(end);
-    if (end > 0) yield decodeGroups(text.slice(0, end));
+    const bytes = decoder.push(piece);
+    if (bytes.length > 0) yield bytes;
   }
-  if (rest !== '') throw notText();
+  decoder.end();
 }
 
 /** `text` has a multiple of four characters. */
@@ -37,9 +51,11 @@ function decodeGroups(text: string): Uint8Array {
 }
 
 export async function* encodeText(body: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  for await (const piece of body) {
-    yield Buffer.from(Buffer.from(piece.buffer, piece.byteOffset, piece.length).toString('base64'), 'latin1');
-  }
+  for await (const piece of body) yield encodePiece(piece);
+}
+
+export function encodePiece(piece: Uint8Array): Uint8Array {
+  return Buffer.from(Buffer.from(piece.buffer, piece.byteOffset, piece.length).toString('base64'), 'latin1');
 }
 
 function notText(): ConnectError {

@@ -2,6 +2,7 @@
 // comes first. It is recorded once, when its exchange closes.
 
 import type { IncomingHttpHeaders } from 'node:http';
+import type { DescMethod } from '@bufbuild/protobuf';
 import { Code, type ConnectError } from '@connectrpc/connect';
 import type { BufferPool } from '../../../base/async/buffer-pool.js';
 import type { Protection } from '../../../base/blob-store.js';
@@ -22,9 +23,16 @@ import { compressEnvelopes, responseCompression } from '../call/message-compress
 import { MessageCost, type MessageLimitTable, messageLimitsOf } from '../call/message-limits.js';
 import type { RpcProtocol } from '../call/protocols.js';
 import type { RpcDeps } from '../call/rpc-deps.js';
+import { WebTextDecoder } from '../call/web-text.js';
 import type { FastPathExchange } from './exchange.js';
 import { RequestEnvelopes } from './request-envelopes.js';
 import { type ResponseMetadata, ResponseWriter } from './response-writer.js';
+
+interface CalledMethod {
+  readonly name: string;
+  readonly messageLimits?: MessageLimitTable;
+  readonly json?: Pick<DescMethod, 'input' | 'output'>;
+}
 
 export class FastPathCall implements CallSignal {
   readonly envelopes: RequestEnvelopes;
@@ -47,6 +55,8 @@ export class FastPathCall implements CallSignal {
   readonly messageCost: MessageCost;
   /** Set if the client has asked for zstd in the response. */
   readonly compression: ResponseCompression | undefined;
+  /** The message types, if the call uses JSON. */
+  readonly json: CalledMethod['json'];
   #controller: AbortController | undefined;
   #wake: (() => void) | undefined;
   #hasEnded = false;
@@ -65,7 +75,7 @@ export class FastPathCall implements CallSignal {
     pool: BufferPool,
     exchange: FastPathExchange,
     protocol: RpcProtocol,
-    { name: method, messageLimits }: { readonly name: string; readonly messageLimits?: MessageLimitTable },
+    { name: method, messageLimits, json }: CalledMethod,
     closed: () => void,
   ) {
     this.#deps = deps;
@@ -73,11 +83,13 @@ export class FastPathCall implements CallSignal {
     this.#exchange = exchange;
     this.#protocol = protocol;
     this.compression = responseCompression(exchange.headers, protocol);
-    this.#response = new ResponseWriter(exchange, protocol, this.compression !== undefined);
+    this.json = protocol.format === 'json' ? json : undefined;
+    this.#response = new ResponseWriter(exchange, protocol, this.compression !== undefined, this.json?.output);
     this.#state = { id: deps.nextCallId(), method, account: '', code: undefined };
     this.held = new HeldBytes(deps.messageBudget);
     this.messageCost = new MessageCost(messageLimitsOf(method, messageLimits), this.held);
-    this.envelopes = new RequestEnvelopes(exchange, this.messageCost.limits);
+    const text = protocol.format === 'base64' ? new WebTextDecoder() : undefined;
+    this.envelopes = new RequestEnvelopes(exchange, this.messageCost.limits, text);
     const record = callRecorder(deps, this.#state, { peer: exchange.connection.peer, protocol: protocol.name });
     const { envelopes } = this;
     exchange.listen({
@@ -127,7 +139,7 @@ export class FastPathCall implements CallSignal {
   }
 
   get batch(): BatchCall {
-    return { signal: this.signal, errors: this.errors, json: false, held: this.held };
+    return { signal: this.signal, errors: this.errors, json: this.json !== undefined, held: this.held };
   }
 
   /** Created lazily, since most calls do not need it. */

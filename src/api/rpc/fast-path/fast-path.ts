@@ -34,10 +34,12 @@ import type { FastPathMethod } from './method.js';
 import { RequestMessages } from './request-messages.js';
 
 /** Undefined if the protocol is unsupported, or if Connect would compress the response of a text method. */
-function protocolOf({ isText, isUnary }: FastPathMethod, headers: IncomingHttpHeaders): RpcProtocol | undefined {
+function protocolOf({ isText, isUnary, json }: FastPathMethod, headers: IncomingHttpHeaders): RpcProtocol | undefined {
   const protocol = fastPathProtocol(headers['content-type']);
   // Connect has one content type for unary methods, and another for streams.
   if (protocol === undefined || protocol.hasEnvelopes === (isUnary && protocol.name === 'connect')) return undefined;
+  // Stored zstd frames hold binary messages.
+  if (protocol.format === 'json') return json && !responseCompression(headers, protocol) ? protocol : undefined;
   if (!isText || responseCompression(headers, protocol) !== undefined) return protocol;
   // If the client names no accepted encodings, the response uses the request's encoding.
   const taken = headers[protocol.acceptEncodingHeader] || headers[protocol.encodingHeader];
@@ -148,6 +150,7 @@ export class FastPath {
       const messages = new RequestMessages(call.envelopes, protocol, encoding, {
         memory: this.#memory,
         cost: call.messageCost,
+        jsonSchema: call.json?.input,
       });
       const last = await serve(call, messages);
       call.succeed(call.compression === 'all' ? await compressEnvelopes(last) : last);

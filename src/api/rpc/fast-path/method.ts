@@ -4,6 +4,7 @@ import type { DescMethod } from '@bufbuild/protobuf';
 import {
   create,
   type DescMessage,
+  type DescMethodServerStreaming,
   type DescMethodUnary,
   type MessageInitShape,
   type MessageShape,
@@ -31,6 +32,8 @@ export interface FastPathMethod {
   readonly isUnary: boolean;
   /** Whether the responses compress well. */
   readonly isText?: boolean;
+  /** The message types, if the method also serves JSON. It must read its request with `RequestMessages.only`. */
+  readonly json?: Pick<DescMethod, 'input' | 'output'>;
   /** As in `RpcService`. */
   readonly messageLimits?: MessageLimitTable;
 }
@@ -38,6 +41,11 @@ export interface FastPathMethod {
 export function fastPathMethod({ parent, name, methodKind }: DescMethod, serve: Serve): FastPathMethod {
   const needsHttp2 = methodKind === 'bidi_streaming';
   return { name: `${parent.typeName}/${name}`, serve, needsHttp2, isUnary: methodKind === 'unary' };
+}
+
+/** A method with one request message that carries blob contents, and therefore also serves JSON. */
+export function contentMethod(method: DescMethodUnary | DescMethodServerStreaming, serve: Serve): FastPathMethod {
+  return { ...fastPathMethod(method, serve), json: method };
 }
 
 /** A unary method that calls the general handler's implementation directly, without Connect's overhead. */

@@ -12,7 +12,7 @@ import { serveBatchRead } from './batch-read.js';
 import { serveBatchWrite } from './batch-write.js';
 import { serveDownload, serveReadSlice } from './download.js';
 import type { FastPathMethod } from './method.js';
-import { fastPathMethod, unaryMethod } from './method.js';
+import { contentMethod, fastPathMethod, unaryMethod } from './method.js';
 import { serveFindMissing, serveNegotiate } from './negotiate.js';
 import { serveUpload } from './upload.js';
 
@@ -21,7 +21,7 @@ export function ownMethods(deps: BlobDeps & { readonly kv?: KvStore | undefined 
   const { getKey, rangeKeys, commitTxn } = MetaService.method;
   const { findMissing, batchRead, batchWrite, readSlice } = BlobService.method;
   const blobMethods = [
-    fastPathMethod(Transport.method.download, (call, messages) =>
+    contentMethod(Transport.method.download, (call, messages) =>
       serveDownload(forReading(deps, call.protection), call, messages),
     ),
     fastPathMethod(Transport.method.upload, (call, messages) => serveUpload(deps, call, messages)),
@@ -29,9 +29,9 @@ export function ownMethods(deps: BlobDeps & { readonly kv?: KvStore | undefined 
       serveNegotiate(deps, call, messages),
     ),
     fastPathMethod(findMissing, (call, messages) => serveFindMissing(deps, call, messages)),
-    fastPathMethod(batchRead, (call, messages) => serveBatchRead(forReading(deps, call.protection), call, messages)),
-    fastPathMethod(batchWrite, (call, messages) => serveBatchWrite(deps, call, messages)),
-    fastPathMethod(readSlice, (call, messages) => serveReadSlice(forReading(deps, call.protection), call, messages)),
+    contentMethod(batchRead, (call, messages) => serveBatchRead(forReading(deps, call.protection), call, messages)),
+    contentMethod(batchWrite, (call, messages) => serveBatchWrite(deps, call, messages)),
+    contentMethod(readSlice, (call, messages) => serveReadSlice(forReading(deps, call.protection), call, messages)),
   ];
   if (deps.kv === undefined) return blobMethods;
   const calls = metaCalls(deps.kv);

@@ -6,6 +6,7 @@ import { limits } from '../../../base/limits.js';
 import { requestInterrupted } from '../../flow/cut-off.js';
 import { EnvelopeReader, incompleteEnvelope } from '../call/envelope-reader.js';
 import { type MessageLimits, refuseLongBody } from '../call/message-limits.js';
+import type { WebTextDecoder } from '../call/web-text.js';
 import type { FastPathExchange } from './exchange.js';
 
 export class RequestEnvelopes {
@@ -15,11 +16,13 @@ export class RequestEnvelopes {
   onChange: () => void = () => {};
   readonly reader: EnvelopeReader;
   readonly #exchange: FastPathExchange;
+  readonly #text: WebTextDecoder | undefined;
   #failure: { readonly reason: unknown } | undefined;
   #discarding = false;
   #isPaused = false;
 
-  constructor(exchange: FastPathExchange, ofMethod: MessageLimits) {
+  constructor(exchange: FastPathExchange, ofMethod: MessageLimits, text: WebTextDecoder | undefined) {
+    this.#text = text;
     this.#exchange = exchange;
     this.reader = new EnvelopeReader(ofMethod);
   }
@@ -32,7 +35,11 @@ export class RequestEnvelopes {
   take(piece: Uint8Array): void {
     this.receivedBytes += piece.length;
     if (this.#discarding) return;
-    this.reader.push(piece);
+    try {
+      this.reader.push(this.#text?.push(piece) ?? piece);
+    } catch (error) {
+      this.fail(error);
+    }
     this.onChange();
     if (this.reader.heldBytes < limits.fastPathHeldBytesMax) return;
     this.#isPaused = true;
@@ -41,6 +48,11 @@ export class RequestEnvelopes {
 
   end(): void {
     this.hasEnded = true;
+    try {
+      this.#text?.end();
+    } catch (error) {
+      this.fail(error);
+    }
     this.onChange();
   }
 

@@ -8,6 +8,7 @@ import { RunList } from '../../flow/run-list.js';
 import type { MessageEncoding } from '../call/message-compression.js';
 import { type MessageCost, malformedMessage } from '../call/message-limits.js';
 import type { RpcProtocol } from '../call/protocols.js';
+import { binaryMessage } from './json-messages.js';
 import type { MessageMemory } from './message-memory.js';
 import type { RequestEnvelopes } from './request-envelopes.js';
 
@@ -20,10 +21,18 @@ type Read<T> = (bytes: Uint8Array, cost: MessageCost) => T | Promise<T>;
 /** A message, or undefined at the end. */
 type Step<T> = T | undefined | typeof waits | typeof nothing;
 
+interface RequestMessagesDeps {
+  readonly memory: MessageMemory;
+  readonly cost: MessageCost;
+  /** The type of the message, if it arrives as JSON. */
+  readonly jsonSchema: DescMessage | undefined;
+}
+
 export class RequestMessages {
   readonly envelopes: RequestEnvelopes;
   readonly #protocol: RpcProtocol;
   readonly #encoding: MessageEncoding | undefined;
+  readonly #jsonSchema: DescMessage | undefined;
   readonly #memory: MessageMemory;
   /** Charged with each message until the next one begins, or until `release`. */
   readonly #cost: MessageCost;
@@ -38,8 +47,9 @@ export class RequestMessages {
     envelopes: RequestEnvelopes,
     protocol: RpcProtocol,
     encoding: MessageEncoding | undefined,
-    { memory, cost }: { readonly memory: MessageMemory; readonly cost: MessageCost },
+    { memory, cost, jsonSchema }: RequestMessagesDeps,
   ) {
+    this.#jsonSchema = jsonSchema;
     this.#cost = cost;
     this.envelopes = envelopes;
     this.#protocol = protocol;
@@ -81,7 +91,8 @@ export class RequestMessages {
   }
 
   /** Reads a request that must have exactly one message. */
-  async only<T>(kind: 'unary' | 'server-streaming', read: Read<T>): Promise<T> {
+  async only<T>(kind: 'unary' | 'server-streaming', readBinary: Read<T>): Promise<T> {
+    const read = this.#jsonSchema ? jsonReader(this.#jsonSchema, readBinary) : readBinary;
     if (!this.#protocol.hasEnvelopes) return read(await this.#wholeBody(), this.#cost);
     await this.#arrival();
     const first = this.next(read);
@@ -175,6 +186,13 @@ export class RequestMessages {
       this.envelopes.resume();
     });
   }
+}
+
+function jsonReader<T>(schema: DescMessage, readBinary: Read<T>): Read<T> {
+  return (json, cost) => {
+    cost.addFields(json, undefined);
+    return readBinary(binaryMessage(schema, json), cost);
+  };
 }
 
 function miscounted(how: string): ConnectError {

@@ -1,10 +1,15 @@
-// Writes the response of a fast-path call in the framing of its protocol. Methods always produce envelopes.
+// Writes the response of a fast-path call in the framing and format of its protocol. Methods always produce envelopes
+// of binary messages.
 
+import type { DescMessage } from '@bufbuild/protobuf';
 import type { ConnectError } from '@connectrpc/connect';
 import { trailerMux } from '@connectrpc/connect/protocol-connect';
 import { isTrailersOnly } from '../../common/trailers-only.js';
 import type { RpcProtocol } from '../call/protocols.js';
+import { splitEnvelopes } from '../call/split-envelopes.js';
+import { encodePiece } from '../call/web-text.js';
 import type { FastPathExchange, WholeResponse } from './exchange.js';
+import { jsonEnvelope } from './json-messages.js';
 import { unaryFailure, unarySuccess } from './unary-response.js';
 
 /** Headers and trailers of a method's own. */
@@ -22,25 +27,30 @@ export class ResponseWriter {
     private readonly exchange: FastPathExchange,
     private readonly protocol: RpcProtocol,
     private readonly announcesZstd: boolean,
+    /** The type of the messages, if they are sent as JSON. */
+    private readonly jsonSchema: DescMessage | undefined,
   ) {}
 
   /** Only for protocols with envelopes. `sent` is called when the pieces' memory can be reused. */
-  write(pieces: readonly Uint8Array[], sent: () => void): void {
+  write(binary: readonly Uint8Array[], sent: () => void): void {
+    const pieces = this.#formatted(binary);
     this.#begin();
     this.#count(pieces);
     this.exchange.write(pieces, sent);
   }
 
   /** Sends the last pieces or an error, and the status. `sent` is called when everything has been sent. */
-  end(pieces: readonly Uint8Array[], error: ConnectError | undefined, sent: () => void): void {
+  end(binary: readonly Uint8Array[], error: ConnectError | undefined, sent: () => void): void {
     const { exchange, protocol, metadata } = this;
+    const pieces = this.#formatted(binary);
     if (!protocol.hasEnvelopes) {
       const response = error ? unaryFailure(error, exchange.headers) : unarySuccess(protocol.contentType, pieces);
       this.#count(response.body);
       exchange.respond(metadata ? withMetadata(response, metadata) : response, sent);
       return;
     }
-    const last = protocol.end(error, metadata?.trailer);
+    const end = protocol.end(error, metadata?.trailer);
+    const last = end.bytes && protocol.format === 'base64' ? { bytes: encodePiece(end.bytes) } : end;
     const hasHeaders = this.hasBegun || metadata?.header.keys().next().done === false;
     if (!hasHeaders && last.trailers !== undefined && isTrailersOnly(exchange.headers, last.trailers)) {
       const headers = { 'content-type': protocol.contentType, ...last.trailers };
@@ -51,6 +61,15 @@ export class ResponseWriter {
     this.#count(pieces);
     this.sentBytes += last.bytes?.length ?? 0;
     exchange.end(pieces, last, sent);
+  }
+
+  #formatted(pieces: readonly Uint8Array[]): readonly Uint8Array[] {
+    const { protocol, jsonSchema } = this;
+    if (protocol.format === undefined) return pieces;
+    // Base64 has its padding only between envelopes, as in the general handler.
+    return splitEnvelopes(pieces).map((envelope) =>
+      jsonSchema ? jsonEnvelope(jsonSchema, envelope) : encodePiece(envelope),
+    );
   }
 
   #begin(): void {

@@ -140,8 +140,8 @@ async function seen({ server, session, spentToken, presents }: Side, call: Rando
   };
   const response = await rawCall(server.baseUrl, session, { ...call, headers });
   if (response === undefined) return undefined;
-  const isBare = 'content-length' in response.headers;
-  return { ...response, body: isBare ? [textOf(response.body)] : readable(response.body) };
+  const isOpaque = 'content-length' in response.headers || response.headers['content-type']?.includes('web-text');
+  return { ...response, body: isOpaque ? [textOf(response.body)] : readable(response.body) };
 }
 
 /** Formats envelopes as flags, length and short text, so that differences are easy to read. */

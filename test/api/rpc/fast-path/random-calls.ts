@@ -2,9 +2,17 @@
 // failure is readable.
 
 import { gzipSync } from 'node:zlib';
-import { create, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
+import {
+  create,
+  type DescMessage,
+  fromBinary,
+  type MessageInitShape,
+  toBinary,
+  toJsonString,
+} from '@bufbuild/protobuf';
 import { limits } from '../../../../src/base/limits.js';
 import {
+  BatchReadRequestSchema,
   type BatchWriteRequest_ItemSchema,
   BatchWriteRequestSchema,
   ReadSliceRequestSchema,
@@ -72,7 +80,14 @@ const methods = [
   { service: 'cairn.v1.MetaService', name: 'CommitTxn', messages: txnMessages },
 ] as const;
 
-const strangeTypes = ['application/grpc+json', 'application/proto', 'text/plain', 'application/grpc-web-text', ''];
+const jsonSchemas: Partial<Record<string, DescMessage>> = {
+  Download: DownloadRequestSchema,
+  ReadSlice: ReadSliceRequestSchema,
+  BatchRead: BatchReadRequestSchema,
+  BatchWrite: BatchWriteRequestSchema,
+};
+
+const strangeTypes = ['application/grpc+json', 'application/proto', 'text/plain', ''];
 
 /** Picks the first fault whose chance comes up, or none. */
 function oneOf<T>(random: SeededRandom, chance: number, mistakes: readonly T[]): T | undefined {
@@ -103,7 +118,13 @@ export function randomCall(random: SeededRandom, known: KnownBlobs): RandomCall 
   const isValid = deadline || random.chance(0.4);
   if (deadline) addDeadline(random, protocol, headers, story);
   const messages = method.messages(random, known, isValid, story);
-  const envelopes = messages.map(envelope);
+  const isText = type === undefined && random.chance(0.4);
+  const schema = isText && protocol.name === 'connect' ? jsonSchemas[method.name] : undefined;
+  if (schema !== undefined) {
+    headers['content-type'] = headers['content-type']!.replace('proto', 'json');
+    story.push('in JSON');
+  }
+  const envelopes = messages.map((message) => envelope(schema ? asJson(schema, message) : message));
   if (!isValid) spoil(random, protocol, headers, envelopes, story);
   let body: Uint8Array = Buffer.concat(isBare ? envelopes.map((each) => each.subarray(5)) : envelopes);
   // The fast path refuses an excess chunk at its head, the general handler once it is complete.
@@ -111,6 +132,11 @@ export function randomCall(random: SeededRandom, known: KnownBlobs): RandomCall 
   if (!isValid && !isExcess && body.length > 6 && random.chance(0.2)) {
     body = truncated(random, envelopes, body);
     story.push(`cut to ${body.length} bytes`);
+  }
+  if (isText && protocol.name === 'grpc-web') {
+    headers['content-type'] = headers['content-type']!.replace('web', 'web-text');
+    body = Buffer.from(Buffer.from(body).toString('base64'));
+    story.push('in base64');
   }
   const verb = random.chance(0.02) ? 'PUT' : 'POST';
   const token = random.pick(['none', 'fresh', 'spent', 'foreign'] as const);
@@ -126,6 +152,15 @@ export function randomCall(random: SeededRandom, known: KnownBlobs): RandomCall 
     then,
     token,
   };
+}
+
+/** A malformed message stays as it is. */
+function asJson(schema: DescMessage, message: Uint8Array): Uint8Array {
+  try {
+    return Buffer.from(toJsonString(schema, fromBinary(schema, message)));
+  } catch {
+    return message;
+  }
 }
 
 function pieces(random: SeededRandom, body: Uint8Array, story: string[]): Uint8Array[] {
