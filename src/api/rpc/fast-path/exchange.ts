@@ -31,6 +31,8 @@ export interface FastPathExchange {
   /** Applies backpressure until `resume`. Some bytes may still arrive. */
   pause(): void;
   resume(): void;
+  /** While paused: lets the client replace the bytes that are no longer held, if the protocol has a window. */
+  credit?(heldBytes: number): void;
   /** Sends status 200 and the headers. `zstdHeader` names the header that announces zstd, if messages may use it. */
   begin(contentType: string, zstdHeader?: string, metadata?: Readonly<Record<string, string>>): void;
   /** `sent` is called when the pieces' memory can be reused. */

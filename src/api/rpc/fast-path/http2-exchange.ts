@@ -20,7 +20,7 @@ export class Http2Exchange implements FastPathExchange {
   readonly #stream: ServerStream;
   readonly #extraHeaders: Readonly<Record<string, string>>;
   #isPaused = false;
-  /** Bytes received while paused. Their flow-control credit is withheld until `resume`. */
+  /** Bytes received while paused. Their flow-control credit is withheld until `credit` or `resume`. */
   #pausedBytes = 0;
   #cancelLinger: (() => void) | undefined;
 
@@ -63,9 +63,13 @@ export class Http2Exchange implements FastPathExchange {
 
   resume(): void {
     this.#isPaused = false;
-    if (this.#pausedBytes === 0) return;
-    this.#stream.taken(this.#pausedBytes);
-    this.#pausedBytes = 0;
+    this.credit(0);
+  }
+
+  credit(heldBytes: number): void {
+    if (this.#pausedBytes <= heldBytes) return;
+    this.#stream.taken(this.#pausedBytes - heldBytes);
+    this.#pausedBytes = heldBytes;
   }
 
   begin(contentType: string, zstdHeader?: string, metadata?: Readonly<Record<string, string>>): void {

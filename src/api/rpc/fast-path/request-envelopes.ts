@@ -76,7 +76,12 @@ export class RequestEnvelopes {
     if (this.#failure !== undefined) throw this.#failure.reason;
   }
 
+  /** Call after taking bytes. The sender stays paused while too many are left. */
   resume(): void {
+    if (this.reader.heldBytes >= limits.fastPathHeldBytesMax && !this.#discarding) {
+      this.#exchange.credit?.(this.reader.heldBytes);
+      return;
+    }
     this.#isPaused = false;
     this.#exchange.resume();
   }
