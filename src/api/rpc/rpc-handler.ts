@@ -188,7 +188,9 @@ async function serve(
     if (refusal) {
       call.code = invalid.code;
       response.addTrailers({ ...refusal.trailers });
-      response.writeHead(refusal.status, { 'content-type': refusal.contentType }).end(refusal.body);
+      response.writeHead(refusal.status, { 'content-type': refusal.contentType });
+      // Even an empty write would send the headers ahead of the trailers.
+      response.end(refusal.body.length > 0 ? refusal.body : undefined);
       return;
     }
     deps.logger.error({ err: error, method: call.method, call: call.id }, 'call failed outside its handler');
