@@ -191,8 +191,10 @@ describe('put, interrupted', () => {
     }
     await writeFile(join(work, 'large'), bytes);
     const proxy = await startCuttingProxy(server.url);
-    // Enough for the initial queries. Then flow-control updates stop arriving, and the upload stalls.
-    proxy.bytesUntilStall = 3000;
+    // Once the upload has begun, flow-control updates stop arriving, and it stalls.
+    proxy.alter = () => {
+      if (proxy.bytesToServer > 200_000) proxy.bytesUntilStall = 0;
+    };
     const child = spawnCairn(['put', 'large'], { server: proxy.url, cwd: work });
     const ended = finished(child);
     await expect.poll(() => proxy.bytesToServer).toBeGreaterThan(200_000);

@@ -4,12 +4,12 @@ const kib = 1024;
 const mib = 1024 * kib;
 
 export const clientLimits = {
-  /** The client's largest HTTP/2 receive window per stream, and its window per session. */
-  clientStreamWindowBytes: 2 * mib,
+  /** The client's HTTP/2 receive window for a busy stream on any link, and its window per session. */
+  clientBaseStreamWindowBytes: 2 * mib,
   clientSessionWindowBytes: 32 * mib,
-  /** Initial window of a stream that carries blobs, and the number of 16 KiB reads after which it grows. */
+  /** Initial window of a stream that carries blobs, and the bytes to read before each growth. */
   clientFirstStreamWindowBytes: 128 * kib,
-  clientWindowGrowthReadsCount: 32,
+  clientWindowGrowthIntervalBytes: 512 * kib,
   /** Largest HTTP/2 frame a client accepts. */
   clientFrameBytesMax: mib,
   /** Idle time after which the client pings the server, and the ping timeout. */

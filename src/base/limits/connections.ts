@@ -38,12 +38,20 @@ export const connectionsLimits = {
    */
   streamResetsCountMax: 500,
   nodeStreamResetsCountMax: 100_000,
-  /** HTTP/2 receive windows: per stream and per session. */
+  /** HTTP/2 receive windows: the first one of a stream, and that of a session. */
   streamWindowBytes: 64 * kib,
   sessionWindowBytes: 16 * mib,
-  /** A session's stream window grows to this, budget permitting, once a stream has transferred `windowGrowthThresholdBytes`. */
-  wideStreamWindowBytes: mib,
-  windowGrowthThresholdBytes: 128 * kib,
+  /** On any link, a stream's window grows to this over its first `windowGrowthBytes`, budget permitting. */
+  baseStreamWindowBytes: mib,
+  windowGrowthBytes: 128 * kib,
+  /** Beyond that, a window covers the bytes of this many round trips, up to a maximum. */
+  windowRoundTripsCount: 4,
+  roundTripMillisecondsMax: 1000,
+  streamWindowBytesMax: 16 * mib,
+  /** The share of `streamBudgetBytes` open to windows above the base size, so that other streams can still reach that. */
+  largeWindowsBudgetBytes: 24 * mib,
+  /** Consumed bytes are announced at half a window, or at this many. */
+  unannouncedWindowBytesMax: 512 * kib,
   frameBytesMax: mib,
   /** Memory per HTTP/2 session, above which streams are refused. Covers a window and two pieces for every stream. */
   sessionMemoryMebibytesMax: 1024,

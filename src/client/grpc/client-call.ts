@@ -200,7 +200,7 @@ export class ClientCall {
   }
 
   #take(piece: Buffer): void {
-    this.#session.recordRead();
+    this.#session.recordRead(piece.length);
     this.#receivedBytes += piece.length;
     this.#link.receivedBytes += piece.length;
     if (this.#isWaiting.down) this.#link.down.moved(piece.length);

@@ -40,7 +40,7 @@ export class Http2Session implements Session {
       },
     });
     this.#session = session;
-    this.#windows = new ReceiveWindows(session);
+    this.#windows = new ReceiveWindows(session, clock);
     const retire = () => {
       this.#takesStreams = false;
     };
@@ -93,8 +93,8 @@ export class Http2Session implements Session {
     return stream;
   }
 
-  recordRead(): void {
-    this.#windows.read();
+  recordRead(bytes: number): void {
+    this.#windows.read(bytes);
   }
 
   probe<T>(step: () => Promise<T>): Promise<T> {

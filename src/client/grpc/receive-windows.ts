@@ -1,23 +1,26 @@
-// Adaptive HTTP/2 stream receive windows. They start small, so that many unread responses use little memory. They widen
-// after sustained reading while few streams are open, so that their sum stays within the session window. Node can only
-// set the windows of all streams together.
+// The HTTP/2 receive windows of a session's streams, which Node can only set together. They start small, so that many
+// unread responses use little memory. They then follow the link, as far as their sum stays within the session window.
 
 import type { ClientHttp2Session, ClientHttp2Stream } from 'node:http2';
+import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
+import { WindowEstimate } from '../../base/window-estimate.js';
 
 type Session = Pick<ClientHttp2Session, 'destroyed' | 'pendingSettingsAck' | 'settings'>;
 type Stream = Pick<ClientHttp2Stream, 'once'>;
 
-const wideStreamsMax = Math.floor(limits.clientSessionWindowBytes / limits.clientStreamWindowBytes);
-
 export class ReceiveWindows {
   readonly #session: Session;
+  readonly #estimate: WindowEstimate;
+  #bytes: number = limits.clientFirstStreamWindowBytes;
   #openCount = 0;
-  #readCount = 0;
-  #isWide = false;
+  #bytesUntilGrowth: number = limits.clientWindowGrowthIntervalBytes;
+  /** The shortest time in which the server has acknowledged a change. */
+  #roundTripMilliseconds: number | undefined;
 
-  constructor(session: Session) {
+  constructor(session: Session, clock: Pick<Clock, 'monotonic'>) {
     this.#session = session;
+    this.#estimate = new WindowEstimate(clock, limits.clientBaseStreamWindowBytes);
   }
 
   opened(stream: Stream): void {
@@ -25,22 +28,30 @@ export class ReceiveWindows {
     stream.once('close', () => {
       this.#openCount--;
     });
-    if (this.#isWide && this.#openCount > wideStreamsMax) this.#set(false);
+    // This cannot wait for an acknowledgment. Node allows ten pending changes, and the windows halve at most seven times.
+    if (this.#wantedBytes() < this.#bytes) this.#update();
   }
 
-  /** Records one read of at most 16 KiB, the size that Node delivers. */
-  read(): void {
-    this.#readCount++;
-    const isEarned = this.#readCount >= limits.clientWindowGrowthReadsCount;
-    if (isEarned && !this.#isWide && this.#openCount <= wideStreamsMax) this.#set(true);
+  read(bytes: number): void {
+    this.#estimate.consumed(bytes, this.#roundTripMilliseconds ?? 0);
+    this.#bytesUntilGrowth -= bytes;
+    if (this.#bytesUntilGrowth <= 0 && this.#wantedBytes() > this.#bytes && !this.#session.pendingSettingsAck)
+      this.#update();
   }
 
-  #set(isWide: boolean): void {
-    if (this.#session.destroyed || this.#session.pendingSettingsAck) return;
-    this.#isWide = isWide;
-    this.#readCount = 0;
-    this.#session.settings({
-      initialWindowSize: isWide ? limits.clientStreamWindowBytes : limits.clientFirstStreamWindowBytes,
+  #wantedBytes(): number {
+    const bytesMax = Math.min(this.#estimate.bytes, limits.clientSessionWindowBytes / this.#openCount);
+    let bytes: number = limits.clientFirstStreamWindowBytes;
+    while (2 * bytes <= bytesMax) bytes *= 2;
+    return bytes;
+  }
+
+  #update(): void {
+    if (this.#session.destroyed) return;
+    this.#bytes = this.#wantedBytes();
+    this.#bytesUntilGrowth = limits.clientWindowGrowthIntervalBytes;
+    this.#session.settings({ initialWindowSize: this.#bytes }, (error, _settings, milliseconds) => {
+      if (!error) this.#roundTripMilliseconds = Math.min(milliseconds, this.#roundTripMilliseconds ?? milliseconds);
     });
   }
 }

@@ -19,7 +19,7 @@ export interface Session {
   /** Throws if the session has already closed. */
   request(headers: OutgoingHttpHeaders): CallStream;
   /** Records that response data was read, for flow control. */
-  recordRead(): void;
+  recordRead(bytes: number): void;
   /** Runs the steps of probes one after the other, but lets none delay the next for long. */
   probe<T>(step: () => Promise<T>): Promise<T>;
   /** Resolves when the server has received everything written so far, or after a short timeout. False if it cannot wait. */

@@ -1,5 +1,7 @@
 // The receiver's side of a flow-control window (RFC 9113, section 5.2).
 
+import { limits } from '../../base/limits.js';
+
 export class ReceiveWindow {
   #size: number;
   /** Bytes that the peer may still send. */
@@ -12,16 +14,20 @@ export class ReceiveWindow {
     this.#left = bytes;
   }
 
+  get size(): number {
+    return this.#size;
+  }
+
   /** Counts received bytes. Returns false if they exceed the window. */
   receive(bytes: number): boolean {
     this.#left -= bytes;
     return this.#left >= 0;
   }
 
-  /** Counts consumed bytes. Returns the WINDOW_UPDATE increment to send: 0 until half the window is consumed. */
+  /** Counts consumed bytes. Returns the WINDOW_UPDATE increment to send: 0 until it is worth a frame. */
   take(bytes: number): number {
     this.#unannounced += bytes;
-    return this.#unannounced < this.#size / 2 ? 0 : this.#announce();
+    return this.#unannounced < Math.min(this.#size / 2, limits.unannouncedWindowBytesMax) ? 0 : this.#announce();
   }
 
   /** Enlarges the window. Returns the WINDOW_UPDATE increment to send. */

@@ -61,6 +61,7 @@ export class Session {
   readonly #headerDecoder = new HeaderDecoder();
   readonly #floodBudget: FloodBudget;
   readonly #cancelSettingsTimeout: () => void;
+  readonly #openedAt: number;
   #cancelWatch = () => {};
   #hasSettings = false;
   #lastStreamId = 0;
@@ -88,6 +89,7 @@ export class Session {
     private readonly deps: SessionDeps,
   ) {
     this.#socket = socket;
+    this.#openedAt = deps.clock.monotonic();
     this.#writer = new FrameWriter(socket);
     this.#floodBudget = new FloodBudget(deps.clock);
     this.#sender = new Sender(this.#writer, this.#floodBudget);
@@ -96,6 +98,8 @@ export class Session {
       writer: this.#writer,
       sender: this.#sender,
       budget: deps.budget,
+      clock: deps.clock,
+      roundTripMilliseconds: undefined,
       reset: (stream, code) => {
         this.#writeReset(stream.id, code);
         this.#forget(stream);
@@ -298,6 +302,7 @@ export class Session {
   #settings(flags: number, payload: Buffer): void {
     if ((flags & frameFlags.ack) !== 0) {
       if (payload.length > 0) throw new ConnectionError(errorCodes.frameSizeError, 'a SETTINGS ack must be empty');
+      this.#owner.roundTripMilliseconds ??= this.deps.clock.monotonic() - this.#openedAt;
       return;
     }
     const { initialWindow, frameBytesMax, tableBytes } = decodeSettings(payload);

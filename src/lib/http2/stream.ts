@@ -1,9 +1,10 @@
-// One stream of a session. Its receive window starts small, and grows once the stream has carried enough data, if the
-// memory budget allows.
+// One stream of a session. Its receive window starts small, and follows the link as far as the memory budget allows.
 
 import type { Socket } from 'node:net';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
+import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
+import { WindowEstimate } from '../../base/window-estimate.js';
 import type { FrameWriter } from './frame-writer.js';
 import type { HeaderBlock } from './header-block.js';
 import { type ErrorCode, errorCodes, windowBytesMax } from './protocol.js';
@@ -18,14 +19,15 @@ export interface StreamOwner {
   readonly writer: FrameWriter;
   readonly sender: Sender;
   readonly budget: Pick<ByteBudget, 'take' | 'give'>;
+  readonly clock: Pick<Clock, 'monotonic'>;
+  /** The time in which the peer has acknowledged the server's SETTINGS. */
+  roundTripMilliseconds: number | undefined;
   /** Sends RST_STREAM and removes the stream. */
   reset(stream: Stream, code: ErrorCode): void;
   /** Removes a stream that both sides have ended. */
   forget(stream: Stream): void;
   onException(error: unknown): void;
 }
-
-const extraWindowBytes = limits.wideStreamWindowBytes - limits.streamWindowBytes;
 
 /** The default listener, which ignores all events. */
 const noListener: StreamListener = { data: () => {}, end: () => {}, closed: () => {} };
@@ -38,8 +40,7 @@ export class Stream implements ServerStream {
   readonly #owner: StreamOwner;
   readonly #body: OutgoingBody;
   readonly #window = new ReceiveWindow(limits.streamWindowBytes);
-  #isWide = false;
-  #takenBytes = 0;
+  #estimate: WindowEstimate | undefined;
   /** Remaining bytes according to `content-length`, if the request has one. */
   #announcedBytes: number | undefined;
   #listener = noListener;
@@ -71,15 +72,31 @@ export class Stream implements ServerStream {
 
   taken(bytes: number): void {
     if (this.hasEnded || this.isClosed) return;
-    this.#takenBytes += bytes;
+    const { clock, roundTripMilliseconds, writer, sender } = this.#owner;
     let more = this.#window.take(bytes);
+    // Most requests end before their first WINDOW_UPDATE.
+    if (more === 0 && this.#estimate === undefined) return;
+    const consumed = this.#estimate === undefined ? more : bytes;
+    this.#estimate ??= new WindowEstimate(clock, limits.baseStreamWindowBytes);
+    this.#estimate.consumed(consumed, roundTripMilliseconds ?? 0);
+    // The rest of a request that has its response is discarded, and gets no large window.
+    more += this.#grow(
+      Math.min(this.#estimate.bytes, this.#body.end === undefined ? Infinity : limits.baseStreamWindowBytes),
+    );
     if (more === 0) return;
-    if (!this.#isWide && this.#takenBytes >= limits.windowGrowthThresholdBytes) {
-      this.#isWide = this.#owner.budget.take(extraWindowBytes, limits.unprovenBudgetBytes);
-      if (this.#isWide) more += this.#window.widen(extraWindowBytes);
+    writer.windowUpdate(this.id, more);
+    sender.schedule();
+  }
+
+  /** Doubles the window while the estimate and the budget allow it. Returns the increment. */
+  #grow(bytesMax: number): number {
+    let more = 0;
+    for (let { size } = this.#window; 2 * size <= bytesMax; size *= 2) {
+      const share = size < limits.baseStreamWindowBytes ? limits.unprovenBudgetBytes : limits.largeWindowsBudgetBytes;
+      if (!this.#owner.budget.take(size, share)) break;
+      more += this.#window.widen(size);
     }
-    this.#owner.writer.windowUpdate(this.id, more);
-    this.#owner.sender.schedule();
+    return more;
   }
 
   respond(head: HeaderBlock, isEnd = false): void {
@@ -159,7 +176,8 @@ export class Stream implements ServerStream {
   /** Called once, by the session. */
   close(): void {
     this.isClosed = true;
-    if (this.#isWide) this.#owner.budget.give(extraWindowBytes);
+    const grantedBytes = this.#window.size - limits.streamWindowBytes;
+    if (grantedBytes > 0) this.#owner.budget.give(grantedBytes);
     this.#owner.sender.drop(this.#body);
     this.#notify('closed');
   }

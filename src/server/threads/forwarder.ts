@@ -113,7 +113,7 @@ export class Forwarder {
       createConnection: () => connectToMainThread(this.deps.path, client),
       settings: {
         enablePush: false,
-        initialWindowSize: limits.wideStreamWindowBytes,
+        initialWindowSize: limits.baseStreamWindowBytes,
         maxFrameSize: limits.frameBytesMax,
       },
       maxSessionMemory: limits.sessionMemoryMebibytesMax,

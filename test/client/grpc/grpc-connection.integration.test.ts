@@ -10,7 +10,7 @@ import { GrpcConnection } from '../../../src/client/grpc/grpc-connection.js';
 import { RequestEnvelopes } from '../../../src/client/grpc/request-envelopes.js';
 import { addressOf } from '../../../src/client/transport/address.js';
 
-const { clientFirstStreamWindowBytes: small, clientStreamWindowBytes: wide } = limits;
+const { clientFirstStreamWindowBytes: small, clientBaseStreamWindowBytes: wide } = limits;
 const envelope = envelopeOf(new Uint8Array(3));
 let server: Http2Server;
 let sessions: ServerHttp2Session[];
@@ -81,7 +81,7 @@ describe('a session', () => {
     expect(await connection.call('/1000', envelope)).toHaveLength(1000);
     expect(windows).toEqual([small]);
     expect(await connection.call('/3000000', envelope)).toHaveLength(3_000_000);
-    await expect.poll(() => windows).toEqual([small, wide]);
+    await expect.poll(() => windows.slice(0, 2)).toEqual([small, wide]);
   });
 
   it('is replaced before canceled streams trigger the flood protection of the server', async () => {

@@ -1,13 +1,15 @@
 import { EventEmitter } from 'node:events';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
 import { ReceiveWindows } from '../../../src/client/grpc/receive-windows.js';
+import { ManualClock } from '../../support/manual-clock.js';
 
-const { clientFirstStreamWindowBytes: narrow, clientStreamWindowBytes: wide } = limits;
-const wideStreams = limits.clientSessionWindowBytes / wide;
+const mib = 2 ** 20;
+const roundTripMilliseconds = 50;
 
-let set: (number | undefined)[];
-let session: { destroyed: boolean; pendingSettingsAck: boolean; settings(settings: object): void };
+/** The announced windows, in MiB. */
+let set: number[];
+let session: ConstructorParameters<typeof ReceiveWindows>[0] & { pendingSettingsAck: boolean };
+let clock: ManualClock;
 let windows: ReceiveWindows;
 
 beforeEach(() => {
@@ -15,9 +17,14 @@ beforeEach(() => {
   session = {
     destroyed: false,
     pendingSettingsAck: false,
-    settings: ({ initialWindowSize }: { initialWindowSize?: number }) => set.push(initialWindowSize),
+    settings(settings, acknowledged) {
+      set.push(settings.initialWindowSize! / mib);
+      acknowledged!(null, settings, roundTripMilliseconds);
+    },
   };
-  windows = new ReceiveWindows(session);
+  clock = new ManualClock();
+  windows = new ReceiveWindows(session, clock);
+  open(1);
 });
 
 function open(count: number): EventEmitter[] {
@@ -28,39 +35,30 @@ function open(count: number): EventEmitter[] {
   });
 }
 
-function readMuch(): void {
-  for (let i = 0; i < limits.clientWindowGrowthReadsCount; i++) windows.read();
+function readInOneRoundTrip(bytes: number): void {
+  for (let read = 0; read < bytes; read += 16_384) windows.read(16_384);
+  clock.advance(roundTripMilliseconds);
 }
 
 describe('ReceiveWindows', () => {
-  it('widen after sustained reading', () => {
-    open(1);
-    windows.read();
-    expect(set).toEqual([]);
-    readMuch();
-    readMuch();
-    expect(set).toEqual([wide]);
+  it.each([
+    { bytes: mib / 4, want: [2] },
+    { bytes: mib, want: [2, 4] },
+    { bytes: 16 * mib, want: [2, 4, 8, 16] },
+  ])('follow a link that carries $bytes bytes in a round trip', ({ bytes, want }) => {
+    for (let round = 0; round < 10; round++) readInOneRoundTrip(bytes);
+    expect(set).toEqual(want);
   });
 
-  it('narrow while many streams are open, and widen again afterwards', () => {
-    const streams = open(wideStreams);
-    readMuch();
-    streams.push(...open(1));
-    expect(set).toEqual([wide, narrow]);
-    readMuch();
-    expect(set).toEqual([wide, narrow]);
-    streams[0]!.emit('close');
-    readMuch();
-    expect(set).toEqual([wide, narrow, wide]);
-  });
-
-  it('wait for the server to acknowledge the previous change', () => {
-    open(1);
+  it('shrink immediately as streams open, and grow again once that is acknowledged', () => {
+    readInOneRoundTrip(16 * mib);
+    set = [];
     session.pendingSettingsAck = true;
-    readMuch();
-    expect(set).toEqual([]);
+    for (const stream of open(1000)) stream.emit('close');
+    readInOneRoundTrip(mib);
+    expect(set).toEqual([8, 4, 2, 1, 1 / 2, 1 / 4, 1 / 8]);
     session.pendingSettingsAck = false;
-    windows.read();
-    expect(set).toEqual([wide]);
+    windows.read(1);
+    expect(set.at(-1)).toBe(16);
   });
 });

@@ -39,7 +39,7 @@ const streamsCountMax = 300;
 
 beforeEach(async () => {
   clock = new ManualClock();
-  budget = new ByteBudget(2 * limits.wideStreamWindowBytes);
+  budget = new ByteBudget(2 * limits.baseStreamWindowBytes);
   sessions = [];
   streams = [];
   exceptions = [];
@@ -303,7 +303,7 @@ describe('receive windows', () => {
   it('reopen as bytes are consumed, and grow for a busy stream within the budget', async () => {
     const upload = async (streamId: number) => {
       client.send(request(streamId, {}, 0));
-      const bytes = limits.windowGrowthThresholdBytes + limits.streamWindowBytes;
+      const bytes = limits.windowGrowthBytes + limits.streamWindowBytes;
       for (let sent = 0; sent < bytes; sent += block.length) {
         await expect.poll(() => granted(streamId) + limits.streamWindowBytes - sent).toBeGreaterThan(0);
         client.send(data(streamId, block));
@@ -311,13 +311,59 @@ describe('receive windows', () => {
       await settled();
       return granted(streamId);
     };
-    const extra = limits.wideStreamWindowBytes - limits.streamWindowBytes;
+    const extra = limits.baseStreamWindowBytes - limits.streamWindowBytes;
     const widened = [await upload(1), await upload(3), await upload(5)].map((bytes) => bytes > extra);
-    // The budget covers two enlarged windows.
+    // The budget covers two base windows, and one doubling of the third.
     expect(widened.filter(Boolean).length).toBe(2);
-    expect(budget.takenBytes).toBe(2 * extra);
+    expect(budget.takenBytes).toBe(2 * extra + limits.streamWindowBytes);
     client.socket.destroy();
     await expect.poll(() => budget.takenBytes).toBe(0);
+  });
+
+  describe('on a link with latency', () => {
+    const mib = 2 ** 20;
+    beforeEach(async () => {
+      await settled();
+      client.socket.destroy();
+      budget = new ByteBudget(limits.streamBudgetBytes);
+      client = RawHttp2.open(portOf());
+      await settled();
+      clock.advance(50);
+      client.send(frame(settings, frameFlags.ack, 0, new Uint8Array(0)));
+    });
+
+    /** Reports what the window and the link allow as consumed, for five round trips. Returns the window in MiB. */
+    async function windowAfter(streamId: number, linkBytes: number, path = '/held'): Promise<number> {
+      client.send(request(streamId, { ':path': path }, 0));
+      await settled();
+      const stream = streams.at(-1)!;
+      if (path === '/refused') stream.respond(head, true);
+      const takenBefore = budget.takenBytes;
+      let sent = 0;
+      for (let round = 0; round < 5; round++) {
+        const end = Math.min(sent + linkBytes, granted(streamId) + limits.streamWindowBytes);
+        for (; sent < end; sent += block.length) stream.taken(block.length);
+        await settled();
+        clock.advance(50);
+      }
+      return (budget.takenBytes - takenBefore + limits.streamWindowBytes) / mib;
+    }
+
+    it('cover four round trips', async () => {
+      expect([await windowAfter(1, mib / 8), await windowAfter(3, mib)]).toEqual([1, 4]);
+    });
+
+    it('leave the base size to later streams, and return their memory', async () => {
+      const sizes = [];
+      for (const streamId of [1, 3, 5]) sizes.push(await windowAfter(streamId, 64 * mib));
+      expect(sizes).toEqual([16, 8, 1]);
+      client.socket.destroy();
+      await expect.poll(() => budget.takenBytes).toBe(0);
+    });
+
+    it('stop at the base size for a refused request', async () => {
+      expect(await windowAfter(1, 64 * mib, '/refused')).toBe(1);
+    });
   });
 
   it('stay closed while bytes are unconsumed', async () => {
@@ -325,7 +371,7 @@ describe('receive windows', () => {
     await awaitResponse(3);
     expect(granted(1)).toBe(0);
     streams[0]!.taken(4 * block.length);
-    await expect.poll(() => granted(1)).toBe(4 * block.length);
+    await expect.poll(() => granted(1)).toBeGreaterThanOrEqual(4 * block.length);
   });
 });
 
