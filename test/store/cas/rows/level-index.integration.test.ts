@@ -178,7 +178,10 @@ describe('LevelIndex on disk', () => {
     const table = join(directory, (await readdir(directory)).find((name) => name.endsWith('.ldb'))!);
     const bytes = await fs.readFile(table);
     await fs.writeFile(table, bytes.with(20, bytes[20]! ^ 1));
-    await expect(LevelIndex.open(directory)).rejects.toMatchObject({ code: 'corrupt', message: expect.stringContaining(table) });
+    await expect(LevelIndex.open(directory)).rejects.toMatchObject({
+      code: 'corrupt',
+      message: expect.stringContaining(table),
+    });
   });
 
   test('counts as damaged after an interrupted destroy', async () => {
