@@ -7,11 +7,11 @@ import (
 	"sync/atomic"
 )
 
-// inBatches splits digests into runs that fit in one message. A large blob is alone in its run.
+// inBatches splits digests into runs that fit in one message. A blob above batchedBlobBytesMax is alone in its run.
 func inBatches(digests []Digest) (batches [][]Digest) {
 	for len(digests) > 0 {
 		count, size := 0, int64(0)
-		for count < min(len(digests), batchItemsMax) && size < batchBytesMax && !digests[count].isLarge() {
+		for count < min(len(digests), batchItemsMax) && digests[count].Size <= min(batchedBlobBytesMax, batchBytesMax-size) {
 			size += digests[count].Size
 			count++
 		}
@@ -21,10 +21,13 @@ func inBatches(digests []Digest) (batches [][]Digest) {
 	return batches
 }
 
-func (d Digest) isLarge() bool { return d.Size > batchedBlobBytesMax }
+func (d Digest) isLarge() bool { return d.Size > smallBlobBytesMax }
+
+// isStreamed reports whether a run of inBatches is one large blob.
+func isStreamed(batch []Digest) bool { return len(batch) == 1 && batch[0].isLarge() }
 
 // inParallel calls work for each index below count. The first error cancels the rest, and is returned.
-func inParallel(ctx context.Context, count int, work func(ctx context.Context, index int) error) error {
+func inParallel(ctx context.Context, count, concurrencyMax int, work func(ctx context.Context, index int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var workers sync.WaitGroup

@@ -123,8 +123,8 @@ func (s *Store) apply(ctx context.Context, target *destination, changes []change
 		return nil
 	}
 	batches := inBatches(slices.SortedFunc(maps.Keys(files), largestFirst))
-	return inParallel(ctx, len(batches), func(ctx context.Context, i int) error {
-		if digest := batches[i][0]; digest.isLarge() {
+	return inParallel(ctx, len(batches), transfersMax, func(ctx context.Context, i int) error {
+		if digest := batches[i][0]; isStreamed(batches[i]) {
 			return writeAll(digest, func(file io.Writer) error { return asLost(s.getExactly(ctx, digest, file)) })
 		}
 		for blob, err := range s.GetMany(ctx, batches[i]) {

@@ -144,9 +144,9 @@ func (s *Store) GetMany(ctx context.Context, digests []Digest) iter.Seq2[Blob, e
 	}
 }
 
-// readBatch returns one item for each digest. That of a large blob is nil.
+// readBatch returns one item for each digest. That of a streamed blob is nil.
 func (s *Store) readBatch(ctx context.Context, batch []Digest) ([]wire.Fields, error) {
-	if batch[0].isLarge() {
+	if isStreamed(batch) {
 		return []wire.Fields{nil}, nil
 	}
 	response, err := s.unary(ctx, "cairn.v1.BlobService/BatchRead", encodeDigests(batch))

@@ -6,13 +6,20 @@ const (
 	messageBytesMax = 4 << 20
 	// The content in one message of an upload, and in one read of a local file.
 	pieceBytes = 512 << 10
-	// Concurrent reads or transfers of one call.
-	concurrencyMax = 4
+	// The files that one call hashes concurrently.
+	scansMax = 4
+	// The content that one call has in flight, and so its concurrent batches or streams.
+	inFlightBytesMax = 16 << 20
+	transfersMax     = inFlightBytesMax / batchBytesMax
+	// The concurrent deltas of one call. Each holds a chunk list, of which a server computes four at a time.
+	deltasMax = 4
 	// The tokens that one upload may use.
 	transportTokensMax = 3
 
-	// Larger blobs travel alone, and may be sent as deltas.
-	batchedBlobBytesMax = 64 << 10
+	// Larger blobs may be sent as deltas, and are streamed unless they share a batch.
+	smallBlobBytesMax = 64 << 10
+	// Larger blobs always travel alone.
+	batchedBlobBytesMax = 1 << 20
 	batchItemsMax       = 4096
 	batchBytesMax       = 2 << 20
 

@@ -97,21 +97,38 @@ func (s *Store) putAll(ctx context.Context, sources map[Digest]source, isCollect
 		return err
 	}
 	slices.SortFunc(missing, largestFirst)
-	batches := inBatches(missing)
-	return inParallel(ctx, len(batches), func(ctx context.Context, i int) error {
-		digest := batches[i][0]
-		if !digest.isLarge() {
-			return s.writeBatch(ctx, batches[i], sources, isCollectable)
+	var whole, deltas []Digest
+	for _, digest := range missing {
+		if digest.isLarge() && sources[digest].like != (Hash{}) {
+			deltas = append(deltas, digest)
+		} else {
+			whole = append(whole, digest)
 		}
-		return sources[digest].use(func(content io.ReaderAt) error {
-			if like := sources[digest].like; like != (Hash{}) {
-				base, target := wire.Message{}.Bytes(1, like[:]), wire.Message{}.Bool(3, isCollectable)
-				if _, isStored := s.tryDelta(ctx, content, digest, base, target); isStored {
-					return nil
-				}
+	}
+	batches := inBatches(whole)
+	err = inParallel(ctx, len(batches), transfersMax, func(ctx context.Context, i int) error {
+		if digest := batches[i][0]; isStreamed(batches[i]) {
+			return s.putAlone(ctx, digest, sources[digest], isCollectable)
+		}
+		return s.writeBatch(ctx, batches[i], sources, isCollectable)
+	})
+	if err != nil {
+		return err
+	}
+	return inParallel(ctx, len(deltas), deltasMax, func(ctx context.Context, i int) error {
+		return s.putAlone(ctx, deltas[i], sources[deltas[i]], isCollectable)
+	})
+}
+
+func (s *Store) putAlone(ctx context.Context, digest Digest, from source, isCollectable bool) error {
+	return from.use(func(content io.ReaderAt) error {
+		if from.like != (Hash{}) {
+			base, target := wire.Message{}.Bytes(1, from.like[:]), wire.Message{}.Bool(3, isCollectable)
+			if _, isStored := s.tryDelta(ctx, content, digest, base, target); isStored {
+				return nil
 			}
-			return s.upload(ctx, content, digest, isCollectable)
-		})
+		}
+		return s.upload(ctx, content, digest, isCollectable)
 	})
 }
 

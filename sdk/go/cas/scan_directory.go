@@ -19,7 +19,7 @@ func scanDirectory(ctx context.Context, directory string, exclude matcher) ([]En
 		return nil, err
 	}
 	slices.SortFunc(scan.entries, func(a, b Entry) int { return strings.Compare(a.Path, b.Path) })
-	return scan.entries, inParallel(ctx, len(scan.entries), func(ctx context.Context, i int) error {
+	return scan.entries, inParallel(ctx, len(scan.entries), scansMax, func(ctx context.Context, i int) error {
 		entry := &scan.entries[i]
 		if err := entry.check(); err != nil || entry.Kind != File {
 			return err
