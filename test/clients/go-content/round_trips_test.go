@@ -14,16 +14,16 @@ import (
 // the responses to eight calls of a method until all are in flight. The first call passes, since it may read nodes.
 func (f *fixture) expectRoundTrips(t *testing.T, method string, transfer func()) {
 	var requests, calls atomic.Int64
-	gathered := make(chan struct{})
+	barrier := make(chan struct{})
 	delay := func(path string, body []byte) []byte {
 		if requests.Add(1); !strings.HasSuffix(path, method) {
 			return body
 		}
 		if count := calls.Add(1); count == 1+8 {
-			close(gathered)
+			close(barrier)
 		} else if count > 1 {
 			select {
-			case <-gathered:
+			case <-barrier:
 			case <-time.After(3 * time.Minute):
 				t.Errorf("fewer than eight calls of %s are concurrent", method)
 			}

@@ -8,9 +8,11 @@ import posixpath
 import re
 import uuid
 from collections.abc import AsyncGenerator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from email.message import Message
 from email.parser import BytesHeaderParser
+from math import inf
 from urllib.parse import quote
 
 from .arguments import check_text, wrong_argument
@@ -76,8 +78,14 @@ async def upload_batch(
     ]
 
 
-async def download_batch(calls: Calls, file_ids: Sequence[str]) -> AsyncGenerator[DownloadedFile, None]:
-    """Yields the verified files in request order. Raises `NetworkError` if the response is interrupted."""
+async def download_batch(
+    calls: Calls, file_ids: Sequence[str], bytes_max: float = inf
+) -> AsyncGenerator[DownloadedFile, None]:
+    """
+    Yields the verified files in request order.
+
+    Raises `NetworkError` if the response is interrupted, and `InvalidParameter` before its parts exceed `bytes_max`.
+    """
     if isinstance(file_ids, str):
         raise wrong_argument("file_ids", "must be a list, not str")
     _check_count(len(file_ids))
@@ -92,7 +100,7 @@ async def download_batch(calls: Calls, file_ids: Sequence[str]) -> AsyncGenerato
         boundary = re.search(r'boundary="?([^";\s]+)', content_type)
         if boundary is None:
             raise foreign_content(content_type)
-        parts = _Parts(response, f"--{boundary[1]}".encode())
+        parts = _Parts(response, f"--{boundary[1]}".encode(), bytes_max)
         for index, file_id in enumerate(file_ids):
             file = await _file_of(calls, file_id, *await parts.next())
             if file is None:
@@ -140,9 +148,10 @@ async def _download_alone(calls: Calls, file_id: str) -> DownloadedFile:
 class _Parts:
     """A multipart reader that relies on each part's Content-Length instead of scanning for the boundary."""
 
-    def __init__(self, response: Answer, delimiter: bytes) -> None:
+    def __init__(self, response: Answer, delimiter: bytes, bytes_max: float) -> None:
         self._pieces = response.pieces()
         self._delimiter = delimiter
+        self._bytes_left = bytes_max
         self._buffer = bytearray()
 
     async def next(self) -> tuple[Message, bytes]:
@@ -152,13 +161,20 @@ class _Parts:
                 raise InternalError("the headers of a batch part are too long")
             await self._read_more()
         head = BytesHeaderParser().parsebytes(await self._take(end + 4))
-        content = await self._take(int(head["content-length"]))
+        size = int(head["content-length"])
+        self._bytes_left -= size
+        if self._bytes_left < 0:
+            raise InvalidParameter("the files are too large for a batch")
+        content = await self._take(size)
         await self._expect(b"\r\n")
         return head, content
 
     async def end(self) -> None:
         """Reads the closing boundary, which shows that the response is complete."""
         await self._expect(self._delimiter + b"--")
+        # Reading to the end keeps the connection open for the next request.
+        with suppress(LumeoFSError):
+            await self._take(BATCH_HEAD_BYTES_MAX)
 
     async def _expect(self, bytes_: bytes) -> None:
         if await self._take(len(bytes_)) != bytes_:

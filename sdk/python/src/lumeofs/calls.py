@@ -11,7 +11,8 @@ from __future__ import annotations
 import json
 import random
 import ssl
-from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
+from collections import deque
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from typing import Any, TypeVar
 from urllib.parse import quote, urlencode
 
@@ -36,6 +37,7 @@ from .limits import ANSWER_BYTES_MAX, PAUSE_SECONDS_MAX
 from .wire import Answer, Body, Request, Wire
 
 T = TypeVar("T")
+Item = TypeVar("Item")
 
 
 class Calls:
@@ -133,6 +135,25 @@ class Calls:
             headers = {"content-type": "application/json"}
         response = await self.call(method, path, headers=headers, body=body, is_repeatable=is_repeatable)
         return await data_of(response)
+
+    async def map(self, work: Callable[[Item], Awaitable[T]], items: Sequence[Item], count_max: int) -> list[T]:
+        """Works on up to `count_max` items concurrently, and returns the results in order. `work` must be thread-safe."""
+        count = min(count_max, len(items), self.config.max_connections or count_max)
+        if count <= 1:
+            return [await work(item) for item in items]
+        pending = deque(enumerate(items))
+        results: dict[int, T] = {}
+
+        async def worker() -> None:
+            while True:
+                try:
+                    index, item = pending.popleft()
+                except IndexError:
+                    return
+                results[index] = await work(item)
+
+        await self.wire.run_concurrently(worker, count)
+        return [results[index] for index in range(len(items))]
 
     async def pause(self, earlier: int) -> None:
         """Backs off exponentially in the number of `earlier` pauses, with jitter to spread out clients."""

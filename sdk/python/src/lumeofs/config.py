@@ -84,6 +84,9 @@ def authorization_of(config: ClientConfig) -> dict[str, str]:
 
 
 def tls_context_of(config: ClientConfig) -> ssl.SSLContext:
+    if config.ca is None and config.cert is None and all(url.startswith("http:") for url in addresses_of(config)):
+        # Loading the default CAs costs more than many requests. This context trusts no server.
+        return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context = httpx.create_ssl_context() if config.ca is None else ssl.create_default_context(cafile=config.ca)
     if config.cert is not None:
         context.load_cert_chain(config.cert, config.key)

@@ -125,7 +125,8 @@ async def wanted_range(response: Answer, start: int, end: int | None) -> AsyncGe
         at += len(piece)
         if wanted:
             yield wanted
-        if end is not None and at >= end:
+        # Reading a range to its end keeps the connection open for the next request.
+        if end is not None and (at > end or (at == end and response.status == 200)):
             return
     if 0 < start and at <= start:
         raise InvalidParameter(f"offset {start} is past the end of the file, which has {at} bytes", 416)

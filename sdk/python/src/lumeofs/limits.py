@@ -12,6 +12,9 @@ PIECE_BYTES = 256 * KIB
 DIRECT_BYTES_MIN = 4 * MIB
 """The remaining body size from which direct socket reads are worth losing the connection afterwards."""
 
+DIRECT_RANGE_BYTES_MIN = 64 * MIB
+"""The same for a range, which is usually followed by another."""
+
 PART_BYTES = 8 * MIB
 """How much of a non-seekable stream is buffered until the server acknowledges it."""
 
@@ -39,13 +42,32 @@ SESSIONS_PAGE = 100
 
 LIST_PAGE = 100
 
+CURSOR_PAGE = 1000
+"""The server's limit for a listing with a cursor."""
+
+LISTED_PER_WANTED_MAX = 32
+"""How many entries of a listing are worth saving one lookup."""
+
 DIGESTS_MAX = 4096
 """Digests or blobs per call."""
 
-BATCHED_BLOB_BYTES_MAX = 256 * KIB
-"""Larger blobs get a request of their own, and may be sent as a delta."""
+SMALL_BYTES_MAX = 256 * KIB
+"""Larger content may be sent as a delta."""
 
-BLOB_BATCH_BYTES_MAX = 2 * MIB
+BATCH_ITEM_BYTES_MAX = MIB
+"""Larger content is streamed in a request of its own."""
+
+BATCH_BYTES_MAX = 2 * MIB
+
+IN_FLIGHT_BYTES_MAX = 16 * MIB
+TRANSFERS_MAX = IN_FLIGHT_BYTES_MAX // BATCH_BYTES_MAX
+"""The concurrent batches, streams or slices of one call."""
+
+SHORT_REQUESTS_MAX = 16
+"""The concurrent lookups or ranges of one call."""
+
+DELTAS_MAX = 4
+"""The concurrent deltas of one call. Each holds a chunk list, of which a server computes four at a time."""
 
 SLICE_BYTES_MAX = 4 * MIB
 """How much of a range is fetched and verified in one step."""
@@ -87,8 +109,17 @@ LINKS_FOLLOWED_MAX = 40
 NODES_CACHED_MAX = 256
 """Nodes of trees and manifests, each of at most 64 KiB."""
 
+NODES_DECODED_MAX = 32
+"""Nodes of trees whose rows the process keeps."""
+
 SYNC_ROUNDS_MAX = 3
 """Attempts to name a tree whose blobs are collected in the meantime."""
+
+FILE_IDS_CACHED_MAX = 256
+
+OVERREAD_BYTES_MIN = 16 * KIB
+OVERREAD_DIVISOR = 4
+"""Each end of a read extends to its chunk's end if that adds at most this many bytes, or this fraction of the read."""
 
 READ_AHEAD_BYTES_MAX = 4 * MIB
 

@@ -14,13 +14,19 @@ from .content import WholePart
 from .errors import FileNotFound, PermissionDenied
 from .formats.digest import hash_of
 from .formats.protobuf import field
-from .limits import BATCHED_BLOB_BYTES_MAX, LIST_PAGE
+from .limits import CURSOR_PAGE, LIST_PAGE, SMALL_BYTES_MAX
 from .shapes import FileEntry
 
 
+async def list_after(calls: Calls, prefix: str, after: str, page_size: int) -> tuple[list[FileEntry], bool]:
+    """Returns a page, and whether the server reports more."""
+    page = await calls.data("GET", path_of("files", prefix=prefix or None, after=after, page_size=page_size))
+    return page["files"], page.get("more", False)
+
+
 async def first_file(calls: Calls, prefix: str) -> FileEntry | None:
-    page = await calls.data("GET", path_of("files", prefix=prefix or None, after="", page_size=1))
-    return next(iter(page["files"]), None)
+    files, _ = await list_after(calls, prefix, "", 1)
+    return next(iter(files), None)
 
 
 async def find_file(calls: Calls, name: str) -> FileEntry | None:
@@ -29,10 +35,10 @@ async def find_file(calls: Calls, name: str) -> FileEntry | None:
     return first if first is not None and first["file_name"] == name else None
 
 
-async def iter_files(calls: Calls, prefix: str) -> AsyncGenerator[FileEntry, None]:
+async def iter_files(calls: Calls, prefix: str, page_size: int = LIST_PAGE) -> AsyncGenerator[FileEntry, None]:
     position: dict[str, object] = {"after": ""}
     for next_page in count(2):
-        page = await calls.data("GET", path_of("files", prefix=prefix or None, page_size=LIST_PAGE, **position))
+        page = await calls.data("GET", path_of("files", prefix=prefix or None, page_size=page_size, **position))
         files = page["files"]
         for file in files:
             yield file
@@ -46,7 +52,7 @@ async def iter_folder(calls: Calls, prefix: str) -> AsyncGenerator[Any, None]:
     """Yields the files and folders directly below a prefix."""
     after = None
     while True:
-        page = await calls.data("GET", path_of("folders", prefix=prefix or None, after=after, page_size=LIST_PAGE))
+        page = await calls.data("GET", path_of("folders", prefix=prefix or None, after=after, page_size=CURSOR_PAGE))
         for entry in page["entries"]:
             after = entry.get("folder_name") or entry["file_name"]
             yield entry
@@ -57,7 +63,7 @@ async def iter_folder(calls: Calls, prefix: str) -> AsyncGenerator[Any, None]:
 async def upload_changes(calls: Calls, name: str, content: WholePart, content_type: str | None) -> str | None:
     """Adds a version that is based on the latest one. Returns the id, or None if the caller must upload everything."""
     try:
-        found = await find_file(calls, name) if content.size > BATCHED_BLOB_BYTES_MAX else None
+        found = await find_file(calls, name) if content.size > SMALL_BYTES_MAX else None
         latest = {} if found is None else await calls.data("GET", path_of("files", found["file_id"], "info"))
     except (FileNotFound, PermissionDenied):
         return None

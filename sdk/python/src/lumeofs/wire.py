@@ -18,9 +18,10 @@ import httpcore
 import httpx
 
 from .blocking import iterate
+from .concurrency import Worker, raise_if_cancelled, run_in_tasks, run_in_threads
 from .config import ClientConfig, authorization_of, tls_context_of
 from .errors import ConnectionRefused, InvalidParameter, LumeoFSError, NetworkError, Timeout
-from .limits import DIRECT_BYTES_MIN, PIECE_BYTES
+from .limits import DIRECT_BYTES_MIN, DIRECT_RANGE_BYTES_MIN, PIECE_BYTES
 from .per_process import PerProcess
 
 T = TypeVar("T")
@@ -70,6 +71,9 @@ class Wire(Protocol):
 
     async def offload(self, work: Callable[[], T]) -> T:
         """Runs work that would block an event loop."""
+
+    async def run_concurrently(self, worker: Worker, count: int) -> None:
+        """Runs up to `count` copies. The first failure cancels the others."""
 
     async def sleep(self, seconds: float) -> None: ...
 
@@ -121,7 +125,8 @@ def _direct_bytes(response: httpx.Response, received: int) -> int:
     """
     is_plain = response.http_version == "HTTP/1.1" and "content-encoding" not in response.headers
     left = int(response.headers.get("content-length", 0)) - received
-    return left if is_plain and "network_stream" in response.extensions and left >= DIRECT_BYTES_MIN else 0
+    left_min = DIRECT_RANGE_BYTES_MIN if response.status_code == 206 else DIRECT_BYTES_MIN
+    return left if is_plain and "network_stream" in response.extensions and left >= left_min else 0
 
 
 def _refuse_after_fork(pid: int) -> None:
@@ -144,6 +149,7 @@ class _BlockingResponse:
         pieces = self._response.iter_bytes()
         try:
             for piece in pieces:
+                raise_if_cancelled()
                 received += len(piece)
                 yield piece
                 _refuse_after_fork(self._pid)
@@ -151,6 +157,7 @@ class _BlockingResponse:
                 if direct > 0:
                     break
             while direct > 0:
+                raise_if_cancelled()
                 stream = self._response.extensions["network_stream"]
                 piece = stream.read(min(direct, PIECE_BYTES), self._timeout)
                 if not piece:
@@ -179,6 +186,7 @@ class BlockingWire:
         self._pools = PerProcess(lambda: (create(), create()))
 
     async def send(self, request: Request) -> Answer:
+        raise_if_cancelled()
         content = None if request.body is None else iterate(request.body.pieces())
         http = self._pools.get()[request.serves_download]
         prepared = http.build_request(
@@ -194,10 +202,14 @@ class BlockingWire:
             raise _failure(error, request.url) from error
 
     async def read(self, file: BinaryIO, size: int) -> bytes:
+        raise_if_cancelled()
         return file.read(size)
 
     async def offload(self, work: Callable[[], T]) -> T:
         return work()
+
+    async def run_concurrently(self, worker: Worker, count: int) -> None:
+        run_in_threads(worker, count)
 
     async def sleep(self, seconds: float) -> None:
         sleep(seconds)  # noqa: ASYNC251
@@ -275,6 +287,9 @@ class WaitingWire:
 
     async def offload(self, work: Callable[[], T]) -> T:
         return await anyio.to_thread.run_sync(work)
+
+    async def run_concurrently(self, worker: Worker, count: int) -> None:
+        await run_in_tasks(worker, count)
 
     async def sleep(self, seconds: float) -> None:
         await anyio.sleep(seconds)

@@ -1,8 +1,11 @@
 """A real server with accounts, and a proxy in front of it. CAIRN_PROGRAM is the path of bin/cairn."""
 
+import json
 import os
 import re
 import subprocess
+from contextlib import closing
+from http.client import HTTPConnection
 
 import fsspec
 import pytest
@@ -36,6 +39,20 @@ class Server:
         self.password = self.env["CAIRN_PASSWORD"] = PASSWORD
         self.cairn("user", "add", "root", "--role", "admin")
         self.token = self.env["CAIRN_TOKEN"] = self.cairn("token", "create", "--user", "root")
+
+    def request(self, method, path, body=None):
+        """Costs far less than a command."""
+        headers = {"authorization": f"Bearer {self.token}", "content-type": "application/json"}
+        with closing(HTTPConnection(self.url.removeprefix("http://"))) as connection:
+            connection.request(method, path, body and json.dumps(body), headers)
+            response = connection.getresponse()
+            assert response.status < 300, response.read()
+
+    def remove_blob(self, digest):
+        self.request("DELETE", f"/blobs/{str(digest).removeprefix('blake3:')}?force=true")
+
+    def remove_tree(self, name):
+        self.request("POST", "/cairn.v1.TreeService/DeleteNamedTree", {"name": name})
 
     def cairn(self, *args):
         return subprocess.check_output([*self.program, *args], env=self.env, input=PASSWORD, text=True).strip()

@@ -1,12 +1,16 @@
-"""An HTTP proxy that counts the bytes of bodies, and can damage, interrupt or replace responses."""
+"""An HTTP proxy that counts requests and the bytes of bodies, and can delay, damage, interrupt or replace responses."""
 
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, suppress
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from threading import Thread
+from threading import Condition, Thread
+
+BARRIER_SECONDS = 200
 
 
 class Proxy(ThreadingHTTPServer):
+    request_queue_size = 64
+
     def __init__(self, upstream):
         super().__init__(("127.0.0.1", 0), Handler)
         self.upstream = upstream.removeprefix("http://")
@@ -16,14 +20,43 @@ class Proxy(ThreadingHTTPServer):
 
     def reset(self):
         self.sent = self.received = 0
+        self.paths = []
+        self.delay = lambda path: None
         # Changes the body of each response. Making it shorter interrupts the response.
         self.alter = lambda path, body: body
         # A status, content type and body for the next request with this last path segment.
         self.replacements = {}
 
-    def flip(self, part):
+    def flip(self, part, size_min=0):
         """Flips a bit in the middle of each response whose path contains this text."""
-        self.alter = lambda path, body: flipped(body, len(body) // 2) if part in path else body
+        self.alter = lambda path, body: (
+            flipped(body, len(body) // 2) if part in path and len(body) >= size_min else body
+        )
+
+    @contextmanager
+    def at_most(self, request_count):
+        before = len(self.paths)
+        yield
+        assert len(self.paths) - before <= request_count, self.paths[before:]
+
+    @contextmanager
+    def barrier(self, part, count, skip=0):
+        """After `skip` requests whose path contains this text, delays the next `count` until all of them have arrived."""
+        condition, arrived, timed_out = Condition(), -skip, False
+
+        def delay(path):
+            nonlocal arrived, timed_out
+            with condition:
+                arrived += part in path
+                condition.notify_all()
+                if part in path and not condition.wait_for(
+                    lambda: timed_out or not 0 < arrived < count, BARRIER_SECONDS
+                ):
+                    timed_out = True
+
+        self.delay = delay
+        yield
+        assert arrived >= count and not timed_out, f"fewer than {count} requests were concurrent"
 
 
 def flipped(data, at):
@@ -37,6 +70,8 @@ class Handler(BaseHTTPRequestHandler):
     def forward(self):
         proxy, body = self.server, self.read_body()
         proxy.sent += len(body)
+        proxy.paths.append(self.path)
+        proxy.delay(self.path)
         if replacement := proxy.replacements.pop(self.path.rpartition("/")[2], None):
             status, content_type, content = replacement
             self.respond(status, [("content-type", content_type)], content)

@@ -6,7 +6,6 @@ from base64 import b64encode
 from contextlib import nullcontext
 from pathlib import Path
 
-import httpx
 import pytest
 from lumeofs import Digest, LumeoFSError
 from lumeofs.trees.patterns import Patterns
@@ -44,20 +43,14 @@ def test_patterns(case):
 
 @pytest.mark.parametrize("case", CASES["checkouts"], ids=lambda case: case["name"])
 def test_checkout(client, server, tmp_path, caplog, case):
-    def request(method, path, body=None):
-        headers = {"authorization": f"Bearer {server.token}"}
-        httpx.request(
-            method, server.url + path, json=body, headers=headers, timeout=240, trust_env=False
-        ).raise_for_status()
-
     name = None if "lost" in case else case["name"]
     tree = client.sync(create(tmp_path / "tree", case["tree"]), name=name, ignore=case.get("syncIgnore", ()))
     if "lost" in case:
-        request("DELETE", f"/blobs/{Digest.of(case['lost'].encode()).hash.hex()}")
+        server.request("DELETE", f"/blobs/{Digest.of(case['lost'].encode()).hash.hex()}")
     if "skipped" in case:
         omissions = {"paths": case["skipped"], "incomplete": True}
         version = {"name": name, "tree": b64encode(tree.hash).decode(), "omissions": omissions}
-        request("POST", "/cairn.v1.TreeService/SetNamedTree", version)
+        server.request("POST", "/cairn.v1.TreeService/SetNamedTree", version)
     previous = client.sync(create(tmp_path / "previous", case["previous"])) if "previous" in case else None
     root = create(tmp_path / "directory", case["before"])
     options = {key: case[key] for key in ("force", "delete", "ignore") if key in case}

@@ -21,7 +21,7 @@ def test_zarr_does_not_read_a_loss_as_zeros(fs, server, options, tmp_path):
         zarr.open_array(f"cairn://{p}", mode="r", storage_options=options) for p in ("files/array", "trees/array@1")
     ]
     assert [list(array[:]) for array in arrays] == 2 * [[101, 0, 103]]
-    server.cairn("rm", "--force", fs.info("trees/array/c/2")["digest"])
+    server.remove_blob(fs.info("trees/array/c/2")["digest"])
     for array in arrays:
         with pytest.raises(OSError) as raised:
             array[2]
@@ -31,7 +31,7 @@ def test_zarr_does_not_read_a_loss_as_zeros(fs, server, options, tmp_path):
     with pytest.raises(lumeofs.StorageError) as raised:
         fs.client.download_by_name("array/c/2")
     assert raised.value.reason == "content_lost"
-    server.cairn("trees", "rm", "array")
+    server.remove_tree("array")
     with pytest.raises(OSError):
         arrays[1][0]
     assert not fs.exists("trees/array@1/c/0")
@@ -40,13 +40,13 @@ def test_zarr_does_not_read_a_loss_as_zeros(fs, server, options, tmp_path):
 def test_tree_with_a_lost_file_or_root(fs, server, tmp_path):
     (tmp_path / "a").write_bytes(b"soon lost")
     for blob in (lumeofs.Digest.of(b"soon lost"), fs.client.sync(tmp_path, name="lossy")):
-        server.cairn("rm", "--force", str(blob))
+        server.remove_blob(blob)
         with pytest.raises(lumeofs.StorageError) as raised:
             fs.client.checkout("lossy", tmp_path / "out")
         assert raised.value.reason == "content_lost"
     with pytest.raises(OSError, match="lost"):
         fs.exists("trees/lossy/a")
-    server.cairn("trees", "rm", "lossy")
+    server.remove_tree("lossy")
 
 
 @pytest.mark.parametrize("compression", [None, "gzip", "zip", "zstd"])

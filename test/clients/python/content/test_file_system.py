@@ -42,6 +42,11 @@ class TestAbstractSuite(
         return source if fs.exists(source) else self._glob_edge_cases_files(fs, fs_join, "files/globs")
 
     @pytest.fixture
+    def fs_bulk_operations_scenario_0(self, fs, fs_join):
+        source = "files/scenario/source"
+        return source if fs.exists(source) else self._bulk_operations_scenario_0(fs, fs_join, "files/scenario")
+
+    @pytest.fixture
     def supports_empty_directories(self):
         return False
 
@@ -153,10 +158,12 @@ def test_move_keeps_versions_and_concurrent_writes(fs, monkeypatch):
     assert fs.cat(fs.find("files/race")) == {"files/race/c": b"three"}
 
 
-def test_listing_is_complete_and_has_only_paths(fs):
-    names = [f"odd/{i:03}" for i in range(101)]
+def test_listing_is_complete_and_has_only_paths(fs, monkeypatch):
+    for module in ("named_files", "fs.listings"):
+        monkeypatch.setattr(f"lumeofs.{module}.CURSOR_PAGE", 10)
+    names = [f"odd/{i:03}" for i in range(11)]
     fs.client.upload_batch([(name, b"") for name in [*names, "odd/../a", "odd//b", "odd/"]])
-    assert fs.find("files/odd") == [f"files/{name}" for name in names]
+    assert fs.find("files/odd") == fs.ls("files/odd", detail=False) == [f"files/{name}" for name in names]
 
 
 def test_errors_do_not_look_like_missing_files(options, proxy):

@@ -6,17 +6,11 @@ from random import Random
 
 import lumeofs
 import pytest
+from directories import write
 from lumeofs import Digest, TreeEntry
 from lumeofs.formats.tree_nodes import child_of, encode_node
 
 X = Digest.of(b"x")
-
-
-def write(root, files):
-    for path, data in files.items():
-        (root / path).parent.mkdir(parents=True, exist_ok=True)
-        (root / path).write_bytes(data)
-    return root
 
 
 def snapshot(root, times=False):
@@ -126,7 +120,7 @@ def test_invalid_nodes(client):
 
 
 def test_damaged_download_keeps_the_old_file(client, proxy, tmp_path):
-    data = Random("atomic").randbytes(900_000)
+    data = Random("atomic").randbytes(1_100_000)
     tree = client.sync(write(tmp_path, {"a": data}))
     before = snapshot(write(tmp_path, {"a": b"old"}))
     for blob in (tree, Digest.of(data)):

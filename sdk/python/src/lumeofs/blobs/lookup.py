@@ -1,14 +1,14 @@
-"""Finds out which blobs the server has, and groups blobs into batches."""
+"""Finds out which blobs the server has."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 
 from ..calls import Calls
 from ..errors import StorageError
 from ..formats.digest import Digest, decode_digest, encode_digest, hash_of
 from ..formats.protobuf import field
-from ..limits import BATCHED_BLOB_BYTES_MAX, BLOB_BATCH_BYTES_MAX, DIGESTS_MAX
+from ..limits import DIGESTS_MAX, SMALL_BYTES_MAX
 from ..rpc import unary
 
 
@@ -36,19 +36,4 @@ async def find_missing(calls: Calls, digests: Iterable[Digest], *, collectable: 
 
 
 def is_small(digest: Digest) -> bool:
-    return digest.size <= BATCHED_BLOB_BYTES_MAX
-
-
-def in_batches(digests: Iterable[Digest]) -> Iterator[list[Digest]]:
-    """Keeps the order. A blob that is not small is alone in its batch."""
-    batch: list[Digest] = []
-    total = 0
-    for digest in digests:
-        weight = digest.size if is_small(digest) else BLOB_BATCH_BYTES_MAX + 1
-        if batch and (len(batch) == DIGESTS_MAX or total + weight > BLOB_BATCH_BYTES_MAX):
-            yield batch
-            batch, total = [], 0
-        batch.append(digest)
-        total += weight
-    if batch:
-        yield batch
+    return digest.size <= SMALL_BYTES_MAX

@@ -7,15 +7,15 @@ from functools import partial
 
 from blake3 import blake3
 
+from ..batching import in_batches
 from ..calls import Calls, has_lost_server, text_of
 from ..download import wanted_range
 from ..errors import LumeoFSError
 from ..formats.digest import Digest, encode_digest, hash_of, mismatch
 from ..formats.protobuf import field
 from ..formats.slices import decode_slice
-from ..limits import SLICE_BYTES_MAX, STANDSTILLS_MAX
+from ..limits import SLICE_BYTES_MAX, STANDSTILLS_MAX, TRANSFERS_MAX
 from ..rpc import unary
-from .lookup import in_batches
 
 
 async def stream_blob(calls: Calls, digest: Digest | str) -> AsyncGenerator[bytes, None]:
@@ -53,21 +53,28 @@ async def read_blob(calls: Calls, digest: Digest | str, start: int = 0, end: int
     if start == 0 and (end is None or (isinstance(digest, Digest) and end >= digest.size)):
         return b"".join([piece async for piece in stream_blob(calls, digest)])
     blob = hash_of(digest)
+
+    async def read_slice(at: int) -> bytes:
+        stop = at + SLICE_BYTES_MAX if end is None else min(end, at + SLICE_BYTES_MAX)
+        headers = {"accept": "application/vnd.cairn.slice", "range": f"bytes={at}-{stop - 1}"}
+        encoded = await calls.exchange("GET", f"/blobs/{blob.hex()}", text_of, headers=headers)
+        return await calls.wire.offload(partial(decode_slice, encoded, blob, at, stop))
+
+    # Only a short slice proves where the blob ends. The size decides how many slices are requested concurrently.
+    expected_end = min(digest.size, end or digest.size) if isinstance(digest, Digest) else 0
     pieces = []
     while end is None or start < end:
-        stop = start + SLICE_BYTES_MAX if end is None else min(end, start + SLICE_BYTES_MAX)
-        headers = {"accept": "application/vnd.cairn.slice", "range": f"bytes={start}-{stop - 1}"}
-        encoded = await calls.exchange("GET", f"/blobs/{blob.hex()}", text_of, headers=headers)
-        pieces.append(await calls.wire.offload(partial(decode_slice, encoded, blob, start, stop)))
-        if len(pieces[-1]) < stop - start:
+        starts = range(start, max(expected_end, start + 1), SLICE_BYTES_MAX)[:TRANSFERS_MAX]
+        pieces += await calls.map(read_slice, starts, TRANSFERS_MAX)
+        if len(pieces[-1]) < SLICE_BYTES_MAX:
             break
-        start = stop
+        start = starts[-1] + SLICE_BYTES_MAX
     return b"".join(pieces)
 
 
 async def read_blobs(calls: Calls, digests: Iterable[Digest]) -> AsyncGenerator[bytes, None]:
     """Yields the blobs in order."""
-    for batch in in_batches(digests):
+    for batch in in_batches(digests, lambda digest: digest.size):
         received = {}
         if len(batch) > 1:
             response = await unary(calls, "BlobService/BatchRead", *(field(1, encode_digest(d)) for d in batch))

@@ -11,15 +11,16 @@ from typing import BinaryIO, cast
 
 from blake3 import blake3
 
+from ..batching import in_batches
 from ..calls import Calls, data_of
 from ..content import BytesPart, Content, FilePart, Part, body_of_part, open_path, pieces_of, whole_part
 from ..errors import FileAlreadyExists, InvalidParameter
 from ..formats.digest import Digest, encode_digest
 from ..formats.protobuf import field
-from ..limits import PART_BYTES
+from ..limits import DELTAS_MAX, PART_BYTES, TRANSFERS_MAX
 from ..rpc import unary
 from .delta import Step, assemble, try_delta
-from .lookup import find_missing, in_batches, is_small
+from .lookup import find_missing, is_small
 
 
 async def digest_of(content: Part) -> Digest:
@@ -35,7 +36,7 @@ async def put_blob(calls: Calls, content: Content | os.PathLike[str], base: byte
         if is_small(digest):
             await _write_batch(calls, {digest: b"".join([piece async for piece in part.pieces(0, part.size)])}, False)
         elif await find_missing(calls, [digest]):
-            await _write(calls, part, digest, base, False)
+            await _write(calls, part, digest, (await _own_bases(calls, [digest])).get(digest, base), False)
         return digest
 
 
@@ -48,13 +49,30 @@ async def put_missing(
 ) -> None:
     """Stores the blobs that the server lacks. `bases` has the hashes of similar stored blobs."""
     missing = await find_missing(calls, sources, collectable=collectable)
-    for batch in in_batches(filter(is_small, missing)):
-        blobs = {digest: await calls.wire.offload(partial(_load, sources[digest], digest)) for digest in batch}
+    large = [digest for digest in missing if not is_small(digest)]
+    deltas = {digest: bases[digest] for digest in large if digest in bases}
+    if not collectable:
+        deltas |= await _own_bases(calls, large)
+
+    async def send_alone(digest: Digest) -> None:
+        async with _rereadable(calls, sources[digest]) as part:
+            await _write(calls, part, digest, deltas.get(digest), collectable)
+
+    async def send(batch: list[Digest]) -> None:
+        if len(batch) == 1 and not is_small(batch[0]):
+            return await send_alone(batch[0])
+        blobs = await calls.wire.offload(lambda: {digest: _load(sources[digest], digest) for digest in batch})
         await _write_batch(calls, blobs, collectable)
-    for digest in missing:
-        if not is_small(digest):
-            async with _rereadable(calls, sources[digest]) as part:
-                await _write(calls, part, digest, bases.get(digest), collectable)
+
+    whole = sorted((digest for digest in missing if digest not in deltas), key=lambda digest: -digest.size)
+    await calls.map(send, list(in_batches(whole, lambda digest: digest.size)), TRANSFERS_MAX)
+    await calls.map(send_alone, list(deltas), DELTAS_MAX)
+
+
+async def _own_bases(calls: Calls, digests: list[Digest]) -> dict[Digest, bytes]:
+    """A blob that a named tree already has is its own base, so that the server copies all of it."""
+    absent = set(await find_missing(calls, digests, collectable=True))
+    return {digest: digest.hash for digest in digests if digest not in absent}
 
 
 def _load(source: bytes | memoryview | os.PathLike[str], digest: Digest) -> bytes:
@@ -96,9 +114,6 @@ async def _write_batch(calls: Calls, blobs: Mapping[Digest, bytes], collectable:
 
 async def _write(calls: Calls, content: Part, digest: Digest, base: bytes | None, collectable: bool) -> None:
     target = field(3, collectable)
-    if not collectable and not is_small(digest) and not await find_missing(calls, [digest], collectable=True):
-        # A named tree already has this blob, so the server can copy all of it.
-        base = digest.hash
     if base is not None and await try_delta(calls, content, digest, field(1, base), target):
         return
     if collectable or calls.config.compression:

@@ -1,24 +1,43 @@
-"""Maps `files/NAME` and `trees/TREE/PATH` to fsspec's info dicts, and reads the immutable content that one names."""
+"""Maps `files/NAME` and `trees/TREE/PATH` to fsspec's info dicts."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
+from dataclasses import dataclass, field
 from datetime import datetime, timezone
-from typing import Any
 from urllib.parse import unquote
 
+from ..arguments import check_text
 from ..blobs.node_cache import NodeCache
-from ..blobs.read import read_blob
-from ..calls import Calls, path_of
-from ..errors import FileNotFound, StorageError, referenced_content
-from ..formats.digest import Digest, hash_of, is_digest
+from ..calls import path_of
+from ..errors import FileNotFound, InvalidParameter, LumeoFSError, PermissionDenied
+from ..formats.digest import hash_of, is_digest
 from ..formats.tree_entry import TreeEntry
-from ..manifest import children_of
-from ..named_files import find_file, first_file, iter_folder
-from ..shapes import FileEntry
-from ..trees.names import get_named_tree, iter_trees
+from ..limits import FILE_IDS_CACHED_MAX
+from ..named_files import first_file, iter_folder
+from ..trees.names import NamedTree, get_named_tree, iter_trees
 from ..trees.reader import TreeReader
+from .infos import Info, directory_info, file_info, is_segment, tree_info
+from .listings import find_neighbors, list_folders
 
-Info = dict[str, Any]
+
+@dataclass
+class _Memo:
+    """The results of lookups, by path or by the name of a tree."""
+
+    infos: dict[str, Info] = field(default_factory=dict)
+    children: dict[str, list[Info]] = field(default_factory=dict)
+    trees: dict[str, NamedTree] = field(default_factory=dict)
+
+    def add_children(self, path: str, children: list[Info]) -> None:
+        self.children[path] = children
+        for info in children:
+            # A file precedes, and so hides, a folder of the same name.
+            self.infos.setdefault(info["name"], info)
+        folders = {info["name"] for info in children if info["type"] == "directory"}
+        self.children.update({info["name"]: [info] for info in children if info["name"] not in folders})
 
 
 class _TreeNotFound(FileNotFoundError):
@@ -26,90 +45,120 @@ class _TreeNotFound(FileNotFoundError):
 
 
 class Catalog:
-    """Only nodes are cached. Names are looked up each time, so no listing is stale."""
+    """Each operation looks its names up again, so no listing is stale."""
 
-    def __init__(self, calls: Calls) -> None:
-        self._calls = calls
-        self._nodes = NodeCache(calls)
+    def __init__(self, nodes: NodeCache) -> None:
+        self._calls = nodes.calls
+        self._nodes = nodes
+        self._file_ids: dict[str, str] = {}
+        self._current_memo: ContextVar[_Memo] = ContextVar("memo")
+
+    @contextmanager
+    def memoized(self) -> Iterator[None]:
+        """Surrounds an operation that changes nothing. Its lookups are not repeated; other threads are unaffected."""
+        token = self._current_memo.set(self._memo())
+        try:
+            yield
+        finally:
+            self._current_memo.reset(token)
+
+    def _memo(self) -> _Memo:
+        return self._current_memo.get(None) or _Memo()
+
+    async def preload_folders(self, path: str, depth_max: int | None) -> None:
+        """Memoizes what a walk will list. A refusal is left for the walk to report."""
+        memo = self._memo()
+        if path.partition("/")[0] == "files" and path not in memo.children and (depth_max is None or depth_max > 1):
+            with suppress(InvalidParameter, PermissionDenied):
+                for folder, children in (await list_folders(self._calls, path, depth_max)).items():
+                    memo.add_children(folder, children)
+
+    async def preload_files(self, paths: Sequence[str]) -> None:
+        """Memoizes the files that listings find cheaply. A failure is left for each lookup to report."""
+        infos = self._memo().infos
+        with suppress(LumeoFSError):
+            unknown = (check_text(path, "path") for path in paths if path.startswith("files/") and path not in infos)
+            found = await find_neighbors(self._calls, (path.removeprefix("files/") for path in unknown))
+            infos.update({info["name"]: info for info in found})
 
     async def info(self, path: str, version: int | None = None) -> Info:
+        if version is not None and path.startswith("trees/"):
+            raise ValueError(f"{path}: give the version of a tree in the path, as in trees/NAME@{version}")
+        infos = self._memo().infos
+        info = infos[path] = infos.get(path) or await self._look_up(path)
+        return await self._version(info["file_id"], version) if version is not None and "file_id" in info else info
+
+    async def _look_up(self, path: str) -> Info:
         top, _, rest = path.partition("/")
         if path in ("", "files", "trees"):
-            return _directory(path)
+            return directory_info(path)
         if top == "trees":
-            if version is not None:
-                raise ValueError(f"{path}: give the version of a tree in the path, as in trees/NAME@{version}")
             _, entry, stored_at = await self._resolve(path)
-            return _tree_info(path, entry, stored_at)
-        if top == "files":
-            if file := await find_file(self._calls, rest):
-                return _file_info(file) if version is None else await self._version(file["file_id"], version)
-            if await first_file(self._calls, f"{rest}/"):
-                return _directory(path)
+            return tree_info(path, entry, stored_at)
+        # An exact match sorts before every other name with this prefix.
+        if top == "files" and (first := await first_file(self._calls, check_text(rest, "file_name"))):
+            if first["file_name"] == rest:
+                if len(self._file_ids) >= FILE_IDS_CACHED_MAX:
+                    self._file_ids.clear()
+                self._file_ids[path] = first["file_id"]
+                return file_info(first)
+            if first["file_name"].startswith(f"{rest}/") or await first_file(self._calls, f"{rest}/"):
+                return directory_info(path)
         raise FileNotFoundError(path)
 
     async def children(self, path: str) -> list[Info]:
         """A file is listed as itself."""
+        memo = self._memo()
+        if path not in memo.children:
+            memo.add_children(path, await self._list(path))
+        return memo.children[path]
+
+    async def _list(self, path: str) -> list[Info]:
         top, _, rest = path.partition("/")
         if path == "":
-            return [_directory("files"), _directory("trees")]
+            return [directory_info("files"), directory_info("trees")]
         if path == "trees":
             names = [tree.name.replace("%", "%25").replace("/", "%2F") async for tree in iter_trees(self._calls)]
-            return [_directory(f"trees/{name}") for name in names]
+            return [directory_info(f"trees/{name}") for name in names]
         if top == "trees":
             return await self._list_tree(path)
         if top != "files":
             raise FileNotFoundError(path)
         listed = [
-            _directory(f"files/{entry['folder_name'][:-1]}") if "folder_name" in entry else _file_info(entry)
+            directory_info(f"files/{entry['folder_name'][:-1]}") if "folder_name" in entry else file_info(entry)
             async for entry in iter_folder(self._calls, f"{rest}/" if rest else "")
         ]
         if not listed and rest and (info := await self.info(path))["type"] == "file":
             return [info]
-        # A file's name is any text. One such as `a/../b` would make a recursive download leave its directory.
-        return [info for info in listed if info["name"].rpartition("/")[2] not in ("", ".", "..")]
+        return [info for info in listed if is_segment(info["name"].rpartition("/")[2])]
 
-    async def content(self, path: str, version: int | None = None) -> Info:
-        """Returns the info of a file with its `digest` or `manifest`, for `read`."""
+    async def source(self, path: str, version: int | None) -> Info:
+        """Like `info`, for a path that is about to be read."""
         try:
-            info = await self.info(path, version)
+            return await self.info(path, version)
         except _TreeNotFound as error:
             # The tree may have been pruned while an array was open. zarr would read a missing file as zeros.
             raise OSError(str(error)) from error.__cause__
+
+    async def content(self, info: Info) -> Info:
+        """Returns the info of a file with its `digest` or `manifest`. A version stored meanwhile replaces the listed one."""
         if info["type"] != "file":
-            raise IsADirectoryError(path)
-        if "file_id" in info and version is None:
-            return await self._version(info["file_id"], None) | {"name": info["name"]}
-        return info
+            raise IsADirectoryError(info["name"])
+        if "digest" in info or "manifest" in info:
+            return info
+        return await self._version(info["file_id"], None) | {"name": info["name"]}
+
+    async def content_at(self, path: str, version: int | None) -> Info:
+        """Libraries check a path before they open it. The id from that check saves a lookup, if it still has the name."""
+        if file_id := self._file_ids.pop(path, None):
+            with suppress(FileNotFound, PermissionDenied):
+                if (info := await self._version(file_id, version))["name"] == path:
+                    return info
+        return await self.content(await self.source(path, version))
 
     async def _version(self, file_id: str, version: int | None) -> Info:
         details = await self._calls.data("GET", path_of("files", file_id, "info", version=version))
-        return _file_info(details) | {"manifest": details["manifest"], "content_type": details["content_type"]}
-
-    async def read(self, info: Info, start: int, end: int) -> bytes:
-        end = min(end, info["size"])
-        if start >= end:
-            return b""
-        with referenced_content():
-            if "digest" in info:
-                data = await read_blob(self._calls, Digest(hash_of(info["digest"]), info["size"]), start, end)
-            else:
-                data = await self._read_chunks(hash_of(info["manifest"]), None, start, end)
-        if len(data) != end - start:
-            raise StorageError("the content is shorter than its recorded size")
-        return data
-
-    async def _read_chunks(self, node: bytes, wanted_level: int | None, start: int, end: int) -> bytes:
-        level, children = children_of(await self._nodes.get(node), wanted_level)
-        pieces = []
-        for child, size in children:
-            if start < size and end > 0:
-                if level == 0:
-                    pieces.append(await read_blob(self._calls, Digest(child, size), max(0, start), min(end, size)))
-                else:
-                    pieces.append(await self._read_chunks(child, level - 1, start, end))
-            start, end = start - size, end - size
-        return b"".join(pieces)
+        return file_info(details) | {"manifest": details["manifest"], "content_type": details["content_type"]}
 
     async def _resolve(self, path: str) -> tuple[TreeReader, TreeEntry, datetime]:
         tree, _, inner = path.removeprefix("trees/").partition("/")
@@ -117,7 +166,8 @@ class Catalog:
         root, is_named = tree, not is_digest(tree)
         try:
             if is_named:
-                named = await get_named_tree(self._calls, tree)
+                trees = self._memo().trees
+                named = trees[tree] = trees.get(tree) or await get_named_tree(self._calls, tree)
                 root, stored_at = named.tree, named.stored_at
             reader = TreeReader(self._nodes, hash_of(root), is_named=is_named)
             entry = await reader.resolve(inner)
@@ -131,35 +181,13 @@ class Catalog:
     async def _list_tree(self, path: str) -> list[Info]:
         reader, directory, stored_at = await self._resolve(path)
         if directory.kind == "file":
-            return [_tree_info(path, directory, stored_at)]
+            return [tree_info(path, directory, stored_at)]
         listed = []
         async for entry in reader.children(directory.path):
             name = f"{path}/{entry.path.rpartition('/')[2]}"
             if entry.target is None:
-                listed.append(_tree_info(name, entry, stored_at))
+                listed.append(tree_info(name, entry, stored_at))
             # Links to directories can form cycles, which a recursive listing would follow.
             elif (target := await reader.resolve(entry.path)) and target.kind == "file":
-                listed.append(_tree_info(name, target, stored_at))
+                listed.append(tree_info(name, target, stored_at))
         return listed
-
-
-def _directory(path: str) -> Info:
-    return {"name": path, "type": "directory", "size": 0}
-
-
-def _file_info(file: FileEntry) -> Info:
-    return {
-        "name": f"files/{file['file_name']}",
-        "type": "file",
-        "size": file["file_size"],
-        "mtime": datetime.fromisoformat(file["modified_at"].replace("Z", "+00:00")).timestamp(),
-        "file_id": file["file_id"],
-        "version": file["version"],
-    }
-
-
-def _tree_info(path: str, entry: TreeEntry, stored_at: datetime) -> Info:
-    if entry.digest is None:
-        return _directory(path)
-    mtime = stored_at.timestamp() if entry.modified_at_ms is None else entry.modified_at_ms / 1000
-    return {"name": path, "type": "file", "size": entry.digest.size, "mtime": mtime, "digest": str(entry.digest)}

@@ -6,11 +6,15 @@ A name is any text, but a listing shows only those that form a hierarchy of path
 
 from __future__ import annotations
 
+from bisect import bisect_left
+from collections.abc import Sequence
 from contextlib import suppress
+from os.path import commonprefix
 
 from ..calls import Calls
 from ..errors import PermissionDenied
-from ..named_files import find_file, first_file
+from ..limits import CURSOR_PAGE, LISTED_PER_WANTED_MAX
+from ..named_files import find_file, first_file, iter_files
 
 
 async def canonical_path(calls: Calls, path: str) -> str:
@@ -25,28 +29,70 @@ async def canonical_path(calls: Calls, path: str) -> str:
     return normal
 
 
-async def check_new_name(calls: Calls, name: str) -> None:
+async def check_new_names(calls: Calls, names: Sequence[str]) -> None:
     """Raises an `OSError` if a new file would not fit into the hierarchy. Concurrent writers can still collide."""
+    known = _KnownNames(calls)
+    if len(names) > 1:
+        await known.preload(commonprefix(list(names)), max(CURSOR_PAGE, len(names) * LISTED_PER_WANTED_MAX))  # noqa: RUF071
+    for name in sorted(names):
+        await _check(known, name)
+        known.accepted.append(name)
+
+
+async def _check(known: _KnownNames, name: str) -> None:
     if not name:
         raise IsADirectoryError("files is a directory")
-    first = await _first_name(calls, name)
+    first = await known.first(name)
     if first == name:
         return
     if ".." in name.split("/"):
         raise OSError(f"files/{name}: the path of a new file must not contain '..'")
-    if first and await _first_name(calls, f"{name}/"):
+    if first and await known.first(f"{name}/"):
         raise IsADirectoryError(f"files/{name} is a directory")
     parent = name
     # The ancestors of an existing directory need no check.
     while (parent := parent.rpartition("/")[0]) and not first.startswith(f"{parent}/"):
-        first = await _first_name(calls, parent)
+        first = await known.first(parent)
         if first == parent:
             raise NotADirectoryError(f"files/{parent} is a file")
 
 
-async def _first_name(calls: Calls, prefix: str) -> str:
-    """Empty if there is none that the caller may read."""
-    with suppress(PermissionDenied):
-        if file := await first_file(calls, prefix):
-            return file["file_name"]
-    return ""
+class _KnownNames:
+    """The names that the caller may read, and those that it is about to store."""
+
+    def __init__(self, calls: Calls) -> None:
+        self._calls = calls
+        self._listed_prefix: str | None = None
+        self._listed: list[str] = []
+        self._requested: dict[str, str] = {}
+        self.accepted: list[str] = []
+        """Sorted."""
+
+    async def preload(self, prefix: str, count_max: int) -> None:
+        """Lists the names with a prefix, unless they are too many."""
+        with suppress(PermissionDenied):
+            async for file in iter_files(self._calls, prefix, CURSOR_PAGE):
+                self._listed.append(file["file_name"])
+                if len(self._listed) == count_max:
+                    return
+            self._listed_prefix = prefix
+
+    async def first(self, prefix: str) -> str:
+        """Empty if no name has this prefix."""
+        accepted = _first_of(self.accepted, prefix)
+        return min(filter(None, [accepted, await self._first_stored(prefix)]), default="")
+
+    async def _first_stored(self, prefix: str) -> str:
+        if self._listed_prefix is not None and prefix.startswith(self._listed_prefix):
+            return _first_of(self._listed, prefix)
+        if prefix not in self._requested:
+            self._requested[prefix] = ""
+            with suppress(PermissionDenied):
+                if file := await first_file(self._calls, prefix):
+                    self._requested[prefix] = file["file_name"]
+        return self._requested[prefix]
+
+
+def _first_of(names: list[str], prefix: str) -> str:
+    index = bisect_left(names, prefix)
+    return names[index] if index < len(names) and names[index].startswith(prefix) else ""

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Sequence
+from contextlib import suppress
 from datetime import datetime, timezone
 from shutil import SameFileError
 from typing import Any, BinaryIO, cast
@@ -13,28 +13,25 @@ from fsspec.callbacks import DEFAULT_CALLBACK
 from fsspec.compression import compr
 from fsspec.core import get_compression
 
+from ..blobs.node_cache import NodeCache
 from ..blocking import run
 from ..calls import path_of
 from ..client import Client
 from ..config import ClientConfig
-from ..errors import (
-    AuthenticationFailed,
-    FileAlreadyExists,
-    FileNotFound,
-    InvalidParameter,
-    LumeoFSError,
-    PermissionDenied,
-    referenced_content,
-)
+from ..errors import FileAlreadyExists, FileNotFound, InvalidParameter, LumeoFSError, referenced_content
 from ..limits import FILE_BLOCK_BYTES, PIECE_BYTES
-from .catalog import Catalog, Info
-from .file_names import canonical_path, check_new_name
-from .literal_paths import LiteralPaths, path_list
+from .bulk_operations import BulkOperations
+from .catalog import Catalog
+from .content_reader import ContentReader
+from .file_names import canonical_path, check_new_names
+from .infos import Info
+from .literal_paths import path_list
 from .open_files import CompressedWriter, FileReader, FileWriter, TextWriter
 from .options import pop_version, warn_of_unknown
+from .os_errors import os_errors
 
 
-class CairnFileSystem(LiteralPaths):
+class CairnFileSystem(BulkOperations):
     """
     `cairn://files/NAME` is a file, and `cairn://trees/TREE/PATH` is read-only. All reads are verified.
 
@@ -59,7 +56,9 @@ class CairnFileSystem(LiteralPaths):
         settings.setdefault("ca", os.environ.get("CAIRN_CA") or None)
         self.client = Client(ClientConfig(addresses, **settings))
         self._calls = self.client._client._calls
-        self._catalog = Catalog(self._calls)
+        nodes = NodeCache(self._calls)
+        self._catalog = Catalog(nodes)
+        self._reader = ContentReader(nodes)
 
     @classmethod
     def _strip_protocol(cls, path: Any) -> Any:
@@ -67,11 +66,11 @@ class CairnFileSystem(LiteralPaths):
         return stripped.lstrip("/") if isinstance(stripped, str) else stripped
 
     def _canonical(self, path: str) -> str:
-        with _os_errors(path):
+        with os_errors(path):
             return run(canonical_path(self._calls, self._strip_protocol(path)))
 
     def info(self, path: str, **kwargs: Any) -> Info:
-        with _os_errors(path):
+        with os_errors(path):
             return run(self._catalog.info(self._canonical(path), pop_version(kwargs) or self._version))
 
     def exists(self, path: str, **kwargs: Any) -> bool:
@@ -91,7 +90,7 @@ class CairnFileSystem(LiteralPaths):
             return None
 
     def ls(self, path: str, detail: bool = True, **kwargs: Any) -> list[Info] | list[str]:
-        with _os_errors(path):
+        with os_errors(path):
             listed = run(self._catalog.children(self._canonical(path)))
         return listed if detail else [info["name"] for info in listed]
 
@@ -104,12 +103,6 @@ class CairnFileSystem(LiteralPaths):
     def modified(self, path: str) -> datetime:
         return datetime.fromtimestamp(self.info(path).get("mtime", 0), timezone.utc)
 
-    def cat_file(self, path: str, start: int | None = None, end: int | None = None, **kwargs: Any) -> bytes:
-        info = self._content(path, pop_version(kwargs))
-        warn_of_unknown(kwargs)
-        start, end, _ = slice(start, end).indices(info["size"])
-        return self._read(info, start, end)
-
     def pipe_file(self, path: str, value: bytes, mode: str = "overwrite", **kwargs: Any) -> None:
         warn_of_unknown(kwargs)
         self._store(self._target_name(path), value, is_exclusive=mode == "create")
@@ -117,6 +110,9 @@ class CairnFileSystem(LiteralPaths):
     def put_file(
         self, lpath: str, rpath: str, callback: Any = DEFAULT_CALLBACK, mode: str = "overwrite", **kwargs: Any
     ) -> None:
+        if "_plan" in kwargs:
+            kwargs["_plan"].append((lpath, rpath))
+            return
         # The inherited method stops at the reported size, which is 0 for files in /proc.
         if os.path.isdir(lpath):
             return
@@ -140,7 +136,7 @@ class CairnFileSystem(LiteralPaths):
             # `mv` checks all the pairs that `copy` resolves before it changes anything.
             kwargs["_plan"].append((f"files/{self._writable_name(path1)}", f"files/{name}"))
             return
-        with _os_errors(path2):
+        with os_errors(path2):
             if "manifest" in info:
                 body = {key: info[key] for key in ("manifest", "content_type") if info[key] is not None}
                 run(self._calls.data("POST", path_of("files", "stored"), json_body={"file_name": name, **body}))
@@ -172,7 +168,7 @@ class CairnFileSystem(LiteralPaths):
 
     def _move_file(self, old: str, new: str) -> None:
         info = self._content(old)
-        with _os_errors(old):
+        with os_errors(old):
             try:
                 path, body = path_of("files", info["file_id"], "rename"), {"file_name": self._writable_name(new)}
                 run(self._calls.data("POST", path, json_body=body, is_repeatable=False))
@@ -212,13 +208,13 @@ class CairnFileSystem(LiteralPaths):
         info = self.info(f"files/{self._writable_name(path)}")
         if info["type"] != "file":
             raise IsADirectoryError(f"{path} is a directory: pass recursive=True to rm")
-        with _os_errors(path):
+        with os_errors(path):
             self.client.delete(info["file_id"])
 
     def _delete_below(self, path: str) -> int:
         """Returns the number of files, which include those that listings omit."""
         name = self._writable_name(path)
-        with _os_errors(path):
+        with os_errors(path):
             file_ids = [file["file_id"] for file in self.client.iter_files(name and f"{name}/")]
             for file_id in file_ids:
                 with suppress(FileNotFound):
@@ -276,21 +272,21 @@ class CairnFileSystem(LiteralPaths):
         return FileWriter(self, path, lambda spool: self._store(name, spool, is_exclusive=mode == "xb"), autocommit)
 
     def _content(self, path: str, version: int | None = None) -> Info:
-        with _os_errors(path):
-            return run(self._catalog.content(self._canonical(path), version or self._version))
+        with os_errors(path):
+            return run(self._catalog.content_at(self._canonical(path), version or self._version))
 
     def _read(self, info: Info, start: int, end: int) -> bytes:
-        with _os_errors(info["name"]):
-            return run(self._catalog.read(info, start, end))
+        with os_errors(info["name"]):
+            return run(self._reader.read(info, start, end))
 
     def _store(self, name: str, content: bytes | BinaryIO, *, is_exclusive: bool) -> None:
-        with _os_errors(f"files/{name}"):
+        with os_errors(f"files/{name}"):
             self.client.upload(name, content, if_exists="fail" if is_exclusive else "version", delta=True)
 
     def _target_name(self, path: str) -> str:
         name = self._writable_name(path)
-        with _os_errors(path):
-            run(check_new_name(self._calls, name))
+        with os_errors(path):
+            run(check_new_names(self._calls, [name]))
         return name
 
     def _writable_name(self, path: str) -> str:
@@ -300,22 +296,6 @@ class CairnFileSystem(LiteralPaths):
         if top != "files":
             raise PermissionError(f"{path} is read-only: write below cairn://files/")
         return name
-
-
-_OS_ERRORS: dict[type[LumeoFSError], type[OSError]] = {
-    FileNotFound: FileNotFoundError,
-    FileAlreadyExists: FileExistsError,
-    AuthenticationFailed: PermissionError,
-    PermissionDenied: PermissionError,
-}
-
-
-@contextmanager
-def _os_errors(path: str) -> Iterator[None]:
-    try:
-        yield
-    except LumeoFSError as error:
-        raise _OS_ERRORS.get(type(error), OSError)(f"{path}: {error}") from error
 
 
 def _raise_unless_missing(error: OSError) -> None:

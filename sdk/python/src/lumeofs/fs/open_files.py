@@ -12,7 +12,7 @@ from typing import Any, BinaryIO, cast
 from fsspec.spec import AbstractBufferedFile
 
 from ..limits import PART_BYTES, READ_AHEAD_BYTES_MAX
-from .catalog import Info
+from .infos import Info
 
 
 class FileReader(AbstractBufferedFile):

@@ -21,6 +21,11 @@ def pop_version(options: dict[str, Any]) -> int | None:
     return int(given.pop()) if given else None
 
 
+def are_plain(options: Iterable[str]) -> bool:
+    """Whether they leave the content as it is stored, unlike `compression`."""
+    return all(name in _GENERIC or name in ("version", "version_id") for name in options)
+
+
 def warn_of_unknown(options: Iterable[str]) -> None:
     for name in options:
         if name not in _GENERIC:

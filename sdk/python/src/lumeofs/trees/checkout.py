@@ -12,13 +12,14 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
-from ..blobs.lookup import is_small
+from ..batching import in_batches
 from ..blobs.node_cache import NodeCache
 from ..blobs.read import read_blobs, stream_blob
 from ..calls import Calls
 from ..errors import referenced_content
 from ..formats.digest import Digest, is_digest
 from ..formats.tree_entry import TreeEntry
+from ..limits import BATCH_ITEM_BYTES_MAX, TRANSFERS_MAX
 from .checkout_plan import CheckoutOptions, CheckoutPlan
 from .destination import Destination, Write
 from .names import resolve_tree
@@ -59,19 +60,31 @@ async def _read_tree(calls: Calls, tree: Digest | str) -> tuple[list[TreeEntry],
 
 async def _write_all(calls: Calls, writes: Sequence[Write], destination: Destination) -> None:
     offload = calls.wire.offload
-    digests = [write.entry.digest for write in writes]
-    small = read_blobs(calls, [digest for digest in digests if digest and is_small(digest)])
-    try:
-        for write, digest in zip(writes, digests):
-            if digest is None or is_small(digest):
-                await offload(partial(destination.write, write, await small.__anext__() if digest else b""))
-                continue
-            pieces = stream_blob(calls, digest)
-            try:
-                with destination.create_file(write) as file:
-                    async for piece in pieces:
-                        await offload(partial(file.write, piece))
-            finally:
-                await pieces.aclose()
-    finally:
-        await small.aclose()
+
+    async def stream(write: Write, digest: Digest) -> None:
+        pieces = stream_blob(calls, digest)
+        try:
+            with destination.create_file(write) as file:
+                async for piece in pieces:
+                    await offload(partial(file.write, piece))
+        finally:
+            await pieces.aclose()
+
+    async def write_batch(batch: list[Write]) -> None:
+        digests = [write.entry.digest for write in batch]
+        if digests[0] and digests[0].size > BATCH_ITEM_BYTES_MAX:
+            return await stream(batch[0], digests[0])
+        contents = read_blobs(calls, filter(None, digests))
+        try:
+            for write, digest in zip(batch, digests):
+                await offload(partial(destination.write, write, await contents.__anext__() if digest else b""))
+        finally:
+            await contents.aclose()
+
+    # In this order, no large file interrupts a batch.
+    ordered = sorted(writes, key=lambda write: _size_of(write) <= BATCH_ITEM_BYTES_MAX)
+    await calls.map(write_batch, list(in_batches(ordered, _size_of)), TRANSFERS_MAX)
+
+
+def _size_of(write: Write) -> int:
+    return 0 if write.entry.digest is None else write.entry.digest.size

@@ -2,7 +2,7 @@
 The directory that a checkout writes to.
 
 Each path is opened one name at a time without following links, so no write leaves the directory. A file is written
-under a temporary name, and gets its own only when it is complete.
+under a temporary name, and gets its own only when it is complete. Threads may write different entries concurrently.
 """
 
 from __future__ import annotations
@@ -12,9 +12,10 @@ import secrets
 import stat
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from posixpath import join
+from threading import Lock
 from typing import BinaryIO, NamedTuple
 
 from ..formats.tree_entry import TreeEntry
@@ -38,6 +39,8 @@ class Destination:
     root: Path
     force: bool
     """Allows replacing a file or link that has changed since it was compared."""
+    _renaming: Lock = field(default_factory=Lock)
+    """Makes a check and its rename one step. Two entries can be the same file where case is ignored."""
 
     def status(self, path: str) -> os.stat_result | None:
         with suppress(FileNotFoundError, NotADirectoryError), self._parent(path) as (parent, name):
@@ -118,9 +121,10 @@ class Destination:
         with self._parent(write.location, create=True) as (parent, name):
             try:
                 yield parent, temporary
-                if not self.force and _stamp(_status(parent, name)) not in (None, _stamp(write.replaces)):
-                    raise FileExistsError(f"{write.entry.path!r} was created or modified during the checkout")
-                os.replace(temporary, name, src_dir_fd=parent, dst_dir_fd=parent)
+                with self._renaming:
+                    if not self.force and _stamp(_status(parent, name)) not in (None, _stamp(write.replaces)):
+                        raise FileExistsError(f"{write.entry.path!r} was created or modified during the checkout")
+                    os.replace(temporary, name, src_dir_fd=parent, dst_dir_fd=parent)
             except BaseException:
                 with suppress(FileNotFoundError):
                     os.unlink(temporary, dir_fd=parent)
@@ -142,9 +146,12 @@ class Destination:
 
 
 def _make_directory(parent: int, name: str) -> None:
-    status = _status(parent, name)
-    if status is None or not stat.S_ISDIR(status.st_mode):
+    try:
         os.mkdir(name, dir_fd=parent)
+    except OSError:
+        status = _status(parent, name)
+        if status is None or not stat.S_ISDIR(status.st_mode):
+            raise
 
 
 def _status(parent: int, name: str) -> os.stat_result | None:

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import nullcontext
+from functools import lru_cache
 
 from ..blobs.node_cache import NodeCache
 from ..errors import InvalidParameter, referenced_content
 from ..formats.digest import Digest
 from ..formats.tree_entry import EntryCheck, TreeEntry
 from ..formats.tree_nodes import Child, child_of, decode_node, not_a_tree
-from ..limits import LINKS_FOLLOWED_MAX, TREE_ENTRIES_MAX, TREE_HEIGHT_MAX
+from ..limits import LINKS_FOLLOWED_MAX, NODES_DECODED_MAX, TREE_ENTRIES_MAX, TREE_HEIGHT_MAX
 
 
 class TreeReader:
@@ -99,15 +100,22 @@ class TreeReader:
         """Loads the root or a child, all of whose paths must sort before `end`."""
         with referenced_content() if child is not None or self._is_named else nullcontext():
             encoded = await self._nodes.get(self._root if child is None else child.node.hash)
-        rows = decode_node(encoded)
-        if child is not None and (not rows or child_of(Digest(child.node.hash, len(encoded)), rows) != child):
-            raise not_a_tree()
+        rows = _checked_rows(encoded, child)
         if depth > TREE_HEIGHT_MAX or (end is not None and rows[-1].path >= end):
             raise not_a_tree()
-        rules = EntryCheck()
-        for row in rows:
-            rules.check(row if isinstance(row, TreeEntry) else TreeEntry(row.path))
         return rows
+
+
+@lru_cache(NODES_DECODED_MAX)
+def _checked_rows(encoded: bytes, child: Child | None) -> Sequence[TreeEntry | Child]:
+    """Each lookup starts at the root, so neighboring paths need the same nodes."""
+    rows = decode_node(encoded)
+    if child is not None and (not rows or child_of(Digest(child.node.hash, len(encoded)), rows) != child):
+        raise not_a_tree()
+    rules = EntryCheck()
+    for row in rows:
+        rules.check(row if isinstance(row, TreeEntry) else TreeEntry(row.path))
+    return rows
 
 
 def _with_bounds(rows: Sequence[TreeEntry | Child], start: str, end: str | None) -> list[tuple[Child, str | None]]:

@@ -1,0 +1,175 @@
+"""
+What transfers cost on a link with latency.
+
+The number of requests bounds the sequential round trips, however slow the machine is. `Proxy.barrier` shows that
+requests are concurrent.
+"""
+
+import asyncio
+from random import Random
+
+import fsspec
+import lumeofs
+import numpy as np
+import pyarrow
+import pyarrow.parquet
+import pytest
+from directories import read, write
+from fsspec.callbacks import Callback
+from lumeofs import AsyncClient, ClientConfig, Digest
+
+MIB = 2**20
+
+pytestmark = pytest.mark.filterwarnings("error:cairn")
+
+
+@pytest.fixture
+def options(options):
+    return options | {"max_connections": 16}
+
+
+def test_parquet_of_64_mib(fs, server, options, proxy, tmp_path):
+    # pyarrow makes three long reads of two columns each. Their order varies, but each is one request in any order.
+    # With this content, the read of the footer is within one chunk.
+    column = np.random.default_rng(2).random(64 * MIB // 6 // 8)
+    table, path = pyarrow.table({f"c{i}": column for i in range(6)}), tmp_path / "table"
+    pyarrow.parquet.write_table(table, path, compression="none", use_dictionary=False, row_group_size=len(column))
+    with lumeofs.Client(ClientConfig(**options | {"master_addrs": [server.url]})) as direct:
+        direct.upload("large.parquet", path)
+    with proxy.at_most(10):
+        assert pyarrow.parquet.read_table("files/large.parquet", filesystem=fs).equals(table)
+    assert 64 * MIB < proxy.received < 85 * MIB
+
+
+@pytest.mark.parametrize("top", ["files", "trees"])
+def test_96_small_files_in_folders(fs, proxy, tmp_path, top):
+    files = {f"{i % 8}/{i}/part": b"%d" % i for i in range(96)}
+    root, source, progress = f"{top}/folders", write(tmp_path / "source", files), Callback()
+    remote = {f"{root}/{path}": data for path, data in files.items()}
+    with proxy.at_most(10):
+        fs.put(str(source), root, recursive=True) if top == "files" else fs.client.sync(source, name="folders")
+    with proxy.at_most(10):
+        fs.get(root, str(tmp_path / "copy"), recursive=True, callback=progress)
+    assert read(tmp_path / "copy") == files
+    assert progress.value == progress.size == 201
+    for call, want in [
+        (lambda: fs.find(root), sorted(remote)),
+        (lambda: fs.du(root), sum(map(len, files.values()))),
+        (lambda: fs.cat(f"{root}/*/*/part"), remote),
+        (lambda: fs.cat(list(remote)), remote),
+    ]:
+        with proxy.at_most(6):
+            assert call() == want
+
+
+@pytest.mark.parametrize("top", ["files", "trees"])
+def test_whole_file_streams(fs, proxy, tmp_path, top):
+    data, path = Random("stream").randbytes(5 * MIB), f"{top}/streamed/a"
+    fs.pipe(path, data) if top == "files" else fs.client.sync(write(tmp_path, {"a": data}), name="streamed")
+    with proxy.at_most(4):
+        fs.get(path, str(tmp_path / "copy"))
+    assert (tmp_path / "copy").read_bytes() == data
+    proxy.flip("/", size_min=100_000)
+    with pytest.raises(OSError, match="does not match"):
+        fs.get_file(path, tmp_path / "copy")
+    assert (tmp_path / "copy").read_bytes() == b""
+
+
+def test_ranges_of_a_file(fs, proxy):
+    data, path = Random("ranges").randbytes(6 * MIB), "files/ranges"
+    fs.pipe(path, data)
+    starts = list(range(7, len(data), 400_000))
+    with proxy.at_most(3 + 16), proxy.barrier("/blobs/", 16, skip=1):
+        assert fs.cat_ranges([path] * 16, starts, [at + 5 for at in starts]) == [data[at : at + 5] for at in starts]
+    with fs.open(path) as file:
+        file.seek(100_000)
+        with proxy.at_most(1):
+            assert file.read(5 * MIB) == data[100_000:][: 5 * MIB]
+        # Damage, and then the deletion of the file, make it read the chunks as blobs.
+        for start, change in [(2, lambda: proxy.flip("?version=")), (1, lambda: fs.rm(path))]:
+            change()
+            file.seek(start)
+            assert file.read(2 * MIB) == data[start:][: 2 * MIB]
+
+
+@pytest.mark.parametrize("change", [("DELETE", "", None), ("POST", "/rename", {"file_name": "renamed"})])
+def test_open_follows_the_name_after_a_check(fs, server, change):
+    method, action, body = change
+    file_id = fs.client.upload("checked", b"old")
+    assert fs.isfile("files/checked")
+    server.request(method, f"/api/v1/files/{file_id}{action}", body)
+    fs.client.upload("checked", b"new")
+    with fs.open("files/checked") as file:
+        assert file.read() == b"new"
+
+
+def test_slices_of_a_blob_are_concurrent(client, proxy, monkeypatch):
+    monkeypatch.setattr("lumeofs.blobs.read.SLICE_BYTES_MAX", 20_000)
+    data = Random("slices").randbytes(200_001)
+    digest = client.put(data)
+    with proxy.barrier("/blobs/", 8):
+        assert client.get(digest, start=1) == data[1:]
+
+
+def test_each_file_of_a_batch_has_its_own_result(fs, server, proxy):
+    paths = [f"files/mixed/{name}" for name in ("damaged", "grown", "lost", "absent")]
+    proxy.replacements["batch?if_exists=version"] = (503, "text/plain", b"")
+    fs.pipe({path: f"content of {path}".encode() for path in paths[:3]})
+    assert proxy.replacements == {}
+    server.remove_blob(Digest.of(b"content of files/mixed/lost"))
+    proxy.alter = lambda path, body: body.replace(b"of files/mixed/damaged", b"of files/mixed/DAMAGED")
+    results = fs.cat_ranges([*paths, "files/mixed"], None, None)
+    assert list(map(type, results)) == [OSError, bytes, OSError, FileNotFoundError, IsADirectoryError]
+    assert results[2].__cause__.reason == "content_lost"
+    assert list(fs.cat(paths, on_error="omit")) == [paths[1]]
+
+    def grow(path, body):
+        proxy.reset()
+        fs.pipe(paths[1], bytes(3 * MIB))
+        return body
+
+    proxy.alter = grow
+    assert fs.cat(paths[1]) == bytes(3 * MIB)
+    assert "batch" not in proxy.paths[-1]
+
+
+def test_batched_writes_keep_the_hierarchy(fs):
+    fs.pipe({"files/bulk/a": b"", "files/bulk/d/a": b""})
+    for name, error in {"a/x": NotADirectoryError, "new/x": NotADirectoryError, "d": IsADirectoryError}.items():
+        with pytest.raises(error):
+            fs.pipe({"files/bulk/new": b"", f"files/bulk/{name}": b""})
+    assert fs.find("files/bulk") == ["files/bulk/a", "files/bulk/d/a"]
+
+
+def test_prefix_listing_agrees_with_a_walk(fs, monkeypatch):
+    monkeypatch.setattr("lumeofs.fs.listings.CURSOR_PAGE", 4)
+    names = ["a", "a-", "a/b", "c//d", "c/../e", "f/", *(f"g/h/{i}" for i in range(3)), "g/h/i/j"]
+    fs.client.upload_batch([(f"walk/{name}", b"") for name in names])
+    for depth in (None, 2, 3):
+        arguments = ("files/walk", depth, True, True)
+        assert fs.find(*arguments) == fsspec.AbstractFileSystem.find(fs, *arguments)
+
+
+def test_sync_and_checkout_of_64_files(client, proxy, tmp_path):
+    files = {f"{i % 4}/{i}": Random(f"sync {i}").randbytes(300 * 1024) for i in range(64)}
+    with proxy.at_most(20), proxy.barrier("BatchWrite", 8):
+        client.sync(write(tmp_path / "source", files), name="far")
+    # The first request of a checkout may read nodes of the tree.
+    with proxy.at_most(20), proxy.barrier("BatchRead", 8, skip=1):
+        client.checkout("far", tmp_path / "copy")
+    assert read(tmp_path / "copy") == files
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+def test_failure_ends_concurrent_transfers(client, options, proxy, tmp_path, is_async):
+    files = {name: name.encode() * (MIB + 1) for name in "abc"}
+    tree = client.sync(write(tmp_path / "source", files))
+
+    async def check_out():
+        async with AsyncClient(ClientConfig(**options)) as waiting:
+            await waiting.checkout(tree, tmp_path / "copy")
+
+    proxy.flip(Digest.of(files["b"]).hash.hex())
+    with proxy.barrier("/blobs/", 3, skip=1), pytest.raises(lumeofs.StorageError):
+        asyncio.run(check_out()) if is_async else client.checkout(tree, tmp_path / "copy")
+    assert read(tmp_path / "copy").items() < files.items()
