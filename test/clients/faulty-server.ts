@@ -172,11 +172,17 @@ export async function startFaultyServer(
 ): Promise<FaultyServer> {
   if (kind === 'right') return { address: target, close: () => {} };
   if (kind === 'gone') return { address: silentAddress, close: () => {} };
-  if (kind.startsWith('has chunks of ')) {
-    const { url, server } = await serve(new MemoryStore(), {
-      chunking: parseChunking(`fixed:${kind.split(' ').at(-1)}`),
-    });
-    return { address: url, close: () => void server.close() };
+  const [, chunkSize, fault = 'right'] = /^has chunks of (\w+)(?:, and (.+))?$/.exec(kind) ?? [];
+  if (chunkSize !== undefined) {
+    const { url, server } = await serve(new MemoryStore(), { chunking: parseChunking(`fixed:${chunkSize}`) });
+    const proxy = await startFaultyServer(fault, url, certificate);
+    return {
+      address: proxy.address,
+      close: () => {
+        proxy.close();
+        void server.close();
+      },
+    };
   }
   if (kind.startsWith('cuts')) {
     const proxy = await startCuttingProxy(target);

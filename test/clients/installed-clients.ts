@@ -8,7 +8,10 @@ import { clientsDirectory, pythonProgram, run } from './toolchains.js';
 
 export async function installTypeScript(cwd: string): Promise<string[]> {
   const npm = (...args: string[]) => run('npm', [...args, '--no-update-notifier'], [0], { cwd });
-  const { stdout } = await npm('pack', '--silent', join(projectRoot, 'sdk/typescript'));
+  const source = join(projectRoot, 'sdk/typescript');
+  // The package's `prepack` would first compile the project again, while other tests run from its output.
+  await run(process.execPath, [join(source, 'build.js')]);
+  const { stdout } = await npm('pack', '--silent', '--ignore-scripts', source);
   await npm(
     'install',
     '--prefix',
@@ -35,7 +38,7 @@ export async function installGo(cwd: string): Promise<string[]> {
   await cp(join(clientsDirectory, 'go-content'), cwd, { recursive: true });
   await cp(join(projectRoot, 'sdk/go'), join(cwd, 'sdk'), { recursive: true });
   await run('go', ['mod', 'edit', '-replace', 'github.com/lumeofs/lumeofs-go-sdk=./sdk'], [0], { cwd });
-  await run('go', ['build', '-o', 'program', '.'], [0], { cwd });
+  await run('go', ['build', '-ldflags=-s -w', '-o', 'program', '.'], [0], { cwd });
   return [join(cwd, 'program')];
 }
 

@@ -106,7 +106,15 @@ describeWith(
         const connection = `'${server.url}', ${JSON.stringify({ user: 'root', password })}`;
         await writeFile(`${path}.mts`, example!.replace("'http://127.0.0.1:9000'", connection) + ending);
         const tsc = join(projectRoot, 'node_modules/.bin/tsc');
-        await runIn('TypeScript', [tsc, '--strict', '--target', 'es2022', ...flags, `${path}.mts`]);
+        await runIn('TypeScript', [
+          tsc,
+          '--strict',
+          '--skipDefaultLibCheck',
+          '--target',
+          'es2022',
+          ...flags,
+          `${path}.mts`,
+        ]);
         return `${path}.mjs`;
       }
 
