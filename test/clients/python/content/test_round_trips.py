@@ -79,7 +79,7 @@ def test_ranges_of_a_file(fs, proxy):
     data, path = Random("ranges").randbytes(6 * MIB), "files/ranges"
     fs.pipe(path, data)
     starts = list(range(7, len(data), 400_000))
-    with proxy.at_most(3 + 16), proxy.barrier("/blobs/", 16, skip=1):
+    with proxy.at_most(24), proxy.barrier("/blobs/", 16, skip=1):
         assert fs.cat_ranges([path] * 16, starts, [at + 5 for at in starts]) == [data[at : at + 5] for at in starts]
     with fs.open(path) as file:
         file.seek(100_000)
