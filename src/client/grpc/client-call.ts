@@ -184,6 +184,8 @@ export class ClientCall {
     this.#isOver = true;
     this.#messages.length = 0;
     this.#session.giveUp(this.#stream);
+    // Node frees a stream that has closed normally only once it has been read. Until then it keeps the process alive.
+    this.#stream.resume();
     this.#release();
   }
 
@@ -204,7 +206,7 @@ export class ClientCall {
     this.#receivedBytes += piece.length;
     this.#link.receivedBytes += piece.length;
     if (this.#isWaiting.down) this.#link.down.moved(piece.length);
-    if (this.#headers !== undefined && isForeign(this.#headers)) return;
+    if (this.#isOver || (this.#headers !== undefined && isForeign(this.#headers))) return;
     try {
       this.#reader.push(piece, (message, isTrailers) => {
         if (isTrailers) this.#trailers = parseTrailers(message);
