@@ -41,7 +41,7 @@ export class RaftProcesses {
   program: string | undefined;
   readonly #flags: readonly string[];
   readonly #env: RunOptions['env'];
-  readonly #running = new Map<string, CairnServerProcess>();
+  #running = new Map<string, CairnServerProcess>();
   /** Servers that have lost their disks since bootstrap, and must join instead. */
   readonly #newcomers = new Set<string>();
 
@@ -77,6 +77,8 @@ export class RaftProcesses {
 
   static async #found(group: RaftProcesses): Promise<RaftProcesses> {
     await Promise.all(group.names.map((name) => group.start(name)));
+    // They have become ready in any order.
+    group.#running = new Map(group.names.map((name) => [name, group.#running.get(name)!]));
     return group;
   }
 
@@ -136,7 +138,7 @@ export class RaftProcesses {
     return this.#running.get(name)?.stderr() ?? '';
   }
 
-  /** The URLs of the running servers. */
+  /** The URLs of the running servers, in the order of `names`. Those that were started later come last. */
   get urls(): string[] {
     return [...this.#running.values()].map(({ url }) => url);
   }
