@@ -68,8 +68,12 @@ it('promptly deletes the blobs that only a removed name referenced', async () =>
   await expect.poll(async () => (await plain.usage()).blobs).toBe(before.blobs + 11 - 10);
   await expectAll(store, [...second, itself.digest.hash]);
   await names.remove('second');
-  clock.advance(limits.gcDelayMilliseconds);
-  await expect.poll(() => plain.list({ limit: 100 })).toEqual([itself.digest]);
+  // The first collection may still be running, and sets the timer for the next one only at its end.
+  const listAfterDelay = () => {
+    clock.advance(limits.gcDelayMilliseconds);
+    return plain.list({ limit: 100 });
+  };
+  await expect.poll(listAfterDelay).toEqual([itself.digest]);
 });
 
 it.each<[string, (names: Machine['names']) => Promise<unknown>]>([
