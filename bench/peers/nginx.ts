@@ -9,7 +9,7 @@ import { type ServerProcess, spawnPeer } from '../processes.js';
 /** Serves `root`. nginx's own files go into `directory`. */
 export async function spawnNginx(directory: string, root: string): Promise<ServerProcess | undefined> {
   await mkdir(directory, { recursive: true });
-  // Started by root, nginx would serve as another user, who cannot read the bench's directory.
+  // Started by root, nginx would drop the rights that it needs to read the bench's directory.
   const user = process.getuid?.() === 0 ? 'user root;' : '';
   const config = join(directory, 'nginx.conf');
   const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(

@@ -68,7 +68,7 @@ it('promptly deletes the blobs that only a removed name referenced', async () =>
   await expect.poll(async () => (await plain.usage()).blobs).toBe(before.blobs + 11 - 10);
   await expectAll(store, [...second, itself.digest.hash]);
   await names.remove('second');
-  // The first collection may still be running, and sets the timer for the next one only at its end.
+  // The first collection may still be running, and then needs the clock to advance further.
   const listAfterDelay = () => {
     clock.advance(limits.gcDelayMilliseconds);
     return plain.list({ limit: 100 });
