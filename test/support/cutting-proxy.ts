@@ -49,17 +49,24 @@ export async function startCuttingProxy(targetUrl: string): Promise<CuttingProxy
     let left = proxy.cutAfterBytes;
     let leftToServer = proxy.cutAfterBytesToServer;
     client.on('data', (bytes) => {
-      proxy.bytesToServer += bytes.length;
+      if (leftToServer < 0) return;
+      const allowed = bytes.subarray(0, leftToServer);
+      proxy.bytesToServer += allowed.length;
       leftToServer -= bytes.length;
-      if (leftToServer < 0) cut();
+      // A reset would discard the bytes that the server has not read yet. The cut follows when it responds or closes.
+      if (leftToServer < 0) upstream.end(allowed);
+      else if (!upstream.write(bytes)) {
+        client.pause();
+        upstream.once('drain', () => client.resume());
+      }
     });
-    client.pipe(upstream);
+    client.on('end', () => upstream.end());
     upstream.on('data', (bytes) => {
       proxy.alter(bytes);
       proxy.bytesToClient += bytes.length;
       left -= bytes.length;
       proxy.bytesUntilStall -= bytes.length;
-      if (left < 0) cut();
+      if (left < 0 || leftToServer < 0) cut();
       else if (proxy.bytesUntilStall < 0) upstream.pause();
       else if (!client.write(bytes)) {
         upstream.pause();

@@ -48,8 +48,8 @@ afterEach(async () => {
   await served.server.close();
 });
 
-function client(options: Partial<FileClientOptions> = {}): FileClient {
-  const made = new FileClient({ addresses: [served.url], ...options }, clock);
+function client(options: Partial<FileClientOptions> = {}, time: Clock = clock): FileClient {
+  const made = new FileClient({ addresses: [served.url], ...options }, time);
   clients.push(made);
   return made;
 }
@@ -264,7 +264,8 @@ describe('uploads', () => {
   ])('resume across repeated connection failures, $name', async ({ upload }) => {
     const proxy = await startCuttingProxy(served.url);
     proxy.cutAfterBytesToServer = 100_000;
-    const files = client({ addresses: [proxy.url] });
+    // The server refuses a retry until it has saved the interrupted part, so the backoff must take real time.
+    const files = client({ addresses: [proxy.url], retryIntervalMilliseconds: 100 }, systemClock);
     const content = bytes(1_000_000);
     const { file_id } = await upload(files, content);
     expect((await client().download(file_id)).equals(content)).toBe(true);
