@@ -1,4 +1,4 @@
-// Converts cold blobs: it stores large ones as shared chunks, and then compresses what is left, including those chunks.
+// Converts cold blobs: it stores large ones as shared chunks where that pays, and compresses the rest and the chunks.
 // Blobs are written plain, so writes and hot reads cost nothing extra. A background pass runs several times in each
 // `--cold-after` period, unless the store has not changed. While space is short, blobs turn cold sooner and the passes
 // get more time. `cairn gc` converts all blobs, however recently they were used.
@@ -16,10 +16,11 @@ import type { Pause } from '../store/cas/encoding/encodable-store.js';
 import type { StoredBlob } from '../store/cas/encoding/stored-blobs.js';
 import type { ChunkSharing } from './chunk-sharing.js';
 import type { SavingsBackend, StepResult } from './savings-backend.js';
+import { Sketches, type SketchesDeps } from './sketches.js';
 
 export type Conversion = 'share' | 'compress';
 
-export interface SpaceSaverDeps {
+export interface SpaceSaverDeps extends Pick<SketchesDeps, 'blobs' | 'kv'> {
   readonly backend: SavingsBackend;
   readonly sharing: ChunkSharing;
   readonly clock: Pick<Clock, 'monotonic'>;
@@ -44,6 +45,11 @@ export interface Pass extends Pick<StepResult, 'keptPathBytes' | 'obstacle'> {
   /** Whether a later pass has work even if the store does not change. */
   readonly isUnfinished: boolean;
   readonly listingMilliseconds: number;
+}
+
+interface ConvertOptions extends PassOptions {
+  /** Given while blobs may still be deferred to the end of the pass. */
+  readonly sketches?: Sketches | undefined;
 }
 
 type Tally = { -readonly [Name in keyof Pass]: Pass[Name] };
@@ -107,27 +113,41 @@ export class SpaceSaver {
   /** Runs one pass over the store. Passes run one at a time. */
   run(conversion: Conversion, options: PassOptions): Promise<Pass> {
     return this.#lock.run(async () => {
-      const { backend, clock, isEnabled, obstacleTo } = this.deps;
+      const { backend, clock, sharing, isEnabled, obstacleTo } = this.deps;
       const tally: Tally = { keptPathBytes: 0, obstacle: undefined, isUnfinished: false, listingMilliseconds: 0 };
       if (!isEnabled(conversion)) return tally;
       const { storedBytes } = backend.store.space;
       let after: BlobHash | undefined;
+      let sketches: Sketches | undefined;
       do {
         const obstacle = await obstacleTo(conversion);
         if (obstacle !== undefined) return { ...tally, obstacle, isUnfinished: true };
         const began = clock.monotonic();
+        if (conversion === 'share') {
+          sketches ??= await Sketches.load({ ...this.deps, averageBytes: sharing.averageBytes }, options.pause);
+        }
         const { blobs, next } = await backend.store.listStored({ after });
         tally.listingMilliseconds += clock.monotonic() - began;
-        await this.#convertAll(conversion, blobs, options, tally);
+        await this.#convertAll(conversion, blobs, { ...options, sketches }, tally);
         await options.pause();
         after = next;
       } while (after !== undefined);
+      if (sketches !== undefined) await this.#shareRelated(sketches, options, tally);
       if (backend.store.space.storedBytes !== storedBytes) await this.task.waitFor(backend.store.reclaim());
       return tally;
     });
   }
 
-  async #convertAll(conversion: Conversion, blobs: readonly StoredBlob[], options: PassOptions, tally: Tally) {
+  async #shareRelated(sketches: Sketches, options: PassOptions, tally: Tally): Promise<void> {
+    for await (const blob of sketches.related()) {
+      const obstacle = await this.deps.obstacleTo('share');
+      if (obstacle !== undefined) return void Object.assign(tally, { obstacle, isUnfinished: true });
+      await this.#convert('share', blob, options, tally);
+      if (this.deps.backend.store.findStored(blob.hash)?.encoding === 'chunked') await sketches.remove(blob.hash);
+    }
+  }
+
+  async #convertAll(conversion: Conversion, blobs: readonly StoredBlob[], options: ConvertOptions, tally: Tally) {
     const { backend, sharing } = this.deps;
     const large = new TaskGroup(conversion === 'share' ? 1 : limits.compressionsConcurrencyMax);
     const batch = conversion === 'compress' ? backend.compressionBatch : undefined;
@@ -142,7 +162,7 @@ export class SpaceSaver {
           tally.isUnfinished = true;
         } else {
           const group = blob.size > (batch?.blobBytesMax ?? limits.packedBlobBytesMax) ? large : small;
-          await group.start(() => this.#convert(conversion, blob, options.pause, tally));
+          await group.start(() => this.#convert(conversion, blob, options, tally));
         }
       }
     } finally {
@@ -150,11 +170,17 @@ export class SpaceSaver {
     }
   }
 
-  async #convert(conversion: Conversion, blob: StoredBlob, pause: Pause, tally: Tally): Promise<void> {
+  async #convert(
+    conversion: Conversion,
+    blob: StoredBlob,
+    { pause, sketches }: ConvertOptions,
+    tally: Tally,
+  ): Promise<void> {
     const { backend, sharing, space } = this.deps;
     const { hash, size } = blob;
     const skip = (obstacle: string) => Object.assign(tally, { obstacle, isUnfinished: true });
     try {
+      if (await sketches?.defers(blob)) return;
       if (size > limits.packedBlobBytesMax && size > (await space()).workingBytes) {
         skip('there is too little free space to convert the largest blobs');
         return;

@@ -28,6 +28,15 @@ export const savingsLimits = {
   chunkedReaderCellsCount: 2 ** 14,
   /** How far ahead a reader of a chunked blob resolves the manifest. */
   chunkWindowBytes: 32 * mib,
+  /** Memory per thread for the manifest nodes of random reads: those of about 100 GiB. Short manifests are not cached. */
+  cachedManifestBytesMax: 8 * mib,
+  cachedManifestChunksCountMin: 32,
+  /** From this size, an incompressible blob is cut only if its sketch shows that it shares chunks. */
+  sketchedBlobBytesMin: 16 * mib,
+  /** Chunks in a sketch. One that is shared suggests that this part of the blob is. */
+  sketchChunksCount: 8,
+  /** Sketches in the metadata. Beyond this number, a blob is cut without one. */
+  sketchesCountMax: 65_536,
   /** Smallest average chunk size for sharing. Smaller chunks cost too much index memory. */
   sharedChunkAverageBytesMin: 128 * kib,
   /** Smallest chunk, other than the last, in a client's splice. With smaller ones the server cuts the blob itself. */

@@ -67,7 +67,7 @@ export function frameOf(bytes: Uint8Array, level: number): Uint8Array {
 }
 
 /** Compresses a few evenly spaced samples, so that incompressible blobs cost little. */
-async function samplesShrink(source: Source): Promise<boolean> {
+export async function samplesShrink(source: Source): Promise<boolean> {
   const { size } = source.digest;
   const { compressionSampleBytes, compressionSampleSpacingBytes, compressionSamplesCountMax } = limits;
   const count = Math.min(1 + Math.ceil(size / compressionSampleSpacingBytes), compressionSamplesCountMax);
