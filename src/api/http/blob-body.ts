@@ -1,6 +1,7 @@
 // Builds a response body from ranges of an open blob.
 
 import { limits } from '../../base/limits.js';
+import type { ByteRange } from '../../base/range.js';
 import { type Part, type PieceSource, ReadAhead } from '../flow/read-ahead.js';
 import type { Exchange } from './exchange.js';
 import type { BodyPieces } from './response.js';
@@ -9,16 +10,22 @@ export function partBytes(part: Part): number {
   return part instanceof Uint8Array ? part.length : part.end - part.start;
 }
 
-/** Takes ownership of the handle. Streams the body unless it is one part of at most `firstReadBytes`. */
+/** The range, if the body is one range of at most `firstReadBytes`. */
+export function onlyShortRange([part, other]: readonly Part[]): ByteRange | undefined {
+  if (part === undefined || part instanceof Uint8Array || other !== undefined) return undefined;
+  return partBytes(part) <= limits.firstReadBytes ? part : undefined;
+}
+
+/** Takes ownership of the handle. Streams the body unless it is one short range. */
 export async function blobBody(
   exchange: Exchange,
   handle: PieceSource,
   parts: readonly Part[],
 ): Promise<Uint8Array | BodyPieces | undefined> {
-  const [range] = parts;
-  if (range === undefined || (parts.length === 1 && partBytes(range) <= limits.firstReadBytes)) {
+  const range = onlyShortRange(parts);
+  if (range !== undefined || parts.length === 0) {
     try {
-      return range === undefined || range instanceof Uint8Array ? range : await handle.read(range);
+      return range && (await handle.read(range, exchange.borrowScratch()));
     } finally {
       await handle.close();
     }

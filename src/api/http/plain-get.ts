@@ -39,7 +39,7 @@ const bearer = /^bearer /i;
 const headBytesMax = 512;
 const wholeBufferBytes = headBytesMax + limits.fastPathCopiedBytesMax;
 const wholePool = new BufferPool(wholeBufferBytes * limits.fastPathPoolCountMax);
-const rangeBufferBytes = headBytesMax + limits.promptReadBytesMax;
+const rangeBufferBytes = headBytesMax + limits.shortRangeBufferBytes;
 const rangePool = new BufferPool(limits.bufferPoolBytesMax);
 const encoder = new TextEncoder();
 const keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${limits.idleConnectionMillisecondsMax / 1000}\r\n\r\n`;

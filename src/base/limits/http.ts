@@ -26,4 +26,6 @@ export const httpLimits = {
   batchFilesCountMax: 1000,
   /** Files of one batch that are received but not yet durable. */
   batchFilesInFlightCountMax: 128,
+  /** Distinct lookups of one turn that a worker's later requests can join. */
+  coalescedCallsCountMax: 16,
 } as const;

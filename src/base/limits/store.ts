@@ -17,13 +17,15 @@ export const storeLimits = {
   packableBlobBytesMax: 256 * kib,
   /** Entries per page of a large blob's checksum table. A page covers 256 MiB and takes 16 KiB of memory. */
   checksumPageBlocks: 4096,
-  /** Checksum pages cached per open blob. A table that fits is read whole. */
-  checksumPagesCountMax: 8,
+  /** Memory for the checksums of one cached blob: the table of 144 GiB, or the table and the pieces of 8 GiB. */
+  cachedChecksumBytesMax: 9 * mib,
   /** Granularity of cached checksums within a block, so that a range need not verify its edge blocks in full. */
   blockPieceBytes: 4 * kib,
   /** Open files of large blobs cached per thread, and memory for their checksums. */
   openLargeFilesCountMax: 256,
   openLargeFilesBytesMax: 64 * mib,
+  /** A full cache admits one of this many small files. The number is prime, so that no short cycle of reads is left out. */
+  smallFileMissesPerAdmission: 17,
   /** Idle time after which a cached file is closed. */
   openLargeFileIdleMilliseconds: 60_000,
   /** Spool buffer of one write. At least `packedBlobBytesMax`. */
@@ -62,6 +64,10 @@ export const storeLimits = {
   recordHeadReadBytes: 4 * kib,
   /** Largest read that may be synchronous instead of using the thread pool: a record with a small blob. */
   promptReadBytesMax: 68 * kib,
+  /** Largest file that may be opened and closed synchronously: a chunk. Closing a deleted file frees all its blocks. */
+  promptFileBytesMax: 2 * mib,
+  /** Buffer for a range of up to one block, which can touch two. */
+  shortRangeBufferBytes: 128 * kib,
   /** Size of the pooled buffers for small synchronous reads, and how many are kept idle. */
   pooledRecordBytes: 17 * kib,
   pooledRecordsCountMax: 64,

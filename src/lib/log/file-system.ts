@@ -34,8 +34,8 @@ export type LockAttempt = FileLock | { readonly heldBy: string };
 export interface FileSystem {
   /** A new file for reading and writing; fails if the path is taken. */
   create(path: string): Promise<OpenFile>;
-  /** Undefined when there is no such file. */
-  open(path: string, mode: 'read' | 'write'): Promise<OpenFile | undefined>;
+  /** Undefined when there is no such file. A small file that is only read may be opened and closed synchronously. */
+  open(path: string, mode: 'read' | 'write', hint?: { readonly isSmall: boolean }): Promise<OpenFile | undefined>;
   /** Replaces what was at `to`. Durable after `syncDirectory` of both. */
   rename(from: string, to: string): Promise<void>;
   /** Succeeds if there is no such file. Durable after `syncDirectory`. */

@@ -104,6 +104,39 @@ class NodeFile implements OpenFile {
   }
 }
 
+/** A small file that is open for reading. Its inode is in memory, so these calls cost less than a hand-over to the pool. */
+class SmallFile extends NodeFile {
+  #isClosed = false;
+
+  /** Undefined, also on error, if the thread pool must open the file. */
+  static openNow(path: string): SmallFile | undefined {
+    try {
+      const fd = promptReads.attempt(0, () => fs.openSync(path, 'r'));
+      return fd === undefined ? undefined : new SmallFile(path, fd);
+    } catch {
+      return undefined;
+    }
+  }
+
+  override async size(): Promise<number> {
+    try {
+      return fs.fstatSync(this.fd).size;
+    } catch (error) {
+      throw storageError(error as Failure, 'reading the size of', this.path);
+    }
+  }
+
+  override async close(): Promise<void> {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    try {
+      fs.closeSync(this.fd);
+    } catch (error) {
+      throw storageError(error as Failure, 'closing', this.path);
+    }
+  }
+}
+
 /** The pieces without their first `count` bytes. */
 function dropBytes(pieces: Uint8Array[], count: number): Uint8Array[] {
   let index = 0;
@@ -161,7 +194,9 @@ const fileSystemWith = (modes: { readonly file: number; readonly directory: numb
     return new NodeFile(path, await openDescriptor(path, 'wx+', modes.file));
   },
 
-  async open(path, mode) {
+  async open(path, mode, hint) {
+    const small = mode === 'read' && hint?.isSmall ? SmallFile.openNow(path) : undefined;
+    if (small !== undefined) return small;
     const fd = await unlessAbsent(openDescriptor(path, mode === 'read' ? 'r' : 'r+'));
     return fd === undefined ? undefined : new NodeFile(path, fd);
   },

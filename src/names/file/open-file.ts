@@ -6,7 +6,7 @@ import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { encodeBranch, encodeLeaf } from '../../format/chunk/manifest-node.js';
 import { loadManifestNode } from '../../format/chunk/manifest-reader.js';
 import type { FileInfo } from './file-info.js';
-import { type ReadFileDeps, readFile } from './read-file.js';
+import { type ReadFileDeps, readFile, readShortRange } from './read-file.js';
 
 export interface FileReadOptions extends Pick<ReadFileDeps, 'readPiece'> {
   /** Aborts the read with `canceled`. */
@@ -20,6 +20,8 @@ export interface OpenFile {
   readonly info: FileInfo;
   /** Reads a range within the file, by default all of it. Throws `corrupt` if a chunk is damaged or missing. */
   bytes(range?: ByteRange, options?: FileReadOptions): AsyncGenerator<Uint8Array>;
+  /** Like `bytes`, in one step, for a range of at most `firstReadBytes`. It takes no hold. The result may be in `scratch`. */
+  read(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array>;
   /** Returns the manifest's encoded root node. Throws `corrupt` if it is damaged or missing. */
   manifestRoot(): Promise<Uint8Array>;
 }
@@ -37,6 +39,7 @@ export interface OpenFileDeps extends Pick<ReadFileDeps, 'store' | 'budget' | 'c
 export function openFile({ info, manifest }: FoundVersion, { store, budget, clock, hold }: OpenFileDeps): OpenFile {
   return {
     info,
+    read: (range, scratch) => readShortRange(store, manifest, range, scratch),
     async manifestRoot() {
       const node = await loadManifestNode(store, manifest.root);
       return 'chunks' in node ? encodeLeaf(node.chunks) : encodeBranch(node.level, node.children);

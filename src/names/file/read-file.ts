@@ -4,6 +4,7 @@
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import type { BlobHandle, BlobStore, Prefetch } from '../../base/blob-store.js';
+import { concatBytes } from '../../base/bytes.js';
 import type { Clock } from '../../base/clock.js';
 import { lostContent } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -11,8 +12,9 @@ import { BufferPair } from '../../base/node/buffer-pair.js';
 import { PieceSize } from '../../base/piece-size.js';
 import type { ByteRange } from '../../base/range.js';
 import { formatChunkId } from '../../format/chunk/chunk.js';
+import { type LocatedChunk, locateChunks } from '../../format/chunk/locate-chunks.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
-import { ManifestReader, type PlacedChunk } from '../../format/chunk/manifest-reader.js';
+import { ManifestReader } from '../../format/chunk/manifest-reader.js';
 import { type CutPiece, ReadAheadPiece } from './read-ahead-piece.js';
 
 export interface ReadFileDeps {
@@ -38,6 +40,27 @@ const readPlain: ReadPiece = (chunk, range, scratch) => chunk.read(range, scratc
 export function readFile(deps: ReadFileDeps): AsyncGenerator<Uint8Array> {
   const { chunkCount, bytes } = deps.manifest;
   return chunkCount === 1 && bytes <= limits.firstReadBytes ? readOnlyPiece(deps) : readPieces(deps);
+}
+
+/** Reads a range of at most `firstReadBytes` in one step. The result may be in `scratch`. */
+export async function readShortRange(
+  store: Pick<BlobStore, 'open'>,
+  manifest: Manifest,
+  range: ByteRange,
+  scratch?: Uint8Array,
+): Promise<Uint8Array> {
+  const chunks = await locateChunks(store, manifest, range);
+  const parts: Uint8Array[] = [];
+  for (const chunk of chunks) {
+    const part = {
+      start: Math.max(0, range.start - chunk.offset),
+      end: Math.min(chunk.digest.size, range.end - chunk.offset),
+    };
+    parts.push(
+      await readChunk(store, chunk, part, (blob) => blob.read(part, parts.length === 0 ? scratch : undefined)),
+    );
+  }
+  return parts.length === 1 ? parts[0]! : concatBytes(parts);
 }
 
 /** The fast path for a small file, which has nothing to read ahead. */
@@ -85,10 +108,10 @@ async function* cutPieces(
   buffers: BufferPair | undefined,
   prefetch: Prefetch | undefined,
 ): AsyncGenerator<CutPiece> {
-  const { store, manifest, range, signal, readPiece = readPlain } = deps;
+  const { store, range, signal, readPiece = readPlain } = deps;
   // Opening the first chunk already reads from it.
   if (prefetch) await prefetch.advance({ start: range.start, end: range.start + 1 });
-  for await (const { chunk, handle } of openChunks(store, new ManifestReader(store, manifest).chunksIn(range))) {
+  for await (const { chunk, handle } of openChunks(store, chunksOf(deps))) {
     const end = Math.min(chunk.digest.size, range.end - chunk.offset);
     for (let start = Math.max(0, range.start - chunk.offset); start < end; ) {
       throwIfCanceled(signal);
@@ -104,15 +127,22 @@ async function* cutPieces(
   }
 }
 
+async function* chunksOf({ store, manifest, range }: ReadFileDeps): AsyncGenerator<LocatedChunk> {
+  const isRandomRead = range.start > 0 && range.end - range.start <= limits.readBytesMax;
+  yield* isRandomRead
+    ? await locateChunks(store, manifest, range)
+    : new ManifestReader(store, manifest).chunksIn(range);
+}
+
 interface OpenedChunk {
-  readonly chunk: PlacedChunk;
+  readonly chunk: LocatedChunk;
   readonly handle: BlobHandle;
 }
 
 /** Opens the next chunk while the caller reads the current one. Closes each chunk after use. */
 async function* openChunks(
   store: Pick<BlobStore, 'open'>,
-  chunks: AsyncGenerator<PlacedChunk>,
+  chunks: AsyncGenerator<LocatedChunk>,
 ): AsyncGenerator<OpenedChunk> {
   const openNext = async (): Promise<OpenedChunk | undefined> => {
     const { value: chunk, done } = await chunks.next();
@@ -139,7 +169,7 @@ async function* openChunks(
 
 async function readChunk(
   store: Pick<BlobStore, 'open'>,
-  chunk: PlacedChunk,
+  chunk: LocatedChunk,
   range: ByteRange,
   readPiece: ReadPiece,
 ): Promise<Uint8Array> {
@@ -151,7 +181,7 @@ async function readChunk(
   }
 }
 
-async function openChunk(store: Pick<BlobStore, 'open'>, { digest }: PlacedChunk): Promise<BlobHandle> {
+async function openChunk(store: Pick<BlobStore, 'open'>, { digest }: LocatedChunk): Promise<BlobHandle> {
   const handle = await store.open(digest.hash);
   if (handle !== undefined && handle.digest.size === digest.size) return handle;
   await handle?.close();

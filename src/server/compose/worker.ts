@@ -159,14 +159,16 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       refuseWrites,
       guardDeletes: (store) => new DelegatedDeletes(store, deps.store),
     }).store;
+  const treeNames = { find: channel.coalesce(channel.proxy('treeNames').find) };
+  const links = { open: channel.coalesce(channel.proxy('links').open) };
   const handlersOver = (store: BlobStore, gatewayMethods: readonly FastPathMethod[] = []): ClientHandlers => {
     const over = { ...fastPathDeps, store, outboards };
-    const files = filesProxy(channel.proxy('files'), { store, budget, clock });
-    const httpDeps = { ...over, authorizer, random, treeNames: channel.proxy('treeNames') };
+    const files = filesProxy(channel, { store, budget, clock });
+    const httpDeps = { ...over, authorizer, random, treeNames };
     const apiRoutes = [
       ...routerRows([fileContentRoute({ files, random }), fileUploadRoute({ files })]),
       namedFileRoute({ files, random }),
-      ...linkRoutes({ ...httpDeps, files, links: channel.proxy('links') }),
+      ...linkRoutes({ ...httpDeps, files, links }),
     ];
     return {
       fastPath: new FastPath({ ...over, watchRevocation: authorizer.watch }, [...ownMethods(over), ...gatewayMethods]),

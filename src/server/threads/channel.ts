@@ -10,6 +10,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import { type Deferred, deferred } from '../../base/async/deferred.js';
 import { CairnError, type ErrorCode, type ErrorReason, type ErrorSubject } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
 import { TransientMap } from '../../base/transient-map.js';
 
 /** A service as its caller sees it: every method is asynchronous. */
@@ -83,6 +84,29 @@ export class Channel<Local, Peer> {
   /** Calls fail with the error code of the service, or with `unavailable` once the channel has ended. */
   proxy<Name extends keyof Peer & string>(service: Name): Remote<Peer[Name]> {
     return methodsOf((method, args) => this.#call(service, method, args));
+  }
+
+  /**
+   * Wraps a method of a proxy that only reads, so that equal calls of one turn share one message and its result. Each of
+   * them precedes the message, so it still sees every change that was acknowledged before it.
+   */
+  coalesce<Args extends readonly (string | number | undefined)[], Result>(
+    read: (...args: Args) => Promise<Result>,
+  ): (...args: Args) => Promise<Result> {
+    let unsent: { readonly args: Args; readonly result: Promise<Result> }[] = [];
+    const forget = () => {
+      unsent = [];
+    };
+    return (...args) => {
+      const same = unsent.find(
+        (call) => call.args.length === args.length && args.every((arg, i) => arg === call.args[i]),
+      );
+      if (same !== undefined) return same.result;
+      if (unsent.length === 0) this.beforeSend(forget);
+      const result = read(...args);
+      if (unsent.length < limits.coalescedCallsCountMax) unsent.push({ args, result });
+      return result;
+    };
   }
 
   /** Notifications arrive in order with all other messages. They are dropped once the channel has ended. */

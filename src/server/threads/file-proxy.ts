@@ -10,7 +10,7 @@ import type { PlacedChunk } from '../../format/chunk/manifest-reader.js';
 import { type FileInfo, manifestOfFile } from '../../names/file/file-info.js';
 import type { FileService, UploadOptions } from '../../names/file/file-service.js';
 import { type OpenFileDeps, openFile } from '../../names/file/open-file.js';
-import type { Remote } from './channel.js';
+import type { Channel } from './channel.js';
 
 type Listings = Pick<FileService, 'listAfter' | 'folder'>;
 
@@ -68,9 +68,11 @@ let holdsCount = 0;
 
 /** Its `upload` is only for small files: it buffers all bytes, and takes no precondition. */
 export function filesProxy(
-  remote: Remote<FilesService>,
+  channel: Pick<Channel<unknown, { files: FilesService }>, 'proxy' | 'coalesce'>,
   deps: Pick<OpenFileDeps, 'store' | 'budget' | 'clock'>,
 ): Listings & Pick<FileService, 'findByName' | 'open' | 'openVersion' | 'upload'> {
+  const remote = channel.proxy('files');
+  const [find, findByName] = [channel.coalesce(remote.find), channel.coalesce(remote.findByName)];
   // These calls fail only when the server stops.
   const ignore = () => {};
   let hasHeld = false;
@@ -85,9 +87,9 @@ export function filesProxy(
   const openVersion = (info: FileInfo) => openFile({ info, manifest: manifestOfFile(info) }, openDeps);
   return {
     openVersion,
-    open: async (fileId, { version } = {}) => openVersion(receivedInfo(await remote.find(fileId, version))),
+    open: async (fileId, { version } = {}) => openVersion(receivedInfo(await find(fileId, version))),
     async findByName(name) {
-      const info = await remote.findByName(name);
+      const info = await findByName(name);
       return info && receivedInfo(info);
     },
     listAfter: remote.listAfter,

@@ -42,6 +42,19 @@ it('runs concurrent calls, in order with notifications', async () => {
   expect(recorded).toEqual(['before']);
 });
 
+it('coalesces equal calls of one turn, but never with a call that was already sent', async () => {
+  const { channel, remote } = connected();
+  const sent: number[] = [];
+  const double = channel.coalesce((number: number) => {
+    sent.push(number);
+    return remote.double(number);
+  });
+  const results = [double(1), double(2), double(1)];
+  await new Promise(setImmediate);
+  expect(await Promise.all([...results, double(1)])).toEqual([2, 4, 2, 2]);
+  expect(sent).toEqual([1, 2, 1]);
+});
+
 it('keeps the code and subject of an error, and reports any other exception as internal', async () => {
   const { remote } = connected();
   await expect(remote.refuse()).rejects.toMatchObject({ code: 'conflict', subject: { kind: 'file' } });

@@ -13,14 +13,14 @@ it('holds a file for each read, until the read ends or the worker exits', async 
   const { port1, port2 } = new MessageChannel();
   onTestFinished(() => port1.close());
   const main = new Channel<{ files: FilesService }, object>(port1);
-  const remote = new Channel<object, { files: FilesService }>(port2).proxy('files');
+  const channel = new Channel<object, { files: FilesService }>(port2);
   const isHeld: boolean[] = [];
   const hold = () => {
     const index = isHeld.push(true) - 1;
     return () => void isHeld.splice(index, 1, false);
   };
   main.expose('files', filesService(Object.assign(files, { hold })));
-  const proxy = () => filesProxy(remote, { store, budget: new ByteBudget(0), clock: systemClock });
+  const proxy = () => filesProxy(channel, { store, budget: new ByteBudget(0), clock: systemClock });
 
   const { chunks, ...info } = await proxy().upload('name', Buffer.from('content'));
   expect(info).toEqual(await files.info(info.fileId));
@@ -29,7 +29,7 @@ it('holds a file for each read, until the read ends or the worker exits', async 
   for (const read of reads) await read.next();
   await reads[0]!.return(undefined);
   // Calls arrive in order.
-  await remote.find(info.fileId, undefined);
+  await channel.proxy('files').find(info.fileId, undefined);
   expect(isHeld).toEqual([false, true]);
   main.end();
   await expect.poll(() => isHeld).toEqual([false, false]);

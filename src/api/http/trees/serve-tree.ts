@@ -6,10 +6,11 @@
 
 import { extname } from 'node:path/posix';
 import { contentType } from 'mime-types';
-import { type BlobHash, hashHex, parseHash } from '../../../base/digest.js';
+import { boundedMap } from '../../../base/bounded-map.js';
+import { type BlobHash, type Digest, hashHex, hashKey, parseHash, toDigest, toHash } from '../../../base/digest.js';
 import { CairnError, rethrowAsLost } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
 import { resolvePath } from '../../../format/tree/resolve-path.js';
-import type { FileItem } from '../../../format/tree/tree-item.js';
 import { TreeReader } from '../../../format/tree/tree-reader.js';
 import { hashBytes } from '../../../lib/blake3/hasher.js';
 import type { TreeNames } from '../../../names/tree/tree-names.js';
@@ -73,6 +74,9 @@ async function findTree(
   return { root: tree, segment: `@${encodeURIComponent(text)}`, name: text, title: text, headers };
 }
 
+/** The files that range requests have resolved, by root and URL path. A tree is immutable, so no entry becomes stale. */
+const resolvedFiles = boundedMap<string, Digest>(limits.resolvedPathsCountMax);
+
 /** `path` is the rest of the URL path after `segment`. */
 export async function serveTree(
   deps: ServeTreeDeps,
@@ -83,12 +87,21 @@ export async function serveTree(
 ): Promise<HttpResponse> {
   const tree = await findTree(deps, exchange, segment, link);
   const { names, endsInSlash } = parseTreePath(path);
+  const key = exchange.header('range') === undefined ? undefined : hashKey(tree.root) + path;
+  const known = key === undefined ? undefined : resolvedFiles.get(key);
+  // A name keeps its tree. Any other tree may have been deleted since.
+  if (known !== undefined && (tree.name !== undefined || (await deps.store.stat([tree.root]))[0] !== undefined)) {
+    return serveFile(deps, exchange, tree, known, names.at(-1)!);
+  }
   const reader = await TreeReader.open(callNodes(deps.store, exchange.signal), tree.root, tree.name);
   const entry = await resolvePath(reader, names);
   if (entry === undefined) throw notInTree(names);
   if (entry.kind === 'file') {
     if (endsInSlash) throw notInTree(names);
-    return serveFile(deps, exchange, tree, entry, names.at(-1)!);
+    // The hash is a view of its node, which the copy does not keep in memory.
+    if (key !== undefined)
+      resolvedFiles.set(key, toDigest(toHash(new Uint8Array(entry.digest.hash)), entry.digest.size));
+    return serveFile(deps, exchange, tree, entry.digest, names.at(-1)!);
   }
   if (!endsInSlash) {
     // Without the slash, a browser would resolve the page's relative links against the parent directory. The redirect
@@ -98,7 +111,7 @@ export async function serveTree(
   }
   const negotiated = { ...tree, headers: { ...tree.headers, vary: 'accept, user-agent, origin' } };
   const index = isRclone(exchange) ? undefined : await resolvePath(reader, [...entry.names, 'index.html']);
-  if (index?.kind === 'file') return serveFile(deps, exchange, negotiated, index, 'index.html');
+  if (index?.kind === 'file') return serveFile(deps, exchange, negotiated, index.digest, 'index.html');
   return serveListing(exchange, negotiated, reader, entry.names.join('/'), names.length);
 }
 
@@ -132,13 +145,13 @@ function serveFile(
   deps: ReadBlobDeps,
   exchange: Exchange,
   { headers }: ServedTree,
-  file: FileItem,
+  { hash, size }: Digest,
   name: string,
 ): Promise<HttpResponse> {
-  return serveBlob(deps, exchange, file.digest.hash, {
+  return serveBlob(deps, exchange, hash, {
     contentType: contentTypeOf(name),
     headers,
-    size: file.digest.size,
+    size,
   }).catch((error) => rethrowAsLost(error, JSON.stringify(name)));
 }
 

@@ -8,6 +8,7 @@ import type { FileInfo } from '../../../names/file/file-info.js';
 import type { OpenFile } from '../../../names/file/open-file.js';
 import { readFrames } from '../../flow/compressed-pieces.js';
 import type { Part } from '../../flow/read-ahead.js';
+import { onlyShortRange } from '../blob-body.js';
 import { blobTag, lastModified } from '../conditions.js';
 import { contentResponse, respondToCondition } from '../content-response.js';
 import { encodedHeaders, responseCoding } from '../encoded-response.js';
@@ -51,6 +52,8 @@ export async function downloadFile(exchange: Exchange, random: Random, file: Ope
     };
   }
   const { parts, ...head } = contentResponse(exchange, random, { size: info.size, tag, contentType, headers });
+  const range = head.status === 206 ? onlyShortRange(parts) : undefined;
+  if (range !== undefined) return { ...head, body: await file.read(range, exchange.borrowScratch()) };
   return { ...head, body: piecesOf(partsOf(file, parts, exchange.signal)) };
 }
 

@@ -8,8 +8,9 @@ import { type Digest, formatHash } from '../../../base/digest.js';
 import { errorCode, lostContent } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { ByteRange } from '../../../base/range.js';
+import { type LocatedChunk, locateChunks } from '../../../format/chunk/locate-chunks.js';
 import type { Manifest } from '../../../format/chunk/manifest-builder.js';
-import { ManifestReader, type PlacedChunk } from '../../../format/chunk/manifest-reader.js';
+import { ManifestReader } from '../../../format/chunk/manifest-reader.js';
 import { compress, rawFrame } from '../../../lib/zstd/zstd.js';
 import { frameOf } from './compress-blob.js';
 import type { ChunkSource } from './encodable-store.js';
@@ -25,7 +26,7 @@ export interface ChunkedBlobDeps {
 export class ChunkedBlob {
   readonly digest: Digest;
   /** The chunks that overlap `range`, so that a sequential reader rarely reads the manifest. */
-  #window: { readonly range: ByteRange; readonly chunks: readonly PlacedChunk[] } | undefined;
+  #window: { readonly range: ByteRange; readonly chunks: readonly LocatedChunk[] } | undefined;
   #isClosed = false;
 
   constructor(private readonly deps: ChunkedBlobDeps) {
@@ -34,9 +35,11 @@ export class ChunkedBlob {
 
   /** Like `BlobHandle.read`. */
   async read(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
-    const parts = await this.#readParts(range, (chunk, part) => chunk.read(part));
-    if (parts.length === 1) return parts[0]!;
     const length = range.end - range.start;
+    const parts = await this.#readParts(range, (chunk, part) =>
+      chunk.read(part, part.end - part.start === length ? scratch : undefined),
+    );
+    if (parts.length === 1) return parts[0]!;
     if (scratch === undefined || scratch.length < length) return concatBytes(parts);
     let at = 0;
     for (const part of parts) {
@@ -58,7 +61,7 @@ export class ChunkedBlob {
     range: ByteRange,
     read: (chunk: BlobHandle, part: ByteRange) => Promise<Uint8Array>,
   ): Promise<Uint8Array[]> {
-    const readPart = async ({ digest: { hash, size }, offset }: PlacedChunk) => {
+    const readPart = async ({ digest: { hash, size }, offset }: LocatedChunk) => {
       const chunk = await this.deps.chunks.open(hash);
       try {
         if (chunk?.digest.size !== size) throw lostContent(`the chunk ${formatHash(hash)} is missing`);
@@ -76,13 +79,20 @@ export class ChunkedBlob {
     }
   }
 
-  async #chunksIn({ start, end }: ByteRange): Promise<readonly PlacedChunk[]> {
+  async #chunksIn({ start, end }: ByteRange): Promise<readonly LocatedChunk[]> {
     if (start === end) return [];
     let window = this.#window;
+    // The first read may be the only one, so it resolves no more than it needs. A read of the whole blob bypasses the
+    // cache of nodes, and so notices their loss.
+    if (window === undefined && start > 0) {
+      const range = { start, end };
+      const chunks = await locateChunks(this.deps.chunks, this.deps.manifest, range);
+      this.#window = { range, chunks };
+      return chunks;
+    }
     if (window === undefined || start < window.range.start || end > window.range.end) {
-      // The first read may be the only one, so it resolves no more than it needs.
       const range = { start, end: window === undefined ? end : Math.max(end, start + limits.chunkWindowBytes) };
-      const chunks: PlacedChunk[] = [];
+      const chunks: LocatedChunk[] = [];
       for await (const chunk of new ManifestReader(this.deps.chunks, this.deps.manifest).chunksIn(range)) {
         chunks.push(chunk);
       }

@@ -5,6 +5,7 @@ import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { ByteRange } from '../../../base/range.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
+import { readPromptly } from '../../../lib/log/read-promptly.js';
 import type { RecordReader } from '../../../lib/log/record-reader.js';
 import { frameEntryBytes } from '../rows/blob-records.js';
 import { FrameTable } from './frame-table.js';
@@ -28,7 +29,7 @@ export function packedFrames(record: RecordReader, starts: readonly number[]): S
 }
 
 export interface FileFramesDeps {
-  readonly file: Pick<OpenFile, 'path' | 'read'>;
+  readonly file: Pick<OpenFile, 'path' | 'read' | 'readNow'>;
   /** Owned and closed by the `FileFrames`. */
   readonly record: RecordReader;
   readonly closeFile: () => Promise<void>;
@@ -44,7 +45,7 @@ export class FileFrames implements StoredFrames {
     const page = this.#page?.covers(firstBlock, blockEnd) ? this.#page : await this.#loadPage(firstBlock);
     const start = page.startOf(firstBlock);
     const bytes = Buffer.allocUnsafeSlow(page.startOf(blockEnd) - start);
-    const got = await file.read(bytes, start);
+    const got = await readPromptly(file, bytes, start);
     if (got < bytes.length) throw new CairnError('corrupt', `${file.path} ends ${bytes.length - got} bytes too early`);
     const frames = splitAt(bytes, firstBlock, blockEnd, (block) => page.startOf(block));
     const wrong = frames.findIndex((frame, index) => !page.matches(firstBlock + index, frame));

@@ -34,11 +34,6 @@ export class ChecksumPage {
     return firstBlock >= this.firstBlock && blockEnd <= this.firstBlock + this.#blocks;
   }
 
-  /** Whether the blocks at both ends of a range have been read before, and so are probably in the page cache. */
-  isFamiliar({ start, end }: ByteRange): boolean {
-    return this.#knows(Math.floor(start / blockBytes)) && this.#knows(Math.floor((end - 1) / blockBytes));
-  }
-
   /** The range to read to verify `range`: rounded to whole blocks, or to pieces whose checksums are known. */
   extent({ start, end }: ByteRange, size: number): ByteRange {
     const startUnit = this.#unit(Math.floor(start / blockBytes));

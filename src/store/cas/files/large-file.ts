@@ -1,6 +1,6 @@
 // The open file of a large blob, shared by any number of readers, with its cached checksums. The checksum table is the
 // payload of the blob's log record. A table that fits in memory is loaded on the first read, and the record is closed
-// so that it pins no segment. For a larger table, some pages are cached and the record stays open.
+// so that it pins no segment. For a larger table, one page is cached and the record stays open.
 
 import { allDone } from '../../../base/async/all-done.js';
 import type { Digest } from '../../../base/digest.js';
@@ -10,10 +10,10 @@ import type { ByteRange } from '../../../base/range.js';
 import { blockCount } from '../../../lib/log/block-checksums.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
 import type { RecordReader } from '../../../lib/log/log.js';
+import { readPromptly } from '../../../lib/log/read-promptly.js';
 import { ChecksumPage, checksumPageBytes } from './checksum-page.js';
 
-const { blockBytes, checksumPageBlocks, checksumPagesCountMax } = limits;
-const cachedBlocksMax = checksumPagesCountMax * checksumPageBlocks;
+const { blockBytes, checksumPageBlocks, cachedChecksumBytesMax } = limits;
 
 export interface LargeFileDeps {
   readonly digest: Digest;
@@ -25,7 +25,7 @@ export interface LargeFileDeps {
 
 /** Memory that the checksums of a blob of this size may take. */
 export function cachedChecksumBytes(size: number): number {
-  return checksumPageBytes(Math.min(blockCount(size), cachedBlocksMax));
+  return Math.min(checksumPageBytes(blockCount(size)), cachedChecksumBytesMax);
 }
 
 export class LargeFile {
@@ -34,8 +34,7 @@ export class LargeFile {
   readonly #file: LargeFileDeps['file'];
   readonly #record: RecordReader;
   readonly #closeFile: () => Promise<void>;
-  /** Most recently loaded first. */
-  #pages: ChecksumPage[] = [];
+  #page: ChecksumPage | undefined;
   #remembers = false;
   #loadingWhole: Promise<ChecksumPage> | undefined;
   #closing: Promise<void> | undefined;
@@ -59,7 +58,7 @@ export class LargeFile {
     const { size } = this.digest;
     const firstBlock = Math.floor(range.start / blockBytes);
     const blockEnd = Math.ceil(range.end / blockBytes);
-    const known = this.#pages.find((page) => page.covers(firstBlock, blockEnd));
+    const known = this.#page?.covers(firstBlock, blockEnd) ? this.#page : undefined;
     const blocks = { start: firstBlock * blockBytes, end: Math.min(blockEnd * blockBytes, size) };
     const extent = known?.extent(range, size) ?? blocks;
     const length = extent.end - extent.start;
@@ -68,18 +67,15 @@ export class LargeFile {
       scratch !== undefined && scratch.length >= length
         ? scratch.subarray(0, length)
         : new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);
-    let page = known;
-    let got = known?.isFamiliar(range) ? this.#file.readNow?.(bytes, extent.start) : undefined;
-    if (page === undefined) {
-      // Wait for both even if one fails, since the caller may reuse `scratch` immediately.
-      [got, page] = await allDone<[number, ChecksumPage]>([
-        this.#file.read(bytes, extent.start),
-        this.#load(firstBlock, blockEnd),
-      ]);
-    }
-    got ??= await this.#file.read(bytes, extent.start);
+    const reading = readPromptly(this.#file, bytes, extent.start);
+    // Wait for both even if one fails, since the caller may reuse `scratch` immediately.
+    const [got, page] =
+      typeof reading === 'number'
+        ? [reading, known ?? (await this.#load(firstBlock, blockEnd))]
+        : await allDone<[number, ChecksumPage]>([reading, Promise.resolve(known ?? this.#load(firstBlock, blockEnd))]);
     if (got < length) throw new CairnError('corrupt', `${this.path} ends ${length - got} bytes too early`);
-    page.verify(bytes, extent, range, this.path);
+    // Most files and pages are read only once, so the first read computes no checksums of pieces.
+    page.verify(bytes, extent, known === undefined ? extent : range, this.path);
     return bytes.subarray(range.start - extent.start, range.end - extent.start);
   }
 
@@ -87,7 +83,7 @@ export class LargeFile {
   #load(firstBlock: number, blockEnd: number): Promise<ChecksumPage> {
     const blocks = this.#record.payloadBytes / 4;
     if (this.#loadingWhole !== undefined) return this.#loadingWhole;
-    if (!this.#remembers || blocks > cachedBlocksMax) return this.#loadPage(firstBlock, blockEnd);
+    if (!this.#remembers || 4 * blocks > cachedChecksumBytesMax) return this.#loadPage(firstBlock, blockEnd);
     const loading = this.#loadPage(0, blocks).then(async (page) => {
       await this.#record.close();
       return page;
@@ -102,9 +98,9 @@ export class LargeFile {
   async #loadPage(start: number, blockEnd: number): Promise<ChecksumPage> {
     const end = Math.min(Math.max(blockEnd, start + checksumPageBlocks), this.#record.payloadBytes / 4);
     const table = await this.#record.read({ start: 4 * start, end: 4 * end });
-    const page = new ChecksumPage(start, table, this.#remembers);
-    this.#pages = [page, ...this.#pages].slice(0, this.#remembers ? checksumPagesCountMax : 1);
-    return page;
+    const remembersPieces = this.#remembers && checksumPageBytes(end - start) <= cachedChecksumBytesMax;
+    this.#page = new ChecksumPage(start, table, remembersPieces);
+    return this.#page;
   }
 
   /** Idempotent. */

@@ -108,8 +108,7 @@ async function openAt(
   damaged: DamageReporter,
 ): Promise<BlobHandle> {
   const bytes = firstReadBytes(row);
-  const now = row.large ? undefined : locator.openRecordNow(row, bytes);
-  const record = now ?? (await locator.openRecord(row, bytes));
+  const record = locator.openRecordNow(row, bytes) ?? (await locator.openRecord(row, bytes));
   let opened: { close(): Promise<void> } = record;
   try {
     const blob = decodeBlobRecord(record);

@@ -36,6 +36,7 @@ export class OpenLargeFiles {
   readonly #cached = new Map<string, Entry>();
   readonly #closing = new Set<Promise<unknown>>();
   #cancelSweep: (() => void) | undefined;
+  #smallMisses = 0;
   #closed = false;
 
   constructor(private readonly clock: Clock) {}
@@ -118,6 +119,9 @@ export class OpenLargeFiles {
 
   /** Evicts idle files to fit a blob of this size. Returns the bytes taken from the budget, or 0 on failure. */
   #takeSpace(size: number): number {
+    // Random reads of many chunks would replace an entry each time, which costs more than opening a small file.
+    const isChurn = size <= limits.promptFileBytesMax && this.#cached.size >= limits.openLargeFilesCountMax;
+    if (isChurn && ++this.#smallMisses % limits.smallFileMissesPerAdmission !== 0) return 0;
     const bytes = cachedChecksumBytes(size);
     while (this.#cached.size >= limits.openLargeFilesCountMax || !this.#budget.take(bytes)) {
       const idle = firstIdle(this.#cached.values());

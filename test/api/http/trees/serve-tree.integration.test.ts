@@ -459,3 +459,17 @@ async function beginDownload(version: HttpVersion, path: string): Promise<() => 
     session.close();
   };
 }
+
+it('resolves a path once for all its ranges, until the tree is deleted', async () => {
+  const root = await planted([await kept('ranged', large)]);
+  const read = async () => {
+    const response = await fetch(`${served.url}/trees/${root}/ranged`, { headers: { range: 'bytes=5-9' } });
+    return { status: response.status, bytes: new Uint8Array(await response.arrayBuffer()) };
+  };
+  await read();
+  let reads = 0;
+  store.onRead = () => void reads++;
+  expect([await read(), reads]).toEqual([{ status: 206, bytes: large.slice(5, 10) }, 1]);
+  await store.delete([parseHash(root)]);
+  expect((await read()).status).toBe(404);
+});

@@ -268,8 +268,10 @@ describe.each(['main', 'beside'] as const)('OpenLargeFiles, of a store (%s)', (k
       for (const [i, handle] of held.entries()) await expectRange(handle, all[i]!, 5, blockBytes + 5);
       for (const handle of held) await handle.close();
       expect(files.large).toBe(limits.openLargeFilesCountMax);
-      // The least recently used file is evicted.
-      await readOnce(store, digests.at(-1)!, all.at(-1)!);
+      // A small file enters the full cache only after several misses, and evicts the least recently used one.
+      for (let i = 0; i < 2 * limits.smallFileMissesPerAdmission; i++)
+        await readOnce(store, digests.at(-1)!, all.at(-1)!);
+      expect(files.opened).toBe(limits.openLargeFilesCountMax + limits.smallFileMissesPerAdmission);
       await until(() => files.large === limits.openLargeFilesCountMax);
       const before = files.opened;
       await readOnce(store, digests[1]!, all[1]!);
