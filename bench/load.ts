@@ -108,6 +108,17 @@ export interface WrkResult {
   readonly p99Milliseconds: number;
 }
 
+/** A script for wrk that requests ranges anywhere in the content. Each run requests other ranges. */
+export function rangeScript(sizeBytes: number, rangeBytes: number): string {
+  return `math.randomseed(os.time())
+request = function()
+  local start = math.random(0, ${sizeBytes - rangeBytes})
+  wrk.headers["Range"] = "bytes=" .. start .. "-" .. (start + ${rangeBytes - 1})
+  return wrk.format()
+end
+`;
+}
+
 /** A subject that counts wrk's completed requests. */
 export function wrkSubject(name: string, load: Wrk): Subject {
   return { name, run: async () => (await wrk(load)).requests };

@@ -40,6 +40,7 @@ import { negotiations } from './scenarios/negotiate.js';
 import { placements } from './scenarios/placement.js';
 import { postgresFiles } from './scenarios/postgres-files.js';
 import { provenReads } from './scenarios/proven-reads.js';
+import { ranges } from './scenarios/ranges.js';
 import { remoteCache } from './scenarios/remote-cache.js';
 import { replicas } from './scenarios/replicas.js';
 import { scopedToken } from './scenarios/scoped-token.js';
@@ -127,6 +128,7 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
   'http-uploads': (directory) => compare(httpUploads(directory, quick ? 4 : 256), effort),
   'small-downloads': (directory) => compare(smallDownloads(directory, quick ? 500 : 20_000), effort),
   'http-reads': (directory) => httpReads(directory, quick ? briefly : thoroughly, effort),
+  ranges: (directory) => ranges(directory, quick ? briefly : { mebibytes: 4096, seconds: 3 }, effort),
   'proven-reads': (directory) => provenReads(directory, quick ? 4 : 512, quick ? 64 : 4096, effort),
   negotiate: (directory) => compare(negotiations(directory, quick ? 4096 : 200_000, quick ? 2 : 32), effort),
   'find-missing': (directory) => compare(findMissing(directory, quick ? 4 : 200), effort),

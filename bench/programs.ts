@@ -13,6 +13,7 @@ export type Program =
   | 'docker-registry'
   | 'etcd'
   | 'h2load'
+  | 'minio'
   | 'nginx'
   | 'postgres'
   | 'rclone'

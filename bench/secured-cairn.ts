@@ -15,11 +15,15 @@ export interface SecuredCairn extends ServerProcess {
 /** The row label of such a server. */
 export const withToken = `${byDefault}, with a token`;
 
-export async function spawnSecuredCairn(directory: string, flags: readonly string[] = []): Promise<SecuredCairn> {
+export async function spawnSecuredCairn(
+  directory: string,
+  flags: readonly string[] = [],
+  allow = 'read,write',
+): Promise<SecuredCairn> {
   const offline = async (...args: string[]) =>
     (await promisify(execFile)(process.execPath, [cairn, ...args, '--data', directory])).stdout.trim();
   await offline('user', 'add', 'admin', '--role', 'admin', '--no-password');
-  const token = await offline('token', 'create', '--account', 'admin', '--allow', 'read,write');
+  const token = await offline('token', 'create', '--account', 'admin', '--allow', allow);
   const server = await spawnCairn(directory, [defaultThreads, ...flags]);
   return { ...server, token, headers: { authorization: `Bearer ${token}` } };
 }

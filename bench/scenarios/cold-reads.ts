@@ -9,7 +9,7 @@ import { promisify } from 'node:util';
 import { hashHex } from '../../src/base/digest.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { concurrently, type Effort, type Scenario, type Subject } from '../harness.js';
-import { curl, put, wrkSubject } from '../load.js';
+import { curl, put, rangeScript, wrkSubject } from '../load.js';
 import { cairn, closeAll, release, type ServerProcess, spawnCairn, withoutRelease } from '../processes.js';
 import { missingPrograms } from '../programs.js';
 import { compare } from '../report.js';
@@ -102,13 +102,7 @@ export async function coldReads(
         run: () => curl(server.url + path, changed).then(() => large.length / mib),
       };
     };
-    const ranges = await script(
-      'ranges.lua',
-      `request = function()
-  local start = math.random(0, ${large.length - rangeBytes})
-  return wrk.format("GET", nil, { ["Range"] = "bytes=" .. start .. "-" .. (start + ${rangeBytes - 1}) })
-end`,
-    );
+    const ranges = await script('ranges.lua', rangeScript(large.length, rangeBytes));
     const oneOf = (name: string, some: readonly string[]) =>
       script(
         name,

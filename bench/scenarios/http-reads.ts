@@ -10,7 +10,7 @@ import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { makeBigBlob } from '../big-blob.js';
 import { buildOutput } from '../build-outputs.js';
 import type { Effort, Subject } from '../harness.js';
-import { put, wrkSubject } from '../load.js';
+import { put, rangeScript, wrkSubject } from '../load.js';
 import { spawnBazelRemote } from '../peers/bazel-remote.js';
 import { spawnNginx } from '../peers/nginx.js';
 import { closeAll, type ServerProcess, spawnBareFileServer } from '../processes.js';
@@ -58,7 +58,7 @@ export async function httpReads(directory: string, size: HttpReadsSize, effort: 
     }
     for (const server of [bazelRemote, uncompressed]) if (server) await put(server.url + theirPath, small);
     const script = join(directory, 'ranges.lua');
-    await writeFile(script, rangeScript(size.mebibytes));
+    await writeFile(script, rangeScript(size.mebibytes * mib, rangeBytes));
     const load = (name: string, server: ServerProcess, path: string, script?: string): Subject => ({
       ...wrkSubject(name, {
         url: server.url + path,
@@ -117,14 +117,4 @@ export async function httpReads(directory: string, size: HttpReadsSize, effort: 
   } finally {
     await closeAll(servers);
   }
-}
-
-function rangeScript(mebibytes: number): string {
-  return `math.randomseed(1)
-request = function()
-  local start = math.random(0, ${mebibytes * mib - rangeBytes})
-  wrk.headers["Range"] = "bytes=" .. start .. "-" .. (start + ${rangeBytes - 1})
-  return wrk.format()
-end
-`;
 }

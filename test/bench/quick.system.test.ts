@@ -26,6 +26,7 @@ it('runs every scenario to its end', async () => {
     'Small',
     'Ranges',
     'Latency',
+    ...Array(3).fill('Ranges'),
     'Verified',
     'Verified',
     'Verified',

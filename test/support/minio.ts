@@ -15,6 +15,7 @@ export const minioProgram: string | undefined = findProgram('minio');
 
 /** It has the same bucket and credentials as SeaweedFS, and the KMS key `test`. */
 export interface Minio extends Seaweed {
+  readonly directory: string;
   /** Sends a request as the administrator. */
   send(request: { method: string; path: string; service?: string; body?: string }): Promise<Response>;
 }
@@ -49,5 +50,5 @@ export async function startMinio(program: string): Promise<Minio> {
     isServing: async () => [200, 409].includes((await send({ method: 'PUT', path: '/cairn' })).status),
   });
   await server.start();
-  return { ...testBucket(server, directory), send };
+  return { ...testBucket(server, directory), directory, send };
 }
