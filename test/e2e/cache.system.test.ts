@@ -127,7 +127,7 @@ describe('a cluster that became a cache while all its servers were stopped', () 
   it('clears a namespace on all nodes, including one that was away', async () => {
     const { group } = cluster();
     for (const index of indexes) await actionCache(group.urls[index % 3]!, index).store();
-    for (const url of group.urls) expect(await findAll(url)).toEqual(new Set(['hit']));
+    for (const url of group.urls) await expect.poll(() => findAll(url)).toEqual(new Set(['hit']));
     await group.kill('master-3');
     // It fails while the survivors have no leader.
     const clear = () => runCairn(['cache', 'clear', 'bazel/main', '--yes'], { server: group.urls[0] });

@@ -43,11 +43,12 @@ it('serves through every server what was stored through one', async () => {
   const everywhere = (path: string) => Promise.all(group.urls.map((url) => get(url, path)));
   await put(first, key, 'old');
   await put(second, key, 'new');
-  expect(await everywhere(key)).toEqual(['new', 'new', 'new']);
+  // A slow replica can miss a write, and learns that with a delay.
+  await expect.poll(() => everywhere(key)).toEqual(['new', 'new', 'new']);
   const blob = `/cache/team/cas/${sha256('by its hash')}`;
   expect(await everywhere(blob)).toEqual([404, 404, 404]);
   await put(third, blob, 'by its hash');
-  expect(await everywhere(blob)).toEqual(['by its hash', 'by its hash', 'by its hash']);
+  await expect.poll(() => everywhere(blob)).toEqual(['by its hash', 'by its hash', 'by its hash']);
 
   // The cache key was written through another server.
   const client = connect(third);

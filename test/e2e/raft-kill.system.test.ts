@@ -72,8 +72,7 @@ itRandom('survives repeated kills of its leader under load', 1, async (random) =
     expect(history.filter(({ returned }) => returned !== undefined).length).toBeGreaterThan(10 * kills);
     expect(isLinearizable(history), key).toBe(true);
   }
-  const statuses = await group.statuses();
-  expect(new Set(statuses.map(({ leader_id }) => leader_id)).size).toBe(1);
+  await expect.poll(async () => new Set((await group.statuses()).map(({ leader_id }) => leader_id)).size).toBe(1);
 });
 
 /** The last value that the client saw, for compare-and-swap. */

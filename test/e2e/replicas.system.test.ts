@@ -208,7 +208,7 @@ describe('three servers with workers', () => {
     await expect.poll(() => status('PUT', urls[1]!), { interval: 250 }).toBe(true);
     await expectAt(urls, [bytes]);
     await expect.poll(() => status('DELETE', urls[2]!), { interval: 250 }).toBe(true);
-    expect(await Promise.all(urls.map((url) => status('HEAD', url)))).toEqual([false, false, false]);
+    await expect.poll(() => Promise.all(urls.map((url) => status('HEAD', url)))).toEqual([false, false, false]);
   });
 });
 

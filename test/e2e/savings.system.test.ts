@@ -1,5 +1,6 @@
 // Compression at rest and chunk sharing with real servers: alone, as a cluster, and next to release 0.2.0.
 
+import { countUnsettled } from '../support/cluster-replicas.js';
 import { open, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -184,7 +185,9 @@ describe('a cluster', () => {
         const [url] = group.urls as [string];
         const replaced = group.names[2]!;
         await put(url, ...all);
+        await expect.poll(() => countUnsettled(group.urls)).toBe(0);
         await expect.poll(async () => (await gc(url)).obstacles).toEqual([]);
+        await expect.poll(() => countUnsettled(group.urls)).toBe(0);
         const space = await gc(url);
         expect(space.logicalBytes).toBe(3 * logicalBytes);
         expect(space.storedBytes).toBeLessThan(0.33 * space.logicalBytes);

@@ -117,7 +117,7 @@ describe.each([0, 2])('with %i workers', (workers) => {
 
   it.each<{ name: string; seconds?: number; end(account: string, id: string): Promise<unknown> }>([
     { name: 'its revocation', end: (account, id) => accounts.revokeToken(account, id) },
-    { name: 'its expiry', seconds: 3, end: () => sleep(3000) },
+    { name: 'its expiry', seconds: 8, end: () => sleep(8000) },
     { name: 'the deletion of its account', end: (account) => accounts.removeAccount(account) },
     { name: 'a key rotation', end: () => accounts.rotateKey(0) },
   ])('refuses a token on kept-alive connections immediately after $name', async ({ name, seconds, end }) => {

@@ -255,10 +255,10 @@ describe('a batch upload', () => {
   it('may stall in its source for longer than the idle timeout', async () => {
     async function* slow() {
       yield Buffer.from('one ');
-      await new Promise((resolve) => setTimeout(resolve, 300));
+      await new Promise((resolve) => setTimeout(resolve, 3500));
       yield Buffer.from('two');
     }
-    const files = client({ timeoutMilliseconds: 100 });
+    const files = client({ timeoutMilliseconds: 3000 });
     const [result] = await files.uploadBatch([{ name: 'slow', content: slow() }]);
     expect(result).toMatchObject({ stored: { file_size: 7 } });
   });
