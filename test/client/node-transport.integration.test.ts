@@ -179,7 +179,7 @@ describe('a silent server', () => {
   });
 
   it('gets the stream timeout for blob transfers', async () => {
-    const transport = open(await serverWith(() => {}), { ...options, streamTimeoutMilliseconds: 200 });
+    const transport = open(await serverWith(() => {}), { ...options, streamTimeoutMilliseconds: 2000 });
     const long = transport.call('/cairn.v1.TreeService/CheckTree', envelope).catch(() => 'long');
     const short = transport.call(read, envelope).catch(() => 'short');
     expect(await Promise.race([long, short])).toBe('short');

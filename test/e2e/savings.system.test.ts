@@ -1,6 +1,5 @@
 // Compression at rest and chunk sharing with real servers: alone, as a cluster, and next to release 0.2.0.
 
-import { countUnsettled } from '../support/cluster-replicas.js';
 import { open, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -8,6 +7,7 @@ import { formatHash } from '../../src/base/digest.js';
 import type { SavedSpace } from '../../src/client/services/retention-client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { runCairn, startCairnServer } from '../support/cairn-process.js';
+import { countUnsettled } from '../support/cluster-replicas.js';
 import { convertBothWays } from '../support/folder-conversions.js';
 import { withDirectory } from '../support/local-store.js';
 import { RaftProcesses } from '../support/raft-processes.js';

@@ -21,6 +21,7 @@ import { memoryOutboards } from '../../support/memory-outboards.js';
 import { openAuthorizer } from '../../support/open-authorizer.js';
 import { seededRandom } from '../../support/random.js';
 import { ReadyStore } from '../../support/ready-store.js';
+import { settle } from '../../support/settle.js';
 import { listenerDeps, streamMemory } from '../../support/stream-memory.js';
 
 const blob = seededRandom(7).bytes(10_000);
@@ -117,7 +118,7 @@ async function responsesTo(port: number, pieces: readonly string[]): Promise<str
   for (const piece of pieces) {
     const before = heard.text.length;
     socket.write(piece, 'latin1');
-    if (!piece.endsWith('\r\n\r\n')) await sleep(20);
+    if (!piece.endsWith('\r\n\r\n')) await sleep(20).then(settle);
     else await expect.poll(() => heard.text.length > before || heard.isOver, { interval: 5 }).toBe(true);
   }
   await expect.poll(() => heard.text.length > 0 || heard.isOver, { interval: 5 }).toBe(true);

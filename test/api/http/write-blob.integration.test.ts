@@ -10,6 +10,7 @@ import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { ask, type HttpVersion, type TestRequest } from '../../support/http-client.js';
 import { seededRandom } from '../../support/random.js';
 import { type Served, serve, WatchedStore } from '../../support/served.js';
+import { settle } from '../../support/settle.js';
 
 const blob = seededRandom(7).bytes(300_000);
 const other = seededRandom(8).bytes(300_000);
@@ -431,7 +432,7 @@ it('an upload that Node ends only to reset it is not stored', async () => {
     const slow = async function* () {
       for await (const piece of source as AsyncIterable<Uint8Array>) {
         stream.close(constants.NGHTTP2_CANCEL);
-        await new Promise((resolve) => setTimeout(resolve, 100));
+        await new Promise((resolve) => setTimeout(resolve, 100)).then(settle);
         yield piece;
       }
     };

@@ -265,7 +265,7 @@ describe('uploads', () => {
     const proxy = await startCuttingProxy(served.url);
     proxy.cutAfterBytesToServer = 100_000;
     // The server refuses a retry until it has saved the interrupted part, so the backoff must take real time.
-    const files = client({ addresses: [proxy.url], retryIntervalMilliseconds: 100 }, systemClock);
+    const files = client({ addresses: [proxy.url], retryIntervalMilliseconds: 400 }, systemClock);
     const content = bytes(1_000_000);
     const { file_id } = await upload(files, content);
     expect((await client().download(file_id)).equals(content)).toBe(true);

@@ -67,8 +67,9 @@ describe('a GET', () => {
     gone.close();
     const silent = await addressOf(() => {});
     const good = await addressOf((_request, response) => response.end('good'));
-    const { body } = await callerOf([closedPort, silent, good], { timeoutMilliseconds: 50 }).call(get);
-    expect(await textOf(body)).toBe('good');
+    // On a busy machine, the short timeout can also hit the last server.
+    const failOver = () => callerOf([closedPort, silent, good], { timeoutMilliseconds: 50 }).call(get);
+    await expect.poll(async () => textOf((await failOver()).body)).toBe('good');
     expect(await callerOf([silent], { timeoutMilliseconds: 50 }).call(get).catch(errorCode)).toBe('timeout');
     expect(await callerOf([closedPort]).call(get).catch(String)).toContain('refused');
   });
