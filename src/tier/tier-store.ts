@@ -67,7 +67,8 @@ export class TierStore implements BlobStore {
   }
 
   write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
-    const hashes = options.expect ? [options.expect.hash] : [];
+    // `settled` must not wait for a stream, whose sender may have left.
+    const hashes = options.expect && source instanceof Uint8Array ? [options.expect.hash] : [];
     return this.#tracked(hashes, () => writeSource(this.#committer, this.deps.temporary, source, options));
   }
 
@@ -116,7 +117,7 @@ export class TierStore implements BlobStore {
     });
   }
 
-  /** Resolves when the writes in flight of these blobs have ended. */
+  /** Resolves when the writes in flight of these blobs have ended, except streamed ones. */
   async settled(hashes: readonly BlobHash[]): Promise<void> {
     const keys = hashes.map(hashKey);
     const writes = [...this.#writes].filter(([, blobs]) => keys.some((key) => blobs.has(key)));

@@ -39,6 +39,7 @@ const methodPermissions: ReadonlyMap<string, Permission> = new Map([
     findMissing: 'read:blob',
     batchRead: 'read:blob',
     batchWrite: 'write:blob',
+    getUploadOffset: 'write:blob',
     stat: 'read:blob',
     list: 'read',
     delete: 'delete',

@@ -16,7 +16,7 @@ import type { Route } from '../http/router.js';
 import type { BlobDeps } from '../rpc/blobs/blob-deps.js';
 import type { RpcService } from '../rpc/call/rpc-service.js';
 import type { FastPathMethod } from '../rpc/fast-path/method.js';
-import type { OpenUploads, UploadHolder } from './remote-execution/open-uploads.js';
+import type { Uploads } from '../uploads/open-uploads.js';
 
 /** The dependencies that are also available in workers. */
 export interface GatewayReading {
@@ -31,7 +31,7 @@ export interface GatewayReading {
   /** As `CacheKeyWriter.put`, for a value that is in memory. */
   putValue(name: CacheKeyName, value: Uint8Array): Promise<void>;
   /** The resumable uploads of this thread, and those of all threads. */
-  readonly uploads: { readonly own: OpenUploads; readonly all: UploadHolder };
+  readonly uploads: Uploads;
 }
 
 /** Blobs that are stored as shared chunks. */

@@ -109,7 +109,8 @@ async function write(deps: LinkRoutesDeps, exchange: Exchange, target: LinkTarge
       `this link takes an unencoded body with a Content-Length of ${target.size}`,
     );
   }
-  const { headers, ...response } = await putBlob(deps, exchange, target.hash);
+  // The holders of a link have no identity, so they get no open uploads.
+  const { headers, ...response } = await putBlob({ ...deps, uploads: undefined }, exchange, target.hash);
   const { location: _, ...others } = headers;
   return { ...response, headers: others };
 }

@@ -5,27 +5,32 @@ import type { BlobStore, WriteResult } from '../../base/blob-store.js';
 import { dateAt } from '../../base/clock.js';
 import { formatHash, hashHex, parseHash, toDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
 import { isBoundByWriteOnce } from '../auth/principal.js';
+import { type ResumableWriteDeps, writeResumable } from '../uploads/resumable-write.js';
 import { blobTag, requireConditions } from './conditions.js';
 import { encodingOf, uploadedBlob } from './decoded-body.js';
 import type { Exchange } from './exchange.js';
 import { consume, takeBufferedBody, verifiedBody } from './request-body.js';
 import { type HttpResponse, jsonResponse, Refusal } from './response.js';
 
-export interface WriteBlobDeps {
-  readonly store: BlobStore;
+export interface WriteBlobDeps extends ResumableWriteDeps {
   /** When a lease that begins now ends, in Unix milliseconds. Undefined if blobs stay until they are deleted. */
   readonly keptUntil?: (() => number) | undefined;
 }
 
 /** In a request, the minimum number of durable replicas; in a response, the actual number. */
 const copiesHeader = 'cairn-copies';
+/** Makes a PUT resumable. Its body is the blob from this offset on. */
+const resumeHeader = 'cairn-resume-offset';
 
 /** Returns 201 for a new blob and 200 for an existing one. Throws `digest_mismatch` if the body has another hash. */
 export async function putBlob(deps: WriteBlobDeps, exchange: Exchange, name: string): Promise<HttpResponse> {
   const { store, keptUntil } = deps;
   const hash = parseHash(name);
-  const { size: declared, pieces } = uploadedBlob(exchange);
+  const { size: bodyBytes, pieces } = uploadedBlob(exchange);
+  const rest = resumedRange(exchange, bodyBytes);
+  const declared = rest?.end ?? bodyBytes;
   refuseOtherThanWholeBlobs(exchange);
   const copiesMin = wantedReplicas(exchange);
   const until = keptUntil?.();
@@ -37,15 +42,23 @@ export async function putBlob(deps: WriteBlobDeps, exchange: Exchange, name: str
     }
     // A client that waits for `100 Continue` can skip the upload. Others are already sending; their bytes are only
     // verified.
-    if (!exchange.expectsContinue) await consume(verifiedBody(pieces, hash, stat.size));
+    if (!exchange.expectsContinue) await consume(rest?.start ? pieces : verifiedBody(pieces, hash, stat.size));
     return writtenResponse(exchange, { digest: toDigest(hash, stat.size), existed: true }, until);
   }
   const expect = { hash, size: declared };
-  // Streaming a small body, and creating its abort signal, cost more than storing it.
-  const whole = takeBufferedBody(exchange, declared);
-  const written = await (whole === undefined
-    ? store.write(pieces, { signal: exchange.signal, expect, copiesMin })
-    : store.write(whole, { expect, copiesMin }));
+  const write = () => {
+    if (rest !== undefined) {
+      const { principal, signal } = exchange;
+      const digest = toDigest(hash, rest.end);
+      return writeResumable(deps, pieces, { principal, digest, start: rest.start, signal, copiesMin });
+    }
+    // Streaming a small body, and creating its abort signal, cost more than storing it.
+    const whole = takeBufferedBody(exchange, declared);
+    return whole === undefined
+      ? store.write(pieces, { signal: exchange.signal, expect, copiesMin })
+      : store.write(whole, { expect, copiesMin });
+  };
+  const written = await write();
   // Another upload may have stored the blob since the first check.
   if (written.existed) requireConditions(exchange, blobTag(hash));
   return writtenResponse(exchange, written, until);
@@ -77,6 +90,21 @@ export async function deleteBlob(store: BlobStore, exchange: Exchange, name: str
   }
   if (!existed) throw new CairnError('not_found', `there is no blob ${formatHash(hash)}`);
   return { status: 204, headers: {} };
+}
+
+/** The part of the blob in the body of a resumable PUT. */
+function resumedRange(exchange: Exchange, bodyBytes: number | undefined) {
+  const text = exchange.header(resumeHeader);
+  if (text === undefined) return undefined;
+  if (!/^\d{1,15}$/.test(text) || bodyBytes === undefined) {
+    throw new CairnError(
+      'invalid_argument',
+      `${resumeHeader} must be a number, and needs an unencoded body with a Content-Length`,
+    );
+  }
+  const start = Number(text);
+  if (start + bodyBytes <= limits.blobBytesMax) return { start, end: start + bodyBytes };
+  throw new CairnError('too_large', `a blob must not exceed ${limits.blobBytesMax} bytes`);
 }
 
 function isForced({ query }: Exchange): boolean {

@@ -23,10 +23,14 @@ export const gatewayLimits = {
   keysRequestedCountMax: 10_000,
   /** Longest ByteStream resource name. */
   resourceNameCharactersMax: 4096,
-  /** The smallest ByteStream upload that can be resumed, how many each thread keeps open, and how long one waits. */
+  /** The smallest upload that can be resumed, how many each thread keeps open, and how long one waits. */
   resumableBlobBytesMin: 4 * mib,
   openUploadsCountMax: 128,
   openUploadIdleMilliseconds: 120_000,
+  /** From this progress, an interrupted upload is offered to a caller that starts again. That costs two round trips. */
+  offeredUploadBytesMin: 2 * mib,
+  /** A draining replica ends an upload from another node that has sent nothing for this long. */
+  drainedUploadPauseMilliseconds: 1000,
   /** After a longer pause, a resumed upload counts as interrupted again. */
   resumedUploadPauseMillisecondsMax: 10_000,
   /** Temporary space for the interrupted uploads of all threads, and its limit as a part of a cache's size. */

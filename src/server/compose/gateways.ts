@@ -6,11 +6,11 @@ import type { GatewayChunks, GatewayDeps, GatewayReading, GatewayRpcDeps } from 
 import { enabledGateways } from '../../api/gateway/gateways.js';
 import { isHit } from '../../api/gateway/is-hit.js';
 import { packingStore } from '../../api/gateway/packing-store.js';
-import { AllUploads, OpenUploads } from '../../api/gateway/remote-execution/open-uploads.js';
 import type { Route } from '../../api/http/router.js';
 import type { RpcService } from '../../api/rpc/call/rpc-service.js';
 import type { FastPathMethod } from '../../api/rpc/fast-path/method.js';
 import type { TierServiceDeps } from '../../api/rpc/services/tier-service.js';
+import { AllUploads, OpenUploads } from '../../api/uploads/open-uploads.js';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { NamedBlobs } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
@@ -51,6 +51,7 @@ export interface Gateways {
   readonly keys: Pick<GatewayDeps, 'blobs' | 'keyRecords' | 'keyWriter' | 'lfsAccess'>;
   /** What workers need from the main thread. */
   readonly shared: SharedGateways;
+  readonly uploads: GatewayDeps['uploads'];
   readonly routes: readonly Route[];
   services(rpc: GatewayRpcDeps): RpcService[];
   fastPathMethods(rpc: GatewayRpcDeps): FastPathMethod[];
@@ -127,6 +128,7 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
   const gateways = enabledGateways(config.gateways);
   return {
     keys: gatewayDeps,
+    uploads,
     shared: { putValue: gatewayDeps.putValue, uploads: uploads.all, lfsAccess },
     routes: gateways.routes(gatewayDeps),
     services: (rpc) => gateways.services(gatewayDeps, rpc),

@@ -92,7 +92,8 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   const outboards = openOutboards(deps, backend.blobs, backend.outboards);
   closers.add(() => outboards.close());
   const { tier } = deps;
-  const blobs = { store, outboards, keptUntil: tier ? tier.keptUntil : keptUntil(clock, numbers.leases) };
+  const { uploads } = deps.gateways;
+  const blobs = { store, outboards, uploads, keptUntil: tier ? tier.keptUntil : keptUntil(clock, numbers.leases) };
 
   const links = new Links({ accounts, clock });
   const http = httpHandler({

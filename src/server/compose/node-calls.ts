@@ -61,6 +61,8 @@ export function composeNodeCalls(deps: NodeCallsDeps): NodeCalls {
     admit,
     agent,
     keptUntil: undefined,
+    uploads: undefined,
+    isReplicaDraining: () => clients.serving.status === 'draining',
     refuseDeletion: undefined,
     accounts: undefined,
     watchRevocation: undefined,

@@ -159,10 +159,13 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       refuseWrites,
       guardDeletes: (store) => new DelegatedDeletes(store, deps.store),
     }).store;
+  const uploads = { own: openUploads(config, clock), all: channel.proxy('uploads') };
+  channel.expose('uploads', uploads.own);
+  shutdown.signal.addEventListener('abort', () => uploads.own.close());
   const treeNames = { find: channel.coalesce(channel.proxy('treeNames').find) };
   const links = { open: channel.coalesce(channel.proxy('links').open) };
   const handlersOver = (store: BlobStore, gatewayMethods: readonly FastPathMethod[] = []): ClientHandlers => {
-    const over = { ...fastPathDeps, store, outboards };
+    const over = { ...fastPathDeps, store, outboards, uploads };
     const files = filesProxy(channel, { store, budget, clock });
     const httpDeps = { ...over, authorizer, random, treeNames };
     const apiRoutes = [
@@ -188,9 +191,6 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     }),
   );
   const { keyRecords } = deps.store;
-  const uploads = { own: openUploads(config, clock), all: channel.proxy('uploads') };
-  channel.expose('uploads', uploads.own);
-  shutdown.signal.addEventListener('abort', () => uploads.own.close());
   const reading: GatewayReading = {
     ...gatewayBlobs({ store, keyRecords, durability: config.durability }, new WholeBlobs(budget)),
     keyRecords,
@@ -209,7 +209,13 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   });
   const nodeFastPath = new FastPath(
     { ...fastPathDeps, admit: nodeAdmission(nodeAuthorizer), watchRevocation: undefined },
-    ownMethods({ ...fastPathDeps, outboards, store: deps.own, keptUntil: undefined }),
+    ownMethods({
+      ...fastPathDeps,
+      outboards,
+      store: deps.own,
+      keptUntil: undefined,
+      isReplicaDraining: () => serving.status === 'draining',
+    }),
   );
   const currentHandlers = () => (isReplicated() ? replicated : unreplicated);
   const cors = createCors(config.corsOrigins);

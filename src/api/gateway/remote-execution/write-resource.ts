@@ -1,15 +1,14 @@
 // ByteStream.Write and QueryWriteStatus. An upload of an existing blob is acknowledged before its bytes arrive. A large
 // upload can be resumed (`open-uploads.ts`); any other restarts from the beginning.
 
-import { Interruptible } from '../../../base/async/interruptible.js';
 import type { BlobSource } from '../../../base/blob-store.js';
 import { limits } from '../../../base/limits.js';
 import type { BatchCall } from '../../rpc/blobs/batch-call.js';
-import { type ChunkSource, refuseExcess } from '../../rpc/blobs/upload.js';
+import type { ChunkSource } from '../../rpc/blobs/upload.js';
+import { type FedUpload, feedUpload, resumeUpload } from '../../uploads/open-uploads.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { decompressed } from './compressed-blobs.js';
 import { orFinalRefusal } from './final-refusal.js';
-import { notReceived, type OpenUpload } from './open-uploads.js';
 import { storeFor } from './remote-digest.js';
 import { type BlobResource, parseResourceName } from './resource-name.js';
 import type { WriteSequence } from './write-sequence.js';
@@ -64,14 +63,8 @@ export async function writeResource(
 }
 
 async function resume(deps: GatewayReading, sequence: WriteSequence, blob: AsyncIterable<Uint8Array>) {
-  const { all } = deps.uploads;
   const { name, start, resource } = sequence;
-  const receivedBytes = (await all.receivedBytes(name)) ?? 0;
-  if (start > receivedBytes) throw notReceived(start, receivedBytes);
-  const upload = {
-    append: (offset: number, piece: Uint8Array) => all.append(name, offset, piece),
-    finish: () => all.finish(name),
-  };
+  const upload = await resumeUpload(deps.uploads.all, name, start);
   try {
     return await feed(upload, sequence, blob);
   } catch (error) {
@@ -83,31 +76,14 @@ async function resume(deps: GatewayReading, sequence: WriteSequence, blob: Async
 
 /** A call that ends early without `finish_write` leaves the upload open, and gets the number of bytes so far. */
 async function feed(
-  upload: Pick<OpenUpload, 'append' | 'finish'> & Partial<Pick<OpenUpload, 'stored'>>,
+  upload: FedUpload,
   sequence: WriteSequence,
   blob: AsyncIterable<Uint8Array>,
 ): Promise<WriteOutcome> {
-  const { resource } = sequence;
-  const pieces = new Interruptible(blob);
-  // The write may end while the client stalls.
-  const storeEnded = Symbol('the write has ended');
-  const interrupt = () => pieces.interrupt(storeEnded);
-  upload.stored?.then(interrupt, interrupt);
-  let offset = sequence.start;
-  try {
-    for (let piece = await pieces.next(); piece !== undefined; piece = await pieces.next()) {
-      refuseExcess(resource.digest, offset + piece.length);
-      if (await upload.append(offset, piece)) return completed(resource);
-      offset += piece.length;
-    }
-  } catch (error) {
-    if (error !== storeEnded) throw error;
-    await upload.stored;
-    return completed(resource);
-  } finally {
-    pieces.abandon();
-  }
-  if (offset < resource.digest.size && !sequence.isFinished) return { committedSize: BigInt(offset) };
+  const { resource, start } = sequence;
+  const { stored, end } = await feedUpload(upload, blob, { start, end: resource.digest.size });
+  if (stored !== undefined) return completed(resource);
+  if (end < resource.digest.size && !sequence.isFinished) return { committedSize: BigInt(end) };
   await upload.finish();
   return completed(resource);
 }
@@ -118,6 +94,6 @@ export async function queryWriteStatus(deps: GatewayReading, name: string) {
   const { size } = resource.digest;
   if (await isStored(deps, resource)) return { committedSize: BigInt(size), complete: true };
   // Some clients take the full size for success, so they must send at least the last byte again.
-  const receivedBytes = Math.min((await deps.uploads.all.receivedBytes(name)) ?? 0, size - 1);
+  const receivedBytes = Math.min((await deps.uploads.all.status(name))?.receivedBytes ?? 0, size - 1);
   return { committedSize: BigInt(Math.max(0, receivedBytes)), complete: false };
 }

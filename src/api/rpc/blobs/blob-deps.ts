@@ -1,13 +1,14 @@
 // What the methods that look up, read and write blobs depend on, in the general handler and on the fast path.
 
-import type { BlobStore } from '../../../base/blob-store.js';
 import type { TurnBudget } from '../../../base/node/turn-budget.js';
 import type { Outboards } from '../../../store/cas/outboards/outboards.js';
+import type { ResumableWriteDeps } from '../../uploads/resumable-write.js';
 import type { RpcDeps } from '../call/rpc-deps.js';
 import type { KeptUntil } from './missing-digests.js';
 
-export interface BlobDeps extends Pick<RpcDeps, 'logger' | 'clock' | 'budget'> {
-  readonly store: BlobStore;
+export interface BlobDeps extends ResumableWriteDeps, Pick<RpcDeps, 'logger' | 'clock' | 'budget'> {
+  /** Set only for calls from other nodes. */
+  readonly isReplicaDraining?: (() => boolean) | undefined;
   /** The hash trees from which slices are proved. */
   readonly outboards: Pick<Outboards, 'open'>;
   /** When a lease that begins now ends, in Unix milliseconds. Undefined if blobs stay until they are deleted. */

@@ -17,6 +17,7 @@ import {
 import type { Scrubber } from '../../../store/cas/scrub/scrubber.js';
 import { forReading } from '../../auth/blob-protection.js';
 import { isBoundByWriteOnce } from '../../auth/principal.js';
+import { resumeOffset } from '../../uploads/resumable-write.js';
 import { principalOf, protectionOf } from '../call/call-state.js';
 import { pageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
@@ -25,7 +26,7 @@ import { batchCall } from './batch-call.js';
 import { batchRead } from './batch-read.js';
 import { batchWrite } from './batch-write.js';
 import type { BlobDeps } from './blob-deps.js';
-import { toDigestMessage } from './digest-message.js';
+import { fromDigestMessage, toDigestMessage } from './digest-message.js';
 import { findMissing, refuseTooMany } from './missing-digests.js';
 import { readSlice } from './read-slice.js';
 
@@ -62,6 +63,15 @@ export function blobService(deps: BlobServiceDeps): ServiceImpl<typeof BlobServi
       const hashes = hashesOf(request);
       await deps.refuseDeletion?.(hashes);
       return { present: (await store.stat(hashes)).map((stat) => stat !== undefined) };
+    },
+    async getUploadOffset({ digest, asPart, copiesMin }, context) {
+      const offset = await resumeOffset(deps, {
+        principal: principalOf(context),
+        digest: fromDigestMessage(digest),
+        collectable: asPart || undefined,
+        copiesMin: copiesMin || undefined,
+      });
+      return { offset: BigInt(offset) };
     },
     readSlice: (request, context) => readSlice(forReading(deps, protectionOf(context)), request, context),
   };

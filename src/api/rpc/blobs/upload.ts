@@ -7,11 +7,19 @@ import { type Digest, formatHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { UploadRequest } from '../../../gen/zako/v1/transport/transport_pb.js';
+import type { Principal } from '../../auth/principal.js';
+import { type Resumption, writeResumable } from '../../uploads/resumable-write.js';
+import { principalOf } from '../call/call-state.js';
 import { untilAborted } from '../call/until-aborted.js';
 import type { BlobDeps } from './blob-deps.js';
 import { fromDigestMessage } from './digest-message.js';
 
-export type UploadDeps = Pick<BlobDeps, 'store' | 'keptUntil'>;
+export type UploadDeps = Pick<BlobDeps, 'store' | 'uploads' | 'keptUntil'>;
+
+interface UploadOptions extends Pick<WriteOptions, 'signal' | 'collectable' | 'copiesMin'> {
+  /** Undefined unless the client can resume the upload. */
+  readonly resumption?: Resumption | undefined;
+}
 
 interface Uploaded {
   readonly committedSize: bigint;
@@ -26,17 +34,22 @@ interface Uploaded {
 export async function upload(
   deps: UploadDeps,
   requests: AsyncIterable<UploadRequest>,
-  { signal }: Pick<HandlerContext, 'signal'>,
+  { signal, values }: Pick<HandlerContext, 'signal' | 'values'>,
 ): Promise<Uploaded> {
   const messages = untilAborted(requests, signal);
   const { value: first } = await messages.next();
   const digest = declaredDigest(first);
   const chunks = new ChunkMessages(messages, digest);
-  return writeUpload(deps, digest, chunks, { signal, ...writeOptionsOf(first) });
+  return writeUpload(deps, digest, chunks, { signal, ...writeOptionsOf(first, principalOf({ values })) });
 }
 
-export function writeOptionsOf(first: UploadRequest | undefined): Pick<WriteOptions, 'collectable' | 'copiesMin'> {
-  return { collectable: first?.asPart || undefined, copiesMin: first?.copiesMin || undefined };
+export function writeOptionsOf(first: UploadRequest | undefined, principal: Principal): UploadOptions {
+  const range = first?.payload.case === 'metadata' ? first.payload.value.range : undefined;
+  return {
+    collectable: first?.asPart || undefined,
+    copiesMin: first?.copiesMin || undefined,
+    resumption: first?.resumable ? { principal, start: range && Number(range.start) } : undefined,
+  };
 }
 
 /** The chunks of an upload. `failure` is the error in its messages or its connection, if any. */
@@ -45,16 +58,18 @@ export interface ChunkSource extends AsyncIterable<Uint8Array> {
 }
 
 export async function writeUpload(
-  { store, keptUntil }: UploadDeps,
+  { store, uploads, keptUntil }: UploadDeps,
   digest: Digest,
   chunks: ChunkSource,
-  { signal, collectable, copiesMin }: Pick<WriteOptions, 'signal' | 'collectable' | 'copiesMin'>,
+  { signal, collectable, copiesMin, resumption }: UploadOptions,
 ): Promise<Uploaded> {
   const until = keptUntil?.() ?? 0;
   // From here on a collectable blob is held, whether it exists or is about to be written.
   await refuseWhenPresent(store, digest, { copiesMin, intent: collectable ? 'hold' : 'keep' });
   try {
-    const { copies = 0 } = await store.write(chunks, { expect: digest, signal, collectable, copiesMin });
+    const { copies = 0 } = await (resumption === undefined
+      ? store.write(chunks, { expect: digest, signal, collectable, copiesMin })
+      : writeResumable({ store, uploads }, chunks, { ...resumption, digest, signal, collectable, copiesMin }));
     return { committedSize: BigInt(digest.size), keptUntilMs: BigInt(until), copies };
   } catch (error) {
     // The error in the client's messages is more specific than the store's resulting error.
@@ -70,10 +85,10 @@ export function declaredDigest(first: UploadRequest | undefined): Digest {
   const { digest: message, range } = first.payload.value;
   const digest = fromDigestMessage(message);
   refuseOversized(digest);
-  const whole =
-    range === undefined || (range.start === 0n && (range.length ?? message?.sizeBytes) === message?.sizeBytes);
-  if (!whole) throw new CairnError('invalid_argument', 'partial uploads are not supported: send the whole blob');
-  return digest;
+  if (range === undefined) return digest;
+  const rest = BigInt(digest.size) - range.start;
+  if ((range.start === 0n || first.resumable) && rest >= 0n && (range.length ?? rest) === rest) return digest;
+  throw new CairnError('invalid_argument', 'partial uploads are not supported: send the whole blob');
 }
 
 export function refuseOversized({ size }: Digest): void {

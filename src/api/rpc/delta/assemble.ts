@@ -39,14 +39,17 @@ export async function assemble(
   if (header.file !== undefined) authorizeName(principal, 'write', header.file.name);
   const digest = fromDigestMessage(header.digest);
   refuseOversized(digest);
-  const content = assembled(messages, await findContent(deps, header.base, signal), digest);
-  const { file, asPart } = header;
+  const { file, asPart, resumeOffset } = header;
+  if (file !== undefined && resumeOffset !== undefined) throw invalid('resume_offset is not allowed for a file');
+  const start = Number(resumeOffset ?? 0);
+  const content = assembled(messages, await findContent(deps, header.base, signal), digest, start);
   const copiesMin = header.copiesMin || undefined;
   if (file === undefined) {
     const { keptUntilMs, copies } = await writeUpload(deps, digest, content, {
       signal,
       copiesMin,
       collectable: asPart || undefined,
+      resumption: resumeOffset === undefined ? undefined : { principal, start },
     });
     return { keptUntilMs, copies };
   }
@@ -70,8 +73,9 @@ async function* assembled(
   messages: AsyncIterable<AssembleRequest>,
   base: StoredContent,
   digest: Digest,
+  start: number,
 ): AsyncGenerator<Uint8Array> {
-  const check = new StepCheck(base.size, digest);
+  const check = new StepCheck(base.size, digest, start);
   for await (const message of messages) {
     const copied = new PieceReader(base.read(check.copiesOf(message)));
     try {
@@ -91,13 +95,16 @@ async function* assembled(
 
 /** Validates the messages of one call, in order. */
 class StepCheck {
-  #contentBytes = 0;
+  #contentBytes: number;
   #copiedBytes = 0;
 
   constructor(
     private readonly baseBytes: number,
     private readonly digest: Digest,
-  ) {}
+    start: number,
+  ) {
+    this.#contentBytes = start;
+  }
 
   /** Returns the ranges of the base that the message copies. */
   copiesOf({ header, steps, data }: AssembleRequest): ByteRange[] {

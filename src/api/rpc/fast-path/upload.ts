@@ -2,11 +2,14 @@
 // committed size.
 
 import { create, toBinary } from '@bufbuild/protobuf';
+import { Code, ConnectError } from '@connectrpc/connect';
 import type { Digest } from '../../../base/digest.js';
 import { envelopeOf } from '../../../base/envelope.js';
+import { limits } from '../../../base/limits.js';
 import { UploadRequestSchema, UploadResponseSchema } from '../../../gen/zako/v1/transport/transport_pb.js';
 import { BatchBuffers } from '../../flow/batch-buffers.js';
 import { BatchedSource, type BatchFeed } from '../../flow/batched-source.js';
+import type { BlobDeps } from '../blobs/blob-deps.js';
 import {
   chunkOf,
   declaredDigest,
@@ -25,23 +28,44 @@ const readMessage = messageReader(UploadRequestSchema);
 const readRequest = (message: Uint8Array, cost: MessageCost) => readMessage(message.slice(), cost);
 
 export async function serveUpload(
-  deps: UploadDeps,
+  deps: UploadDeps & Pick<BlobDeps, 'isReplicaDraining'>,
   call: FastPathCall,
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {
   const first = await messages.next(readRequest);
   const digest = declaredDigest(first);
   const batches = new BatchBuffers(digest.size, call.memory);
+  const stopWatching = deps.isReplicaDraining && abortWhenSuspended(call, digest.size, batches, deps.isReplicaDraining);
   try {
     const chunks = new UploadChunks(messages, digest, batches);
     const response = await writeUpload(deps, digest, chunks.source, {
       signal: call.signal,
-      ...writeOptionsOf(first),
+      ...writeOptionsOf(first, call.principal),
     });
     return [envelopeOf(toBinary(UploadResponseSchema, create(UploadResponseSchema, response)))];
   } finally {
+    stopWatching?.();
     batches.close();
   }
+}
+
+/** A node keeps its calls to the replicas open while an upload is interrupted. They must not delay a replica's shutdown. */
+export function abortWhenSuspended(
+  call: Pick<FastPathCall, 'memory' | 'abort'>,
+  size: number,
+  batches: BatchBuffers,
+  isDraining: () => boolean,
+) {
+  let cancel = () => {};
+  const watch = (seenBytes: number) => {
+    cancel = call.memory.clock.after(limits.drainedUploadPauseMilliseconds, () => {
+      const awaitsSender = batches.totalBytes === seenBytes && seenBytes < size && batches.isEmpty;
+      if (awaitsSender && isDraining()) call.abort(new ConnectError('the server is shutting down', Code.Unavailable));
+      else watch(batches.totalBytes);
+    });
+  };
+  if (size >= limits.resumableBlobBytesMin) watch(0);
+  return () => cancel();
 }
 
 /** How the messages of an upload method encode their chunks. */

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file zako/v1/transport/transport.proto.
  */
 export const file_zako_v1_transport_transport: GenFile = /*@__PURE__*/
-  fileDesc("CiF6YWtvL3YxL3RyYW5zcG9ydC90cmFuc3BvcnQucHJvdG8SEXpha28udjEudHJhbnNwb3J0Il8KDEJsb2JSZXNvdXJjZRImCgZkaWdlc3QYASABKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QSJwoFcmFuZ2UYAiABKAsyGC56YWtvLnYxLnJhbmdlLkJsb2JSYW5nZSJECg9Eb3dubG9hZFJlcXVlc3QSMQoIbWV0YWRhdGEYASABKAsyHy56YWtvLnYxLnRyYW5zcG9ydC5CbG9iUmVzb3VyY2UiIAoQRG93bmxvYWRSZXNwb25zZRIMCgRkYXRhGAEgASgMIoUBCg1VcGxvYWRSZXF1ZXN0EjMKCG1ldGFkYXRhGAEgASgLMh8uemFrby52MS50cmFuc3BvcnQuQmxvYlJlc291cmNlSAASDwoFY2h1bmsYAiABKAxIABIPCgdhc19wYXJ0GGQgASgIEhIKCmNvcGllc19taW4YZSABKA1CCQoHcGF5bG9hZCJPCg5VcGxvYWRSZXNwb25zZRIWCg5jb21taXR0ZWRfc2l6ZRgBIAEoBBIVCg1rZXB0X3VudGlsX21zGGQgASgDEg4KBmNvcGllcxhlIAEoDTKzAQoJVHJhbnNwb3J0ElUKCERvd25sb2FkEiIuemFrby52MS50cmFuc3BvcnQuRG93bmxvYWRSZXF1ZXN0GiMuemFrby52MS50cmFuc3BvcnQuRG93bmxvYWRSZXNwb25zZTABEk8KBlVwbG9hZBIgLnpha28udjEudHJhbnNwb3J0LlVwbG9hZFJlcXVlc3QaIS56YWtvLnYxLnRyYW5zcG9ydC5VcGxvYWRSZXNwb25zZSgBQitaKWNhaXJuL3Byb3RvL3pha28vdjEvdHJhbnNwb3J0O3RyYW5zcG9ydHBiYgZwcm90bzM", [file_zako_v1_digest_digest, file_zako_v1_range_range]);
+  fileDesc("CiF6YWtvL3YxL3RyYW5zcG9ydC90cmFuc3BvcnQucHJvdG8SEXpha28udjEudHJhbnNwb3J0Il8KDEJsb2JSZXNvdXJjZRImCgZkaWdlc3QYASABKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QSJwoFcmFuZ2UYAiABKAsyGC56YWtvLnYxLnJhbmdlLkJsb2JSYW5nZSJECg9Eb3dubG9hZFJlcXVlc3QSMQoIbWV0YWRhdGEYASABKAsyHy56YWtvLnYxLnRyYW5zcG9ydC5CbG9iUmVzb3VyY2UiIAoQRG93bmxvYWRSZXNwb25zZRIMCgRkYXRhGAEgASgMIpgBCg1VcGxvYWRSZXF1ZXN0EjMKCG1ldGFkYXRhGAEgASgLMh8uemFrby52MS50cmFuc3BvcnQuQmxvYlJlc291cmNlSAASDwoFY2h1bmsYAiABKAxIABIPCgdhc19wYXJ0GGQgASgIEhIKCmNvcGllc19taW4YZSABKA0SEQoJcmVzdW1hYmxlGGYgASgIQgkKB3BheWxvYWQiTwoOVXBsb2FkUmVzcG9uc2USFgoOY29tbWl0dGVkX3NpemUYASABKAQSFQoNa2VwdF91bnRpbF9tcxhkIAEoAxIOCgZjb3BpZXMYZSABKA0yswEKCVRyYW5zcG9ydBJVCghEb3dubG9hZBIiLnpha28udjEudHJhbnNwb3J0LkRvd25sb2FkUmVxdWVzdBojLnpha28udjEudHJhbnNwb3J0LkRvd25sb2FkUmVzcG9uc2UwARJPCgZVcGxvYWQSIC56YWtvLnYxLnRyYW5zcG9ydC5VcGxvYWRSZXF1ZXN0GiEuemFrby52MS50cmFuc3BvcnQuVXBsb2FkUmVzcG9uc2UoAUIrWiljYWlybi9wcm90by96YWtvL3YxL3RyYW5zcG9ydDt0cmFuc3BvcnRwYmIGcHJvdG8z", [file_zako_v1_digest_digest, file_zako_v1_range_range]);
 
 /**
  * @generated from message zako.v1.transport.BlobResource
@@ -109,6 +109,16 @@ export type UploadRequest = Message<"zako.v1.transport.UploadRequest"> & {
    * @generated from field: uint32 copies_min = 101;
    */
   copiesMin: number;
+
+  /**
+   * First message only: an upload of 4 MiB or more stays open for a while if the call is interrupted. To resume it, send
+   * a range from the offset that cairn.v1.BlobService.GetUploadOffset returns to the end of the blob. INVALID_ARGUMENT
+   * if the server lacks the bytes before it. A call without a range fails with ABORTED if the caller has an
+   * interrupted upload that is worth resuming; a range from 0 starts again regardless.
+   *
+   * @generated from field: bool resumable = 102;
+   */
+  resumable: boolean;
 };
 
 /**

@@ -1,7 +1,9 @@
 import { expect, it } from 'vitest';
-import { OpenUploads } from '../../../../src/api/gateway/remote-execution/open-uploads.js';
-import { limits } from '../../../../src/base/limits.js';
-import { MemoryStore } from '../../../support/memory-store.js';
+import { OpenUploads } from '../../../src/api/uploads/open-uploads.js';
+import { limits } from '../../../src/base/limits.js';
+import { MemoryStore } from '../../support/memory-store.js';
+
+const received = async (uploads: OpenUploads, name: string) => (await uploads.status(name))?.receivedBytes;
 
 function setUp(idleBytesMax = 1000) {
   const timers = new Set<() => void>();
@@ -24,11 +26,11 @@ it('ends an upload that no call feeds, and none that is in its first call', asyn
   const { uploads, timers, begin } = setUp();
   void begin('slow', new Promise(() => {}));
   await begin('left');
-  expect(await uploads.receivedBytes('left')).toBe(3);
+  expect(await received(uploads, 'left')).toBe(3);
   for (const expire of timers) expire();
-  await expect.poll(() => uploads.receivedBytes('left')).toBeUndefined();
+  await expect.poll(() => received(uploads, 'left')).toBeUndefined();
   await expect(uploads.append('left', 3, Uint8Array.of(4))).rejects.toMatchObject({ code: 'unavailable' });
-  expect(await uploads.receivedBytes('slow')).toBe(3);
+  expect(await received(uploads, 'slow')).toBe(3);
   expect(begin('slow')).toBeUndefined();
   uploads.close();
 });
@@ -39,7 +41,7 @@ it('ends the oldest interrupted uploads when they take too much space', async ()
   const names = ['first', 'second', 'third'];
   for (const name of names) await begin(name);
   await expect
-    .poll(() => Promise.all(['active', ...names].map((name) => uploads.receivedBytes(name))))
+    .poll(() => Promise.all(['active', ...names].map((name) => received(uploads, name))))
     .toEqual([3, undefined, 3, 3]);
   uploads.close();
 });
@@ -51,10 +53,10 @@ it('does not count a resumed upload as interrupted until it pauses', async () =>
   const [pause] = timers;
   await begin('other');
   await uploads.append('resumed', 13, new Uint8Array(10));
-  expect([await uploads.receivedBytes('resumed'), timers.has(pause!)]).toEqual([23, false]);
+  expect([await received(uploads, 'resumed'), timers.has(pause!)]).toEqual([23, false]);
   [...timers].at(-1)!();
-  await expect.poll(() => uploads.receivedBytes('resumed')).toBeUndefined();
-  expect(await uploads.receivedBytes('other')).toBe(3);
+  await expect.poll(() => received(uploads, 'resumed')).toBeUndefined();
+  expect(await received(uploads, 'other')).toBe(3);
   uploads.close();
 });
 
@@ -64,6 +66,14 @@ it('keeps a limited number of uploads open', async () => {
   expect(begin('one more')).toBeUndefined();
   await uploads.finish('0');
   await expect(begin('one more')).resolves.toBeUndefined();
-  expect(await uploads.receivedBytes('one more')).toBe(3);
+  expect(await received(uploads, 'one more')).toBe(3);
   uploads.close();
+});
+
+it('does not expire a resumed upload during its commit', async () => {
+  const { uploads, timers, begin } = setUp();
+  await begin('resumed');
+  const committing = uploads.finish('resumed');
+  expect(timers.size).toBe(0);
+  await committing;
 });

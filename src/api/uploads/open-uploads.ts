@@ -1,0 +1,282 @@
+// Large uploads, which outlive their calls so that a client can resume them. Each is one write to the store,
+// whose source waits for the next call. Bytes are addressed by offset and repeats are skipped, so two calls may even feed one
+// upload, as when the server has not noticed that the first is dead. The store verifies the digest at the end.
+
+import { type Deferred, deferred } from '../../base/async/deferred.js';
+import { Interruptible } from '../../base/async/interruptible.js';
+import { Semaphore } from '../../base/async/semaphore.js';
+import type { WriteResult } from '../../base/blob-store.js';
+import type { Clock } from '../../base/clock.js';
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import type { ByteRange } from '../../base/range.js';
+
+interface UploadStatus {
+  readonly receivedBytes: number;
+  /** Whether its first call has ended. */
+  readonly wasInterrupted: boolean;
+}
+
+/** Uploads by name. All methods can be called across threads. */
+export interface UploadHolder {
+  /** Undefined for an unknown upload. */
+  status(name: string): Promise<UploadStatus | undefined>;
+  /** Resolves when the store has consumed the piece. Returns a result if the blob is stored, which ends the upload. */
+  append(name: string, offset: number, piece: Uint8Array): Promise<WriteResult | undefined>;
+  /** Resolves when the blob is stored. */
+  finish(name: string): Promise<WriteResult>;
+}
+
+/** The uploads of this thread, and those of all threads. */
+export interface Uploads {
+  readonly own: OpenUploads;
+  readonly all: UploadHolder;
+}
+
+class OpenUpload {
+  receivedBytes = 0;
+  /** Settles when the store's write does. */
+  readonly stored: Promise<WriteResult>;
+  #result: WriteResult | undefined;
+  #failure: { readonly reason: unknown } | undefined;
+  readonly #abort = new AbortController();
+  readonly #turns = new Semaphore(1);
+  /** The next piece for the store, or undefined at the end; and the store's request for the one after it. */
+  #piece: Deferred<Uint8Array | undefined> = deferred();
+  #consumed: Deferred<void> = deferred();
+
+  constructor(write: (source: AsyncIterable<Uint8Array>, signal: AbortSignal) => Promise<WriteResult>) {
+    this.stored = write(this.#pieces(), this.#abort.signal);
+    this.stored.then(
+      (result) => {
+        this.#result = result;
+        this.#consumed.resolve();
+      },
+      (reason: unknown) => {
+        // The client has not canceled anything, and should retry.
+        this.#failure = { reason: this.#abort.signal.aborted ? unknownUpload() : reason };
+        this.#consumed.resolve();
+      },
+    );
+  }
+
+  async *#pieces(): AsyncGenerator<Uint8Array> {
+    for (let piece = await this.#piece.promise; piece !== undefined; piece = await this.#piece.promise) {
+      this.#piece = deferred();
+      yield piece;
+      this.#consumed.resolve();
+    }
+  }
+
+  append(offset: number, piece: Uint8Array): Promise<WriteResult | undefined> {
+    return this.#turns.run(async () => {
+      if (offset > this.receivedBytes && !this.#result) throw notReceived(offset, this.receivedBytes);
+      const rest = piece.subarray(Math.max(0, this.receivedBytes - offset));
+      if (rest.length > 0 && !this.#result && this.#failure === undefined) {
+        this.#consumed = deferred();
+        this.#piece.resolve(rest);
+        await this.#consumed.promise;
+        this.receivedBytes += rest.length;
+      }
+      if (this.#failure !== undefined) throw this.#failure.reason;
+      return this.#result;
+    });
+  }
+
+  finish(): Promise<WriteResult> {
+    return this.#turns.run(async () => {
+      this.#piece.resolve(undefined);
+      return this.stored;
+    });
+  }
+
+  cancel(): void {
+    this.#abort.abort();
+  }
+}
+
+interface Entry {
+  readonly upload: OpenUpload;
+  /** A resumed call may be in another thread, so only a pause shows that it has ended. */
+  state: 'in first call' | 'resumed' | 'idle' | 'committing';
+  cancelExpiry(): void;
+}
+
+/** The uploads that began in this thread. */
+export class OpenUploads implements UploadHolder {
+  readonly #entries = new Map<string, Entry>();
+  #isClosed = false;
+
+  /** Interrupted uploads may take `idleBytesMax` of temporary space in total. */
+  constructor(
+    private readonly clock: Pick<Clock, 'after'>,
+    private readonly idleBytesMax: number,
+  ) {}
+
+  /**
+   * Begins an upload, and passes it to `feed`. It expires only after that call. An interrupted upload with this name is
+   * replaced. Returns undefined if one is still receiving bytes, or if too many are open.
+   */
+  begin<T>(
+    name: string,
+    write: ConstructorParameters<typeof OpenUpload>[0],
+    feed: (upload: OpenUpload) => Promise<T>,
+  ): Promise<T> | undefined {
+    const replaced = this.#entries.get(name);
+    const isRefused = replaced ? replaced.state !== 'idle' : this.#entries.size >= limits.openUploadsCountMax;
+    if (isRefused || this.#isClosed) return undefined;
+    replaced?.upload.cancel();
+    const entry: Entry = { upload: new OpenUpload(write), state: 'in first call', cancelExpiry() {} };
+    this.#entries.set(name, entry);
+    const forget = () => {
+      entry.cancelExpiry();
+      if (this.#entries.get(name) === entry) this.#entries.delete(name);
+    };
+    entry.upload.stored.then(forget, forget);
+    return feed(entry.upload).finally(() => this.#setIdle(name, entry));
+  }
+
+  #setIdle(name: string, entry: Entry): void {
+    if (this.#entries.get(name) !== entry || entry.state === 'committing') return;
+    entry.state = 'idle';
+    entry.cancelExpiry = this.clock.after(limits.openUploadIdleMilliseconds, () => entry.upload.cancel());
+    this.#cancelExcess();
+  }
+
+  /** Keeps the latest interrupted uploads that fit. */
+  #cancelExcess(): void {
+    let idleBytes = 0;
+    for (const { upload, state } of [...this.#entries.values()].reverse()) {
+      if (state !== 'idle') continue;
+      if (idleBytes + upload.receivedBytes > this.idleBytesMax) upload.cancel();
+      else idleBytes += upload.receivedBytes;
+    }
+  }
+
+  async status(name: string): Promise<UploadStatus | undefined> {
+    const entry = this.#entries.get(name);
+    return entry && { receivedBytes: entry.upload.receivedBytes, wasInterrupted: entry.state !== 'in first call' };
+  }
+
+  async append(name: string, offset: number, piece: Uint8Array): Promise<WriteResult | undefined> {
+    return this.#use(name).upload.append(offset, piece);
+  }
+
+  async finish(name: string): Promise<WriteResult> {
+    const entry = this.#use(name);
+    // A bucket or a tier only now starts to send the blob on, which can take longer than any pause.
+    entry.state = 'committing';
+    entry.cancelExpiry();
+    return entry.upload.finish();
+  }
+
+  #use(name: string): Entry {
+    const entry = this.#entries.get(name);
+    if (entry === undefined) throw unknownUpload();
+    if (entry.state === 'in first call' || entry.state === 'committing') return entry;
+    entry.state = 'resumed';
+    entry.cancelExpiry();
+    entry.cancelExpiry = this.clock.after(limits.resumedUploadPauseMillisecondsMax, () => this.#setIdle(name, entry));
+    return entry;
+  }
+
+  /** Cancels all uploads, since closing the store waits for its writes. */
+  close(): void {
+    this.#isClosed = true;
+    for (const { upload } of this.#entries.values()) upload.cancel();
+  }
+}
+
+/** The uploads of all threads. A client that resumes has a new connection, which another thread may serve. */
+export class AllUploads implements UploadHolder {
+  readonly #holders = new Set<UploadHolder>();
+
+  /** Returns a function that removes the holder. */
+  add(holder: UploadHolder): () => void {
+    this.#holders.add(holder);
+    return () => this.#holders.delete(holder);
+  }
+
+  async status(name: string): Promise<UploadStatus | undefined> {
+    return (await this.#find(name))?.status;
+  }
+
+  async append(name: string, offset: number, piece: Uint8Array): Promise<WriteResult | undefined> {
+    return (await this.#holderOf(name)).append(name, offset, piece);
+  }
+
+  async finish(name: string): Promise<WriteResult> {
+    return (await this.#holderOf(name)).finish(name);
+  }
+
+  async #holderOf(name: string): Promise<UploadHolder> {
+    const found = await this.#find(name);
+    if (found === undefined) throw unknownUpload();
+    return found.holder;
+  }
+
+  /** After a restart from the beginning, two threads may have the upload. The one with more bytes continues. */
+  async #find(name: string): Promise<{ holder: UploadHolder; status: UploadStatus } | undefined> {
+    // A thread that fails to respond has exited, and its uploads with it.
+    const ask = async (holder: UploadHolder) => {
+      const status = await holder.status(name).catch(() => undefined);
+      return status === undefined ? [] : [{ holder, status }];
+    };
+    const found = (await Promise.all([...this.#holders].map(ask))).flat();
+    return found.sort((one, other) => other.status.receivedBytes - one.status.receivedBytes)[0];
+  }
+}
+
+/** An upload as one call sees it. Only its first call has `stored`. */
+export type FedUpload = Pick<OpenUpload, 'append' | 'finish'> & Partial<Pick<OpenUpload, 'stored'>>;
+
+/** Throws `out_of_range` unless the upload has all bytes before `start`. */
+export async function resumeUpload(all: UploadHolder, name: string, start: number): Promise<FedUpload> {
+  const receivedBytes = (await all.status(name))?.receivedBytes ?? 0;
+  if (start > receivedBytes) throw notReceived(start, receivedBytes);
+  return { append: (offset, piece) => all.append(name, offset, piece), finish: () => all.finish(name) };
+}
+
+/**
+ * Appends one call's bytes, which must fit into `range`, and returns the offset after them. Stops early, with `stored`,
+ * if another writer stores the blob.
+ */
+export async function feedUpload(
+  upload: FedUpload,
+  source: AsyncIterable<Uint8Array>,
+  range: ByteRange,
+): Promise<{ readonly end: number; readonly stored?: WriteResult | undefined }> {
+  const pieces = new Interruptible(source);
+  // The write may end while the client stalls.
+  const storeEnded = Symbol('the write has ended');
+  const interrupt = () => pieces.interrupt(storeEnded);
+  upload.stored?.then(interrupt, interrupt);
+  let end = range.start;
+  try {
+    for (let piece = await pieces.next(); piece !== undefined; piece = await pieces.next()) {
+      if (end + piece.length > range.end)
+        throw new CairnError('digest_mismatch', `more bytes than the ${range.end} declared`);
+      const stored = await upload.append(end, piece);
+      if (stored !== undefined) return { end, stored };
+      end += piece.length;
+    }
+    return { end };
+  } catch (error) {
+    if (error !== storeEnded) throw error;
+    return { end, stored: await upload.stored };
+  } finally {
+    pieces.abandon();
+  }
+}
+
+function notReceived(offset: number, receivedBytes: number): CairnError {
+  return new CairnError(
+    'out_of_range',
+    `the write offset is ${offset}, but the server has only ${receivedBytes} bytes`,
+  );
+}
+
+/** Clients retry after `unavailable`, and query the status first. */
+function unknownUpload(): CairnError {
+  return new CairnError('unavailable', 'the upload has ended; query its status, and resume from there');
+}

@@ -1,0 +1,74 @@
+// Blob uploads that their caller can resume. The caller, the digest and the write options identify an open upload, so a
+// client keeps no state, and cannot reach the upload of another caller.
+
+import type { BlobSource, BlobStore, WriteOptions, WriteResult } from '../../base/blob-store.js';
+import { type Digest, hashHex } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import type { Principal } from '../auth/principal.js';
+import { type FedUpload, feedUpload, resumeUpload, type Uploads } from './open-uploads.js';
+
+export interface ResumableWriteDeps {
+  readonly store: BlobStore;
+  /** Undefined where uploads cannot be resumed, as between nodes. */
+  readonly uploads?: Uploads | undefined;
+}
+
+interface UploadIdentity extends Pick<WriteOptions, 'collectable' | 'copiesMin'> {
+  readonly principal: Principal;
+  readonly digest: Digest;
+}
+
+export interface Resumption {
+  readonly principal: Principal;
+  /** The offset of the call's first byte. Undefined means 0, but fails with `conflict` if resuming would pay. */
+  readonly start: number | undefined;
+}
+
+/** Has no slash, so no ByteStream resource has this name. */
+function nameOf({ principal, digest, collectable, copiesMin }: UploadIdentity): string {
+  const caller = [principal.name, principal.accountStamp, principal.issuerStamp, principal.session?.id];
+  return encodeURIComponent(JSON.stringify([caller, hashHex(digest.hash), digest.size, collectable, copiesMin || 0]));
+}
+
+/** The offset at which the caller can resume: 0 for an unknown upload, and the size for a stored blob. */
+export async function resumeOffset({ store, uploads }: ResumableWriteDeps, upload: UploadIdentity): Promise<number> {
+  const status = await uploads?.all.status(nameOf(upload));
+  return status?.receivedBytes ?? ((await isStored(store, upload)) ? upload.digest.size : 0);
+}
+
+async function isStored(store: BlobStore, { digest, collectable, copiesMin }: UploadIdentity): Promise<boolean> {
+  const [present] = await store.stat([digest.hash], { copiesMin, intent: collectable ? 'hold' : 'keep' });
+  return present?.size === digest.size;
+}
+
+/**
+ * Like `store.write`, but a large upload stays open if its source fails or ends early. Throws `out_of_range` if the
+ * server lacks the bytes before `start`.
+ */
+export async function writeResumable(
+  { store, uploads }: ResumableWriteDeps,
+  source: AsyncIterable<Uint8Array>,
+  options: UploadIdentity & Resumption & Pick<WriteOptions, 'signal'>,
+): Promise<WriteResult> {
+  const { digest, start, collectable, copiesMin } = options;
+  const write = (bytes: BlobSource, signal: AbortSignal | undefined) =>
+    store.write(bytes, { expect: digest, signal, collectable, copiesMin });
+  if (uploads === undefined || digest.size < limits.resumableBlobBytesMin) {
+    if (start) throw new CairnError('out_of_range', 'this upload cannot be resumed: send the whole blob');
+    return write(source, options.signal);
+  }
+  const name = nameOf(options);
+  const feed = async (upload: FedUpload) => {
+    const { stored, end } = await feedUpload(upload, source, { start: start ?? 0, end: digest.size });
+    if (stored !== undefined) return stored;
+    if (end === digest.size) return upload.finish();
+    throw new CairnError('digest_mismatch', `the upload ended after ${end} of ${digest.size} bytes`);
+  };
+  if (start) return feed(await resumeUpload(uploads.all, name, start));
+  const earlier = start === undefined ? await uploads.all.status(name) : undefined;
+  if (earlier?.wasInterrupted && earlier.receivedBytes >= limits.offeredUploadBytesMin) {
+    throw new CairnError('conflict', 'an interrupted upload of this blob is open: get its offset, and resume it');
+  }
+  return uploads.own.begin(name, write, feed) ?? write(source, options.signal);
+}
