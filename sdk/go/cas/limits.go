@@ -13,6 +13,8 @@ const (
 	transfersMax     = inFlightBytesMax / batchBytesMax
 	// The concurrent deltas of one call. Each holds a chunk list, of which a server computes four at a time.
 	deltasMax = 4
+	// A server keeps no smaller upload open.
+	resumableBlobBytesMin = 4 << 20
 	// The tokens that one upload may use.
 	transportTokensMax = 3
 

@@ -161,16 +161,19 @@ func (s *Store) writeBatch(ctx context.Context, batch []Digest, sources map[Dige
 
 func (s *Store) upload(ctx context.Context, content io.ReaderAt, digest Digest, isCollectable bool) error {
 	var committed int64
-	call := s.streamCall("zako.v1.transport.Transport/Upload", requests{
-		first: wire.Message{}.Bytes(1, wire.Message{}.Bytes(1, digest.encode())).Bool(100, isCollectable),
-		count: int((digest.Size + pieceBytes - 1) / pieceBytes),
-		build: func(index int) (wire.Message, error) {
-			start := int64(index) * pieceBytes
-			data, err := readAt(content, start, min(pieceBytes, digest.Size-start))
-			return wire.Message{}.Bytes(2, data), err
-		},
-	}, func(response wire.Fields) { committed = response.Int(1) })
-	err := s.doTransfer(ctx, call)
+	send := func(server *Store, start int64) error {
+		return server.doTransfer(ctx, server.streamCall(
+			"zako.v1.transport.Transport/Upload",
+			uploadRequests(content, digest, isCollectable, start),
+			func(response wire.Fields) { committed = response.Int(1) },
+		))
+	}
+	var err error
+	if digest.Size < resumableBlobBytesMin {
+		err = send(s, 0)
+	} else {
+		err = (&resumableUpload{digest: digest, isCollectable: isCollectable, send: send}).run(ctx, s.caller)
+	}
 	switch {
 	case errors.Is(err, client.ErrFileAlreadyExists):
 		return nil
@@ -183,6 +186,20 @@ func (s *Store) upload(ctx context.Context, content io.ReaderAt, digest Digest, 
 		return corrupt("the response does not acknowledge %v", digest.Hash)
 	}
 	return err
+}
+
+// uploadRequests returns the messages that send a blob from an offset.
+func uploadRequests(content io.ReaderAt, digest Digest, isCollectable bool, start int64) requests {
+	resource := wire.Message{}.Bytes(1, digest.encode()).Bytes(2, wire.Message{}.OptionalInt(1, start))
+	return requests{
+		first: wire.Message{}.Bytes(1, resource).Bool(100, isCollectable).Bool(102, true),
+		count: int((digest.Size - start + pieceBytes - 1) / pieceBytes),
+		build: func(index int) (wire.Message, error) {
+			at := start + int64(index)*pieceBytes
+			data, err := readAt(content, at, min(pieceBytes, digest.Size-at))
+			return wire.Message{}.Bytes(2, data), err
+		},
+	}
 }
 
 // doTransfer adds the transport token that a server may require. A token is valid for one attempt on one server, so a

@@ -10,9 +10,29 @@ import (
 func init() {
 	bridge.CallerOf = func(client any) bridge.Caller {
 		c := client.(*Client)
-		return bridge.Caller{Do: c.calls.doBridged, Compression: c.compression}
+		return c.calls.bridged(c.compression)
 	}
 	bridge.NamedError = func(code, message string) error { return namedError(code, message) }
+	bridge.HasLostServer = hasLostServer
+}
+
+func (c *calls) bridged(compression bool) bridge.Caller {
+	retry := func(ctx context.Context, progress func() int64, attempt func(bridge.Caller) error) error {
+		return c.retry(ctx, call{isBridged: true}, progress, func(address string) error {
+			return attempt(c.onceAt(address).bridged(compression))
+		})
+	}
+	return bridge.Caller{Do: c.doBridged, Retry: retry, HasRetries: c.config.RetryCount > 0, Compression: compression}
+}
+
+// onceAt returns calls that go to one server, and are not retried.
+func (c *calls) onceAt(address string) *calls {
+	once := &calls{
+		config: c.config, addresses: []string{address}, authorization: c.authorization,
+		http: c.http, secondHTTP: c.secondHTTP,
+	}
+	once.config.RetryCount = 0
+	return once
 }
 
 func (c *calls) doBridged(ctx context.Context, given bridge.Call) error {

@@ -89,24 +89,39 @@ type call struct {
 	read func(*http.Response) error
 }
 
-// do tries each server once, then retries up to RetryCount times. It returns a response with a status below 300, or
-// 304. The caller must close its body.
+// do returns a response with a status below 300, or 304. The caller must close its body.
 func (c *calls) do(ctx context.Context, call call) (*http.Response, error) {
-	count := len(c.addresses)
-	tried, excluded := map[int]bool{}, map[int]bool{}
-	for failures, rounds := 1, 0; ; failures++ {
-		at := c.firstExcept(tried)
-		response, err := c.attempt(ctx, c.addresses[at], call)
+	var response *http.Response
+	err := c.retry(ctx, call, func() int64 { return 0 }, func(address string) (err error) {
+		response, err = c.attempt(ctx, address, call)
 		if err == nil && call.read != nil {
 			err = call.read(response)
 			response.Body.Close()
 		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return response, nil
+}
+
+// retry tries each server once, then retries up to RetryCount times. More progress resets that count.
+func (c *calls) retry(ctx context.Context, call call, progress func() int64, attempt func(address string) error) error {
+	count := len(c.addresses)
+	tried, excluded := map[int]bool{}, map[int]bool{}
+	for failures, rounds := 1, 0; ; failures++ {
+		at, before := c.firstExcept(tried), progress()
+		err := attempt(c.addresses[at])
 		if err == nil {
 			c.hasReachedServer.Store(true)
-			return response, nil
+			return nil
+		}
+		if progress() > before {
+			failures, rounds = 1, 0
 		}
 		if ctx.Err() != nil {
-			return nil, err
+			return err
 		}
 		wasRefused := errors.Is(err, ErrConnectionRefused)
 		if !wasRefused {
@@ -122,18 +137,18 @@ func (c *calls) do(ctx context.Context, call call) (*http.Response, error) {
 			c.preferred.CompareAndSwap(int64(at), int64((at+1)%count))
 		}
 		if failures >= count+max(c.config.RetryCount, 0) || len(excluded) == count || !mayRetry {
-			return nil, err
+			return err
 		}
 		if len(tried) < count {
 			continue
 		}
 		// Fail fast if no server was ever reached: the addresses may be wrong.
 		if !c.hasReachedServer.Load() {
-			return nil, err
+			return err
 		}
 		tried = maps.Clone(excluded)
 		if err := c.pause(ctx, rounds); err != nil {
-			return nil, err
+			return err
 		}
 		rounds++
 	}

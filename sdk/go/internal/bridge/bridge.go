@@ -24,7 +24,11 @@ type Call struct {
 
 // Caller has a client's addresses, credentials, connections and retry policy.
 type Caller struct {
-	Do          func(context.Context, Call) error
+	Do func(context.Context, Call) error
+	// Retry applies the retry policy to an attempt of several calls. The attempt's Caller makes each of them once, to one
+	// server. More progress resets the count of retries.
+	Retry       func(ctx context.Context, progress func() int64, attempt func(Caller) error) error
+	HasRetries  bool
 	Compression bool
 }
 
@@ -34,4 +38,6 @@ var (
 	CallerOf func(client any) Caller
 	// NamedError returns the *client.Error for one of Cairn's or Connect's error codes.
 	NamedError func(code, message string) error
+	// HasLostServer reports whether a retry, on this or another server, may succeed.
+	HasLostServer func(error) bool
 )

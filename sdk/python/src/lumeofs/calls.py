@@ -8,6 +8,7 @@ so each other server is tried once.
 
 from __future__ import annotations
 
+import copy
 import json
 import random
 import ssl
@@ -45,6 +46,7 @@ class Calls:
         self.wire = wire
         self._addresses = addresses_of(config)
         self.config = config
+        self._retry_count = config.retry_count
         self._preferred = 0
         self._has_reached_server = False
 
@@ -52,6 +54,12 @@ class Calls:
     def address(self) -> str:
         """The URL of the server that gets the next call."""
         return self._addresses[self._preferred]
+
+    def once_at(self, address: str) -> Calls:
+        """Returns calls that go to one server, and are not retried."""
+        once = copy.copy(self)
+        once._addresses, once._preferred, once._retry_count = [address], 0, 0
+        return once
 
     async def call(
         self,
@@ -85,30 +93,48 @@ class Calls:
         is_repeatable: bool = True,
         serves_download: bool = False,
     ) -> T:
-        """Tries each server once, then retries up to `retry_count` times. `read` is part of each attempt."""
+        """`read` is part of each attempt."""
+
+        async def attempt(address: str) -> T:
+            request = Request(method, address + path, headers or {}, body, serves_download)
+            return await read(await self._attempt(request))
+
+        # A body of unknown size is a stream, which can be sent only once.
+        is_replayable = body is None or body.size is not None or body.is_replayable
+        return await self.retry(attempt, is_repeatable=is_repeatable, is_replayable=is_replayable)
+
+    async def retry(
+        self,
+        attempt: Callable[[str], Awaitable[T]],
+        *,
+        is_repeatable: bool = True,
+        is_replayable: bool = True,
+        progress: Callable[[], int] = lambda: 0,
+    ) -> T:
+        """Tries each server once, then retries up to `retry_count` times. More `progress` resets that count."""
         count = len(self._addresses)
         tried: set[int] = set()
         excluded: set[int] = set()
         failures = rounds = 0
         while True:
-            at = self._first_except(tried)
+            at, before = self._first_except(tried), progress()
             try:
-                request = Request(method, self._addresses[at] + path, headers or {}, body, serves_download)
-                response = await read(await self._attempt(request))
+                response = await attempt(self._addresses[at])
                 self._has_reached_server = True
                 return response
             except LumeoFSError as error:
+                if progress() > before:
+                    failures = rounds = 0
                 failures += 1
                 self._has_reached_server = self._has_reached_server or not isinstance(error, ConnectionRefused)
                 may_retry = _may_retry(error, is_repeatable)
                 tried.add(at)
                 if _needs_other_server(error):
                     excluded.add(at)
-                    # A body of unknown size is a stream, which can be sent only once.
-                    may_retry = body is None or body.size is not None or body.is_replayable
+                    may_retry = is_replayable
                 if (has_lost_server(error) or at in excluded) and at == self._preferred:
                     self._preferred = (at + 1) % count
-                if failures >= count + self.config.retry_count or len(excluded) == count or not may_retry:
+                if failures >= count + self._retry_count or len(excluded) == count or not may_retry:
                     raise
                 if len(tried) < count:
                     continue

@@ -112,6 +112,9 @@ NODES_CACHED_MAX = 256
 NODES_DECODED_MAX = 32
 """Nodes of trees whose rows the process keeps."""
 
+RESUMABLE_BLOB_BYTES_MIN = 4 * MIB
+"""A server keeps no smaller upload open."""
+
 SYNC_ROUNDS_MAX = 3
 """Attempts to name a tree whose blobs are collected in the meantime."""
 

@@ -47,6 +47,10 @@ class Server:
             connection.request(method, path, body and json.dumps(body), headers)
             response = connection.getresponse()
             assert response.status < 300, response.read()
+            return response.read()
+
+    def call(self, method, message):
+        return json.loads(self.request("POST", f"/cairn.v1.{method}", message))
 
     def remove_blob(self, digest):
         self.request("DELETE", f"/blobs/{str(digest).removeprefix('blake3:')}?force=true")

@@ -43,13 +43,16 @@ async def try_delta(calls: Calls, content: Part, digest: Digest, base: bytes, ta
 
 
 async def assemble(
-    calls: Calls, content: Part, digest: Digest, base: bytes, target: bytes, steps: Sequence[Step]
+    calls: Calls, content: Part, digest: Digest, base: bytes, target: bytes, steps: Sequence[Step], offset: int = 0
 ) -> Message:
-    """`base` is an encoded StoredContent, and `target` has the header's further fields. Returns the call's result."""
+    """
+    `base` is an encoded StoredContent, and `target` has the header's further fields. The steps start at `offset` of the
+    content. Returns the call's result.
+    """
 
     async def messages() -> AsyncGenerator[bytes, None]:
         yield field(1, field(1, encode_digest(digest)) + field(2, base) + target)
-        end = 0
+        end = offset
         for step in steps:
             start, end = end, end + step.length
             if step.base_start is not None:

@@ -17,10 +17,11 @@ from ..content import BytesPart, Content, FilePart, Part, body_of_part, open_pat
 from ..errors import FileAlreadyExists, InvalidParameter
 from ..formats.digest import Digest, encode_digest
 from ..formats.protobuf import field
-from ..limits import DELTAS_MAX, PART_BYTES, TRANSFERS_MAX
+from ..limits import DELTAS_MAX, PART_BYTES, RESUMABLE_BLOB_BYTES_MIN, TRANSFERS_MAX
 from ..rpc import unary
 from .delta import Step, assemble, try_delta
 from .lookup import find_missing, is_small
+from .resume import resume_upload
 
 
 async def digest_of(content: Part) -> Digest:
@@ -116,9 +117,18 @@ async def _write(calls: Calls, content: Part, digest: Digest, base: bytes | None
     target = field(3, collectable)
     if base is not None and await try_delta(calls, content, digest, field(1, base), target):
         return
-    if collectable or calls.config.compression:
-        # PUT stores only standalone blobs, and limits the compression ratio. The empty blob is always a valid base.
-        with suppress(FileAlreadyExists):
-            await assemble(calls, content, digest, field(1, Digest.of(b"").hash), target, [Step(digest.size)])
+
+    async def send(via: Calls, start: int) -> None:
+        if collectable or calls.config.compression:
+            # PUT stores only standalone blobs, and limits the compression ratio. The empty blob is always a valid base.
+            empty, rest = field(1, Digest.of(b"").hash), [Step(digest.size - start)]
+            with suppress(FileAlreadyExists):
+                await assemble(via, content, digest, empty, target + field(6, start), rest, start)
+        else:
+            headers, body = {"cairn-resume-offset": str(start)}, body_of_part(content, start, digest.size)
+            await via.exchange("PUT", f"/blobs/{digest.hash.hex()}", data_of, headers=headers, body=body)
+
+    if digest.size < RESUMABLE_BLOB_BYTES_MIN:
+        await send(calls, 0)
     else:
-        await calls.exchange("PUT", f"/blobs/{digest.hash.hex()}", data_of, body=body_of_part(content, 0, digest.size))
+        await resume_upload(calls, digest, collectable, send)
