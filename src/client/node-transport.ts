@@ -6,6 +6,7 @@ import { CairnError } from '../base/errors.js';
 import { failedToConnect } from '../base/failed-to-connect.js';
 import { limits } from '../base/limits.js';
 import { type Random, systemRandom } from '../base/random.js';
+import type { Failover } from './blobs/resume-upload.js';
 import { upload } from './blobs/upload.js';
 import type { DeltaClient } from './delta/delta-client.js';
 import {
@@ -72,7 +73,16 @@ export function openNodeTransport(
       };
       return attempts.call(attempt, { mayRetry: (failure) => mayRetry(method, failure), signal });
     },
-    ...transfersOver(open),
+    ...transfersOver(open, {
+      retryCount,
+      call(attempt, policy) {
+        const wasClosed = attempts.pending.begin();
+        // An attempt makes several calls, which must not reconnect a closed client.
+        const openOn = (server: Server) => (call: StreamedCall) =>
+          wasClosed() ? Promise.reject(closedError()) : server.open(call);
+        return attempts.call((server) => attempt(openOn(server)), policy);
+      },
+    }),
     deltas: {
       isEnabled: options.delta !== false,
       client() {
@@ -95,10 +105,11 @@ export function openNodeTransport(
 
 export function transfersOver(
   open: GrpcCalls['open'],
+  failover?: Failover,
 ): Pick<ClientTransport, 'open' | 'upload' | 'read' | 'readSlice'> {
   return {
     open,
-    upload: (digest, source, options) => upload(open, digest, source, options),
+    upload: (digest, source, options) => upload(open, digest, source, options, failover),
     read: (digest, range, signal) => readRange(open, digest, range, signal),
     readSlice: (digest, range, signal) => readSlice(open, digest, range, signal),
   };

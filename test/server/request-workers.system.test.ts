@@ -13,7 +13,7 @@ import { json, text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { unrestrictedPrincipal } from '../../src/api/auth/principal.js';
-import { AllUploads } from '../../src/api/gateway/remote-execution/open-uploads.js';
+import { AllUploads } from '../../src/api/uploads/open-uploads.js';
 import { systemClock } from '../../src/base/clock.js';
 import { formatHash, hashHex } from '../../src/base/digest.js';
 import { limits } from '../../src/base/limits.js';

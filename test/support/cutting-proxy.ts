@@ -16,6 +16,8 @@ export interface CuttingProxy {
   cutAfterBytesToServer: number;
   /** Remaining bytes towards the client, over all connections; then they stall but stay open. Infinity at first. */
   bytesUntilStall: number;
+  /** Bytes towards the server after which each new connection passes no more, but stays open; Infinity at first. */
+  stallAfterBytesToServer: number;
   /** Called with all bytes towards the client, which it may change. */
   alter: (bytes: Buffer) => void;
   /** While set, connections are accepted and immediately cut. */
@@ -48,7 +50,10 @@ export async function startCuttingProxy(targetUrl: string): Promise<CuttingProxy
     }
     let left = proxy.cutAfterBytes;
     let leftToServer = proxy.cutAfterBytesToServer;
+    let leftUntilStall = proxy.stallAfterBytesToServer;
     client.on('data', (bytes) => {
+      leftUntilStall -= bytes.length;
+      if (leftUntilStall < 0) return void client.unpipe(upstream).pause();
       if (leftToServer < 0) return;
       const allowed = bytes.subarray(0, leftToServer);
       proxy.bytesToServer += allowed.length;
@@ -86,6 +91,7 @@ export async function startCuttingProxy(targetUrl: string): Promise<CuttingProxy
     cutAfterBytes: Number.POSITIVE_INFINITY,
     cutAfterBytesToServer: Number.POSITIVE_INFINITY,
     bytesUntilStall: Number.POSITIVE_INFINITY,
+    stallAfterBytesToServer: Number.POSITIVE_INFINITY,
     alter: () => {},
     refuses: false,
     cutAll,

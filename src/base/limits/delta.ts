@@ -21,7 +21,7 @@ export const deltaLimits = {
   deltaMessageSpanBytesMax: 64 * mib,
   /** Bytes that a client requests per ReadRanges call. Each call decides about compression again. */
   deltaReadBytesMax: 32 * mib,
-  /** Attempts at a delta upload whose connection breaks, before the client uploads the whole content. */
+  /** Consecutive attempts at a delta upload that break without progress, before the client uploads the whole content. */
   deltaUploadsCountMax: 2,
   /** A page of a chunk list ends after this much content, or after this long. */
   chunkListPageBytes: 64 * mib,
@@ -35,6 +35,8 @@ export const deltaLimits = {
   promotedBatchBytesMax: mib,
   /** From this size, `put` checks whether the server has a collectable copy before it uploads. */
   promotedPutBytesMin: mib,
+  /** From this size, a file upload checks whether the server has the content as a blob. */
+  copiedFileBytesMin: mib,
   /** Smallest file for which a resumable upload looks for an earlier version. */
   deltaFileBytesMin: 4 * kib,
   /** Removed files whose sizes are compared with that of a new file, to find its earlier version. */

@@ -8,6 +8,7 @@ import { errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { DeltaService } from '../../gen/cairn/v1/delta_service_pb.js';
 import { createHasher } from '../../lib/blake3/hasher.js';
+import { getUploadOffset } from '../blobs/upload.js';
 import { transportOver } from '../grpc/connect-transport.js';
 import type { GrpcCalls } from '../grpc/grpc-connection.js';
 import { streamed } from '../transport/called.js';
@@ -15,7 +16,7 @@ import type { DeltaCalls, DeltaUpload } from '../transport/delta-calls.js';
 import { decodeDigest, encodeDigest, inRunsOf } from '../transport/wire.js';
 import type { DeltaServiceClient } from './compare-chunks.js';
 import { type DeltaDownload, downloadDelta } from './delta-download.js';
-import { piecesOf, planUpload, resultOf, sendDelta } from './delta-upload.js';
+import { piecesOf, planCopy, planUpload, resultOf, sendDelta } from './delta-upload.js';
 import { orFallBack } from './fall-back.js';
 
 export interface DeltaFile {
@@ -25,22 +26,36 @@ export interface DeltaFile {
   readonly failIfExists: boolean;
   /** The latest version before this upload, or 0. */
   readonly knownVersion: number;
+  /** A stored blob with the same content, which makes any base unnecessary. */
+  readonly equalBlob?: Digest | undefined;
 }
 
 export class DeltaClient implements DeltaCalls {
   readonly #service: DeltaServiceClient;
 
   /** The caller closes the connection. */
-  constructor(calls: GrpcCalls) {
+  constructor(private readonly calls: GrpcCalls) {
     this.#service = createClient(DeltaService, transportOver(calls));
   }
 
   uploadBlob(...[digest, upload]: Parameters<DeltaCalls['uploadBlob']>): Promise<boolean | undefined> {
+    const isResumable = digest.size >= limits.resumableBlobBytesMin;
+    const getOffset = async () =>
+      (await orFallBack(getUploadOffset(this.calls.open, digest, upload), upload.signal)) ?? 0;
     const send = async () => {
-      const plan = await planUpload(this.#service, digest.size, upload);
+      const [plan, offset] = await Promise.all([
+        planUpload(this.#service, digest.size, upload),
+        isResumable ? getOffset() : 0,
+      ]);
       if (plan === undefined) return undefined;
       try {
-        await sendDelta(this.#service, plan, { digest, asPart: upload.asParts ?? false }, upload);
+        await sendDelta(
+          this.#service,
+          plan,
+          { digest, asPart: upload.asParts ?? false },
+          upload,
+          isResumable ? { offset, getOffset } : undefined,
+        );
         return false;
       } catch (error) {
         if (errorCode(error) === 'already_exists') return true;
@@ -52,11 +67,13 @@ export class DeltaClient implements DeltaCalls {
 
   /** Like `uploadBlob`, but stores a file version and returns it. */
   uploadFile(
-    { name, size, contentType, failIfExists, knownVersion }: DeltaFile,
+    { name, size, contentType, failIfExists, knownVersion, equalBlob }: DeltaFile,
     upload: DeltaUpload,
   ): Promise<{ readonly fileId: string; readonly version: number } | undefined> {
     const send = async () => {
-      const { plan, digest } = await this.#planAndHash(size, upload);
+      const { plan, digest } = equalBlob
+        ? { plan: planCopy(equalBlob), digest: equalBlob }
+        : await this.#planAndHash(size, upload);
       if (plan === undefined) return undefined;
       const file = { name, failIfExists, knownVersion: BigInt(knownVersion), ...(contentType && { contentType }) };
       const { fileId, version } = await sendDelta(this.#service, plan, { digest, file }, upload);

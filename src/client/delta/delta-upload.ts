@@ -40,23 +40,48 @@ export async function planUpload(
   return isWorthADelta(best.copiedBytes, size) ? best : undefined;
 }
 
-/** Calls Assemble, and calls it again if the connection breaks. */
+/** The plan for content that equals a stored blob. */
+export function planCopy({ hash, size }: Digest): PlannedUpload {
+  return {
+    base: { kind: 'blob', hash },
+    steps: [{ chunk: 0, start: 0, length: size, baseStart: 0 }],
+    copiedBytes: size,
+  };
+}
+
+/** How many bytes of a blob the server has from interrupted uploads: before the first attempt, and on request. */
+interface Resumption {
+  readonly offset: number;
+  getOffset(): Promise<number>;
+}
+
+/** Calls Assemble, and calls it again if the connection breaks. Attempts that make progress are not counted. */
 export async function sendDelta(
   service: DeltaServiceClient,
   { base, steps, copiedBytes }: PlannedUpload,
   { digest, ...target }: { readonly digest: Digest } & Pick<Header, 'asPart' | 'file'>,
   { open, copiesMin = 0, onSent, onReused, signal }: DeltaUpload,
+  resumption?: Resumption,
 ): Promise<AssembleResponse_Result> {
   const header = { ...target, digest: encodeDigest(digest), base: encodeContent(base), copiesMin };
-  for (let attempt = 1; ; attempt++) {
+  let offset = resumption?.offset ?? 0;
+  let furthest = offset;
+  for (let failures = 0; ; ) {
+    // A step is repeated whole. The server skips what it has.
+    const rest = steps.filter(({ start, length }) => start + length > offset);
+    const resumeOffset = BigInt(rest[0]?.start ?? digest.size);
     const content = new PieceReader(piecesOf(open));
     try {
-      const requests = requestsOf(header, steps, content, onSent);
+      const requests = requestsOf({ ...header, ...(resumption && { resumeOffset }) }, rest, content, onSent);
       const result = await resultOf(streamed((options) => service.assemble(requests, options), signal));
       onReused?.(copiedBytes);
       return result;
     } catch (error) {
-      if (attempt === limits.deltaUploadsCountMax || !isBrokenConnection(toCairnError(error))) throw error;
+      if (!isBrokenConnection(toCairnError(error))) throw error;
+      offset = (await resumption?.getOffset()) ?? 0;
+      failures = offset > furthest ? 0 : failures + 1;
+      furthest = Math.max(furthest, offset);
+      if (failures === limits.deltaUploadsCountMax) throw error;
     } finally {
       // The source may be stalled, so do not wait for it.
       content.close().catch(() => {});
@@ -80,6 +105,7 @@ async function* requestsOf(
 ): AsyncGenerator<Request> {
   yield { header };
   const lastSent = all.findLast(({ baseStart }) => baseStart === undefined)?.start ?? -1;
+  if (lastSent >= 0) for await (const _skipped of content.take(all[0]!.start));
   for (const steps of inMessages(all)) {
     const pieces: Uint8Array[] = [];
     for (const { start, length, baseStart } of steps) {

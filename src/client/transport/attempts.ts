@@ -16,6 +16,8 @@ type AttemptsOptions = Readonly<Record<'retryCount' | 'retryIntervalMilliseconds
 
 export interface RetryPolicy {
   mayRetry(failure: CairnError): boolean;
+  /** How far the call has come. An attempt that raises it resets the count of retries. */
+  progress?(): number;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -44,13 +46,14 @@ export class Attempts<Server> {
   }
 
   /** Tries each server once, then retries up to `retryCount` times. Rejects with the last attempt's error. */
-  async call<T>(attempt: (server: Server) => Promise<T>, { mayRetry, signal }: RetryPolicy): Promise<T> {
+  async call<T>(attempt: (server: Server) => Promise<T>, { mayRetry, progress, signal }: RetryPolicy): Promise<T> {
     const count = this.#servers.length;
     const wasClosed = this.pending.begin();
     const excluded = new Set<number>();
     let tried = new Set<number>();
     for (let failures = 1, rounds = 0; ; failures++) {
       const at = this.#firstExcept(tried);
+      const before = progress?.();
       try {
         const result = await attempt(this.#servers[at]!);
         this.#hasReachedServer = true;
@@ -60,6 +63,7 @@ export class Attempts<Server> {
         const failure = signal?.aborted ? new CairnError('canceled', 'canceled', { cause: error }) : error;
         if (!(failure instanceof CairnError)) throw failure;
         this.#hasReachedServer ||= !failedToConnect(failure);
+        if (progress?.() !== before) [failures, rounds] = [1, 0];
         tried.add(at);
         if (needsOtherServer(failure)) excluded.add(at);
         if (excluded.has(at) || isBrokenConnection(failure)) this.leave(this.#servers[at]!);

@@ -9,6 +9,7 @@ import {
   fieldLength,
   numberLength,
   tags,
+  withFlag2,
 } from '../../base/envelope.js';
 import { CairnError } from '../../base/errors.js';
 import type { ByteRange } from '../../base/range.js';
@@ -30,13 +31,23 @@ export function encodeBytes(bytes: Uint8Array, tag: number = tags.bytes1): Uint8
   return writer.finish();
 }
 
+interface UploadFields {
+  readonly asParts?: boolean | undefined;
+  readonly copiesMin?: number | undefined;
+  readonly isResumable?: boolean | undefined;
+  readonly start?: number | undefined;
+}
+
+/** `GetUploadOffsetRequest`. Its response is encoded like that of an upload. */
+export function encodeOffsetRequest(digest: Digest, { asParts, copiesMin }: UploadFields): Uint8Array {
+  const request = encodeDigests([digest]);
+  return withCopiesMin(asParts ? withFlag2(request) : request, copiesMin);
+}
+
 /** The first `UploadRequest`, which identifies the blob and carries the write options. */
-export function encodeUpload(
-  digest: Digest,
-  { asParts, copiesMin = 0 }: { readonly asParts?: boolean | undefined; readonly copiesMin?: number | undefined },
-): Uint8Array {
-  const envelope = encodeResource(digest);
-  if (!asParts && copiesMin === 0) return envelope;
+export function encodeUpload(digest: Digest, { asParts, copiesMin = 0, isResumable, start }: UploadFields): Uint8Array {
+  const envelope = encodeResource(digest, start === undefined ? undefined : { start, end: digest.size });
+  if (!asParts && copiesMin === 0 && !isResumable) return envelope;
   const writer = new EnvelopeWriter(envelope.length + extraBytesMax);
   writer.bytes(envelope.subarray(envelopeHeadBytes));
   if (asParts) writer.bytes(asPartField);
@@ -45,10 +56,11 @@ export function encodeUpload(
     writer.bytes(Uint8Array.of(0xa8));
     writer.tag(0x06, copiesMin);
   }
+  if (isResumable) writer.bytes(resumableField);
   return writer.finish();
 }
 
-/** The most bytes that `asParts` and `copiesMin` add to a message. */
+/** The most bytes that the write options add to a message. */
 const extraBytesMax = 16;
 
 /** Adds `copies_min` to an encoded `FindMissingRequest` or `BatchWriteRequest`. */
@@ -60,8 +72,9 @@ export function withCopiesMin(envelope: Uint8Array, copiesMin: number | undefine
   return writer.finish();
 }
 
-/** Field 100 with the value true. */
+/** Fields 100 and 102 with the value true. */
 const asPartField = Uint8Array.of(0xa0, 0x06, 1);
+const resumableField = Uint8Array.of(0xb0, 0x06, 1);
 
 /** `DownloadRequest` for a blob or a range of it. */
 export function encodeResource(digest: Digest, range?: ByteRange): Uint8Array {
