@@ -7,6 +7,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
+import { compressibleBytes } from '../support/converted-blobs.js';
 import { type CuttingProxy, startCuttingProxy } from '../support/cutting-proxy.js';
 import { spliced } from '../support/edits.js';
 import { seededRandom } from '../support/random.js';
@@ -173,6 +174,21 @@ describe('file put and file get', () => {
     expect(await here.read()).toEqual(second);
     const renamed = await (await machine(first)).run(`file put d/f --name ${name}-2 --like ${name}`);
     expect(renamed.traffic).toBeLessThan(few);
+  });
+
+  it('send no data for content that another machine has synced, also once its chunks are shared', async () => {
+    first = Buffer.from(compressibleBytes(random, 2 * size));
+    second = spliced(first, size, 'edited');
+    const other = await machine(first);
+    await other.write(second, 'd/g');
+    await other.run(`sync d --name ${name}`);
+    for (const content of [first, second]) {
+      const here = await machine(content);
+      expect((await here.run(`file put d/f --name ${name}`)).traffic).toBeLessThan(10_000);
+      await here.run(`file get ${name} -o copy`);
+      expect(await here.read('copy')).toEqual(content);
+      if (content === first) await other.run('gc');
+    }
   });
 
   it('send no data for content that the server has as a file, whatever it is stored as next', async () => {

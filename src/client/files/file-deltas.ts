@@ -1,8 +1,12 @@
 // Delta transfers for the file client. They use RPCs on connections of their own, which are opened on first use. If the
 // address serves only HTTP, the transfer falls back like any other that fails.
 
-import { unlessCanceled } from '../../base/async/interruptible.js';
-import { hashesEqual } from '../../base/digest.js';
+import { interruptible, unlessCanceled } from '../../base/async/interruptible.js';
+import type { BlobSource } from '../../base/blob-store.js';
+import { type Digest, hashesEqual } from '../../base/digest.js';
+import { limits } from '../../base/limits.js';
+import { createHasher, digestBlob } from '../../lib/blake3/hasher.js';
+import { negotiate } from '../blobs/negotiate.js';
 import { type ContentInput, sourceArgument } from '../content-argument.js';
 import type { DeltaClient } from '../delta/delta-client.js';
 import { orFallBack } from '../delta/fall-back.js';
@@ -26,11 +30,15 @@ export class FileDeltas {
   constructor(private readonly deps: FileDeltasDeps) {}
 
   async client(): Promise<DeltaClient> {
+    return (await this.#connect()).deltas!.client();
+  }
+
+  async #connect(): Promise<ClientTransport> {
     const { openNodeTransport } = await import('../node-transport.js');
     const urls = this.deps.addresses.map((address) => (address.includes('://') ? address : `http://${address}`));
     // The plain transfer that follows a failure has its own retries.
     this.#transport ??= openNodeTransport(urls, { ...this.deps.options, retryCount: 0 });
-    return this.#transport.deltas!.client();
+    return this.#transport;
   }
 
   /** Returns undefined if the caller must upload the whole content. */
@@ -42,16 +50,27 @@ export class FileDeltas {
   ): Promise<UploadedFile | undefined> {
     const given = like === undefined ? [] : [baseArgument(like)];
     return this.deps.calls.pending.run(callerSignal, async (signal) => {
-      const latest = await orFallBack(unlessCanceled(this.#latest(name, signal), signal), signal);
+      const source = () => sourceArgument(open(), 'content');
+      const [latest, equalBlob] = await Promise.all([
+        orFallBack(unlessCanceled(this.#latest(name, signal), signal), signal),
+        orFallBack(this.#findEqualBlob(size, source, signal), signal),
+      ]);
       const failIfExists = ifExists === 'fail';
       const bases = latest === undefined ? given : [latest.base, ...given.filter((base) => !isSame(base, latest.base))];
-      if (bases.length === 0 || (failIfExists && latest !== undefined)) return undefined;
+      if ((bases.length === 0 && equalBlob === undefined) || (failIfExists && latest !== undefined)) return undefined;
       const stored = await (await this.client()).uploadFile(
-        { name, size, contentType, failIfExists, knownVersion: latest?.version ?? 0 },
-        { bases, open: () => sourceArgument(open(), 'content'), copiesMin, onReused, signal },
+        { name, size, contentType, failIfExists, knownVersion: latest?.version ?? 0, equalBlob },
+        { bases, open: source, copiesMin, onReused, signal },
       );
       return stored && this.#describe(stored.fileId, stored.version, signal);
     });
+  }
+
+  async #findEqualBlob(size: number, open: () => BlobSource, signal: AbortSignal): Promise<Digest | undefined> {
+    if (size < limits.copiedFileBytesMin) return undefined;
+    const [digest, { call }] = await Promise.all([digestOf(open(), signal), this.#connect()]);
+    if (digest.size !== size) return undefined;
+    return (await negotiate(call, [digest], { asParts: true, signal })).length === 0 ? digest : undefined;
   }
 
   async #latest(name: string, signal: AbortSignal): Promise<{ version: number; base: StoredContent } | undefined> {
@@ -80,6 +99,18 @@ export class FileDeltas {
   close(): void {
     this.#transport?.close();
   }
+}
+
+async function digestOf(source: BlobSource, signal: AbortSignal): Promise<Digest> {
+  if (source instanceof Uint8Array) return digestBlob(source);
+  const hasher = createHasher();
+  try {
+    for await (const piece of interruptible(source, signal)) hasher.update(piece);
+  } catch (error) {
+    hasher.discard();
+    throw error;
+  }
+  return hasher.digest();
 }
 
 function isSame(a: StoredContent, b: StoredContent): boolean {

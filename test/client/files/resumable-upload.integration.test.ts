@@ -54,7 +54,8 @@ describe('an interrupted upload', () => {
   it('is resumed if it is a prefix of the same content', async () => {
     const { uploadId } = await interruptedUpload('same', content, 1_200_000);
     const { file_id } = await put('same', content);
-    expect(starts).toEqual([0, 1_200_000]);
+    // The content is hashed, then compared with the session, and then sent.
+    expect(starts).toEqual([0, 0, 1_200_000]);
     expect((await files.download(file_id)).equals(content)).toBe(true);
     expect(await isLeft(uploadId)).toBe(false);
   });
