@@ -116,7 +116,9 @@ describe.each([0, 1])('with %i workers', (workers) => {
         .map(short)
         .sort(),
     ).toEqual([
-      ...['BatchRead', 'BatchWrite', 'FindMissing', 'ReadSlice', 'Stat'].map((name) => `BlobService/${name}`),
+      ...['BatchRead', 'BatchWrite', 'FindMissing', 'GetUploadOffset', 'ReadSlice', 'Stat'].map(
+        (name) => `BlobService/${name}`,
+      ),
       ...['QueryWriteStatus', 'Read', 'Write'].map((name) => `ByteStream/${name}`),
       'Capabilities/GetCapabilities',
       ...[
