@@ -1,6 +1,6 @@
 // Three replicated servers, as real processes that the tests kill.
 
-import { readdir, rm } from 'node:fs/promises';
+import { readdir, rm, stat } from 'node:fs/promises';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -74,10 +74,10 @@ function earlyBlob(size: number): Uint8Array {
   }
 }
 
-async function upload(url: string, name: string, bytes: Uint8Array<ArrayBuffer>): Promise<string> {
+async function upload(url: string, name: string, bytes: Uint8Array<ArrayBuffer>, headers = {}): Promise<string> {
   const form = new FormData();
   form.set('file', new Blob([bytes]), name);
-  const response = await fetch(`${url}/api/v1/files`, { method: 'POST', body: form });
+  const response = await fetch(`${url}/api/v1/files`, { method: 'POST', body: form, headers });
   expect(response.status).toBe(200);
   return ((await response.json()) as { data: { file_id: string } }).data.file_id;
 }
@@ -107,9 +107,11 @@ describe('three servers', () => {
     await areSettled(urls);
     const [shared, first, second] = [4, 3, 2].map((mib) => new Uint8Array(random.bytes(mib << 20)));
     const kept = new Uint8Array([...shared!, ...first!]);
-    const keptId = await upload(urls[0]!, 'kept', kept);
+    // A write to a quorum may reach the third server after its bytes are counted.
+    const everywhere = { 'cairn-copies': '3' };
+    const keptId = await upload(urls[0]!, 'kept', kept, everywhere);
     const before = await storedBytes(urls);
-    const goneId = await upload(urls[1]!, 'gone', new Uint8Array([...shared!, ...second!]));
+    const goneId = await upload(urls[1]!, 'gone', new Uint8Array([...shared!, ...second!]), everywhere);
     for (const [at, bytes] of (await storedBytes(urls)).entries()) expect(bytes).toBeGreaterThan(before[at]! + 1e6);
     const deleted = await fetch(`${urls[2]}/api/v1/files/${goneId}`, { method: 'DELETE' });
     expect(deleted.status).toBe(200);
@@ -196,9 +198,12 @@ describe('three servers with workers', () => {
     request(urls[0] + pathOf(bytes), { method: 'PUT', headers })
       .on('error', () => {})
       .write(bytes.subarray(0, -1));
+    const filesIn = async (path: string) => (await readdir(path)).map((file) => join(path, file));
     const temporaryFiles = async () =>
-      (await Promise.all(names.map((name) => readdir(join(directory, name, 'temp'))))).flat();
-    await expect.poll(temporaryFiles).not.toEqual([]);
+      (await Promise.all(names.map((name) => filesIn(join(directory, name, 'temp'))))).flat();
+    // The writes of the previous test may still have temporary files, but smaller ones.
+    const sizes = async () => Promise.all((await temporaryFiles()).map(async (path) => (await stat(path)).size));
+    await expect.poll(async () => Math.max(...(await sizes()))).toBeGreaterThan(500_000);
     await Promise.all(urls.map(killWorker));
     await expect.poll(() => names.every((name) => group.log(name).includes('a worker has died'))).toBe(true);
     await expect.poll(temporaryFiles).toEqual([]);

@@ -14,12 +14,11 @@ async function useServer(): Promise<WeakRef<MemoryStore>> {
 
 it('leaves no timer that keeps it in memory', async () => {
   const store = await useServer();
-  let isFreed = false;
-  // The compiler and closing sockets may hold on to it for a few turns.
-  for (let count = 0; count < 20 && !isFreed; count++) {
+  // The compiler's threads and closing sockets may hold on to it for a while.
+  const isFreed = async () => {
     await settle();
     await collectGarbage();
-    isFreed = store.deref() === undefined;
-  }
-  expect(isFreed).toBe(true);
+    return store.deref() === undefined;
+  };
+  await expect.poll(isFreed).toBe(true);
 });
