@@ -7,7 +7,9 @@ import { sliceType } from '../../src/api/http/read-slice.js';
 import { hashHex } from '../../src/base/digest.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
 import { serverConfig } from '../../src/server/config/config.js';
+import { outboardPath } from '../../src/store/cas/outboards/outboard-paths.js';
 import { freePorts } from '../support/free-ports.js';
+import { lowerLimits } from '../support/lower-limits.js';
 import { MemoryObjectStore } from '../support/memory-object-store.js';
 import { seededRandom } from '../support/random.js';
 import { describeWith } from '../support/shared.js';
@@ -36,6 +38,21 @@ async function expectCheapRanges(server: TestServer): Promise<void> {
   await expect.poll(() => costOfRange(server, 2 * mib)).toBeLessThanOrEqual(mib);
 }
 
+/** Only the second node has a worker. */
+async function clusterWithBlob(): Promise<TestServer[]> {
+  const ports = await freePorts(2);
+  const initialMembers = ports.map((port, at) => ({ name: `n${at}`, address: `127.0.0.1:${port}` }));
+  const nodes = await Promise.all(
+    ports.map((port, at) => {
+      const raft = { ...serverConfig({}).raft, listen: { host: '127.0.0.1', port }, initialMembers };
+      return startTestServer({ meta: 'raft', nodeId: `n${at}`, raft, workers: at });
+    }),
+  );
+  const put = { method: 'PUT', body: blob, headers: { 'cairn-copies': '2' } };
+  await expect.poll(() => nodes[1]!.status(path, put), { interval: 500 }).toBeLessThan(300);
+  return nodes;
+}
+
 describeWith(
   'a second verified range of 4 KiB reads at most 1 MiB',
   counters,
@@ -58,17 +75,15 @@ describeWith(
     });
 
     it('on cluster nodes with and without a worker', async () => {
-      const ports = await freePorts(2);
-      const initialMembers = ports.map((port, at) => ({ name: `n${at}`, address: `127.0.0.1:${port}` }));
-      const nodes = await Promise.all(
-        ports.map((port, at) => {
-          const raft = { ...serverConfig({}).raft, listen: { host: '127.0.0.1', port }, initialMembers };
-          return startTestServer({ meta: 'raft', nodeId: `n${at}`, raft, workers: at });
-        }),
-      );
-      const put = { method: 'PUT', body: blob, headers: { 'cairn-copies': '2' } };
-      await expect.poll(() => nodes[1]!.status(path, put), { interval: 500 }).toBeLessThan(300);
+      const nodes = await clusterWithBlob();
       for (const node of nodes) await expectCheapRanges(node);
     });
   },
 );
+
+it('every replica builds the outboard of a large blob without a request for it', async () => {
+  lowerLimits({ lazyOutboardBlobBytesMax: 2 * mib });
+  for (const { data } of await clusterWithBlob()) {
+    await expect.poll(() => existsSync(outboardPath(data, hashBytes(blob)))).toBe(true);
+  }
+});

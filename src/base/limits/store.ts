@@ -91,6 +91,15 @@ export const storeLimits = {
   sharedSegmentsCountMax: 256,
   /** Larger blobs get an outboard file with their hash tree's parent nodes. Smaller ones recompute them per slice. */
   outboardlessBlobBytesMax: mib,
+  /** Larger local blobs get their outboard in the background. Up to this size, a first slice waits about 0.2 s for it. */
+  lazyOutboardBlobBytesMax: 64 * mib,
+  /** New blobs that wait for their outboard. A scan finds the others. */
+  outboardsQueuedCountMax: 4096,
+  /** Delay of the first scan for missing outboards, and the pause between scans. */
+  outboardFirstScanMilliseconds: 5 * 60_000,
+  outboardScanMilliseconds: 24 * 60 * 60_000,
+  /** The free space that an outboard must leave to be built in the background. */
+  outboardFreeBytesMin: 64 * mib,
   /** Blobs hashed concurrently per thread: to build outboard files, and to compute parent nodes for a single slice. */
   outboardFilesInFlightCountMax: 2,
   outboardsInMemoryInFlightCountMax: 8,

@@ -1,10 +1,11 @@
-// Opens the main thread's outboards, and removes the files that any thread has built once they are no longer needed.
+// Opens the main thread's outboards, with the tasks that build files ahead of their use and remove those no longer needed.
 
 import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import { nodeFileSystem as fs } from '../../lib/log/node-file-system.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
+import { OutboardBuilder } from '../../store/cas/outboards/outboard-builder.js';
 import { outboardPath } from '../../store/cas/outboards/outboard-paths.js';
 import { OutboardSweeper } from '../../store/cas/outboards/outboard-sweeper.js';
 import { Outboards } from '../../store/cas/outboards/outboards.js';
@@ -14,7 +15,7 @@ export interface OutboardsLocation {
   /** The directory that contains `outboards/` and `temp/`. */
   readonly directory: string;
   /** The store on the same disk, if there is one. It may have only some of the blobs. */
-  readonly local: Pick<LocalStore, 'has' | 'watch'> | undefined;
+  readonly local: Pick<LocalStore, 'has' | 'watch' | 'watchWrites' | 'encodings'> | undefined;
 }
 
 /** `blobs` are all blobs of the deployment. Close the result before them. */
@@ -33,6 +34,8 @@ export function openOutboards(
     // If the removal fails, the next sweep repeats it.
     if (change.kind === 'large-blob-removed') removeIfDeleted(change.hash).catch(() => {});
   });
+  const builder = local && new OutboardBuilder({ fs, directory, random, tasks, store: local.encodings }).start();
+  local?.watchWrites((digest) => builder?.add(digest));
   const sweeper = new OutboardSweeper({ fs, directory, blobs, isLocal });
   const sweeps = tasks.add({
     name: 'outboard-sweep',
@@ -43,7 +46,7 @@ export function openOutboards(
   return {
     open: (digest, signal) => outboards.open(digest, signal),
     async close() {
-      await Promise.all([sweeps.close(), outboards.close()]);
+      await Promise.all([sweeps.close(), builder?.close(), outboards.close()]);
     },
   };
 }

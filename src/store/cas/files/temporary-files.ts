@@ -40,6 +40,11 @@ export class TemporaryFiles {
     }
   }
 
+  /** Counts the files of all threads. */
+  async count(): Promise<number> {
+    return (await this.#fs.list(this.#directory)).length;
+  }
+
   create(): Promise<OpenFile> {
     return this.#fs.create(join(this.#directory, this.#prefix + uniqueName(this.#random)));
   }

@@ -7,17 +7,17 @@ import type { BlobStore } from '../../../base/blob-store.js';
 import { type BlobHash, isHashText, parseHash } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
 import type { Task } from '../../../base/tasks/task.js';
+import { type OutboardFilesDeps, outboardFileBytes } from './outboard-files.js';
 import { outboardPath, outboardsDirectory } from './outboard-paths.js';
-import type { OutboardsHome } from './outboards.js';
 
-export interface OutboardSweeperDeps extends Pick<OutboardsHome, 'fs' | 'directory'> {
+export interface OutboardSweeperDeps extends Pick<OutboardFilesDeps, 'fs' | 'directory'> {
   /** All blobs of the deployment. */
   readonly blobs: Pick<BlobStore, 'stat'>;
   /** Whether the blob is stored on this disk. */
   isLocal(hash: BlobHash): boolean;
 }
 
-type SweepTask = Pick<Task, 'pacer' | 'progress' | 'signal'>;
+type SweepTask = Pick<Task, 'pacer' | 'progress' | 'signal' | 'fail'>;
 
 export class OutboardSweeper {
   /** The sizes of the files without a local blob, by name, in the order in which sweeps have found them. */
@@ -28,7 +28,8 @@ export class OutboardSweeper {
   async sweep(task: SweepTask): Promise<void> {
     await this.#scan(task);
     if (this.#remote.size === 0) return;
-    await this.#removeDeleted(task);
+    // An outage must not suspend the budget.
+    await this.#removeDeleted(task).catch((error: unknown) => task.fail(error));
     await this.#removeOldest();
   }
 
@@ -41,24 +42,15 @@ export class OutboardSweeper {
       await pace();
       const hash = parseHash(name);
       if (isLocal(hash)) this.#remote.delete(name);
-      else if (!this.#remote.has(name)) this.#remote.set(name, await this.#fileBytes(hash));
+      else if (!this.#remote.has(name)) this.#remote.set(name, await outboardFileBytes(fs, directory, hash));
     }
-  }
-
-  async #fileBytes(hash: BlobHash): Promise<number> {
-    const file = await this.deps.fs.open(outboardPath(this.deps.directory, hash), 'read');
-    return file === undefined ? 0 : file.size().finally(() => file.close());
   }
 
   async #removeDeleted(task: SweepTask): Promise<void> {
     const names = [...this.#remote.keys()];
     while (names.length > 0) {
       const batch = names.splice(0, limits.batchItemsCountMax);
-      // An outage has its own health condition, and must not suspend the budget.
-      const stats = await unlessCanceled(this.deps.blobs.stat(batch.map(parseHash)), task.signal).catch(
-        () => undefined,
-      );
-      if (stats === undefined) return;
+      const stats = await unlessCanceled(this.deps.blobs.stat(batch.map(parseHash)), task.signal);
       for (const [at, name] of batch.entries()) if (stats[at] === undefined) await this.#remove(name);
       task.progress();
     }

@@ -1,42 +1,33 @@
-// Outboards: the parent nodes of a blob's BLAKE3 tree, from which slices are built. For a large blob they are computed
-// on first use and cached in `outboards/<64 hex>`. The files are derived data: they are not synced, may be deleted at
-// any time, and are untrusted, since `SliceEncoder` verifies every parent and has wrong ones recomputed. Several
-// threads may use one directory.
+// Outboards: the parent nodes of a blob's BLAKE3 tree, from which slices are built. Those of a large blob are cached in
+// `outboards/<64 hex>`, on first use unless `OutboardBuilder` was earlier. The files are derived data: they are not synced,
+// may be deleted at any time, and are untrusted, since `SliceEncoder` verifies every parent and has wrong ones recomputed.
+// Several threads may use one directory.
 
 import { unlessCanceled } from '../../../base/async/interruptible.js';
 import { Semaphore } from '../../../base/async/semaphore.js';
 import { SingleFlight } from '../../../base/async/single-flight.js';
 import type { BlobStore } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
-import { type Digest, formatHash, hashKey } from '../../../base/digest.js';
+import { type Digest, hashKey } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
-import type { Random } from '../../../base/random.js';
-import type { ByteRange } from '../../../base/range.js';
-import { allParentsBytes, computeParents, type ParentsJob } from '../../../lib/blake3/slice/compute-parents.js';
+import { allParentsBytes } from '../../../lib/blake3/slice/compute-parents.js';
 import type { Parents } from '../../../lib/blake3/slice/slice-encoder.js';
-import { parentBytes, SubtreeHasher } from '../../../lib/blake3/slice/subtree-hasher.js';
-import type { FileSystem } from '../../../lib/log/file-system.js';
-import { TemporaryFiles } from '../files/temporary-files.js';
-import { outboardPath, outboardsDirectory } from './outboard-paths.js';
+import { parentBytes } from '../../../lib/blake3/slice/subtree-hasher.js';
+import { computeOutboard, type OutboardFilesDeps, type OutboardSource, writeOutboard } from './outboard-files.js';
+import { outboardPath } from './outboard-paths.js';
 import { StoredParents } from './stored-parents.js';
 
 export interface OpenParents extends Parents {
   close(): Promise<void>;
 }
 
-export interface OutboardsHome {
-  readonly fs: FileSystem;
-  /** The store's data directory. */
-  readonly directory: string;
+export interface OutboardsHome extends OutboardFilesDeps {
   readonly clock: Pick<Clock, 'after'>;
-  readonly random: Random;
-  /** See `SharedDeps`. Absent in the main thread. */
-  readonly temporaryPrefix?: string;
 }
 
 export class Outboards {
-  readonly #store: Pick<BlobStore, 'open'>;
+  readonly #source: OutboardSource;
   readonly #home: OutboardsHome;
   /** Files that are being built or are queued, by blob. */
   readonly #making = new SingleFlight<void>();
@@ -48,12 +39,17 @@ export class Outboards {
   #isClosed = false;
 
   constructor(store: Pick<BlobStore, 'open'>, home: OutboardsHome) {
-    this.#store = store;
+    this.#source = {
+      open: (hash) => store.open(hash),
+      beforeRead: async () => {
+        if (this.#isClosed) throw new CairnError('unavailable', 'the server is stopping');
+      },
+    };
     this.#home = home;
   }
 
   /**
-   * Opens the parents of a stored blob. The first call for a large blob reads all of it; the signal cancels only this
+   * Opens the parents of a stored blob. Without their file, it reads the whole blob; the signal cancels only this
    * caller's wait. Fails with `corrupt` if the blob's bytes do not match its digest.
    */
   async open(digest: Digest, signal?: AbortSignal): Promise<OpenParents> {
@@ -111,45 +107,16 @@ export class Outboards {
   async #compute(digest: Digest): Promise<OpenParents> {
     const all = new Uint8Array(allParentsBytes(digest.size));
     const read = (index: number) => all.subarray(index * parentBytes, (index + 1) * parentBytes);
-    if (all.length > 0) await this.#run(digest, async (parents, index) => all.set(parents, index * parentBytes));
+    const write = async (parents: Uint8Array, index: number) => all.set(parents, index * parentBytes);
+    if (all.length > 0) await computeOutboard(this.#source, digest, write);
     return { read, renew: async (index) => read(index), close: async () => {} };
   }
 
   /** Builds the file, or joins a build in flight. */
   #make(digest: Digest): Promise<void> {
-    return this.#making.run(hashKey(digest.hash), () => this.#files.run(() => this.#makeFile(digest)));
-  }
-
-  async #makeFile(digest: Digest): Promise<void> {
-    const { fs, directory, random, temporaryPrefix } = this.#home;
-    const temporary = new TemporaryFiles(fs, random, directory, undefined, temporaryPrefix);
-    const file = await temporary.create();
-    try {
-      await this.#run(digest, (parents, index) => file.write([parents], index * parentBytes));
-      await file.close();
-      await fs.makeDirectory(outboardsDirectory(directory));
-      await fs.rename(file.path, outboardPath(directory, digest.hash));
-    } catch (error) {
-      await temporary.remove(file);
-      throw error;
-    }
-  }
-
-  /** Computes all parents of a blob. */
-  async #run(digest: Digest, write: ParentsJob['write']): Promise<void> {
-    const handle = await this.#store.open(digest.hash);
-    if (handle === undefined) throw new CairnError('not_found', `there is no blob ${formatHash(digest.hash)}`);
-    handle.willRead?.({ start: 0, end: digest.size });
-    const scratch = new Uint8Array(Math.min(digest.size, limits.readBytesMax));
-    const read = (range: ByteRange) => {
-      if (this.#isClosed) throw new CairnError('unavailable', 'the server is stopping');
-      return handle.read(range, scratch);
-    };
-    try {
-      await computeParents(await SubtreeHasher.load(), { digest, read, write });
-    } finally {
-      await handle.close();
-    }
+    return this.#making.run(hashKey(digest.hash), () =>
+      this.#files.run(() => writeOutboard(this.#home, this.#source, digest)),
+    );
   }
 
   /** Stops the work in flight. Call before closing the store. */

@@ -18,8 +18,9 @@ async function start() {
   const labels = new Map<string, string>();
   const isLocal = (hash: BlobHash) => labels.get(hashHex(hash)) === 'local';
   const sweeper = new OutboardSweeper({ fs, directory: '/data', blobs, isLocal });
+  const fail = vi.fn();
   const sweep = async () => {
-    await sweeper.sweep(task);
+    await sweeper.sweep({ ...task, fail });
     return (await fs.list('/data/outboards')).map((name) => labels.get(name)).sort();
   };
   const add = async (label: string, bytes = 100) => {
@@ -29,7 +30,7 @@ async function start() {
     await sweep();
     return hash;
   };
-  return { blobs, sweep, add };
+  return { blobs, sweep, add, fail };
 }
 
 it('removes the outboard of a blob that was deleted elsewhere', async () => {
@@ -40,10 +41,11 @@ it('removes the outboard of a blob that was deleted elsewhere', async () => {
 });
 
 it.each([true, false])('removes the oldest of remote blobs above the budget (reachable: %s)', async (isReachable) => {
-  const { blobs, sweep, add } = await start();
+  const { blobs, sweep, add, fail } = await start();
   if (!isReachable) vi.spyOn(blobs, 'stat').mockRejectedValue(new CairnError('unavailable', 'an outage'));
   for (const label of ['local', 'a', 'b', 'c']) await add(label);
   expect(await sweep()).toEqual(['b', 'c', 'local']);
   await add('huge', 300);
   expect(await sweep()).toEqual(['huge', 'local']);
+  expect(fail.mock.lastCall?.[0].code).toBe(isReachable ? undefined : 'unavailable');
 });
