@@ -69,8 +69,8 @@ SHORT_REQUESTS_MAX = 16
 DELTAS_MAX = 4
 """The concurrent deltas of one call. Each holds a chunk list, of which a server computes four at a time."""
 
-SLICE_BYTES_MAX = 4 * MIB
-"""How much of a range is fetched and verified in one step."""
+SLICE_STEP_BYTES = 4 * MIB
+"""How much of a slice is verified in one step. Hashing is faster with many inputs."""
 
 NUMPY_INPUTS_MIN = 384
 """The number of hash inputs from which NumPy is faster than Python's integers."""

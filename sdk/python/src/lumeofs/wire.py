@@ -125,7 +125,7 @@ def _direct_bytes(response: httpx.Response, received: int) -> int:
     """
     is_plain = response.http_version == "HTTP/1.1" and "content-encoding" not in response.headers
     left = int(response.headers.get("content-length", 0)) - received
-    left_min = DIRECT_RANGE_BYTES_MIN if response.status_code == 206 else DIRECT_BYTES_MIN
+    left_min = DIRECT_RANGE_BYTES_MIN if "range" in response.request.headers else DIRECT_BYTES_MIN
     return left if is_plain and "network_stream" in response.extensions and left >= left_min else 0
 
 

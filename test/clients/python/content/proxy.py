@@ -70,7 +70,8 @@ class Handler(BaseHTTPRequestHandler):
     def forward(self):
         proxy, body = self.server, self.read_body()
         proxy.sent += len(body)
-        proxy.paths.append(self.path)
+        self.paths = proxy.paths
+        self.paths.append(self.path)
         proxy.delay(self.path)
         if replacement := proxy.replacements.pop(self.path.rpartition("/")[2], None):
             status, content_type, content = replacement
@@ -97,8 +98,11 @@ class Handler(BaseHTTPRequestHandler):
         return b"".join(pieces)
 
     def respond(self, status, headers, body, is_endless=False):
-        altered = self.server.alter(self.path, body)
-        self.server.received += len(altered)
+        altered = body
+        # A request that was abandoned before the last reset must not affect the next test.
+        if self.paths is self.server.paths:
+            altered = self.server.alter(self.path, body)
+            self.server.received += len(altered)
         self.send_response_only(status)
         for name, value in [*without_framing(headers), ("content-length", len(body) + is_endless)]:
             self.send_header(name, value)

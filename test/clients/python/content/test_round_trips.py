@@ -9,6 +9,7 @@ import asyncio
 from random import Random
 
 import fsspec
+import httpx
 import lumeofs
 import numpy as np
 import pyarrow
@@ -17,6 +18,7 @@ import pytest
 from directories import read, write
 from fsspec.callbacks import Callback
 from lumeofs import AsyncClient, ClientConfig, Digest
+from lumeofs.wire import _direct_bytes
 
 MIB = 2**20
 
@@ -28,16 +30,17 @@ def options(options):
     return options | {"max_connections": 16}
 
 
-def test_parquet_of_64_mib(fs, server, options, proxy, tmp_path):
+@pytest.mark.parametrize("top", ["files", "trees"])
+def test_parquet_of_64_mib(fs, server, options, proxy, tmp_path, top):
     # pyarrow makes three long reads of two columns each. Their order varies, but each is one request in any order.
     # With this content, the read of the footer is within one chunk.
     column = np.random.default_rng(2).random(64 * MIB // 6 // 8)
     table, path = pyarrow.table({f"c{i}": column for i in range(6)}), tmp_path / "table"
     pyarrow.parquet.write_table(table, path, compression="none", use_dictionary=False, row_group_size=len(column))
     with lumeofs.Client(ClientConfig(**options | {"master_addrs": [server.url]})) as direct:
-        direct.upload("large.parquet", path)
+        direct.upload("large/table", path) if top == "files" else direct.sync(tmp_path, name="large")
     with proxy.at_most(10):
-        assert pyarrow.parquet.read_table("files/large.parquet", filesystem=fs).equals(table)
+        assert pyarrow.parquet.read_table(f"{top}/large/table", filesystem=fs).equals(table)
     assert 64 * MIB < proxy.received < 85 * MIB
 
 
@@ -72,7 +75,33 @@ def test_whole_file_streams(fs, proxy, tmp_path, top):
     proxy.flip("/", size_min=100_000)
     with pytest.raises(OSError, match="does not match"):
         fs.get_file(path, tmp_path / "copy")
-    assert (tmp_path / "copy").read_bytes() == b""
+    assert (tmp_path / "copy").read_bytes() == data
+
+
+@pytest.mark.parametrize("arguments", [{}, {"block_size": 100_000}])
+@pytest.mark.parametrize("before", [{}, {"copy": b""}, {"copy": b"old"}])
+def test_failed_get_changes_nothing(fs, proxy, tmp_path, before, arguments):
+    data, target = Random("failed get").randbytes(MIB + 1), write(tmp_path / "target", {"other": b"", **before})
+    fs.client.sync(write(tmp_path / "source", {"a": data}), name="failed-get")
+    proxy.flip("/", size_min=100_000)
+    with pytest.raises(OSError, match="does not match"):
+        fs.get_file("trees/failed-get/a", target / "copy", **arguments)
+    assert read(target) == {"other": b"", **before}
+    proxy.reset()
+    fs.get_file("trees/failed-get/a", target / "copy", **arguments)
+    assert read(target) == {"other": b"", "copy": data}
+
+
+def test_get_keeps_links_modes_and_open_empty_files(fs, tmp_path):
+    fs.pipe("files/replacement", b"new")
+    file = write(tmp_path, {"file": b"old"}) / "file"
+    file.chmod(0o660)
+    (tmp_path / "link").symlink_to("file")
+    fs.get_file("files/replacement", tmp_path / "link")
+    assert (file.read_bytes(), file.stat().st_mode & 0o777) == (b"new", 0o660)
+    with open(tmp_path / "empty", "w+b") as empty:
+        fs.get_file("files/replacement", empty.name)
+        assert empty.read() == b"new"
 
 
 def test_ranges_of_a_file(fs, proxy):
@@ -103,12 +132,35 @@ def test_open_follows_the_name_after_a_check(fs, server, change):
         assert file.read() == b"new"
 
 
-def test_slices_of_a_blob_are_concurrent(client, proxy, monkeypatch):
-    monkeypatch.setattr("lumeofs.blobs.read.SLICE_BYTES_MAX", 20_000)
+def test_interrupted_range_of_a_blob_resumes(client, proxy, monkeypatch):
+    monkeypatch.setattr("lumeofs.blobs.read.SLICE_STEP_BYTES", 20_000)
     data = Random("slices").randbytes(200_001)
     digest = client.put(data)
-    with proxy.barrier("/blobs/", 8):
+    with proxy.at_most(1):
         assert client.get(digest, start=1) == data[1:]
+    proxy.alter = lambda path, body: body[:70_000]
+    assert client.get(digest, start=1) == data[1:]
+
+
+def test_long_slice_keeps_its_connection():
+    request = httpx.Request("GET", "/blobs/0", headers={"range": "bytes=1-"})
+    headers, extensions = {"content-length": str(32 * MIB)}, {"network_stream": None}
+    assert _direct_bytes(httpx.Response(200, request=request, headers=headers, extensions=extensions), 0) == 0
+
+
+def test_batch_with_a_lost_response_adds_each_version_once(fs, proxy):
+    def lose(path, body):
+        if "batch?" not in path:
+            return body
+        proxy.reset()
+        fs.pipe("files/once/differs", b"old")
+        return b""
+
+    files = {"files/once/stored": b"one", "files/once/differs": b"two"}
+    proxy.alter = lose
+    fs.pipe(files)
+    assert fs.cat(list(files)) == files
+    assert [fs.info(path)["version"] for path in files] == [1, 3]
 
 
 def test_each_file_of_a_batch_has_its_own_result(fs, server, proxy):

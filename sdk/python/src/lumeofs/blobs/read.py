@@ -8,14 +8,15 @@ from functools import partial
 from blake3 import blake3
 
 from ..batching import in_batches
-from ..calls import Calls, has_lost_server, text_of
+from ..calls import Calls, has_lost_server
 from ..download import wanted_range
 from ..errors import LumeoFSError
 from ..formats.digest import Digest, encode_digest, hash_of, mismatch
 from ..formats.protobuf import field
-from ..formats.slices import decode_slice
-from ..limits import SLICE_BYTES_MAX, STANDSTILLS_MAX, TRANSFERS_MAX
+from ..formats.slices import SliceDecoder
+from ..limits import SLICE_STEP_BYTES, STANDSTILLS_MAX
 from ..rpc import unary
+from ..wire import Answer
 
 
 async def stream_blob(calls: Calls, digest: Digest | str) -> AsyncGenerator[bytes, None]:
@@ -49,27 +50,36 @@ async def stream_blob(calls: Calls, digest: Digest | str) -> AsyncGenerator[byte
 
 
 async def read_blob(calls: Calls, digest: Digest | str, start: int = 0, end: int | None = None) -> bytes:
-    """The range is clipped to the blob."""
+    """The range is clipped to the blob. It takes one request, and resumes after an interruption."""
     if start == 0 and (end is None or (isinstance(digest, Digest) and end >= digest.size)):
         return b"".join([piece async for piece in stream_blob(calls, digest)])
-    blob = hash_of(digest)
-
-    async def read_slice(at: int) -> bytes:
-        stop = at + SLICE_BYTES_MAX if end is None else min(end, at + SLICE_BYTES_MAX)
-        headers = {"accept": "application/vnd.cairn.slice", "range": f"bytes={at}-{stop - 1}"}
-        encoded = await calls.exchange("GET", f"/blobs/{blob.hex()}", text_of, headers=headers)
-        return await calls.wire.offload(partial(decode_slice, encoded, blob, at, stop))
-
-    # Only a short slice proves where the blob ends. The size decides how many slices are requested concurrently.
-    expected_end = min(digest.size, end or digest.size) if isinstance(digest, Digest) else 0
-    pieces = []
+    blob, pieces, standstills = hash_of(digest), [], 0
     while end is None or start < end:
-        starts = range(start, max(expected_end, start + 1), SLICE_BYTES_MAX)[:TRANSFERS_MAX]
-        pieces += await calls.map(read_slice, starts, TRANSFERS_MAX)
-        if len(pieces[-1]) < SLICE_BYTES_MAX:
+        headers = {"accept": "application/vnd.cairn.slice", "range": f"bytes={start}-{'' if end is None else end - 1}"}
+        response = await calls.call("GET", f"/blobs/{blob.hex()}", headers=headers)
+        try:
+            async for piece in _proven(calls, response, SliceDecoder(blob, start, end)):
+                pieces.append(piece)
+                start, standstills = start + len(piece), 0
             break
-        start = starts[-1] + SLICE_BYTES_MAX
+        except LumeoFSError as error:
+            standstills += 1
+            if not has_lost_server(error) or standstills == STANDSTILLS_MAX:
+                raise
+        finally:
+            await response.close()
     return b"".join(pieces)
+
+
+async def _proven(calls: Calls, response: Answer, decoder: SliceDecoder) -> AsyncGenerator[bytes, None]:
+    step = bytearray()
+    async for piece in response.pieces():
+        step += piece
+        if len(step) >= SLICE_STEP_BYTES:
+            yield await calls.wire.offload(partial(decoder.decode, bytes(step)))
+            step.clear()
+    yield await calls.wire.offload(partial(decoder.decode, bytes(step)))
+    decoder.finish()
 
 
 async def read_blobs(calls: Calls, digests: Iterable[Digest]) -> AsyncGenerator[bytes, None]:

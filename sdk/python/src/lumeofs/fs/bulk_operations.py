@@ -8,7 +8,7 @@ only record their arguments.
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from fsspec.callbacks import DEFAULT_CALLBACK
@@ -22,7 +22,7 @@ from .catalog import Catalog
 from .content_reader import ContentReader
 from .file_names import check_new_names
 from .literal_paths import LiteralPaths
-from .local_files import LocalFiles
+from .local_files import LocalFiles, replacing
 from .options import are_plain, pop_version, warn_of_unknown
 from .os_errors import os_errors
 
@@ -82,6 +82,9 @@ class BulkOperations(LiteralPaths):
         elif outfile is None and _is_streamable(lpath) and are_plain(kwargs):
             path = self._strip_protocol(rpath)
             run(self._look_up([path], False, kwargs).save([(path, lpath)], LocalFiles(callback, counts_files=False)))
+        elif outfile is None and _is_streamable(lpath) and not self.isdir(rpath):
+            with replacing(lpath) as file:
+                super().get_file(rpath, lpath, callback, file, **kwargs)
         else:
             super().get_file(rpath, lpath, callback, outfile, **kwargs)
 
@@ -94,9 +97,8 @@ class BulkOperations(LiteralPaths):
         maxdepth: int | None = None,
         **kwargs: Any,
     ) -> None:
-        plan: list[tuple[str, Any]] = []
         with self._catalog.memoized():
-            super().get(rpath, lpath, recursive, maxdepth=maxdepth, _plan=plan, **kwargs)
+            plan = plan_of(super().get, rpath, lpath, recursive, maxdepth=maxdepth, **kwargs)
             sources, targets = [source for source, _ in plan], [target for _, target in plan]
             is_bulk = are_plain(kwargs) and all(map(_is_streamable, targets)) and _are_distinct(targets)
             reader = self._look_up(sources, False, kwargs) if is_bulk else None
@@ -124,8 +126,7 @@ class BulkOperations(LiteralPaths):
         if kwargs or self._intrans:
             super().put(lpath, rpath, recursive, callback, maxdepth, **kwargs)
             return
-        plan: list[tuple[str, str]] = []
-        super().put(lpath, rpath, recursive, maxdepth=maxdepth, _plan=plan)
+        plan = plan_of(super().put, lpath, rpath, recursive, maxdepth=maxdepth)
         callback.set_size(len(plan))
         files = [(target, source) for source, target in plan if not os.path.isdir(source)]
         sources, stored = dict(files), set()
@@ -167,6 +168,13 @@ class BulkOperations(LiteralPaths):
     def _writable_name(self, path: str) -> str:
         """The name of the file, or `PermissionError`."""
         raise NotImplementedError
+
+
+def plan_of(operation: Callable[..., object], *args: Any, **kwargs: Any) -> list[tuple[str, Any]]:
+    """Returns the sources and targets of an inherited `get`, `put` or `copy`, and transfers nothing."""
+    plan: list[tuple[str, Any]] = []
+    operation(*args, _plan=plan, **kwargs)
+    return plan
 
 
 def _is_streamable(target: Any) -> bool:

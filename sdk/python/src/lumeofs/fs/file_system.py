@@ -20,7 +20,7 @@ from ..client import Client
 from ..config import ClientConfig
 from ..errors import FileAlreadyExists, FileNotFound, InvalidParameter, LumeoFSError, referenced_content
 from ..limits import FILE_BLOCK_BYTES, PIECE_BYTES
-from .bulk_operations import BulkOperations
+from .bulk_operations import BulkOperations, plan_of
 from .catalog import Catalog
 from .content_reader import ContentReader
 from .file_names import canonical_path, check_new_names
@@ -158,8 +158,7 @@ class CairnFileSystem(BulkOperations):
             raise OSError(f"cannot move {path1} into itself")
         if not recursive and isinstance(source, str) and self.isdir(source):
             raise IsADirectoryError(f"{path1} is a directory: pass recursive=True")
-        plan: list[tuple[str, str]] = []
-        self.copy(path1, path2, recursive=recursive, maxdepth=maxdepth, on_error="raise", _plan=plan)
+        plan = plan_of(self.copy, path1, path2, recursive=recursive, maxdepth=maxdepth, on_error="raise")
         sources, targets = {old for old, _ in plan}, {new for _, new in plan}
         if min(len(sources), len(targets)) < len(plan) or sources & targets:
             raise SameFileError(f"cannot move {path1}: two of the paths are the same file")

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import os
+import uuid
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from threading import Lock
-from typing import Any
+from typing import Any, BinaryIO
 
 
 class LocalFiles:
@@ -24,9 +25,8 @@ class LocalFiles:
 
     @contextmanager
     def create(self, source: str, target: str, size: int) -> Iterator[Callable[[bytes], None]]:
-        """Yields the function that writes. An exception empties the file, whose bytes may be unverified."""
-        os.makedirs(os.path.dirname(target) or ".", exist_ok=True)
-        with self._progress(source, target) as progress, open(target, "wb") as file:
+        """Yields the function that writes. See `replacing`."""
+        with self._progress(source, target) as progress, replacing(target) as file:
 
             def write(piece: bytes) -> None:
                 file.write(piece)
@@ -35,12 +35,7 @@ class LocalFiles:
 
             with self._lock:
                 progress.set_size(size)
-            try:
-                yield write
-            except BaseException:
-                with suppress(OSError):
-                    file.truncate(0)
-                raise
+            yield write
 
     @contextmanager
     def _progress(self, source: str, target: str) -> Iterator[Any]:
@@ -56,3 +51,43 @@ class LocalFiles:
         finally:
             with self._lock:
                 stack.close()
+
+
+@contextmanager
+def replacing(target: str) -> Iterator[BinaryIO]:
+    """Yields a file for the new content, which may be unverified. An exception leaves the target as it was."""
+    os.makedirs(os.path.dirname(target) or ".", exist_ok=True)
+    old = None
+    # This also refuses a directory or a read-only file, before any transfer.
+    with suppress(FileNotFoundError), open(os.open(target, os.O_WRONLY), "wb") as existing:
+        old = os.fstat(existing.fileno())
+    # The caller may hold an empty file open to read the result, as with `NamedTemporaryFile`.
+    with _in_place(target) if old and old.st_size == 0 else _renamed(os.path.realpath(target), old) as file:
+        yield file
+
+
+@contextmanager
+def _in_place(target: str) -> Iterator[BinaryIO]:
+    try:
+        with open(target, "wb") as file:
+            yield file
+    except BaseException:
+        with suppress(OSError):
+            os.truncate(target, 0)
+        raise
+
+
+@contextmanager
+def _renamed(target: str, old: os.stat_result | None) -> Iterator[BinaryIO]:
+    temporary = os.path.join(os.path.dirname(target), f".cairn-{uuid.uuid4().hex}.part")
+    mode = old.st_mode & 0o777 if old else 0o666
+    try:
+        with open(temporary, "xb", opener=lambda path, flags: os.open(path, flags, mode)) as file:
+            yield file
+        if old:
+            os.chmod(temporary, mode)
+        os.replace(temporary, target)
+    except BaseException:
+        with suppress(OSError):
+            os.unlink(temporary)
+        raise
