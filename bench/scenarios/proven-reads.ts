@@ -83,8 +83,7 @@ export async function provenReads(
       await compare(
         {
           title: `Verified reads: the first read of a new blob of ${mebibytes / 4} MiB`,
-          about:
-            'The read comes before the background task has built the outboard, so the server first reads the whole blob.',
+          about: 'Before it responds, the server reads the whole blob and stores the parent nodes of its hash tree.',
           unit: 'MiB of the blob',
           subjects: [first],
           ...shared,

@@ -5,6 +5,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { sliceType } from '../../src/api/http/read-slice.js';
 import { hashHex } from '../../src/base/digest.js';
+import { limits } from '../../src/base/limits.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
 import { serverConfig } from '../../src/server/config/config.js';
 import { outboardPath } from '../../src/store/cas/outboards/outboard-paths.js';
@@ -38,18 +39,20 @@ async function expectCheapRanges(server: TestServer): Promise<void> {
   await expect.poll(() => costOfRange(server, 2 * mib)).toBeLessThanOrEqual(mib);
 }
 
-/** Only the second node has a worker. */
-async function clusterWithBlob(): Promise<TestServer[]> {
+/** By default, only the second node has a worker. */
+async function clusterWithBlob({ method = 'PUT', workers = [0, 1] } = {}): Promise<TestServer[]> {
   const ports = await freePorts(2);
   const initialMembers = ports.map((port, at) => ({ name: `n${at}`, address: `127.0.0.1:${port}` }));
   const nodes = await Promise.all(
     ports.map((port, at) => {
       const raft = { ...serverConfig({}).raft, listen: { host: '127.0.0.1', port }, initialMembers };
-      return startTestServer({ meta: 'raft', nodeId: `n${at}`, raft, workers: at });
+      return startTestServer({ meta: 'raft', nodeId: `n${at}`, raft, workers: workers[at]! });
     }),
   );
-  const put = { method: 'PUT', body: blob, headers: { 'cairn-copies': '2' } };
-  await expect.poll(() => nodes[1]!.status(path, put), { interval: 500 }).toBeLessThan(300);
+  const put = { method, body: blob, headers: { 'cairn-copies': '2' } };
+  await expect
+    .poll(() => nodes[1]!.status(method === 'PUT' ? path : '/blobs', put), { interval: 500 })
+    .toBeLessThan(300);
   return nodes;
 }
 
@@ -81,9 +84,19 @@ describeWith(
   },
 );
 
-it('every replica builds the outboard of a large blob without a request for it', async () => {
+it('a worker writes the outboard during the upload', async () => {
+  const server = await startTestServer({ workers: 1 });
+  const huge = new Uint8Array(limits.lazyOutboardBlobBytesMax + 1);
+  const hash = hashBytes(huge);
+  await server.put(`/blobs/${hashHex(hash)}`, huge);
+  expect(existsSync(outboardPath(server.data, hash))).toBe(true);
+});
+
+it.each(['PUT', 'POST'])('every replica writes the outboard of a large blob from a %s', async (method) => {
+  // The lower limit does not reach workers.
   lowerLimits({ lazyOutboardBlobBytesMax: 2 * mib });
-  for (const { data } of await clusterWithBlob()) {
+  for (const { data } of await clusterWithBlob({ method, workers: [0, 0] })) {
+    // A repair may overtake the write while the cluster forms.
     await expect.poll(() => existsSync(outboardPath(data, hashBytes(blob)))).toBe(true);
   }
 });

@@ -66,10 +66,10 @@ export async function putBlob(deps: WriteBlobDeps, exchange: Exchange, name: str
 
 /** Returns 201 for a new blob and 200 for an existing one, both with its location and digest. */
 export async function postBlob({ store, keptUntil }: WriteBlobDeps, exchange: Exchange): Promise<HttpResponse> {
-  const { pieces } = uploadedBlob(exchange);
+  const { size, pieces } = uploadedBlob(exchange);
   refuseOtherThanWholeBlobs(exchange);
   const until = keptUntil?.();
-  const options = { signal: exchange.signal, copiesMin: wantedReplicas(exchange) };
+  const options = { size, signal: exchange.signal, copiesMin: wantedReplicas(exchange) };
   return writtenResponse(exchange, await store.write(pieces, options), until);
 }
 

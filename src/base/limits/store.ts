@@ -91,10 +91,10 @@ export const storeLimits = {
   sharedSegmentsCountMax: 256,
   /** Larger blobs get an outboard file with their hash tree's parent nodes. Smaller ones recompute them per slice. */
   outboardlessBlobBytesMax: mib,
-  /** Larger local blobs get their outboard in the background. Up to this size, a first slice waits about 0.2 s for it. */
-  lazyOutboardBlobBytesMax: 64 * mib,
-  /** New blobs that wait for their outboard. A scan finds the others. */
-  outboardsQueuedCountMax: 4096,
+  /** Larger blobs get their outboard during the upload, or from a scan. Up to this size, the first slice builds it. */
+  lazyOutboardBlobBytesMax: 256 * mib,
+  /** An upload buffers the parents of this many bytes. A power of two, and at least one chunk group. */
+  outboardRunBytes: 2 * mib,
   /** Delay of the first scan for missing outboards, and the pause between scans. */
   outboardFirstScanMilliseconds: 5 * 60_000,
   outboardScanMilliseconds: 24 * 60 * 60_000,

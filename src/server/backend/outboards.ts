@@ -5,8 +5,8 @@ import type { BlobHash } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import { nodeFileSystem as fs } from '../../lib/log/node-file-system.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
-import { OutboardBuilder } from '../../store/cas/outboards/outboard-builder.js';
 import { outboardPath } from '../../store/cas/outboards/outboard-paths.js';
+import { OutboardScanner } from '../../store/cas/outboards/outboard-scanner.js';
 import { OutboardSweeper } from '../../store/cas/outboards/outboard-sweeper.js';
 import { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { MainRuntime } from '../config/runtime.js';
@@ -15,7 +15,7 @@ export interface OutboardsLocation {
   /** The directory that contains `outboards/` and `temp/`. */
   readonly directory: string;
   /** The store on the same disk, if there is one. It may have only some of the blobs. */
-  readonly local: Pick<LocalStore, 'has' | 'watch' | 'watchWrites' | 'encodings'> | undefined;
+  readonly local: Pick<LocalStore, 'has' | 'watch' | 'encodings'> | undefined;
 }
 
 /** `blobs` are all blobs of the deployment. Close the result before them. */
@@ -34,8 +34,7 @@ export function openOutboards(
     // If the removal fails, the next sweep repeats it.
     if (change.kind === 'large-blob-removed') removeIfDeleted(change.hash).catch(() => {});
   });
-  const builder = local && new OutboardBuilder({ fs, directory, random, tasks, store: local.encodings }).start();
-  local?.watchWrites((digest) => builder?.add(digest));
+  const scanner = local && new OutboardScanner({ fs, directory, random, tasks, store: local.encodings }).start();
   const sweeper = new OutboardSweeper({ fs, directory, blobs, isLocal });
   const sweeps = tasks.add({
     name: 'outboard-sweep',
@@ -46,7 +45,7 @@ export function openOutboards(
   return {
     open: (digest, signal) => outboards.open(digest, signal),
     async close() {
-      await Promise.all([sweeps.close(), builder?.close(), outboards.close()]);
+      await Promise.all([sweeps.close(), scanner?.close(), outboards.close()]);
     },
   };
 }

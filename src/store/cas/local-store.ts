@@ -350,11 +350,6 @@ export class LocalStore implements BlobStore {
     return this.deps.watchers.add(onChange);
   }
 
-  /** `onWritten` gets each blob that a write of any thread has made visible. Conversions are not reported. */
-  watchWrites(onWritten: (digest: Digest) => void): () => void {
-    return this.#commits.written.add(onWritten);
-  }
-
   /** Shares the store with another thread of this process. `onChange` gets every change that the thread must know of. */
   share(onChange: (change: SharedChange) => void): StoreShare {
     const { catalog, directory, logDirectory, durability, reserve, files, uses } = this.deps;

@@ -21,6 +21,7 @@ import { KvState } from '../../../meta/kv-state.js';
 import { LevelKv } from '../../../meta/level-kv.js';
 import { openLevelRowDb } from '../../../meta/level-row-db.js';
 import { openReadOnlyStore } from '../../../store/cas/fsck/read-only-store.js';
+import { outboardsDirectory } from '../../../store/cas/outboards/outboard-paths.js';
 import { accountsMarkFile } from '../../../store/trust/accounts-mark.js';
 import { knownMetadataFile } from '../../../store/trust/known-metadata.js';
 import { forgetReachedRevision } from '../../../store/trust/metadata-progress.js';
@@ -94,6 +95,8 @@ export async function openStopped(
     async compact() {
       // A repository compacts only after it has read the references of all its snapshots.
       await store.acceptLoss();
+      // Large writes create outboards, which a repository neither reads nor sweeps.
+      await nodeFileSystem.removeDirectory(outboardsDirectory(data));
       // Each compaction reclaims one segment.
       for (let before = Number.POSITIVE_INFINITY; store.deadBytes() < before; await store.compact())
         before = store.deadBytes();

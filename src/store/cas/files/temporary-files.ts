@@ -1,11 +1,12 @@
 // Files of uploads in flight. Their names are random, so several threads can create files in the same directory. A worker begins its
 // names with a prefix, so that the main thread can remove its files if it dies.
 
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { type Random, uniqueName } from '../../../base/random.js';
 import type { FileSystem, OpenFile } from '../../../lib/log/file-system.js';
 
 export class TemporaryFiles {
+  readonly storeDirectory: string;
   readonly #fs: FileSystem;
   readonly #random: Random;
   readonly #directory: string;
@@ -21,6 +22,7 @@ export class TemporaryFiles {
     prefix = '',
   ) {
     this.refuseWhenFull = refuseWhenFull;
+    this.storeDirectory = storeDirectory;
     this.#fs = fs;
     this.#random = random;
     this.#directory = join(storeDirectory, 'temp');
@@ -40,13 +42,15 @@ export class TemporaryFiles {
     }
   }
 
-  /** Counts the files of all threads. */
-  async count(): Promise<number> {
-    return (await this.#fs.list(this.#directory)).length;
-  }
-
   create(): Promise<OpenFile> {
     return this.#fs.create(join(this.#directory, this.#prefix + uniqueName(this.#random)));
+  }
+
+  /** Closes the file and renames it, without a sync. */
+  async move(file: OpenFile, path: string): Promise<void> {
+    await file.close();
+    await this.#fs.makeDirectory(dirname(path));
+    await this.#fs.rename(file.path, path);
   }
 
   async remove(file: OpenFile): Promise<void> {

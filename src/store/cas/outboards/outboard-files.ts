@@ -10,7 +10,7 @@ import { computeParents, type ParentsJob } from '../../../lib/blake3/slice/compu
 import { parentBytes, SubtreeHasher } from '../../../lib/blake3/slice/subtree-hasher.js';
 import type { FileSystem } from '../../../lib/log/file-system.js';
 import { TemporaryFiles } from '../files/temporary-files.js';
-import { outboardPath, outboardsDirectory } from './outboard-paths.js';
+import { outboardPath } from './outboard-paths.js';
 
 export interface OutboardFilesDeps {
   readonly fs: FileSystem;
@@ -38,9 +38,7 @@ export async function writeOutboard(deps: OutboardFilesDeps, source: OutboardSou
   const file = await temporary.create();
   try {
     await computeOutboard(source, digest, (parents, index) => file.write([parents], index * parentBytes));
-    await file.close();
-    await fs.makeDirectory(outboardsDirectory(directory));
-    await fs.rename(file.path, outboardPath(directory, digest.hash));
+    await temporary.move(file, outboardPath(directory, digest.hash));
   } catch (error) {
     await temporary.remove(file);
     throw error;

@@ -1,5 +1,5 @@
 // Outboards: the parent nodes of a blob's BLAKE3 tree, from which slices are built. Those of a large blob are cached in
-// `outboards/<64 hex>`, on first use unless `OutboardBuilder` was earlier. The files are derived data: they are not synced,
+// `outboards/<64 hex>`, on first use unless an upload or a scan was earlier. The files are derived data: they are not synced,
 // may be deleted at any time, and are untrusted, since `SliceEncoder` verifies every parent and has wrong ones recomputed.
 // Several threads may use one directory.
 

@@ -2,7 +2,6 @@
 // becomes visible when its record is durable. A damaged copy is removed only after its replacement is durable, so a
 // false damage report costs an upload, never a blob.
 
-import { Listeners } from '../../../base/async/listeners.js';
 import { NameLocks } from '../../../base/async/name-locks.js';
 import type { Collectable, WriteOptions, WriteResult } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, emptyDigest, hashKey } from '../../../base/digest.js';
@@ -59,7 +58,6 @@ export interface NewFile extends Omit<LargeFileRecord, 'file' | 'unsynced'> {
 
 export class BlobCommits {
   readonly queue = new CommitQueue();
-  readonly written = new Listeners<[Digest]>();
   readonly #waitingForSpace = new NameLocks();
 
   constructor(private readonly deps: BlobCommitsDeps) {}
@@ -167,7 +165,6 @@ export class BlobCommits {
     if (kind.collectable !== 'chunk') this.deps.uses.touch(digest.hash);
     this.deps.catalog.place(digest.hash, { size: digest.size, segment, offset, ...kind });
     if (!kind.collectable) this.queue.announce(digest);
-    this.written.emit(digest);
   }
 
   /** Returns whether the rewrite applied. */

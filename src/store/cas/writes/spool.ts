@@ -14,6 +14,7 @@ import { BlockChecksums } from '../../../lib/log/block-checksums.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
 import { SyncAhead } from '../files/sync-ahead.js';
 import type { TemporaryFiles } from '../files/temporary-files.js';
+import type { UploadOutboard } from '../outboards/upload-outboard.js';
 
 export type Spooled =
   | { readonly kind: 'packed'; readonly digest: Digest; readonly bytes: Uint8Array }
@@ -46,7 +47,12 @@ export class Spool {
   #size = 0;
   #spilled: Spilled | undefined;
 
-  constructor(files: TemporaryFiles, { size }: Pick<WriteOptions, 'size'>, durability: Durability) {
+  constructor(
+    files: TemporaryFiles,
+    { size }: Pick<WriteOptions, 'size'>,
+    durability: Durability,
+    private readonly outboard?: UploadOutboard,
+  ) {
     this.#files = files;
     this.#durability = durability;
     this.#sizeMax = Math.min(size ?? limits.blobBytesMax, limits.blobBytesMax);
@@ -112,12 +118,14 @@ export class Spool {
     }
     await written;
     ahead?.wrote(this.#spilled.position - position);
+    await this.outboard?.flush();
   }
 
   async #beginFile(): Promise<Spilled> {
     const file = await this.#files.create();
     const ahead = this.#durability === 'memory' ? undefined : new SyncAhead(file);
-    return { file, hasher: createHasher(), checksums: new BlockChecksums(), ahead, position: 0 };
+    const hasher = this.outboard?.createHasher() ?? createHasher();
+    return { file, hasher, checksums: new BlockChecksums(), ahead, position: 0 };
   }
 
   /** Returns the whole blob, which the caller must commit, or drop with `dropSpooled`. */

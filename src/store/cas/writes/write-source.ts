@@ -9,6 +9,7 @@ import { checkExpected, type ExpectedBlob } from '../../../base/expected-blob.js
 import { limits } from '../../../base/limits.js';
 import { digestBlob } from '../../../lib/blake3/hasher.js';
 import type { TemporaryFiles } from '../files/temporary-files.js';
+import { needsEarlyOutboard, UploadOutboard } from '../outboards/upload-outboard.js';
 import { Spool, type Spooled } from './spool.js';
 
 export interface Committer {
@@ -33,20 +34,27 @@ export async function writeSource(
   options: WriteOptions,
 ): Promise<WriteResult> {
   const { expect, signal } = options;
+  const declared = expect ?? options;
+  const size = declared.size ?? (source instanceof Uint8Array ? source.length : 0);
+  const outboard = needsEarlyOutboard(size) ? await UploadOutboard.begin(temporary, size) : undefined;
   throwIfCanceled(signal);
   if (source instanceof Uint8Array && source.length <= limits.packedBlobBytesMax) {
     return committer.commit({ kind: 'packed', digest: digestBlob(source), bytes: source }, options);
   }
-  const spool = new Spool(temporary, expect ?? options, committer.durability);
+  const spool = new Spool(temporary, declared, committer.durability, outboard);
   try {
     if (source instanceof Uint8Array) await spool.take(source);
     else await receive(committer, source, spool, expect, signal);
-    return await committer.commit(await spool.finish(), options);
+    const written = await committer.commit(await spool.finish(), options);
+    if (outboard) await outboard.publish(written.digest);
+    return written;
   } catch (error) {
     await spool.discard();
     if (!(error instanceof StoredByAnother)) throw error;
     checkExpected(expect, error.digest);
     return committer.existed(error.digest);
+  } finally {
+    if (outboard) await outboard.discard();
   }
 }
 

@@ -123,7 +123,7 @@ async function stageAndReplicate(
   const isShort = ((await deps.freeBytes?.()) ?? Infinity) < (size ?? 0) + limits.spoolFreeBytesMin;
   let holder = (isShort ? otherStager() : undefined) ?? map.self;
   const take = (stream: AsyncIterable<Uint8Array>) =>
-    nodes.call(holder, (store) => store.write(stream, { expect, collectable, signal }));
+    nodes.call(holder, (store) => store.write(stream, { expect, size, collectable, signal }));
   const written = await take(source.read()!).catch((error: unknown) => {
     const stream = errorCode(error) === 'no_space' && holder === map.self ? source.read() : undefined;
     const other = stream && otherStager();

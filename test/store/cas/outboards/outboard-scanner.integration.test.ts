@@ -1,14 +1,13 @@
-import { readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
+import { readdir, readFile, rm, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { type Digest, hashHex } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { limits } from '../../../../src/base/limits.js';
 import { systemRandom as random } from '../../../../src/base/random.js';
-import { Task } from '../../../../src/base/tasks/task.js';
 import { nodeFileSystem } from '../../../../src/lib/log/node-file-system.js';
-import { OutboardBuilder } from '../../../../src/store/cas/outboards/outboard-builder.js';
 import { outboardPath } from '../../../../src/store/cas/outboards/outboard-paths.js';
+import { OutboardScanner } from '../../../../src/store/cas/outboards/outboard-scanner.js';
 import { openStoreIn } from '../../../support/local-store.js';
 import { lowerLimits } from '../../../support/lower-limits.js';
 import { ManualClock } from '../../../support/manual-clock.js';
@@ -19,28 +18,29 @@ import { testDirectory } from '../../../support/tiers.js';
 const large = new Uint8Array(1_200_000);
 const namesOf = (...blobs: Digest[]) => blobs.map(({ hash }) => hashHex(hash)).sort();
 
-/** The store has two large blobs and a small one. */
+/** The store has two large blobs and a small one, and no outboards. */
 async function start() {
   lowerLimits({ lazyOutboardBlobBytesMax: 100_000, savingsListCountMax: 1 });
   const directory = await testDirectory();
   const store = await openStoreIn(directory, { durability: 'memory' });
   const write = async (size: number) => (await store.write(large.subarray(0, size))).digest;
   const blobs = [await write(large.length), await write(100_001), await write(100_000)] as const;
+  await rm(join(directory, 'outboards'), { recursive: true });
   const clock = new ManualClock();
   const errors: unknown[] = [];
   const tasks = tasksOn(clock, (error) => errors.push(error));
   const space = vi.fn(async () => ({ totalBytes: 2 ** 40, freeBytes: 2 ** 40 }));
   const fs = { ...nodeFileSystem, space };
   const open = vi.spyOn(store.encodings, 'openStored');
-  const builder = new OutboardBuilder({ fs, directory, random, tasks, store: store.encodings }).start();
-  onTestFinished(() => builder.close().then(() => store.close()));
+  const scanner = new OutboardScanner({ fs, directory, random, tasks, store: store.encodings }).start();
+  onTestFinished(() => scanner.close().then(() => store.close()));
   const builtAfter = async (milliseconds: number) => {
     clock.advance(milliseconds);
-    await expect.poll(() => tasks.list().map(({ state }) => state)).toEqual(['idle', 'idle']);
+    await expect.poll(() => tasks.list().map(({ state }) => state)).toEqual(['idle']);
     expect(await readdir(join(directory, 'temp'))).toEqual([]);
     return (await fs.list(join(directory, 'outboards'))).sort();
   };
-  return { directory, store, blobs, builder, builtAfter, open, space, errors };
+  return { directory, store, blobs, builtAfter, open, space, errors };
 }
 
 it('scans for large blobs, and reads only those whose outboard is missing or truncated', async () => {
@@ -53,35 +53,18 @@ it('scans for large blobs, and reads only those whose outboard is missing or tru
   expect((await readFile(path)).equals(await parentsOf(large))).toBe(true);
 });
 
-it('reports a failed build, continues with the next blob, and retries in the scan', async () => {
-  const { blobs, builder, builtAfter, open, errors } = await start();
+it('reports a failed build, continues with the next blob, and retries in the next scan', async () => {
+  const { builtAfter, open, errors } = await start();
   open.mockRejectedValueOnce(new CairnError('storage', 'a failed read'));
-  for (const blob of blobs) builder.add(blob);
-  expect(await builtAfter(0)).toEqual(namesOf(blobs[1]));
+  expect(await builtAfter(limits.outboardFirstScanMilliseconds)).toHaveLength(1);
   expect(errors).toMatchObject([{ code: 'storage' }]);
-  expect(await builtAfter(limits.outboardFirstScanMilliseconds)).toHaveLength(2);
+  expect(await builtAfter(limits.outboardScanMilliseconds)).toHaveLength(2);
 });
 
 it('abandons a blob that is deleted during its build', async () => {
-  const { store, blobs, builder, builtAfter, open, errors } = await start();
-  open.mockImplementationOnce((hash) => store.open(hash).finally(() => store.delete([hash])));
-  builder.add(blobs[0]);
-  expect([await builtAfter(0), errors]).toEqual([[], []]);
-});
-
-it('slows down while an upload is in flight', async () => {
-  const { directory, blobs, builder, builtAfter } = await start();
-  const upload = join(directory, 'temp', 'upload');
-  await writeFile(upload, '');
-  const urgencies: string[] = [];
-  const pacer = vi.spyOn(Task.prototype, 'pacer').mockImplementationOnce((urgency) => async () => {
-    urgencies.push(typeof urgency === 'string' ? urgency : urgency());
-    if (urgencies.length === 2) await rm(upload);
-  });
-  onTestFinished(() => pacer.mockRestore());
-  builder.add(blobs[0]);
-  await builtAfter(0);
-  expect(urgencies.slice(1)).toEqual(['idle', 'soon']);
+  const { store, builtAfter, open, errors } = await start();
+  open.mockImplementation((hash) => store.open(hash).finally(() => store.delete([hash])));
+  expect([await builtAfter(limits.outboardFirstScanMilliseconds), errors]).toEqual([[], []]);
 });
 
 it('leaves the last free space to writes', async () => {

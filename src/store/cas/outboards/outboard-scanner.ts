@@ -1,35 +1,25 @@
-// Builds the outboards of large local blobs in the background, so that their first slices need not. One task follows new
-// blobs, and another scans the store for the rest, including those whose build failed or was interrupted. A build is no
-// use of its blob. A reader never waits for these paced builds: it builds the file itself, which ends the one here.
+// Builds the outboards that large local blobs did not get during their upload, or have lost. A build is no use of its blob.
+// A reader never waits for these paced builds: it builds the file itself, which ends the one here.
 
-import { type BlobHash, type Digest, hashKey } from '../../../base/digest.js';
+import type { BlobHash, Digest } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { Task } from '../../../base/tasks/task.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
 import { allParentsBytes } from '../../../lib/blake3/slice/compute-parents.js';
 import type { EncodableStore, Pause } from '../encoding/encodable-store.js';
-import { TemporaryFiles } from '../files/temporary-files.js';
 import { type OutboardFilesDeps, outboardFileBytes, writeOutboard } from './outboard-files.js';
+import { needsEarlyOutboard } from './upload-outboard.js';
 
-export interface OutboardBuilderDeps extends OutboardFilesDeps {
+export interface OutboardScannerDeps extends OutboardFilesDeps {
   readonly store: Pick<EncodableStore, 'listStored' | 'findStored' | 'openStored'>;
   readonly tasks: Pick<TaskRunner, 'add'>;
 }
 
-const isLarge = ({ size }: Digest) => size > limits.lazyOutboardBlobBytesMax;
-
-export class OutboardBuilder {
-  readonly #queue = new Map<string, Digest>();
-  readonly #builds: Task;
+export class OutboardScanner {
   readonly #scans: Task;
 
-  constructor(private readonly deps: OutboardBuilderDeps) {
-    this.#builds = deps.tasks.add({
-      name: 'outboard-build',
-      backlog: () => this.#queue.size,
-      run: (task) => this.#buildQueued(task),
-    });
+  constructor(private readonly deps: OutboardScannerDeps) {
     this.#scans = deps.tasks.add({
       name: 'outboard-scan',
       intervalMilliseconds: limits.outboardScanMilliseconds,
@@ -38,31 +28,8 @@ export class OutboardBuilder {
   }
 
   start(): this {
-    this.#builds.start();
     this.#scans.wake(limits.outboardFirstScanMilliseconds);
     return this;
-  }
-
-  /** Takes every new blob. */
-  add(digest: Digest): void {
-    if (!isLarge(digest) || this.#queue.size >= limits.outboardsQueuedCountMax) return;
-    this.#queue.set(hashKey(digest.hash), digest);
-    this.#builds.wake();
-  }
-
-  async #buildQueued(task: Task): Promise<void> {
-    const temporary = new TemporaryFiles(this.deps.fs, this.deps.random, this.deps.directory);
-    let hasOtherWrites = false;
-    const rest = task.pacer(() => (hasOtherWrites ? 'idle' : 'soon'));
-    const pace = async () => {
-      // Uploads must keep their rate. Each large one has a temporary file, as has this build.
-      hasOtherWrites = (await temporary.count()) > 1;
-      await rest();
-    };
-    for (const [key, digest] of this.#queue) {
-      this.#queue.delete(key);
-      await this.#build(digest, task, pace);
-    }
   }
 
   async #scan(task: Task): Promise<void> {
@@ -71,7 +38,7 @@ export class OutboardBuilder {
     do {
       await pace();
       const { blobs, next } = await this.deps.store.listStored({ after });
-      for (const blob of blobs.filter(isLarge)) await this.#build(blob, task, pace);
+      for (const blob of blobs) if (needsEarlyOutboard(blob.size)) await this.#build(blob, task, pace);
       after = next;
     } while (after !== undefined);
   }
@@ -101,6 +68,6 @@ export class OutboardBuilder {
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.#builds.close(), this.#scans.close()]);
+    await this.#scans.close();
   }
 }
