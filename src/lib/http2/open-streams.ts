@@ -4,6 +4,8 @@
 import { limits } from '../../base/limits.js';
 
 export class OpenStreams {
+  /** The sessions whose streams have an `Overdraft`. */
+  overdraftsCount = 0;
   readonly #countMax: number;
   #count = 0;
 

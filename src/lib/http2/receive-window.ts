@@ -18,10 +18,11 @@ export class ReceiveWindow {
     return this.#size;
   }
 
-  /** Counts received bytes. Returns false if they exceed the window. */
-  receive(bytes: number): boolean {
+  /** Counts received bytes. Returns false if they exceed the window by more than `overdraftBytes`. */
+  receive(bytes: number, overdraftBytes = 0): boolean {
     this.#left -= bytes;
-    return this.#left >= 0;
+    // A revoked overdraft can leave the window negative, and an empty frame is still allowed then.
+    return bytes === 0 || this.#left + overdraftBytes >= 0;
   }
 
   /** Counts consumed bytes. Returns the WINDOW_UPDATE increment to send: 0 until it is worth a frame. */

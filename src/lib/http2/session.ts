@@ -15,6 +15,7 @@ import { HeaderBlock } from './header-block.js';
 import { HeaderDecoder } from './header-decoder.js';
 import { HeaderFrames, type ReceivedBlock, refuseSelfDependence, withoutPadding } from './header-frames.js';
 import type { OpenStreams } from './open-streams.js';
+import { Overdraft } from './overdraft.js';
 import {
   ConnectionError,
   type ErrorCode,
@@ -29,7 +30,7 @@ import { ReceiveWindow } from './receive-window.js';
 import { areTrailers, requestHeaders } from './request-headers.js';
 import { Sender } from './sender.js';
 import type { ServerStream } from './server-stream.js';
-import { decodeSettings, ownSettings } from './settings.js';
+import { decodeSettings, initialWindowSetting, ownSettings } from './settings.js';
 import { Stream, type StreamOwner } from './stream.js';
 
 export interface SessionDeps {
@@ -63,6 +64,8 @@ export class Session {
   readonly #cancelSettingsTimeout: () => void;
   readonly #openedAt: number;
   #cancelWatch = () => {};
+  /** Received bytes for which the connection window has not reopened. */
+  #withheldBytes = 0;
   #hasSettings = false;
   #lastStreamId = 0;
   /**
@@ -98,6 +101,11 @@ export class Session {
       writer: this.#writer,
       sender: this.#sender,
       budget: deps.budget,
+      overdraft: new Overdraft(deps.openStreams, (bytes) => {
+        if (this.#isOver) return;
+        this.#writer.frame(frameTypes.settings, 0, 0, initialWindowSetting(bytes));
+        this.#sender.schedule();
+      }),
       clock: deps.clock,
       roundTripMilliseconds: undefined,
       reset: (stream, code) => {
@@ -183,6 +191,7 @@ export class Session {
     this.#cancelSettingsTimeout();
     this.#cancelWatch();
     this.#closeStreams();
+    this.#owner.overdraft.release();
   }
 
   #closeStreams(): void {
@@ -203,6 +212,8 @@ export class Session {
   #watch(): void {
     this.#cancelWatch = this.deps.clock.after(limits.silentSessionMilliseconds, () => {
       for (const stream of this.#streams.values()) stream.resetIfStalled();
+      // An idle connection is about to close, and the acknowledgment would count as activity.
+      if (this.#hasMoved) this.#owner.overdraft.revokeIfUnused();
       if (this.#hasMoved) this.#isProbed = false;
       else if (this.#isProbed || this.#isOver) this.#socket.destroy();
       else if (this.#streams.size === 0 && !this.#isDraining) this.drain();
@@ -303,6 +314,8 @@ export class Session {
     if ((flags & frameFlags.ack) !== 0) {
       if (payload.length > 0) throw new ConnectionError(errorCodes.frameSizeError, 'a SETTINGS ack must be empty');
       this.#owner.roundTripMilliseconds ??= this.deps.clock.monotonic() - this.#openedAt;
+      this.#owner.overdraft.acknowledged();
+      this.#credit(0);
       return;
     }
     const { initialWindow, frameBytesMax, tableBytes } = decodeSettings(payload);
@@ -371,16 +384,22 @@ export class Session {
     this.#refuseIdle(streamId);
     if (!this.#window.receive(length))
       throw new ConnectionError(errorCodes.flowControlError, 'connection window exceeded');
-    // Credit the connection window on receipt, not on consumption. Stream windows bound what is buffered.
-    const more = this.#window.take(length);
-    if (more > 0) {
-      this.#writer.windowUpdate(0, more);
-      this.#sender.schedule();
-    }
+    this.#credit(length);
     this.#dataIsEnd = (flags & frameFlags.endStream) !== 0;
     if (length === 0 && !this.#dataIsEnd) this.#floodBudget.spend();
     const stream = this.#openStream(streamId);
     this.#dataStream = stream?.admits(length) ? stream : undefined;
+  }
+
+  /** Reopens the connection window on receipt, not on consumption. Stream windows bound what is buffered. */
+  #credit(bytes: number): void {
+    this.#withheldBytes += bytes;
+    if (this.#owner.overdraft.isRevoking) return;
+    const more = this.#window.take(this.#withheldBytes);
+    this.#withheldBytes = 0;
+    if (more === 0) return;
+    this.#writer.windowUpdate(0, more);
+    this.#sender.schedule();
   }
 
   #endData(): void {

@@ -20,6 +20,10 @@ export const ownSettings = encode([
   [settingNames.maxHeaderListSize, limits.headerListBytesMax],
 ]);
 
+export function initialWindowSetting(bytes: number): Uint8Array {
+  return encode([[settingNames.initialWindowSize, bytes]]);
+}
+
 function encode(settings: readonly (readonly [name: number, value: number])[]): Uint8Array {
   const payload = new Uint8Array(settingBytes * settings.length);
   for (const [index, [name, value]] of settings.entries()) {

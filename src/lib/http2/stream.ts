@@ -7,6 +7,7 @@ import { limits } from '../../base/limits.js';
 import { WindowEstimate } from '../../base/window-estimate.js';
 import type { FrameWriter } from './frame-writer.js';
 import type { HeaderBlock } from './header-block.js';
+import type { Overdraft } from './overdraft.js';
 import { type ErrorCode, errorCodes, windowBytesMax } from './protocol.js';
 import { ReceiveWindow } from './receive-window.js';
 import type { RequestHeaders } from './request-headers.js';
@@ -19,6 +20,7 @@ export interface StreamOwner {
   readonly writer: FrameWriter;
   readonly sender: Sender;
   readonly budget: Pick<ByteBudget, 'take' | 'give'>;
+  readonly overdraft: Overdraft;
   readonly clock: Pick<Clock, 'monotonic'>;
   /** The time in which the peer has acknowledged the server's SETTINGS. */
   roundTripMilliseconds: number | undefined;
@@ -45,6 +47,9 @@ export class Stream implements ServerStream {
   #announcedBytes: number | undefined;
   #listener = noListener;
   #receivedBytes = 0;
+  #unconsumedBytes = 0;
+  /** The unconsumed bytes beyond the window. */
+  #overdrawnBytes = 0;
   /** Bytes transferred as of the last check, if the stream was waiting for the peer then. */
   #waitingAtBytes: number | undefined;
 
@@ -71,7 +76,20 @@ export class Stream implements ServerStream {
   }
 
   taken(bytes: number): void {
-    if (this.hasEnded || this.isClosed) return;
+    if (this.isClosed) return;
+    if (!this.hasEnded) this.#reopen(bytes);
+    this.#addUnconsumed(-bytes);
+  }
+
+  #addUnconsumed(bytes: number): void {
+    this.#unconsumedBytes += bytes;
+    const change = Math.max(0, this.#unconsumedBytes - this.#window.size) - this.#overdrawnBytes;
+    if (change === 0) return;
+    this.#overdrawnBytes += change;
+    this.#owner.overdraft.add(change);
+  }
+
+  #reopen(bytes: number): void {
     const { clock, roundTripMilliseconds, writer, sender } = this.#owner;
     let more = this.#window.take(bytes);
     // Most requests end before their first WINDOW_UPDATE.
@@ -137,8 +155,9 @@ export class Stream implements ServerStream {
 
   /** Charges a DATA frame to the receive window. If it does not fit, resets the stream and returns false. */
   admits(frameBytes: number): boolean {
-    const isAllowed = this.#window.receive(frameBytes);
-    if (!isAllowed) this.reset(errorCodes.flowControlError);
+    const isAllowed = this.#window.receive(frameBytes, this.#owner.overdraft.bytes);
+    if (isAllowed) this.#addUnconsumed(frameBytes);
+    else this.reset(errorCodes.flowControlError);
     return isAllowed;
   }
 
@@ -157,6 +176,7 @@ export class Stream implements ServerStream {
       return;
     }
     this.hasEnded = true;
+    if (this.#receivedBytes > limits.streamWindowBytes && this.#body.end === undefined) this.#owner.overdraft.needed();
     this.#notify('end');
     if (this.isResponseSent) this.#owner.forget(this);
   }
@@ -176,6 +196,7 @@ export class Stream implements ServerStream {
   /** Called once, by the session. */
   close(): void {
     this.isClosed = true;
+    this.#addUnconsumed(-this.#unconsumedBytes);
     const grantedBytes = this.#window.size - limits.streamWindowBytes;
     if (grantedBytes > 0) this.#owner.budget.give(grantedBytes);
     this.#owner.sender.drop(this.#body);

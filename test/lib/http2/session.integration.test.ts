@@ -366,6 +366,71 @@ describe('receive windows', () => {
     });
   });
 
+  describe('of a used connection', () => {
+    const [narrow, wide] = [limits.streamWindowBytes, limits.streamWindowBytes + limits.overdraftBytes];
+    const ack = frame(settings, frameFlags.ack);
+    const changes = () =>
+      client.of(settings).flatMap(({ payload }) => (payload.length === 6 ? payload.readUInt32BE(2) : []));
+    const stall = (streamId: number) =>
+      client.send(request(streamId, { 'x-held': 1 }, 0), times(wide / block.length, data(streamId, block)));
+    async function use(streamId = 1): Promise<number[]> {
+      client.send(request(streamId, {}, 0), times(5, data(streamId, block)), data(streamId, '', endStream));
+      await awaitResponse(streamId);
+      return changes();
+    }
+
+    it('start wide, until streams leave too much unconsumed', async () => {
+      expect(await use()).toEqual([wide]);
+      for (const streamId of [3, 5, 7, 9, 11]) stall(streamId);
+      client.send(ack, ack);
+      await settled();
+      const credit = granted(0);
+      stall(13);
+      await settled();
+      expect([changes(), granted(0), client.resets]).toEqual([[wide, narrow], credit, {}]);
+
+      client.send(ack, data(3, '', endStream));
+      stall(15);
+      expect(await use(17)).toEqual([wide, narrow]);
+      expect(granted(0)).toBeGreaterThan(credit + wide);
+      expect(client.resets).toEqual({ 15: errorCodes.flowControlError });
+
+      for (const stream of streams) stream.reset(errorCodes.cancel);
+      expect(await use(19)).toEqual([wide, narrow, wide]);
+    });
+
+    it('stay narrow after a refused request', async () => {
+      client.send(request(1, {}, 0));
+      await settled();
+      streams[0]!.respond(head, true);
+      client.send(times(5, data(1, block)), data(1, '', endStream));
+      await settled();
+      expect(changes()).toEqual([]);
+    });
+
+    it('become narrow when no request has needed them for a while', async () => {
+      await use();
+      for (const want of [[wide], [wide, narrow]]) {
+        clock.advance(limits.silentSessionMilliseconds);
+        await settled();
+        expect(changes()).toEqual(want);
+      }
+    });
+
+    it('start wide on only a few connections at a time', async () => {
+      const others: RawHttp2[] = [];
+      while (others.length < limits.overdraftsCountMax) {
+        expect(await use()).toEqual([wide]);
+        others.push(client);
+        client = RawHttp2.open(portOf());
+      }
+      expect(await use()).toEqual([]);
+      for (const { socket } of others) socket.destroy();
+      await new Promise((resolve) => streams[0]!.socket.once('close', resolve));
+      expect(await use(3)).toEqual([wide]);
+    });
+  });
+
   it('stay closed while bytes are unconsumed', async () => {
     client.send(request(1, { 'x-held': 1 }, 0), times(4, data(1, block)), request(3, {}, 0), data(3, 'x', endStream));
     await awaitResponse(3);
