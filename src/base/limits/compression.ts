@@ -32,6 +32,8 @@ export const compressionLimits = {
   slowedLinkSamplesCount: 16,
   /** It probes the link again after this many consecutive fast measurements. The count doubles each time. */
   fastLinkSamplesCount: { first: 2, most: 64 },
+  /** The least such count if the last probe's acknowledgments were late. It spans more than `streamWindowBytesMax`. */
+  distantLinkSamplesCount: 24,
   /** A probe finds a link fast once this much has crossed it, and the last measurement was not slow. */
   linkProbeBytes: mib,
   /** Unless the link is known to be fast, RPC requests are written in pieces of this size, to observe their progress. */

@@ -5,7 +5,8 @@
 // decision, because a server that pauses once is not a slow link, and a buffer that absorbs a burst is not a fast one.
 //
 // The meter starts with a probe, and probes again before it calls a slow link fast. During a probe, a sender should
-// report only bytes that the server has acknowledged.
+// report only bytes that the server has acknowledged. That costs a round trip for each piece, so a link with late
+// acknowledgments is probed again only after more fast bytes than a flow-control window can absorb.
 
 import { limits } from '../../base/limits.js';
 
@@ -20,6 +21,8 @@ export class LinkMeter {
   #slowCountNeeded: number = limits.slowLinkSamplesCount;
   /** Grows, so that a link near the threshold does not make the client change its decision often. */
   #fastCountNeeded: number = limits.fastLinkSamplesCount.first;
+  /** Positive if acknowledgments have, on average, taken longer than a sample. */
+  #latenessMilliseconds = 0;
   #waitingCount = 0;
   #idleAtLastEvent = 0;
   #sampleMilliseconds = 0;
@@ -58,6 +61,7 @@ export class LinkMeter {
     this.#sampleBytes += bytes;
     const bytesMax = areAcknowledged ? limits.streamWindowBytes : limits.linkSampleBytes;
     if (this.#sampleMilliseconds < limits.linkSampleMilliseconds && this.#sampleBytes < bytesMax) return;
+    if (areAcknowledged) this.#latenessMilliseconds += this.#sampleMilliseconds - limits.linkSampleMilliseconds;
     this.#record(this.#sampleBytes, this.#sampleMilliseconds);
     this.#sampleBytes = this.#sampleMilliseconds = 0;
   }
@@ -96,7 +100,8 @@ export class LinkMeter {
       this.#slowCountNeeded = limits.slowedLinkSamplesCount;
       this.#probedBytes = undefined;
     } else if (this.#isSlow && this.#fastCount >= this.#fastCountNeeded) {
-      this.#probedBytes = 0;
+      if (this.#latenessMilliseconds > 0 && this.#fastCount < limits.distantLinkSamplesCount) return;
+      this.#probedBytes = this.#latenessMilliseconds = 0;
       this.#fastCountNeeded = Math.min(2 * this.#fastCountNeeded, limits.fastLinkSamplesCount.most);
     }
   }

@@ -29,6 +29,20 @@ it.each([
   expect([meter.isSlow, meter.isFast, meter.isProbing]).toEqual([isSlow, !isSlow, false]);
 });
 
+it.each([
+  { milliseconds: 5, burstBytes: 2 * mib, isProbing: true },
+  { milliseconds: 60, burstBytes: 17 * mib, isProbing: false },
+  { milliseconds: 60, burstBytes: 24 * mib, isProbing: true },
+])('probes again after $burstBytes fast bytes at $milliseconds ms: $isProbing', (given) => {
+  meter.beginWait();
+  while (meter.isProbing) {
+    idle += given.milliseconds;
+    meter.moved(128 * kib, true);
+  }
+  transfer(given.burstBytes, 10_000);
+  expect(meter.isProbing).toBe(given.isProbing);
+});
+
 it('does not take the pauses of a server for a slow link', () => {
   for (let round = 0; round < 20; round++) {
     transfer(3 * 64 * kib, 1);
