@@ -2,7 +2,7 @@
 
 export class Semaphore {
   #permits: number;
-  readonly #waiting: (() => void)[] = [];
+  readonly #waiting: { readonly permits: number; resolve(): void }[] = [];
   readonly #inFlight = new Set<Promise<unknown>>();
 
   constructor(permits: number) {
@@ -13,13 +13,13 @@ export class Semaphore {
     return this.#waiting.length;
   }
 
-  /** Runs the task once a permit is free, and settles with its outcome. */
-  run<T>(task: () => Promise<T>): Promise<T> {
-    const running = this.#acquire()
+  /** Runs the task once its permits are free, and settles with its outcome. They must not exceed the total. */
+  run<T>(task: () => Promise<T>, permits = 1): Promise<T> {
+    const running = this.#acquire(permits)
       .then(task)
       .finally(() => {
         this.#inFlight.delete(running);
-        this.#release();
+        this.#release(permits);
       });
     this.#inFlight.add(running);
     return running;
@@ -30,14 +30,17 @@ export class Semaphore {
     while (this.#inFlight.size > 0) await Promise.allSettled(this.#inFlight);
   }
 
-  async #acquire(): Promise<void> {
-    if (this.#permits > 0) this.#permits--;
-    else await new Promise<void>((resolve) => this.#waiting.push(resolve));
+  async #acquire(permits: number): Promise<void> {
+    if (this.#waiting.length === 0 && this.#permits >= permits) this.#permits -= permits;
+    else await new Promise<void>((resolve) => this.#waiting.push({ permits, resolve }));
   }
 
-  #release(): void {
-    const next = this.#waiting.shift();
-    if (next === undefined) this.#permits++;
-    else next();
+  #release(permits: number): void {
+    this.#permits += permits;
+    while (this.#waiting.length > 0 && this.#waiting[0]!.permits <= this.#permits) {
+      const next = this.#waiting.shift()!;
+      this.#permits -= next.permits;
+      next.resolve();
+    }
   }
 }

@@ -6,12 +6,12 @@ export class TaskGroup {
   readonly #semaphore: Semaphore;
   #failure: { readonly error: unknown } | undefined;
 
-  constructor(concurrency: number) {
-    this.#semaphore = new Semaphore(concurrency);
+  constructor(permits: number) {
+    this.#semaphore = new Semaphore(permits);
   }
 
   /** Resolves when the task has started, which gives the caller backpressure. Rejects if an earlier task has failed. */
-  start(task: () => Promise<void>): Promise<void> {
+  start(task: () => Promise<void>, permits = 1): Promise<void> {
     return new Promise((resolve, reject) => {
       void this.#semaphore.run(async () => {
         if (this.#failure !== undefined) return reject(this.#failure.error);
@@ -21,7 +21,7 @@ export class TaskGroup {
         } catch (error) {
           this.#failure ??= { error };
         }
-      });
+      }, permits);
     });
   }
 

@@ -33,6 +33,9 @@ export const clientLimits = {
   clientTokenMillisecondsMax: 30_000,
   /** Concurrent transfers per client, whatever the server recommends. */
   clientTransfersCountMax: 64,
+  /** Bytes in flight in a bulk transfer, and the most that one blob, file or batch counts for. */
+  transfersInFlightBytesMax: 16 * mib,
+  transferShareBytesMax: 4 * mib,
   /** Concurrent transfers in a browser, which has six connections per server. The rest stay free for short calls. */
   browserTransfersCount: 4,
   /** Slowest upload that a browser client tolerates. It cannot see progress, so this sets the whole timeout. */

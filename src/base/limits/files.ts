@@ -76,8 +76,8 @@ export const filesLimits = {
   /** `file put -r` and `file get -r` batch the files up to this size, in requests of up to this size. */
   batchedFileBytesMax: 256 * kib,
   fileBatchBytesMax: 8 * mib,
-  /** Their requests in flight, each for a batch or for one larger file. */
-  folderTransfersConcurrencyMax: 4,
+  /** They also batch files up to this size that the other side lacks, since those have no base for a delta. */
+  batchedNewFileBytesMax: mib,
   /** Requests in flight while `file rm -r` deletes a folder. */
   fileDeletesConcurrencyMax: 12,
   /**

@@ -1,12 +1,12 @@
 // What `file put -r` and `file get -r` share: finding unchanged files, batching small ones, and the report.
 
-import { TaskGroup } from '../../base/async/task-group.js';
 import { formatHash, toHash } from '../../base/digest.js';
 import { type ErrorCode, errorCode, withMessage } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { FileClient } from '../../client/files/file-client.js';
 import type { FileEntry } from '../../client/files/file-shapes.js';
 import { fatalTransferCodes } from '../../client/transport/error-codes.js';
+import { TransferGroup } from '../../client/transport/transfer-group.js';
 import type { CommandContext } from '../command/command-context.js';
 import { hashPaths } from '../files/hash-worker.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
@@ -31,7 +31,7 @@ const fatalCodes: readonly ErrorCode[] = [...fatalTransferCodes, 'no_node', 'too
 
 export class FolderTransfer {
   readonly #counts = { files: 0, bytes: 0, unchanged: 0, skipped: 0, failed: 0 };
-  readonly #requests = new TaskGroup(limits.folderTransfersConcurrencyMax);
+  readonly #requests = new TransferGroup(limits.fileConnectionsCount);
 
   private constructor(
     readonly client: FileClient,
@@ -88,7 +88,8 @@ export class FolderTransfer {
     for (const file of files) {
       const size = sizeOf(file);
       this.progress.expect(size);
-      if (size > limits.batchedFileBytesMax || mayBatch?.(file) === false) {
+      const isNew = file.stored === undefined || file.localSize === undefined;
+      if (size > (isNew ? limits.batchedNewFileBytesMax : limits.batchedFileBytesMax) || mayBatch?.(file) === false) {
         singles.push(file);
         continue;
       }
@@ -101,7 +102,7 @@ export class FolderTransfer {
     }
     for (const each of batches) await this.#requests.start(() => batch(each));
     for (const file of singles)
-      await this.#requests.start(() => single(file).catch((error) => this.fail(file.path, error)));
+      await this.#requests.start(() => single(file).catch((error) => this.fail(file.path, error)), sizeOf(file));
     await this.context.output.ready();
   }
 

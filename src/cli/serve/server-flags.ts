@@ -274,11 +274,7 @@ export function addServerFlags(command: Command): void {
     'concurrent lookups per query for missing blobs (default: CPU count)',
     positive,
   );
-  option(
-    '--recommended-concurrency <count>',
-    'concurrent transfers recommended to clients (default: CPU count)',
-    positive,
-  );
+  option('--recommended-concurrency <count>', 'concurrent transfers recommended to clients (default: 32)', positive);
   addRenamedOption(
     command,
     new Option('--no-fast-path', 'disable the RPC fast path; the slower generic handler serves uploads and downloads'),

@@ -1,5 +1,5 @@
 // Bulk upload. Checks groups of digests for missing blobs, then uploads small blobs in batches and large ones
-// individually, at the concurrency that the server recommends. Memory is bounded: items are pulled from the source one
+// individually, with a bound on the bytes in flight. Memory is bounded: items are pulled from the source one
 // group at a time, and content is read only when its transfer starts.
 //
 // A blob that is unreadable or rejected fails individually. An error that affects all blobs (no connection, no
@@ -16,6 +16,7 @@ import { type ContentInput, sourceArgument } from '../content-argument.js';
 import type { UploadOptions } from '../transport/blob-connection.js';
 import { type BaseInput, baseArgument, type DeltaUpload, type ReuseOptions } from '../transport/delta-calls.js';
 import { failingAsSource, fatalTransferCodes, sourceError, toCairnError } from '../transport/error-codes.js';
+import { TransferGroup } from '../transport/transfer-group.js';
 import { type BlobPack, packBlobs, selectBlobs } from './blob-pack.js';
 
 export interface PutItem {
@@ -97,7 +98,7 @@ type Duplicates<Item> = readonly Item[];
 class Put<Item extends PutItem, Pack extends PutPack> {
   readonly #groups = new TaskGroup(limits.putBatchesInFlightCountMax);
   /** Created on the first upload, because it costs an RPC and most syncs upload nothing. */
-  #transfers: Promise<TaskGroup> | undefined;
+  #transfers: Promise<TransferGroup> | undefined;
   readonly #sum = { uploadedCount: 0, uploadedBytes: 0, presentCount: 0, presentBytes: 0, failedCount: 0 };
   #firstError: CairnError | undefined;
   /** Aborted by the first fatal error, which cancels everything in flight. */
@@ -160,7 +161,8 @@ class Put<Item extends PutItem, Pack extends PutPack> {
     const all = [...duplicates.values()];
     const isSmall = ([item]: Duplicates<Item>) => item!.digest.size <= limits.batchedBlobBytesMax;
     for (const batch of inBatches(all.filter(isSmall))) await this.#transfer(() => this.#putBatch(batch));
-    for (const items of all) if (!isSmall(items)) await this.#transfer(() => this.#putOne(items));
+    for (const items of all)
+      if (!isSmall(items)) await this.#transfer(() => this.#putOne(items), items[0]!.digest.size);
   }
 
   /** Resolves when the upload of the pack's missing blobs has started. */
@@ -200,9 +202,9 @@ class Put<Item extends PutItem, Pack extends PutPack> {
     this.options.onPackEnd?.(pack);
   }
 
-  async #transfer(work: () => Promise<void>): Promise<void> {
-    this.#transfers ??= this.calls.concurrency().then((count) => new TaskGroup(count));
-    await (await this.#transfers).start(() => this.#abortOnError(work()));
+  async #transfer(work: () => Promise<void>, bytes?: number): Promise<void> {
+    this.#transfers ??= this.calls.concurrency().then((count) => new TransferGroup(count));
+    await (await this.#transfers).start(() => this.#abortOnError(work()), bytes);
   }
 
   async #putOne([item, ...others]: Duplicates<Item>): Promise<void> {

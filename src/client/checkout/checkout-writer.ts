@@ -1,6 +1,6 @@
 // Downloads the files of a checkout. Small files are fetched in batches and written by worker threads; large ones are
-// streamed, as deltas if they have a local base. Content is verified against its digest before the file is renamed into place. The concurrency limit bounds
-// memory use.
+// streamed, as deltas if they have a local base. Content is verified against its digest before the file is renamed
+// into place. The bytes in flight are bounded.
 //
 // A per-file error fails only that file. Other errors (connection lost, disk full) abort the checkout.
 
@@ -13,6 +13,7 @@ import { limits } from '../../base/limits.js';
 import type { FileItem } from '../../format/tree/tree-item.js';
 import type { DirectoryClient } from '../directory-client.js';
 import { unwritable } from '../local/unwritable.js';
+import { TransferGroup } from '../transport/transfer-group.js';
 import type { CheckoutBases, NewEntry } from './checkout-bases.js';
 import type { NewFile } from './entry-worker.js';
 import type { EntryWorkers } from './entry-workers.js';
@@ -31,7 +32,7 @@ export interface CheckoutWriterDeps {
   readonly client: DirectoryClient;
   readonly workers: EntryWorkers;
   readonly bases: Pick<CheckoutBases, 'use'>;
-  /** The number of concurrent transfers. */
+  /** The largest number of concurrent transfers. */
   readonly concurrency: number;
   readonly signal: AbortSignal;
   onReused(bytes: number): void;
@@ -52,7 +53,7 @@ const perFileErrors: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 export class CheckoutWriter {
-  readonly #transfers: TaskGroup;
+  readonly #transfers: TransferGroup;
   /** Batches being written by worker threads. A transfer keeps its slot until its batch gets one here. */
   readonly #placing: TaskGroup;
   #batch = new Map<string, SameContent>();
@@ -60,7 +61,7 @@ export class CheckoutWriter {
   #batchFiles = 0;
 
   constructor(private readonly deps: CheckoutWriterDeps) {
-    this.#transfers = new TaskGroup(deps.concurrency);
+    this.#transfers = new TransferGroup(deps.concurrency);
     this.#placing = new TaskGroup(deps.workers.threads + 1);
   }
 
@@ -68,7 +69,7 @@ export class CheckoutWriter {
   async add(wanted: PendingFile): Promise<void> {
     const { digest } = wanted.item;
     if (digest.size > limits.batchedBlobBytesMax) {
-      await this.#transfers.start(() => this.#stream(wanted));
+      await this.#transfers.start(() => this.#stream(wanted), digest.size);
       return;
     }
     const key = `${hashHex(digest.hash)} ${digest.size}`;

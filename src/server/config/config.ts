@@ -222,7 +222,7 @@ export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig
     fastPath: true,
     http2: 'own',
     workers: 0,
-    recommendedConcurrency: availableParallelism(),
+    recommendedConcurrency: 32,
     transportTokens: 'optional',
     advertise: undefined,
     corsOrigins: [],
