@@ -52,7 +52,7 @@ export const clientLimits = {
   batchWriteBytesMax: 4 * mib,
   /** Total size of the blobs in one BatchRead. With framing, the response stays below `responseBytesMax`. */
   batchReadBytesMax: 2 * mib + 512 * kib,
-  /** Payload of one upload message. */
+  /** Payload of one upload message, and size of the reads from a file that is uploaded. */
   uploadChunkBytes: mib,
   /** Bytes that the client buffers to hash a stream for which the caller gave no digest. */
   unnamedSourceBytesMax: 64 * mib,

@@ -32,6 +32,6 @@ async function refuseUnsized(path: string): Promise<void> {
 /** Reads from `start` up to `size`, ignoring any bytes appended since the size was taken. */
 export function readFileFrom(path: string, start: number, size: number): Iterable<Buffer> | AsyncIterable<Buffer> {
   // Use large pieces: passing one through the streams costs more than reading it.
-  const highWaterMark = limits.fileReadBytes;
+  const highWaterMark = limits.uploadChunkBytes;
   return start < size ? createReadStream(path, { start, end: size - 1, highWaterMark }) : [];
 }
