@@ -15,7 +15,7 @@ import {
 
 const mib = 1024 * 1024;
 /** The receive windows of Bazel's gRPC library. */
-const windowBytes = mib;
+const bazelWindowBytes = mib;
 /** The first index of HPACK's dynamic table. */
 const dynamicIndex = 62;
 
@@ -74,7 +74,11 @@ export class GrpcConnection {
     });
   }
 
-  static async open(url: string, headers: Readonly<Record<string, string>> = {}): Promise<GrpcConnection> {
+  static async open(
+    url: string,
+    headers: Readonly<Record<string, string>> = {},
+    windowBytes = bazelWindowBytes,
+  ): Promise<GrpcConnection> {
     const connection = new GrpcConnection(new URL(url), headers);
     await once(connection.#socket, 'connect');
     const setting = Buffer.alloc(6);
@@ -149,13 +153,13 @@ export class GrpcConnection {
 
   #received(id: number, length: number): void {
     this.#unacknowledgedBytes += length;
-    if (this.#unacknowledgedBytes >= windowBytes / 2) {
+    if (this.#unacknowledgedBytes >= bazelWindowBytes / 2) {
       this.#openWindow(0, this.#unacknowledgedBytes);
       this.#unacknowledgedBytes = 0;
     }
     const stream = this.#streams.get(id)!;
     stream.receivedBytes += length;
-    if (stream.receivedBytes - stream.acknowledgedBytes < windowBytes / 2) return;
+    if (stream.receivedBytes - stream.acknowledgedBytes < bazelWindowBytes / 2) return;
     this.#openWindow(id, stream.receivedBytes - stream.acknowledgedBytes);
     stream.acknowledgedBytes = stream.receivedBytes;
   }

@@ -1,5 +1,5 @@
-// A TCP proxy that delays what clients send, and so adds a fixed latency to each request. It suits small requests only,
-// since it applies no backpressure to them.
+// A TCP proxy that delays what clients send, and so adds a fixed latency to each request. It applies no backpressure to
+// requests, so large ones need HTTP/2's flow control.
 
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
@@ -32,7 +32,7 @@ export async function startLatencyProxy(targetUrl: string, milliseconds: number)
     upstream.on('error', () => {}).on('close', () => client.destroySoon());
     client.on('error', () => {}).on('close', () => upstream.destroy());
     client.on('data', (bytes: Buffer) => {
-      const path = /^GET (\S+)/.exec(bytes.toString('latin1'))?.[1];
+      const path = /^GET (\S+)/.exec(bytes.toString('latin1', 0, 4096))?.[1];
       if (path !== undefined) gets.push(path);
       setTimeout(() => upstream.write(bytes), milliseconds);
     });

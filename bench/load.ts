@@ -19,7 +19,7 @@ export interface Http2Load {
   readonly path: string;
   /** Path of a file with the framed messages of a gRPC call. Without it the calls are GETs. */
   readonly body?: string;
-  /** Sent by h2load only. */
+  /** Sent with a body. They may replace gRPC's content type. */
   readonly headers?: Readonly<Record<string, string>>;
   readonly calls: number;
   /** Concurrent calls. Up to 16 share a connection. */
@@ -32,9 +32,10 @@ export interface Http2Load {
  */
 export async function http2Load({ url, path, body, calls, width, headers: more = {} }: Http2Load): Promise<number> {
   const h2load = findProgram('h2load');
-  if (h2load === undefined) return ownLoad({ url, path, calls, width, ...(body !== undefined && { body }) });
-  const lines = Object.entries(more).map(([name, value]) => `${name}: ${value}`);
-  const headers = ['content-type: application/grpc', 'te: trailers', ...lines].flatMap((header) => ['-H', header]);
+  if (h2load === undefined)
+    return ownLoad({ url, path, calls, width, headers: more, ...(body !== undefined && { body }) });
+  const fields = { 'content-type': 'application/grpc', te: 'trailers', ...more };
+  const headers = Object.entries(fields).flatMap(([name, value]) => ['-H', `${name}: ${value}`]);
   const size = [`-n${calls}`, `-c${Math.ceil(width / 16)}`, `-m${Math.min(width, 16)}`, '-t1'];
   const windows = ['-w20', '-W24', '--max-frame-size=1M'];
   const bodyFlags = body === undefined ? [] : [...headers, '-d', body];
@@ -43,9 +44,9 @@ export async function http2Load({ url, path, body, calls, width, headers: more =
   return Number(/\((\d+)\) data/.exec(stdout)?.[1]);
 }
 
-async function ownLoad({ url, path, body, calls, width }: Http2Load): Promise<number> {
+async function ownLoad({ url, path, body, calls, width, headers: more }: Http2Load): Promise<number> {
   const session = await openSession(url);
-  const headers = body === undefined ? { ':method': 'GET', ':path': path } : grpcHeaders(path);
+  const headers = body === undefined ? { ':method': 'GET', ':path': path } : { ...grpcHeaders(path), ...more };
   const pieces = body === undefined ? [] : [await readFile(body)];
   let received = 0;
   await concurrently(width, calls, async () => {
@@ -77,8 +78,9 @@ export async function curl(url: string, file?: string, headers: readonly string[
 }
 
 /** Uploads a file through the file API and returns its id. */
-export async function curlForm(url: string, file: string): Promise<string> {
-  const { stdout } = await run(findProgram('curl')!, ['-sS', '--fail', '-F', `file=@${file}`, url]);
+export async function curlForm(url: string, file: string, headers: readonly string[] = []): Promise<string> {
+  const flags = headers.flatMap((header) => ['-H', header]);
+  const { stdout } = await run(findProgram('curl')!, ['-sS', '--fail', ...flags, '-F', `file=@${file}`, url]);
   return (JSON.parse(stdout) as { data: { file_id: string } }).data.file_id;
 }
 

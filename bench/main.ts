@@ -20,6 +20,7 @@ import { cachedBuild } from './scenarios/cached-build.js';
 import { coldReads } from './scenarios/cold-reads.js';
 import { collection } from './scenarios/collection.js';
 import { cores } from './scenarios/cores.js';
+import { distance } from './scenarios/distance.js';
 import { elections } from './scenarios/elections.js';
 import { fileClients } from './scenarios/file-clients.js';
 import { fileDeletions } from './scenarios/file-deletions.js';
@@ -43,6 +44,7 @@ import { provenReads } from './scenarios/proven-reads.js';
 import { ranges } from './scenarios/ranges.js';
 import { remoteCache } from './scenarios/remote-cache.js';
 import { replicas } from './scenarios/replicas.js';
+import { rpcProtocols } from './scenarios/rpc-protocols.js';
 import { scopedToken } from './scenarios/scoped-token.js';
 import { smallFiles } from './scenarios/small-files.js';
 import { smallDownloads } from './scenarios/small-reads.js';
@@ -136,6 +138,8 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
   collection: (directory) => collection(directory, quick ? aFewFiles : { files, seconds: 1, waitsForScan: true, kept }),
   'first-deletion': (directory) => firstDeletion(directory, quick ? 1500 : 1_000_000, kept),
   'remote-cache': (directory) => remoteCache(directory, quick ? 0.005 : 1, effort),
+  distance: (directory) => distance(directory, quick ? 1 : 96, effort),
+  'rpc-protocols': (directory) => rpcProtocols(directory, quick ? 0.005 : 1, effort),
   'cached-build': (directory) => cachedBuild(directory, quick ? 10 : 300, effort),
   'scoped-token': (directory) => scopedToken(directory, quick ? 0.1 : 1, effort),
   buckets: (directory) => buckets(directory, quick ? aFewInBucket : manyInBucket, effort),

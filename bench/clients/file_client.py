@@ -1,10 +1,11 @@
 """Reads `up PATH` or `down ID` lines from stdin, and prints the file id or the byte count for each."""
 
+import os
 import sys
 
 from lumeofs import Client
 
-with Client([sys.argv[1]]) as client:
+with Client([sys.argv[1]], token=os.environ["CAIRN_TOKEN"]) as client:
     print("ready", flush=True)
     for line in sys.stdin:
         verb, what = line.split()

@@ -12,7 +12,7 @@ import (
 
 func main() {
 	ctx := context.Background()
-	c, err := client.NewClient(client.Config{MasterAddr: os.Args[1:2]})
+	c, err := client.NewClient(client.Config{MasterAddr: os.Args[1:2], Token: os.Getenv("CAIRN_TOKEN")})
 	check(err)
 	fmt.Println("ready")
 	for {

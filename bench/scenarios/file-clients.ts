@@ -13,7 +13,7 @@ import { curl, curlForm } from '../load.js';
 import { killOnExit } from '../processes.js';
 import { findProgram } from '../programs.js';
 import { compare } from '../report.js';
-import { defaultThreads, openCairn } from '../servers.js';
+import { type SecuredCairn, spawnSecuredCairn, withToken } from '../secured-cairn.js';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 const budget = 0.8;
@@ -33,15 +33,16 @@ export async function fileClients(directory: string, mebibytes: number, effort: 
     const sections = ['down', 'up'].map((verb) => compare({ ...nothing, title: title(verb) }, effort));
     return (await Promise.all(sections)).join('\n');
   }
-  const cairn = await openCairn(join(directory, 'cairn'), defaultThreads);
-  const started = [await startOwn(cairn.url), await startGo(directory, cairn.url), await startPython(cairn.url)];
+  const cairn = await spawnSecuredCairn(join(directory, 'cairn'));
+  const credentials = `authorization: Bearer ${cairn.token}`;
+  const started = [await startOwn(cairn), await startGo(directory, cairn), await startPython(cairn)];
   const clients = started.filter((client) => client !== undefined);
   const file = join(directory, 'file');
   /** Writes new contents, so that the upload is not deduplicated. */
   const prepare = () => writeDurably(file, makeBigBlob(mebibytes).pieces);
   const files = `${cairn.url}/api/v1/files`;
   await prepare();
-  const id = await curlForm(files, file);
+  const id = await curlForm(files, file, [credentials]);
 
   const get = (name: string, received: () => Promise<number>): Subject => ({
     name,
@@ -60,13 +61,13 @@ export async function fileClients(directory: string, mebibytes: number, effort: 
       return mebibytes;
     },
   });
-  const about = `The server runs with default settings. The Go client needs Go, the Python client Python with httpx; a client that cannot run has no row.`;
+  const about = `The server runs ${withToken}. The Go client needs Go, the Python client Python with httpx; a client that cannot run has no row.`;
   const common = { about, unit: 'MiB', baselineCount: 1, close: async () => {} };
   const down: Scenario = {
     ...common,
     title: title('down'),
     subjects: [
-      get('curl', () => curl(`${files}/${id}`)),
+      get('curl', () => curl(`${files}/${id}`, undefined, [credentials])),
       ...clients.map(({ name, ask }) => ({ ...get(name, async () => Number(await ask(`down ${id}`))), budget })),
     ],
   };
@@ -74,8 +75,10 @@ export async function fileClients(directory: string, mebibytes: number, effort: 
     ...common,
     title: title('up'),
     subjects: [
-      put('curl, a form', () => curlForm(files, file)),
+      put('curl, a form', () => curlForm(files, file, [credentials])),
       ...clients.map(({ name, ask }) => ({ ...put(name, () => ask(`up ${file}`)), budget })),
+      // Only this client compares the content with the latest version, in order to send a delta.
+      put('TypeScript, over an unrelated version', () => clients[0]!.ask(`replace ${file}`)),
     ],
   };
   try {
@@ -88,28 +91,38 @@ export async function fileClients(directory: string, mebibytes: number, effort: 
   }
 }
 
-function startOwn(url: string): Promise<FileClient | undefined> {
+function startOwn(server: SecuredCairn): Promise<FileClient | undefined> {
   const program = fileURLToPath(new URL('../clients/file-client.js', import.meta.url));
-  return start('TypeScript', process.execPath, [program, url]);
+  return start('TypeScript', process.execPath, [program], server);
 }
 
-async function startGo(directory: string, url: string): Promise<FileClient | undefined> {
+async function startGo(directory: string, server: SecuredCairn): Promise<FileClient | undefined> {
   const program = join(directory, 'file-client');
   const built = promisify(execFile)('go', ['build', '-C', join(root, 'bench/clients'), '-o', program, '.']);
   return built.then(
-    () => start('Go', program, [url]),
+    () => start('Go', program, [], server),
     () => undefined,
   );
 }
 
-function startPython(url: string): Promise<FileClient | undefined> {
-  return start('Python', 'python3', [join(root, 'bench/clients/file_client.py'), url]);
+function startPython(server: SecuredCairn): Promise<FileClient | undefined> {
+  return start('Python', 'python3', [join(root, 'bench/clients/file_client.py')], server);
 }
 
 /** Returns undefined if the program is missing or fails to start. */
-async function start(name: string, program: string, args: readonly string[]): Promise<FileClient | undefined> {
-  const env = { ...process.env, PYTHONPATH: join(root, 'sdk/python/src'), PYTHONDONTWRITEBYTECODE: '1' };
-  const child = spawn(program, args, { env, stdio: ['pipe', 'pipe', 'ignore'] });
+async function start(
+  name: string,
+  program: string,
+  args: readonly string[],
+  { url, token }: SecuredCairn,
+): Promise<FileClient | undefined> {
+  const env = {
+    ...process.env,
+    CAIRN_TOKEN: token,
+    PYTHONPATH: join(root, 'sdk/python/src'),
+    PYTHONDONTWRITEBYTECODE: '1',
+  };
+  const child = spawn(program, [...args, url], { env, stdio: ['pipe', 'pipe', 'ignore'] });
   if (child.pid === undefined) {
     await once(child, 'error');
     return undefined;

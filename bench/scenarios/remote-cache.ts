@@ -43,7 +43,7 @@ const many = <T>(count: number, make: (index: number) => T): T[] => Array.from({
 const pick = <T>(items: readonly T[]): T => items[randomInt(items.length)]!;
 const digestOf = ({ sha256, size }: BuildOutput): api.Sha256Digest => ({ sha256, size });
 
-function write(blob: BuildOutput): GrpcCall {
+export function writeCall(blob: BuildOutput): GrpcCall {
   const pieces: Uint8Array[] = [];
   for (let at = 0; at < blob.size; at += pieceBytes) pieces.push(blob.data.subarray(at, at + pieceBytes));
   return grpcCall(api.byteStreamWrite, api.writeMessages(blob, pieces));
@@ -63,7 +63,7 @@ function actionWorks(some: (count: number) => number): Work[] {
     {
       title: 'GetActionResult, 3 outputs',
       width: 16,
-      stored: () => [...outputs.map(write), ...actions.map(update)],
+      stored: () => [...outputs.map(writeCall), ...actions.map(update)],
       calls: () => many(some(15_000), () => grpcCall(api.getActionResult, [api.getActionResultMessage(pick(actions))])),
     },
     {
@@ -91,7 +91,7 @@ function transferWorks(some: (count: number) => number): Work[] {
         for (let i = 0; i < writes; i++) {
           const blob = buildOutput(size);
           stored.push(digestOf(blob));
-          yield write(blob);
+          yield writeCall(blob);
         }
       },
       calls: () => many(reads, () => grpcCall(api.byteStreamRead, [api.readMessage(pick(stored))])),
@@ -100,7 +100,7 @@ function transferWorks(some: (count: number) => number): Work[] {
   const writing = sizes.map(({ name, size, writes, width }) => ({
     title: `ByteStream.Write, ${name}`,
     width,
-    calls: () => many(writes, () => write(buildOutput(size))),
+    calls: () => many(writes, () => writeCall(buildOutput(size))),
   }));
   const batches = {
     title: 'BatchUpdateBlobs, 100 × 4 KiB',

@@ -36,6 +36,8 @@ it('runs every scenario to its end', async () => {
     'Garbage',
     'First',
     'Remote',
+    'Distance',
+    'Protocols',
     'Build',
     'Build',
     'Scoped',
