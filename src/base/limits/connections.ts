@@ -50,8 +50,11 @@ export const connectionsLimits = {
   streamWindowBytesMax: 16 * mib,
   /** The share of `streamBudgetBytes` open to windows above the base size, so that other streams can still reach that. */
   largeWindowsBudgetBytes: 24 * mib,
-  /** The bytes by which the streams of a used connection may exceed their windows. */
-  overdraftBytes: mib,
+  /**
+   * The bytes by which the streams of a used connection may exceed their windows. The first window, this and one more
+   * message must fit in `clientReplayBufferBytesMax`, also in released clients.
+   */
+  overdraftBytes: 896 * kib,
   /** Such connections per thread and listener, and the unconsumed excess at which one loses its overdraft. */
   overdraftsCountMax: 8,
   overdrawnBytesMax: 4 * mib,
