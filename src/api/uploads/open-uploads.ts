@@ -13,7 +13,7 @@ import type { ByteRange } from '../../base/range.js';
 
 interface UploadStatus {
   readonly receivedBytes: number;
-  /** Whether its first call has ended. */
+  /** Whether its first call has ended, or has stalled, as on a connection whose loss the server has not noticed. */
   readonly wasInterrupted: boolean;
 }
 
@@ -35,6 +35,8 @@ export interface Uploads {
 
 class OpenUpload {
   receivedBytes = 0;
+  /** When it last received bytes, by the monotonic clock. */
+  movedAt: number;
   /** Settles when the store's write does. */
   readonly stored: Promise<WriteResult>;
   #result: WriteResult | undefined;
@@ -45,7 +47,11 @@ class OpenUpload {
   #piece: Deferred<Uint8Array | undefined> = deferred();
   #consumed: Deferred<void> = deferred();
 
-  constructor(write: (source: AsyncIterable<Uint8Array>, signal: AbortSignal) => Promise<WriteResult>) {
+  constructor(
+    write: (source: AsyncIterable<Uint8Array>, signal: AbortSignal) => Promise<WriteResult>,
+    private readonly clock: Pick<Clock, 'monotonic'>,
+  ) {
+    this.movedAt = clock.monotonic();
     this.stored = write(this.#pieces(), this.#abort.signal);
     this.stored.then(
       (result) => {
@@ -77,6 +83,7 @@ class OpenUpload {
         this.#piece.resolve(rest);
         await this.#consumed.promise;
         this.receivedBytes += rest.length;
+        this.movedAt = this.clock.monotonic();
       }
       if (this.#failure !== undefined) throw this.#failure.reason;
       return this.#result;
@@ -107,9 +114,9 @@ export class OpenUploads implements UploadHolder {
   readonly #entries = new Map<string, Entry>();
   #isClosed = false;
 
-  /** Interrupted uploads may take `idleBytesMax` of temporary space in total. */
+  /** Interrupted uploads may take `idleBytesMax` of temporary space in total. The latest may exceed that briefly. */
   constructor(
-    private readonly clock: Pick<Clock, 'after'>,
+    private readonly clock: Pick<Clock, 'after' | 'monotonic'>,
     private readonly idleBytesMax: number,
   ) {}
 
@@ -126,7 +133,7 @@ export class OpenUploads implements UploadHolder {
     const isRefused = replaced ? replaced.state !== 'idle' : this.#entries.size >= limits.openUploadsCountMax;
     if (isRefused || this.#isClosed) return undefined;
     replaced?.upload.cancel();
-    const entry: Entry = { upload: new OpenUpload(write), state: 'in first call', cancelExpiry() {} };
+    const entry: Entry = { upload: new OpenUpload(write, this.clock), state: 'in first call', cancelExpiry() {} };
     this.#entries.set(name, entry);
     const forget = () => {
       entry.cancelExpiry();
@@ -139,15 +146,18 @@ export class OpenUploads implements UploadHolder {
   #setIdle(name: string, entry: Entry): void {
     if (this.#entries.get(name) !== entry || entry.state === 'committing') return;
     entry.state = 'idle';
-    entry.cancelExpiry = this.clock.after(limits.openUploadIdleMilliseconds, () => entry.upload.cancel());
-    this.#cancelExcess();
+    // An upload that is too large to keep waits only for its client's immediate retry.
+    const fits = entry.upload.receivedBytes <= this.idleBytesMax;
+    const lifetime = fits ? limits.openUploadIdleMilliseconds : limits.resumedUploadPauseMillisecondsMax;
+    entry.cancelExpiry = this.clock.after(lifetime, () => entry.upload.cancel());
+    this.#cancelExcess(fits ? undefined : entry.upload);
   }
 
   /** Keeps the latest interrupted uploads that fit. */
-  #cancelExcess(): void {
+  #cancelExcess(exempt: OpenUpload | undefined): void {
     let idleBytes = 0;
     for (const { upload, state } of [...this.#entries.values()].reverse()) {
-      if (state !== 'idle') continue;
+      if (state !== 'idle' || upload === exempt) continue;
       if (idleBytes + upload.receivedBytes > this.idleBytesMax) upload.cancel();
       else idleBytes += upload.receivedBytes;
     }
@@ -155,7 +165,10 @@ export class OpenUploads implements UploadHolder {
 
   async status(name: string): Promise<UploadStatus | undefined> {
     const entry = this.#entries.get(name);
-    return entry && { receivedBytes: entry.upload.receivedBytes, wasInterrupted: entry.state !== 'in first call' };
+    if (entry === undefined) return undefined;
+    const { receivedBytes, movedAt } = entry.upload;
+    const hasStalled = this.clock.monotonic() - movedAt >= limits.uploadStalledMilliseconds;
+    return { receivedBytes, wasInterrupted: entry.state !== 'in first call' || hasStalled };
   }
 
   async append(name: string, offset: number, piece: Uint8Array): Promise<WriteResult | undefined> {

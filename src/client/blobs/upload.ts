@@ -10,6 +10,7 @@ import { limits } from '../../base/limits.js';
 import type { GrpcCalls } from '../grpc/grpc-connection.js';
 import { RequestEnvelopes } from '../grpc/request-envelopes.js';
 import type { UploadOptions } from '../transport/blob-connection.js';
+import { uploadFailure } from '../transport/connection-failure.js';
 import { toCairnError } from '../transport/error-codes.js';
 import { decodeCommittedSize, encodeChunk, encodeOffsetRequest, encodeUpload } from '../transport/message.js';
 import { type Failover, resumeUpload } from './resume-upload.js';
@@ -74,7 +75,8 @@ export async function upload(
     if (sourceFailure !== undefined && !signal?.aborted) throw sourceFailure.error;
     const failure = toCairnError(error, signal);
     if (failure.code === 'already_exists') return true;
-    if (failure.code !== 'invalid_argument') throw failure;
+    const wasAccepted = reportedBytes > limits.uploadChunkBytes;
+    if (failure.code !== 'invalid_argument') throw wasAccepted ? uploadFailure(failure) : failure;
     // The request is well-formed, so `invalid_argument` means that the content did not match the digest.
     throw new CairnError('digest_mismatch', `${formatHash(digest.hash)}: ${failure.message}`, { cause: failure });
   }

@@ -28,9 +28,9 @@ const wantsCertificate: Reason = {
   describe: ({ host }) => `${host} requires a client certificate: pass one with --cert and --key`,
   isPermanent: true,
 };
+const tlsAdvice = '; if it requires TLS, try https://';
 const ended: Reason = {
-  describe: ({ host, isTls }) =>
-    `${host} closed the connection without a response${isTls ? '' : `; if it requires TLS, try https://${host}`}`,
+  describe: ({ host, isTls }) => `${host} closed the connection without a response${isTls ? '' : tlsAdvice + host}`,
   isPermanent: false,
 };
 
@@ -74,6 +74,14 @@ export function connectionFailure(cause: unknown, address: Address): CairnError 
   const message =
     reason?.describe(address) ?? `${address.host}: ${cause instanceof Error ? cause.message : String(cause)}`;
   return new CairnError('unavailable', message, { cause });
+}
+
+/** For a server that has already accepted much of an upload, so that a closed connection says nothing about TLS. */
+export function uploadFailure(failure: CairnError): CairnError {
+  const at = failure.message.indexOf(tlsAdvice);
+  if (at < 0) return failure;
+  const message = `the upload was interrupted: ${failure.message.slice(0, at)}; try again`;
+  return new CairnError(failure.code, message, { cause: failure.cause });
 }
 
 /** True if retrying is pointless, because the address or a certificate is wrong. */

@@ -2,16 +2,17 @@ import { expect, it } from 'vitest';
 import { OpenUploads } from '../../../src/api/uploads/open-uploads.js';
 import { limits } from '../../../src/base/limits.js';
 import { MemoryStore } from '../../support/memory-store.js';
+import { settle } from '../../support/settle.js';
 
 const received = async (uploads: OpenUploads, name: string) => (await uploads.status(name))?.receivedBytes;
 
-function setUp(idleBytesMax = 1000) {
+function setUp(idleBytesMax = 1000, monotonic = () => 0) {
   const timers = new Set<() => void>();
   const after = (_milliseconds: number, callback: () => void) => {
     timers.add(callback);
     return () => void timers.delete(callback);
   };
-  const uploads = new OpenUploads({ after }, idleBytesMax);
+  const uploads = new OpenUploads({ after, monotonic }, idleBytesMax);
   const store = new MemoryStore();
   const begin = (name: string, call: Promise<void> = Promise.resolve()) =>
     uploads.begin(
@@ -54,10 +55,33 @@ it('does not count a resumed upload as interrupted until it pauses', async () =>
   await begin('other');
   await uploads.append('resumed', 13, new Uint8Array(10));
   expect([await received(uploads, 'resumed'), timers.has(pause!)]).toEqual([23, false]);
+  // The pause ends, and then the wait for a retry.
+  [...timers].at(-1)!();
   [...timers].at(-1)!();
   await expect.poll(() => received(uploads, 'resumed')).toBeUndefined();
   expect(await received(uploads, 'other')).toBe(3);
   uploads.close();
+});
+
+it('keeps only the latest upload that exceeds the space by itself', async () => {
+  const { uploads, begin } = setUp(2);
+  await begin('first');
+  await begin('second');
+  await settle();
+  expect([await received(uploads, 'first'), await received(uploads, 'second')]).toEqual([undefined, 3]);
+  uploads.close();
+});
+
+it('reports a first call that has stalled as interrupted', async () => {
+  let now = 0;
+  const { uploads, begin } = setUp(1000, () => now);
+  void begin('silent', new Promise(() => {}));
+  await settle();
+  expect(await uploads.status('silent')).toEqual({ receivedBytes: 3, wasInterrupted: false });
+  now += limits.uploadStalledMilliseconds;
+  expect(await uploads.status('silent')).toEqual({ receivedBytes: 3, wasInterrupted: true });
+  await uploads.append('silent', 3, Uint8Array.of(4));
+  expect((await uploads.finish('silent')).digest.size).toBe(4);
 });
 
 it('keeps a limited number of uploads open', async () => {

@@ -48,6 +48,15 @@ it.each([
   expect(await server.status(path, { method: 'HEAD' })).toBe(200);
 });
 
+it('reports an interruption, and no advice about TLS, if the server stays away', async () => {
+  const { proxy, offset } = await cutUploads((await startTestServer({})).url, content);
+  const failure = clientOf(proxy.url).put(content).catch(String);
+  await expect.poll(offset).toBeGreaterThanOrEqual(stepBytes);
+  proxy.refuses = true;
+  proxy.cutAll();
+  expect(await failure).toMatch(/the upload was interrupted: .*; try again$/);
+});
+
 it('resumes a cut delta upload', async () => {
   const server = await startTestServer({});
   const { digest: like } = await server.client().put(content.subarray(5 * mib));
