@@ -10,6 +10,9 @@ import type { StoredFrames } from './stored-frames.js';
 
 const { blockBytes } = limits;
 
+/** Shared by all reads, since decoding is synchronous. */
+const partialBlock = new Uint8Array(blockBytes);
+
 /** A block that a range touches. */
 interface TouchedBlock {
   readonly block: number;
@@ -37,10 +40,12 @@ export class CompressedBlob {
         ? scratch.subarray(0, length)
         : new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);
     let at = 0;
+    // The blocks of longer reads would only flush the cache.
+    const isCached = length < blockBytes || this.digest.size <= blockBytes;
     for (const { block, frame, from, to, isWhole } of blocks) {
-      // The whole blocks of a download would only flush the cache.
-      if (isWhole && this.digest.size > blockBytes) decodeFrame(this.digest, block, frame, bytes.subarray(at));
-      else bytes.set(decodeFrameCached(this.digest, block, frame).subarray(from, to), at);
+      if (isCached) bytes.set(decodeFrameCached(this.digest, block, frame).subarray(from, to), at);
+      else if (isWhole) decodeFrame(this.digest, block, frame, bytes.subarray(at));
+      else bytes.set(decodeFrame(this.digest, block, frame, partialBlock).subarray(from, to), at);
       at += to - from;
     }
     return bytes;
