@@ -37,8 +37,19 @@ export function grpcCall(path: string, messages: readonly Uint8Array[]): GrpcCal
   return { path, frames: Buffer.concat(frames) };
 }
 
+/** The server has ended a call with this gRPC status. */
+export class GrpcFailure extends Error {
+  constructor(
+    readonly status: number,
+    headers: ReadonlyMap<string, string>,
+  ) {
+    super(`a call failed with ${JSON.stringify([...headers])}`);
+  }
+}
+
 interface Stream {
   readonly id: number;
+  readonly body: Buffer[] | undefined;
   unsent: Buffer;
   sendWindow: number;
   receivedBytes: number;
@@ -61,6 +72,8 @@ export class GrpcConnection {
   /** An incomplete frame, other than the payload of a DATA frame. */
   #held = Buffer.alloc(0);
   #skippedBytes = 0;
+  /** Where the payload of the current DATA frame goes, if anywhere. */
+  #body: Buffer[] | undefined;
 
   private constructor({ hostname, port, host }: URL, headers: Readonly<Record<string, string>>) {
     const grpc = { ':authority': host, 'content-type': 'application/grpc', te: 'trailers' };
@@ -90,8 +103,12 @@ export class GrpcConnection {
     return connection;
   }
 
-  /** Returns the number of response bytes. Throws unless the call succeeds. A `GrpcCall` can be in flight only once. */
-  call({ path, frames }: GrpcCall): Promise<number> {
+  /**
+   * Returns the number of response bytes, and adds them to `body` if that is given. Throws unless the call succeeds. A
+   * `GrpcCall` can be in flight only once.
+   */
+  call({ path, frames }: GrpcCall, body?: Buffer[]): Promise<number> {
+    if (this.#socket.destroyed) return Promise.reject(new Error('the connection is closed'));
     this.#lastId += 2;
     const id = this.#lastId;
     const [post, http] = [0x83, 0x86];
@@ -99,7 +116,7 @@ export class GrpcConnection {
     this.#writeFrame(frameTypes.headers, frameFlags.endHeaders, id, Buffer.from([post, http, ...fields]));
     return new Promise((resolve, reject) => {
       const counts = { sendWindow: this.#streamWindow, receivedBytes: 0, acknowledgedBytes: 0 };
-      const stream = { id, unsent: frames, ...counts, resolve, reject };
+      const stream = { id, body, unsent: frames, ...counts, resolve, reject };
       this.#streams.set(id, stream);
       this.#send(stream);
     });
@@ -135,6 +152,7 @@ export class GrpcConnection {
   #read(piece: Buffer): true {
     const skipped = Math.min(this.#skippedBytes, piece.length);
     this.#skippedBytes -= skipped;
+    if (skipped > 0) this.#body?.push(Buffer.from(piece.subarray(0, skipped)));
     const bytes = this.#held.length > 0 ? Buffer.concat([this.#held, piece]) : piece;
     let at = skipped;
     while (at + frameHeadBytes <= bytes.length) {
@@ -142,6 +160,7 @@ export class GrpcConnection {
       const end = at + frameHeadBytes + length;
       if (type === frameTypes.data) {
         this.#received(id, length);
+        this.#body?.push(Buffer.from(bytes.subarray(at + frameHeadBytes, end)));
         this.#skippedBytes = Math.max(0, end - bytes.length);
       } else if (end > bytes.length) break;
       else this.#frame(type, bytes[at + 4]!, id, bytes.subarray(at + frameHeadBytes, end));
@@ -158,6 +177,7 @@ export class GrpcConnection {
       this.#unacknowledgedBytes = 0;
     }
     const stream = this.#streams.get(id)!;
+    this.#body = stream.body;
     stream.receivedBytes += length;
     if (stream.receivedBytes - stream.acknowledgedBytes < bazelWindowBytes / 2) return;
     this.#openWindow(id, stream.receivedBytes - stream.acknowledgedBytes);
@@ -171,8 +191,10 @@ export class GrpcConnection {
       const headers = new Map(this.#decoder.decode(payload)!.map(({ name, value }) => [name, value]));
       if ((flags & frameFlags.endStream) === 0) return;
       this.#streams.delete(id);
+      // The server already has the blob.
+      if (stream!.unsent.length > 0) this.#writeFrame(frameTypes.resetStream, 0, id, Buffer.alloc(4));
       if (headers.get('grpc-status') === '0') stream!.resolve(stream!.receivedBytes);
-      else stream!.reject(new Error(`a call failed with ${JSON.stringify([...headers])}`));
+      else stream!.reject(new GrpcFailure(Number(headers.get('grpc-status')), headers));
     } else if (type === frameTypes.resetStream) {
       stream?.reject(new Error(`the server reset a stream with code ${payload.readUInt32BE()}`));
     } else if (type === frameTypes.windowUpdate) {

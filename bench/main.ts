@@ -27,6 +27,7 @@ import { fileDeletions } from './scenarios/file-deletions.js';
 import { fileEdits } from './scenarios/file-edits.js';
 import { findMissing } from './scenarios/find-missing.js';
 import { firstDeletion } from './scenarios/first-deletion.js';
+import { fullCache } from './scenarios/full-cache.js';
 import { downloads, uploads } from './scenarios/grpc-streams.js';
 import { hashing } from './scenarios/hashing.js';
 import { httpReads } from './scenarios/http-reads.js';
@@ -138,6 +139,7 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
   collection: (directory) => collection(directory, quick ? aFewFiles : { files, seconds: 1, waitsForScan: true, kept }),
   'first-deletion': (directory) => firstDeletion(directory, quick ? 1500 : 1_000_000, kept),
   'remote-cache': (directory) => remoteCache(directory, quick ? 0.005 : 1, effort),
+  'full-cache': (directory) => fullCache(directory, quick ? 8 : 1024),
   distance: (directory) => distance(directory, quick ? 1 : 96, effort),
   'rpc-protocols': (directory) => rpcProtocols(directory, quick ? 0.005 : 1, effort),
   'cached-build': (directory) => cachedBuild(directory, quick ? 10 : 300, effort),

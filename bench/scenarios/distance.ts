@@ -1,7 +1,7 @@
 // Single gRPC transfers over a link with latency, against Cairn with accounts and against bazel-remote.
 
 import { join } from 'node:path';
-import { buildOutput } from '../build-outputs.js';
+import { buildOutput, writeCall } from '../build-outputs.js';
 import { type GrpcCall, GrpcConnection, grpcCall } from '../grpc-load.js';
 import { type Effort, measure, type Subject } from '../harness.js';
 import { startLatencyProxy } from '../latency-proxy.js';
@@ -11,7 +11,6 @@ import { closeAll, type ServerProcess } from '../processes.js';
 import { describeMissing } from '../programs.js';
 import { formatBudget, formatNumber } from '../report.js';
 import { spawnSecuredCairn, withToken } from '../secured-cairn.js';
-import { writeCall } from './remote-cache.js';
 
 const mib = 1024 * 1024;
 const roundTripMilliseconds = 60;

@@ -2,7 +2,7 @@
 
 import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
-import { type BuildOutput, buildOutput } from '../build-outputs.js';
+import { type BuildOutput, buildOutput, writeCall } from '../build-outputs.js';
 import { type GrpcCall, GrpcConnection, grpcCall } from '../grpc-load.js';
 import { concurrently, type Effort, type Measurement, measure, type Subject } from '../harness.js';
 import { bazelRemoteDurability, spawnBazelRemote } from '../peers/bazel-remote.js';
@@ -14,8 +14,6 @@ import { spawnSecuredCairn, withToken } from '../secured-cairn.js';
 
 const kib = 1024;
 const mib = 1024 * kib;
-/** Bytes of data in one message of an upload, as Bazel sends them. */
-const pieceBytes = 16 * kib;
 const severalConnections = 4;
 const meanRatioMin = 1.5;
 
@@ -42,12 +40,6 @@ interface Server {
 const many = <T>(count: number, make: (index: number) => T): T[] => Array.from({ length: count }, (_, i) => make(i));
 const pick = <T>(items: readonly T[]): T => items[randomInt(items.length)]!;
 const digestOf = ({ sha256, size }: BuildOutput): api.Sha256Digest => ({ sha256, size });
-
-export function writeCall(blob: BuildOutput): GrpcCall {
-  const pieces: Uint8Array[] = [];
-  for (let at = 0; at < blob.size; at += pieceBytes) pieces.push(blob.data.subarray(at, at + pieceBytes));
-  return grpcCall(api.byteStreamWrite, api.writeMessages(blob, pieces));
-}
 
 const batchUpdate = (blobs: readonly BuildOutput[]) => grpcCall(api.batchUpdateBlobs, [api.batchUpdateMessage(blobs)]);
 

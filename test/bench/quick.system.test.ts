@@ -36,6 +36,7 @@ it('runs every scenario to its end', async () => {
     'Garbage',
     'First',
     'Remote',
+    'Full',
     'Distance',
     'Protocols',
     'Build',

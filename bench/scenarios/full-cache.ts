@@ -1,0 +1,132 @@
+// A build cache in its normal state: full, so that it evicts for every write. Both servers get the same trace. They are
+// filled first, and then measured flat out, and at a rate that both sustain.
+
+import { readdir, readFile, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { aboutTrace, BuildTrace, type TracedAction } from '../build-trace.js';
+import { GrpcConnection } from '../grpc-load.js';
+import { concurrently } from '../harness.js';
+import { bazelRemoteDurability, spawnBazelRemote } from '../peers/bazel-remote.js';
+import { closeAll, processorSeconds, type ServerProcess } from '../processes.js';
+import { describeMissing } from '../programs.js';
+import { formatNumber } from '../report.js';
+import { spawnSecuredCairn, withToken } from '../secured-cairn.js';
+import { TraceClient } from '../trace-client.js';
+
+const mib = 2 ** 20;
+const [clientsCount, connectionsCount] = [16, 4];
+/** Lookups for each MiB of the limit: to fill the cache, and in each measured run. */
+const [fillingPerMib, measuredPerMib] = [36, 14];
+/** The steady rate, as a fraction of what the slower server does flat out. */
+const steadyFraction = 0.5;
+
+interface Cache {
+  readonly process: ServerProcess;
+  readonly directory: string;
+  readonly url: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  /** The totals at the end of the previous run, so that background work between two runs counts too. */
+  before: { readonly cpuSeconds: number; readonly writtenMib: number };
+}
+
+type Figures = Awaited<ReturnType<typeof run>>;
+
+/** A label, a figure, and its bound given bazel-remote's figure. */
+const rows: readonly (readonly [string, keyof Figures, ('≤' | '≥')?, ((theirs: number) => number)?])[] = [
+  ['lookups per second', 'rate'],
+  ['hits in 1,000 lookups', 'hits', '≥', (theirs) => theirs],
+  ['refused stores, and hits without their outputs', 'failures', '≤', () => 0],
+  ['MiB uploaded', 'uploadedMib'],
+  ['MiB written to disk', 'writtenMib', '≤', (theirs) => 1.5 * theirs],
+  ['CPU seconds', 'cpuSeconds', '≤', (theirs) => theirs],
+  ['p99 of a store, ms', 'p99', '≤', (theirs) => theirs],
+  ['peak memory, MiB', 'peakMib', '≤', () => 350],
+  ['data directory, MiB', 'directoryMib'],
+];
+
+async function run(cache: Cache, actions: readonly TracedAction[], perSecond = Number.POSITIVE_INFINITY) {
+  const opening = Array.from({ length: connectionsCount }, () => GrpcConnection.open(cache.url, cache.headers));
+  const connections = await Promise.all(opening);
+  const client = new TraceClient();
+  const start = performance.now();
+  await concurrently(clientsCount, actions.length, async (index) => {
+    const early = start + (1000 * index) / perSecond - performance.now();
+    if (early > 0) await sleep(early);
+    await client.lookUp(connections[index % connectionsCount]!, actions[index]!);
+  });
+  const seconds = (performance.now() - start) / 1000;
+  for (const connection of connections) connection.close();
+  const { before, process } = cache;
+  const writtenMib = (await counterOf(process, 'io', 'write_bytes')) / mib;
+  cache.before = { cpuSeconds: await processorSeconds(process), writtenMib };
+  const stores = client.storeMilliseconds.sort((a, b) => a - b);
+  return {
+    rate: actions.length / seconds,
+    hits: Math.round((1000 * client.hits) / client.lookups),
+    failures: client.refusals.length + client.lostHits,
+    uploadedMib: client.uploadedBytes / mib,
+    writtenMib: writtenMib - before.writtenMib,
+    cpuSeconds: cache.before.cpuSeconds - before.cpuSeconds,
+    p99: stores[Math.floor(0.99 * stores.length)] ?? Number.NaN,
+    peakMib: (await counterOf(process, 'status', 'VmHWM')) / 1024,
+    directoryMib: (await allocatedBytes(cache.directory)) / mib,
+  };
+}
+
+async function counterOf({ pid }: ServerProcess, file: string, name: string): Promise<number> {
+  return Number(new RegExp(`^${name}:\\s+(\\d+)`, 'm').exec(await readFile(`/proc/${pid}/${file}`, 'utf8'))![1]);
+}
+
+async function allocatedBytes(directory: string): Promise<number> {
+  const paths = await readdir(directory, { recursive: true });
+  // The server may remove a file meanwhile.
+  const files = await Promise.all(paths.map((path) => stat(join(directory, path)).catch(() => undefined)));
+  return files.reduce((sum, file) => sum + 512 * (file?.blocks ?? 0), 0);
+}
+
+/** bazel-remote takes its limit in whole GiB, so a smaller run only shows that the scenario works. */
+export async function fullCache(directory: string, limitMib: number): Promise<string> {
+  const [ours, theirs] = [join(directory, 'cairn'), join(directory, 'bazel-remote')];
+  const cairn = await spawnSecuredCairn(ours, ['--gateway=all', '--when-full=evict', `--max-size=${limitMib}MiB`]);
+  const peer = await spawnBazelRemote(theirs, { storage_mode: 'zstd', max_size: `${Math.ceil(limitMib / 1024)}` });
+  const before = { cpuSeconds: 0, writtenMib: 0 };
+  const caches: Cache[] = [{ process: cairn, directory: ours, url: cairn.url, headers: cairn.headers, before }];
+  if (peer !== undefined) caches.push({ process: peer, directory: theirs, url: peer.grpcUrl, before });
+  const trace = new BuildTrace(limitMib * mib);
+  const runAll = async (perMib: number, perSecond?: number) => {
+    const actions = Array.from({ length: perMib * limitMib }, () => trace.next());
+    const figures: Figures[] = [];
+    for (const cache of caches) figures.push(await run(cache, actions, perSecond));
+    return figures;
+  };
+  try {
+    const filling = await runAll(fillingPerMib);
+    const flatOut = await runAll(measuredPerMib);
+    const steady = await runAll(measuredPerMib, steadyFraction * Math.min(...flatOut.map(({ rate }) => rate)));
+    return [
+      `## Full cache of ${formatNumber(limitMib)} MiB`,
+      '',
+      `Cairn runs with \`--cache\`, ${withToken}, and bazel-remote as it starts by default. ${clientsCount} clients make ` +
+        `Bazel's calls on ${connectionsCount} connections, and check every download. ${aboutTrace} The trace first uploads ` +
+        `${formatNumber(filling[0]!.uploadedMib)} MiB, of which Cairn refuses or loses ${filling[0]!.failures} results. Each table is one run ` +
+        `of ${formatNumber(measuredPerMib * limitMib)} lookups. ${bazelRemoteDurability}.`,
+      '',
+      ...tableOf('flat out', flatOut),
+      ...tableOf('at a steady rate', steady),
+      ...(peer === undefined ? [describeMissing('bazel-remote'), ''] : []),
+    ].join('\n');
+  } finally {
+    await closeAll([cairn, peer]);
+  }
+}
+
+function tableOf(title: string, [ours, theirs]: readonly Figures[]): string[] {
+  const lines = rows.map(([label, figure, relation, boundOf]) => {
+    const bound = theirs && boundOf?.(theirs[figure]);
+    const isMissed = bound !== undefined && (relation === '≤' ? ours![figure] > bound : ours![figure] < bound);
+    const budget = bound === undefined ? '' : `${relation} ${formatNumber(bound)}${isMissed ? ' **missed**' : ''}`;
+    return `| ${label} | ${formatNumber(ours![figure])} | ${theirs ? formatNumber(theirs[figure]) : ''} | ${budget} |`;
+  });
+  return [`| ${title} | Cairn | bazel-remote | budget |`, '|---|---:|---:|---|', ...lines, ''];
+}
