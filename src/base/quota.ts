@@ -22,4 +22,8 @@ export interface Quota {
   settle(bytes: number): void;
   /** Whether dead records occupy space that is needed, so that compaction is urgent. */
   readonly isCrowded: boolean;
+  /** Whether writes wait although nothing is left to evict, so that only compaction can make space for them. */
+  readonly isExhausted: boolean;
+  /** Call this when compaction has removed a segment. */
+  onSpaceFreed(): void;
 }

@@ -55,7 +55,15 @@ function memoryBackend(deps: BackendDeps, store: BlobStore): Backend {
     gc: {
       twoPhaseDelete: () => undefined,
       listCandidates: list,
-      evictable: { list, liveBytes: 0, deadBytes: () => 0, evict: needsDisk, compact: nothing },
+      evictable: {
+        list,
+        liveBytes: 0,
+        stat: needsDisk,
+        deadBytes: () => 0,
+        reclaimableBytes: () => 0,
+        evict: needsDisk,
+        compact: nothing,
+      },
       evidence: {
         knownMetadata: { read: async () => undefined, write: nothing, advance: nothing },
         log: { loss: undefined, acceptLoss: nothing },

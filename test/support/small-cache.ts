@@ -77,5 +77,7 @@ async function openCache(
     for (let second = 0; second < seconds; second++) clock.advance(1000);
   };
   const takenBytes = () => local.liveBytes + local.deadBytes();
-  return { store, local, evictor, failures, pass, takenBytes, leases: new Leases(shared) };
+  /** Waits for the background work that has begun. */
+  const settle = () => evictor.forgetObstacle().then(() => local.compact());
+  return { store, local, evictor, settle, failures, pass, takenBytes, leases: new Leases(shared) };
 }

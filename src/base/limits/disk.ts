@@ -39,6 +39,8 @@ export const diskLimits = {
   /** On a small disk, a segment is the disk size divided by this, but at least `segmentBytesMin`. */
   segmentDiskDivisor: 64,
   segmentBytesMin: mib,
+  /** Likewise for the size limit of a cache, which leaves compaction a hundredth of it. */
+  segmentCacheDivisor: 256,
   /** Space reserved for when the disk fills up. On a small disk, the disk size divided by `reserveDiskDivisor`. */
   reserveBytes: 32 * mib,
   /** A disk is full when its free space is less than the reserve divided by this: usually 64 KiB. */

@@ -41,7 +41,7 @@ export const gcLimits = {
   leaseCheckpointSecondsMax: 600,
   /** The leases of read-only callers cover at most this share of a cache's size. */
   readerLeasesDivisor: 4,
-  /** Rounds of eviction that a write waits for without progress, and attempts of a round to make up for dead bytes. */
+  /** Rounds of eviction that a write waits for without progress. */
   evictionTriesCountMax: 3,
   /** How long a cache reports that it is full after it has refused a write. */
   refusalReportedSecondsMax: 300,
@@ -52,9 +52,13 @@ export const gcLimits = {
   /** How often a cache checks its size, and the pause after a pass that found too little to evict. */
   evictionCheckMilliseconds: second,
   evictionPauseSeconds: 10,
-  /** Approximate LRU: the evictor samples this many positions, and this many consecutive blobs at each. */
-  evictionSamplesCount: 64,
-  evictionSampleBlobsCount: 16,
+  /** Approximate LRU: the evictor lists this many blobs, and evicts the oldest fraction before it lists the next ones. */
+  evictionRunBlobsCount: 16_000,
+  evictionRunFraction: 1 / 8,
+  /** Blobs that it deletes together. Waiting writes are admitted between batches. */
+  evictionBatchCountMax: 256,
+  /** Blobs from which it estimates what fills a cache. */
+  evictionSampleBlobsCount: 2000,
   /** Interval of the check for stale key records. */
   staleKeyRecordsPauseMilliseconds: 60 * second,
   /** How long the tombstone of a deleted key is kept, in case a node missed the delete. */

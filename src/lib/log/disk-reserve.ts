@@ -76,6 +76,14 @@ export class DiskReserve {
     return { freeBytes, allBytes: freeBytes + this.#heldBytes, isScarce: this.#isFull || freeBytes < usualBytes };
   }
 
+  /** The bytes that fit beside a complete reserve and a margin of twice its size. Negative if those do not fit. */
+  async spareBytes(): Promise<number> {
+    const { usualBytes, freeBytes } = await this.#space();
+    // Some file systems report no size.
+    if (usualBytes === 0) return Number.POSITIVE_INFINITY;
+    return freeBytes + Math.min(this.#heldBytes, usualBytes) - 3 * usualBytes;
+  }
+
   /** Releases the reserve. */
   lend(): Promise<void> {
     return this.#inTurn(async () => {

@@ -78,11 +78,13 @@ export function bucketSavings(store: BucketStore): SavingsBackend {
 function evictableBucket(store: BucketStore): EvictableStore {
   return {
     list: (options) => store.list(options),
+    stat: (hashes) => store.stat(hashes),
     get liveBytes() {
       return store.bytesToWatch;
     },
     hasSoftLimit: true,
     deadBytes: () => 0,
+    reclaimableBytes: () => 0,
     // Every eviction goes through the two-phase delete, so the evictor never deletes directly.
     evict: async (hashes) => hashes.map(() => false),
     async compact() {},

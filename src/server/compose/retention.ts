@@ -122,8 +122,6 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
       retaining,
       protectedBlobs: () => trust.verify().then(() => unclassified.find()),
       reservedBlobs: async () => deps.keyQuotas.reserved(),
-      evictCollectable: async (candidates) =>
-        candidates.length === 0 ? [] : retaining.sweep(await findReferenced(candidates), { evicts: true }),
       ...(chunked && { withChunks: (...batch) => evictWithChunks({ ...chunked, retaining, clock }, ...batch) }),
       obstacle: () => trust.refusal?.message ?? (unclassified.bytes > 0 ? unclassifiedAdvice : undefined),
     });

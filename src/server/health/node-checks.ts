@@ -8,7 +8,8 @@ import { limits } from '../../base/limits.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import { count, formatBytes } from '../../base/quantities.js';
 import type { ScrubState } from '../../store/cas/scrub/scrubber.js';
-import { describeObstacle, type Evictor, type Obstacle } from '../../store/gc/evictor.js';
+import { describeObstacle, type Obstacle } from '../../store/gc/eviction-obstacle.js';
+import type { Evictor } from '../../store/gc/evictor.js';
 import type { Finding, HealthCheck } from './health-monitor.js';
 import { unclassifiedRemedy } from './retention-checks.js';
 
@@ -75,6 +76,7 @@ export function diskSpaceCheck(
 const cacheAdvice: Readonly<Record<Obstacle['cause'], string>> = {
   failure: 'fix the cause; eviction resumes automatically',
   names: 'delete names (`cairn du` shows what they reference), or raise --max-size',
+  compaction: 'see the task store-upkeep in `cairn status --tasks`, and check the free space of the disk',
   unclassified: unclassifiedRemedy,
   leases:
     'restart with a larger --max-size, or with --when-full evict; a shorter --keep helps only after the existing leases have expired',
@@ -97,8 +99,8 @@ export function cacheCheck(evictor: Pick<Evictor, 'trouble'>): HealthCheck {
       if (state === 'failing') {
         return [{ code: 'cache_full', state, message: `new blobs are refused: ${describeObstacle(obstacle)}`, advice }];
       }
-      const causes = { names: 'referenced by names', unclassified: 'unclassified', leases: 'leased', use: 'leased' };
-      const cause = causes[obstacle.cause];
+      const causes: Partial<typeof cacheAdvice> = { names: 'referenced by names', unclassified: 'unclassified' };
+      const cause = causes[obstacle.cause] ?? 'leased';
       const message = `the cache is above its size limit, because its blobs are ${cause}`;
       return [{ code: 'cache_overfull', state, message, advice }];
     },

@@ -17,6 +17,7 @@ import type { Log } from '../../lib/log/log.js';
 import type { LogPosition, NewRecord, ScannedRecord } from '../../lib/log/record.js';
 import type { SegmentInfo } from '../../lib/log/segment.js';
 import { segmentHeaderAreaBytes } from '../../lib/log/segment-header.js';
+import { type MeasuredSegment, planCompaction, planForCache, usualCopiedFraction } from './compaction-plan.js';
 import type { LogLoss } from './log-loss.js';
 import {
   decodeBlobRecord,
@@ -31,8 +32,6 @@ import {
 import type { Catalog } from './rows/catalog.js';
 import type { CommitQueue } from './writes/commit-queue.js';
 
-/** A segment is worth compacting when more than this fraction of it is dead. */
-const deadFractionMin = 0.5;
 /** Copies may use at most this fraction of the free space, which leaves some for other writes. */
 const copiedFractionMax = 0.75;
 /** The oldest segment is compacted when tombstones exceed this fraction of the bytes of live blob records. */
@@ -68,7 +67,28 @@ export class Compactor {
   /** The usual maximum of bytes that compacting one segment copies. That much space should stay free. */
   get copiedBytes(): number {
     const largest = Math.max(0, ...this.deps.log.segments().map(({ bytes }) => bytes));
-    return Math.ceil(deadFractionMin * largest);
+    return Math.ceil(usualCopiedFraction * largest);
+  }
+
+  /** The bytes that the compactions of a crowded cache would free now. */
+  get reclaimableBytes(): number {
+    const segments = this.#measure();
+    const plan = planForCache(
+      segments.filter((segment) => this.#isGainful(segment)),
+      segments,
+    );
+    return plan.reduce((sum, { gainBytes }) => sum + gainBytes, 0);
+  }
+
+  #measure(): MeasuredSegment[] {
+    const { log, catalog } = this.deps;
+    return log
+      .segments()
+      .map((segment) => ({ ...segment, gainBytes: segment.bytes - catalog.usage.liveBytes(segment.id) }));
+  }
+
+  #isGainful({ id, gainBytes }: MeasuredSegment): boolean {
+    return !this.#damaged.has(id) && gainBytes - segmentHeaderAreaBytes >= this.deps.gainBytesMin;
   }
 
   /** Whether writers may be waiting for compaction to free space. */
@@ -83,8 +103,8 @@ export class Compactor {
   async compactOne(isThorough = false): Promise<number | undefined> {
     const { log, catalog, reserve } = this.deps;
     if (this.#stopped || this.deps.loss.pending !== undefined) return undefined;
-    const { freeBytes, allBytes } = await reserve.freeSpace();
-    const segment = this.#choose(await this.isSpaceScarce(), isThorough, copiedFractionMax * allBytes);
+    const { freeBytes, allBytes, isScarce } = await reserve.freeSpace();
+    const segment = this.#choose(isScarce, isThorough, copiedFractionMax * allBytes);
     if (segment === undefined || this.#stopped) return undefined;
     if (!segment.sealed) await log.seal();
     if (catalog.usage.liveBytes(segment.id) > copiedFractionMax * freeBytes) await reserve.lend();
@@ -92,27 +112,24 @@ export class Compactor {
     return isSealed && (await this.compact(segment.id)) ? segment.id : undefined;
   }
 
-  #choose(isSpaceScarce: boolean, isThorough: boolean, liveBytesMax: number): SegmentInfo | undefined {
-    const { log, catalog, gainBytesMin } = this.deps;
+  #choose(isDiskScarce: boolean, isThorough: boolean, liveBytesMax: number): SegmentInfo | undefined {
+    const { catalog, quota } = this.deps;
     const { usage } = catalog;
-    const segments = log.segments();
-    const live = ({ id }: SegmentInfo) => usage.liveBytes(id);
-    const dead = (segment: SegmentInfo) => 1 - live(segment) / segment.bytes;
-    const possible = segments.filter((segment) => !this.#damaged.has(segment.id) && live(segment) <= liveBytesMax);
+    const segments = this.#measure();
+    const possible = segments.filter(({ id }) => !this.#damaged.has(id) && usage.liveBytes(id) <= liveBytesMax);
     const damaged = possible.find(({ id }) => this.deps.damagedSegments.has(id));
     if (damaged !== undefined) return damaged;
     const sealed = possible.filter(({ sealed }) => sealed);
-    // When space is scarce, small gains count too, and the active segment is a candidate.
-    const worthwhile =
-      isSpaceScarce || isThorough
-        ? possible.filter((segment) => segment.bytes - segmentHeaderAreaBytes - live(segment) >= gainBytesMin)
-        : sealed;
-    const best = worthwhile.reduce<SegmentInfo | undefined>(
-      (best, candidate) => (best === undefined || dead(candidate) > dead(best) ? candidate : best),
-      undefined,
-    );
-    const deadMin = isThorough ? limits.thoroughCompactionDeadFraction : deadFractionMin;
-    if (best !== undefined && (isSpaceScarce || dead(best) > deadMin)) return best;
+    // When space is needed, the active segment is a candidate too.
+    const gainful = possible.filter((segment) => this.#isGainful(segment));
+    const plan = () => {
+      if (isDiskScarce) return planCompaction(gainful, 'full-disk');
+      if (quota?.isExhausted) return planCompaction(gainful, 'exhausted');
+      if (isThorough) return planCompaction(gainful, 'thorough');
+      return quota?.isCrowded ? planForCache(gainful, segments) : planCompaction(sealed, 'usual');
+    };
+    const [best] = plan();
+    if (best !== undefined) return best;
     const tooManyTombstones = usage.tombstoneBytes > tombstoneFractionMax * usage.totalBlobBytes;
     // Tombstones are dropped only from the oldest segment; compacting another one would just move them.
     return tooManyTombstones && sealed[0] === segments[0] ? sealed[0] : undefined;
@@ -143,6 +160,7 @@ export class Compactor {
     if (catalog.hasRowsIn(segment)) return false;
     await log.remove(segment);
     catalog.usage.forget(segment);
+    this.deps.quota?.onSpaceFreed();
     return true;
   }
 

@@ -60,6 +60,8 @@ export interface LocalStoreDeps extends BlobCommitsDeps, BlobDeletionsDeps {
   readonly id: string;
   /** Runs a round of background maintenance now. */
   readonly keepUp: (isThorough?: boolean) => Promise<void>;
+  /** See `Compactor`. */
+  readonly reclaimableBytes: () => number;
   /** Stops background work and releases the store's resources, after the last write. */
   readonly shutDown: () => Promise<void>;
 }
@@ -321,6 +323,14 @@ export class LocalStore implements BlobStore {
   deadBytes(): number {
     const { log, catalog } = this.deps;
     return log.segments().reduce((sum, { id, bytes }) => sum + bytes - catalog.usage.blobBytes(id), 0);
+  }
+
+  reclaimableBytes(): number {
+    return this.deps.reclaimableBytes();
+  }
+
+  spareDiskBytes(): Promise<number> {
+    return this.deps.reserve.spareBytes();
   }
 
   /** Reclaims the space of deleted blobs, where that is worthwhile. */

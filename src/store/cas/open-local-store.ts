@@ -113,13 +113,12 @@ export async function openLocalStore(options: LocalStoreOptions): Promise<LocalS
   }
 }
 
-/** Compaction copies a segment before it removes it, so on a small disk segments must be small. */
+/** Compaction copies a segment before it removes it, so on a small disk and in a cache segments must be small. */
 async function segmentBytesFor({ fs, directory, segmentBytesTarget, quota }: LocalStoreOptions): Promise<number> {
   const diskBytes = (await fs.space(directory)).totalBytes || Number.POSITIVE_INFINITY;
-  const totalBytes = Math.min(diskBytes, quota?.bytesMax ?? diskBytes);
-  if (totalBytes === Number.POSITIVE_INFINITY) return segmentBytesTarget;
-  const bytes = Math.max(limits.segmentBytesMin, Math.floor(totalBytes / limits.segmentDiskDivisor));
-  return Math.min(segmentBytesTarget, bytes);
+  const cacheBytes = quota?.bytesMax ?? Number.POSITIVE_INFINITY;
+  const bytes = Math.floor(Math.min(diskBytes / limits.segmentDiskDivisor, cacheBytes / limits.segmentCacheDivisor));
+  return Math.min(segmentBytesTarget, Math.max(limits.segmentBytesMin, bytes));
 }
 
 function logDirectory(directory: string): string {
@@ -195,6 +194,7 @@ function assemble(options: LocalStoreOptions, assembly: Assembly): LocalStore {
     quota,
     report,
     allow,
+    reclaimableBytes: (): number => compactor.reclaimableBytes,
     keepUp: (isThorough) => upkeep.runNow(isThorough),
     id,
     uses: new BlobUses(),

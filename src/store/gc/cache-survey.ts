@@ -1,96 +1,95 @@
-// What fills a cache, by LRU rank and lease expiry. The survey of a small cache covers every blob. That of a large one is
-// a random sample, scaled to the size of the store.
+// What fills a cache, by LRU rank and lease expiry. A survey covers a run of blobs in hash order. That is every blob of a
+// small cache. In a large one it is a random sample, which is scaled to the size of the store.
 
 import type { BlobStore } from '../../base/blob-store.js';
-import { type BlobHash, type Digest, hashKey, toHash } from '../../base/digest.js';
+import { type BlobHash, type Digest, hashKey } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
-import type { Random } from '../../base/random.js';
 import type { HashSet } from './hash-set.js';
 import type { Leases } from './leases.js';
 
 export interface CacheSurveyDeps {
   readonly store: Pick<BlobStore, 'list'> & { readonly liveBytes: number };
   readonly leases: Pick<Leases, 'rankOf' | 'expiryOf'>;
-  readonly random: Random;
   /** Returns those of the blobs that nothing but a lease protects. */
   findEvictable(blobs: readonly BlobHash[]): Promise<readonly BlobHash[]>;
   /** Blobs that stay although `findEvictable` returns them. */
   readonly unclassified?: Pick<HashSet, 'has'> | undefined;
 }
 
-interface Entry {
-  /** The stored bytes that this blob stands for. */
-  readonly bytes: number;
+export interface SurveyedBlob extends Digest {
   readonly rank: number;
   readonly expiry: number;
 }
 
 export class CacheSurvey {
-  private constructor(
-    /** The evictable blobs. */
-    private readonly entries: readonly Entry[],
-    /** The stored size of the blobs that are never evicted, because a name references them. */
-    readonly referencedBytes: number,
-    /** The stored size of the other blobs that stay, because they may be git-lfs objects of 0.2.0. */
-    readonly unclassifiedBytes: number,
-  ) {}
+  /** The blobs that nothing but a lease protects, least recently used first. */
+  readonly evictable: SurveyedBlob[] = [];
+  /** The hash after which the next survey continues. Undefined if this one covers every blob. */
+  next: BlobHash | undefined;
+  /** Whether the run passes the last hash, and continues at the first. */
+  hasWrapped = false;
+  /** Sums of the sizes that clients read. */
+  readonly #sizes = { all: 0, referenced: 0, unclassified: 0 };
 
-  static async take({ store, leases, random, findEvictable, unclassified }: CacheSurveyDeps): Promise<CacheSurvey> {
-    const { liveBytes } = store;
-    const blobs = await sampleOf(store, random);
-    const evictable = new Set((await findEvictable(blobs.map(({ hash }) => hash))).map(hashKey));
-    const scale = liveBytes / blobs.reduce((sum, { size }) => sum + size, 0);
-    const entries: Entry[] = [];
-    let [referencedBytes, unclassifiedBytes] = [0, 0];
-    for (const { hash, size } of blobs) {
-      if (!evictable.has(hashKey(hash))) referencedBytes += scale * size;
-      else if (unclassified?.has(hash)) unclassifiedBytes += scale * size;
-      else entries.push({ bytes: scale * size, rank: leases.rankOf(hash), expiry: leases.expiryOf(hash) });
+  private constructor(private readonly liveBytes: number) {}
+
+  /** Surveys up to `countMax` blobs after `start`. */
+  static async take(deps: CacheSurveyDeps, start: BlobHash, countMax: number): Promise<CacheSurvey> {
+    const survey = new CacheSurvey(deps.store.liveBytes);
+    survey.next = start;
+    for (let left = countMax; left > 0; ) {
+      const limit = Math.min(left, limits.gcBatchCountMax);
+      const listed: Digest[] = await deps.store.list({ after: survey.next, limit, withoutChunks: true });
+      const page = survey.hasWrapped ? listed.filter(({ hash }) => Buffer.compare(hash, start) <= 0) : listed;
+      await survey.#add(deps, page);
+      left -= page.length;
+      survey.next = page[limit - 1]?.hash;
+      if (survey.next !== undefined) continue;
+      if (survey.hasWrapped) break;
+      survey.hasWrapped = true;
     }
-    return new CacheSurvey(entries, referencedBytes, unclassifiedBytes);
+    survey.evictable.sort((a, b) => a.rank - b.rank);
+    return survey;
   }
 
-  /** The rank of the most recently used evictable blob. */
-  get rankMax(): number {
-    return Math.max(0, ...this.entries.map(({ rank }) => rank));
+  async #add({ leases, findEvictable, unclassified }: CacheSurveyDeps, page: readonly Digest[]): Promise<void> {
+    const evictable = new Set((await findEvictable(page.map(({ hash }) => hash))).map(hashKey));
+    for (const digest of page) {
+      const { hash, size } = digest;
+      this.#sizes.all += size;
+      if (!evictable.has(hashKey(hash))) this.#sizes.referenced += size;
+      else if (unclassified?.has(hash)) this.#sizes.unclassified += size;
+      else this.evictable.push({ ...digest, rank: leases.rankOf(hash), expiry: leases.expiryOf(hash) });
+    }
+  }
+
+  /** The stored bytes that surveyed blobs of this size stand for. */
+  #scaled(size: number): number {
+    return size === 0 ? 0 : size * (this.liveBytes / this.#sizes.all);
+  }
+
+  /** The stored size of the blobs that are never evicted, because a name references them. */
+  get referencedBytes(): number {
+    return this.#scaled(this.#sizes.referenced);
+  }
+
+  /** The stored size of the other blobs that stay, because they may be git-lfs objects of 0.2.0. */
+  get unclassifiedBytes(): number {
+    return this.#scaled(this.#sizes.unclassified);
   }
 
   /** The stored size of the evictable blobs that are still leased at this time. */
   leasedBytes(now: number): number {
-    return this.entries.reduce((sum, { bytes, expiry }) => (expiry > now ? sum + bytes : sum), 0);
-  }
-
-  /** The rank up to which eviction frees `bytes`, if it skips leases that end after `expiry`. Undefined if none does. */
-  rankThatFrees(bytes: number, expiry: number): number | undefined {
-    const unleased = this.entries.filter((entry) => entry.expiry <= expiry);
-    return thresholdOf(unleased, 'rank', bytes);
+    return this.#scaled(this.evictable.reduce((sum, { size, expiry }) => (expiry > now ? sum + size : sum), 0));
   }
 
   /** The time at which the leases of `bytes` have expired, or all leases if they cover less. */
   expiryThatFrees(bytes: number): number {
-    return thresholdOf(this.entries, 'expiry', bytes) ?? Math.max(0, ...this.entries.map(({ expiry }) => expiry));
+    let [freed, latest] = [0, 0];
+    for (const { size, expiry } of [...this.evictable].sort((a, b) => a.expiry - b.expiry)) {
+      [freed, latest] = [freed + size, expiry];
+      if (this.#scaled(freed) >= bytes) break;
+    }
+    return latest;
   }
-}
-
-function thresholdOf(entries: readonly Entry[], order: 'rank' | 'expiry', bytes: number): number | undefined {
-  let left = bytes;
-  for (const entry of [...entries].sort((a, b) => a[order] - b[order])) {
-    left -= entry.bytes;
-    if (left <= 0) return entry[order];
-  }
-  return undefined;
-}
-
-async function sampleOf(store: CacheSurveyDeps['store'], random: Random): Promise<Digest[]> {
-  const { evictionSamplesCount, evictionSampleBlobsCount } = limits;
-  const limit = evictionSamplesCount * evictionSampleBlobsCount;
-  const first = await store.list({ limit, withoutChunks: true });
-  if (first.length < limit) return first;
-  const sample = new Map<string, Digest>();
-  for (let i = 0; i < evictionSamplesCount; i++) {
-    const after = toHash(random.bytes(32));
-    const run = await store.list({ after, limit: evictionSampleBlobsCount, withoutChunks: true });
-    for (const digest of run) sample.set(hashKey(digest.hash), digest);
-  }
-  return [...sample.values()];
 }

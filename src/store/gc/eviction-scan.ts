@@ -1,27 +1,32 @@
-// Deletes the least recently used blobs of a cache. It estimates a cutoff rank from a survey, and then scans the blobs in
-// hash order from where the last scan stopped. So using a blob costs no disk write, and no memory per blob. Within a
-// page it deletes the oldest blobs first, and no more than are needed. One call runs at a time.
+// Deletes the least recently used blobs of a cache. It surveys a run of blobs in hash order, evicts the oldest of them as
+// space is needed, and then continues with the next run. So an eviction costs a few rows of the index at any size of the
+// store, and using a blob costs no disk write. One call runs at a time.
 
 import type { BlobStore } from '../../base/blob-store.js';
-import { type BlobHash, type Digest, hashKey } from '../../base/digest.js';
+import { type BlobHash, type Digest, hashKey, hashLength, toHash } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
-import { CacheSurvey } from './cache-survey.js';
+import { CacheSurvey, type SurveyedBlob } from './cache-survey.js';
 import type { EvictionCounts } from './eviction-counts.js';
 import type { HashSet } from './hash-set.js';
 import type { Leases } from './leases.js';
 import type { RetainingStore } from './retaining-store.js';
 
-/** Each pass aims at this multiple of the bytes that are still too many. The last evicts whatever it may. */
-const cutoffBoosts = [1, 2, 4, 8, Number.POSITIVE_INFINITY];
+/** The lease clocks of two servers tick at different moments, so their ranks for one use differ. */
+const rankSkewSeconds = 1;
 
-export interface EvictableStore extends Pick<BlobStore, 'list'> {
+export interface EvictableStore extends Pick<BlobStore, 'list' | 'stat'> {
   readonly liveBytes: number;
   /** Set if the store accepts writes above its size limit. */
   readonly hasSoftLimit?: true;
   deadBytes(): number;
+  /** The dead bytes that `compact` would free while the cache is crowded. */
+  reclaimableBytes(): number;
+  /** By how much the store may grow before its disk is nearly full. Negative if it should shrink. */
+  spareDiskBytes?(): Promise<number>;
   /** Deletes those of the blobs that are standalone and not leased. */
   evict(hashes: readonly BlobHash[]): Promise<boolean[]>;
+  /** Never rejects. */
   compact(): Promise<void>;
 }
 
@@ -32,8 +37,6 @@ export interface EvictionStores {
   protectedBlobs(): Promise<Pick<HashSet, 'has'>>;
   /** Called before each round. Returns the blobs that quotas reserve. They count as referenced by names. */
   reservedBlobs(): Promise<Pick<HashSet, 'has'> | undefined>;
-  /** Evicts and returns the unleased collectable blobs that only evictable data references. These predate the cache mode. */
-  evictCollectable?(collectableBlobs: readonly BlobHash[]): Promise<readonly BlobHash[]>;
   /** Calls `evict`, and then frees the chunks of the candidates that it deleted. Returns whether any had chunks. */
   withChunks?(candidates: readonly Digest[], evict: () => Promise<readonly BlobHash[]>): Promise<boolean>;
   /** Describes what fills the cache other than leased blobs, and the remedy; undefined if nothing is known. */
@@ -46,25 +49,25 @@ export interface EvictionScanDeps extends EvictionStores {
   readonly counts: EvictionCounts;
 }
 
-export interface EvictionGoal {
-  /** The bytes that are still too many. */
-  excessBytes(): number;
-  /** Blobs of a higher rank stay. */
-  readonly rankMax: number;
-}
-
-interface Candidate extends Digest {
-  readonly rank: number;
-  readonly isLeased: boolean;
-}
+/** `exhausted`: no blob of the store can be evicted now. */
+export type EvictionOutcome = 'reached' | 'unfinished' | 'exhausted';
 
 export class EvictionScan {
-  #cursor: BlobHash | undefined;
+  /** Whether the current run of a large store has so few candidates that finding them costs more than evicting them. */
+  isSparse = false;
+  #cursor: BlobHash;
   #protected: Pick<HashSet, 'has'> | undefined;
   #reserved: Pick<HashSet, 'has'> | undefined;
+  /** The blobs of the current run that have not been tried, oldest first. */
+  #queue: SurveyedBlob[] = [];
+  /** How many more of them to evict. The others are too recent, compared with those of the next run. */
+  #allowance = 0;
+  /** Blobs of a higher rank stay, here and on other servers. */
   #cutoff = 0;
 
-  constructor(private readonly deps: EvictionScanDeps) {}
+  constructor(private readonly deps: EvictionScanDeps) {
+    this.#cursor = toHash(deps.random.bytes(hashLength));
+  }
 
   /** Whether the running scan must skip the blob, which may have been used since the scan chose it. */
   retains(hash: BlobHash): boolean {
@@ -78,100 +81,95 @@ export class EvictionScan {
     this.#reserved = await this.deps.reservedBlobs();
   }
 
-  survey(): Promise<CacheSurvey> {
-    const findEvictable = (blobs: readonly BlobHash[]) => this.#findUnreferenced(blobs);
-    return CacheSurvey.take({ ...this.deps, findEvictable, unclassified: this.#protected });
+  /** Surveys the next run, without moving on to it. */
+  survey(countMax: number = limits.evictionSampleBlobsCount): Promise<CacheSurvey> {
+    const findEvictable = (blobs: readonly BlobHash[]) =>
+      this.deps.retaining.findEvictable(blobs.filter((hash) => !this.#reserved?.has(hash)));
+    return CacheSurvey.take({ ...this.deps, findEvictable, unclassified: this.#protected }, this.#cursor, countMax);
   }
 
-  #findEvictable(blobs: readonly BlobHash[]): Promise<readonly BlobHash[]> {
-    return this.#findUnreferenced(blobs.filter((hash) => !this.#protected?.has(hash)));
-  }
-
-  #findUnreferenced(blobs: readonly BlobHash[]): Promise<readonly BlobHash[]> {
-    return this.deps.retaining.findEvictable(blobs.filter((hash) => !this.#reserved?.has(hash)));
-  }
-
-  /** Evicts until the goal is reached, or nothing is left that it allows. */
-  async evict(goal: EvictionGoal): Promise<void> {
-    const { leases } = this.deps;
-    // An estimate often falls short, because old blobs are compressed, share chunks, or are in use on other servers.
-    for (const boost of cutoffBoosts) {
-      if (goal.excessBytes() <= 0) return;
-      const expiryMax = leases.breaksLeases ? Number.POSITIVE_INFINITY : leases.now;
-      const estimate = (await this.survey()).rankThatFrees(boost * goal.excessBytes(), expiryMax);
-      this.#cutoff = Math.min(goal.rankMax, estimate ?? goal.rankMax);
-      await this.#pass(goal);
-      if (this.#cutoff === goal.rankMax) return;
-    }
-  }
-
-  /** Evicts blobs up to the cutoff. Stops at the goal, or after one pass over the store. */
-  async #pass(goal: EvictionGoal): Promise<void> {
-    let start = this.#cursor;
-    let hasWrapped = start === undefined;
-    let hasFreedChunks = false;
+  /** Evicts from one run: the first that has an evictable blob. Calls `excessBytes` before and after each batch. */
+  async evict(excessBytes: () => number): Promise<EvictionOutcome> {
+    const { counts } = this.deps;
+    const [start, evictedBefore] = [this.#cursor, counts.blobs];
+    let [wrapsCount, hasSeenAll] = [0, false];
     for (;;) {
-      const page = await this.deps.store.list({
-        after: this.#cursor,
-        limit: limits.gcBatchCountMax,
-        withoutChunks: true,
-      });
-      if (await this.#evictFrom(page, goal)) hasFreedChunks = true;
-      this.#cursor = page.length < limits.gcBatchCountMax ? undefined : page.at(-1)!.hash;
-      const isFullPass = hasWrapped && (this.#cursor === undefined || isAtOrAfter(this.#cursor, start));
-      if (goal.excessBytes() <= 0 || (isFullPass && !hasFreedChunks)) return;
-      // Standalone blobs that were chunks of the evicted ones can be evicted now, so make another pass.
-      if (isFullPass) [start, hasWrapped, hasFreedChunks] = [this.#cursor, false, false];
-      if (this.#cursor === undefined) hasWrapped = true;
+      await this.#evictFromRun(excessBytes);
+      if (excessBytes() <= 0) return 'reached';
+      if (counts.blobs > evictedBefore) return 'unfinished';
+      if (hasSeenAll) return 'exhausted';
+      const { evictable, next, hasWrapped } = await this.survey(limits.evictionRunBlobsCount);
+      this.#queue = evictable.filter((blob) => this.#isCandidate(blob));
+      this.#allowance = Math.ceil(limits.evictionRunFraction * evictable.length);
+      this.isSparse = next !== undefined && this.#queue.length < limits.evictionBatchCountMax;
+      this.#cursor = next ?? start;
+      this.#cutoff = 0;
+      if (hasWrapped) wrapsCount++;
+      hasSeenAll = next === undefined || wrapsCount > (Buffer.compare(next, start) >= 0 ? 0 : 1);
     }
   }
 
-  /** Returns whether any evicted blob had chunks. */
-  async #evictFrom(page: readonly Digest[], { excessBytes }: EvictionGoal): Promise<boolean> {
-    const { leases, counts } = this.deps;
-    const old = page.map(({ hash }) => hash).filter((hash) => !this.retains(hash));
-    const evictable = new Set((await this.#findEvictable(old)).map(hashKey));
-    const candidates: Candidate[] = page
-      .filter(({ hash }) => evictable.has(hashKey(hash)))
-      .map((digest) => ({ ...digest, rank: leases.rankOf(digest.hash), isLeased: leases.isActive(digest.hash) }))
-      .sort((a, b) => a.rank - b.rank);
-    let hasFreedChunks = false;
-    // Batches grow while they free nothing, so that a page of vetoed blobs takes few two-phase deletes.
-    for (let countMin = 1; candidates.length > 0 && excessBytes() > 0; ) {
-      const batch = candidates.splice(0, Math.max(countMin, countThatFrees(candidates, excessBytes())));
-      const { gone, hadChunks } = await this.#delete(batch, page.length);
-      for (const { hash, size, rank, isLeased } of batch) {
-        if (!gone.has(hashKey(hash))) continue;
-        counts.add(size, Math.max(0, leases.latestExpiry - rank), {
-          isLeased,
-          isRecent: isLeased || rank > leases.now,
-        });
+  /** A run may last for days, so this is checked again before the blob is deleted. */
+  #isCandidate({ hash, rank }: SurveyedBlob): boolean {
+    const { leases } = this.deps;
+    if (this.#protected?.has(hash) || this.#reserved?.has(hash)) return false;
+    return !leases.retains(hash, leases.now - rank);
+  }
+
+  async #evictFromRun(excessBytes: () => number): Promise<void> {
+    const { leases } = this.deps;
+    let vetoed = await this.#evictQueued(excessBytes);
+    // Other servers have seen more recent uses. Propose those blobs again if unused for a lease period, then regardless.
+    for (const cutoff of [leases.now, leases.latestExpiry]) {
+      if (vetoed.length === 0 || this.#allowance <= 0 || excessBytes() <= 0) return;
+      [this.#queue, this.#cutoff] = [vetoed, Math.max(this.#cutoff, cutoff)];
+      vetoed = await this.#evictQueued(excessBytes);
+    }
+  }
+
+  /** Returns the blobs that it has tried in vain. */
+  async #evictQueued(excessBytes: () => number): Promise<SurveyedBlob[]> {
+    const queue = this.#queue;
+    const vetoed: SurveyedBlob[] = [];
+    while (queue.length > 0 && this.#allowance > 0) {
+      const wantedCount = countThatFrees(queue, excessBytes());
+      if (wantedCount === 0) break;
+      // Batches grow with the vetoes, so that a run of vetoed blobs takes few two-phase deletes.
+      const count = Math.min(Math.max(wantedCount, vetoed.length >> 2), limits.evictionBatchCountMax);
+      const newest = queue[Math.max(count, this.#allowance) - 1] ?? queue.at(-1)!;
+      this.#cutoff = Math.max(this.#cutoff, newest.rank);
+      const batch = queue.splice(0, count).filter((blob) => this.#isCandidate(blob));
+      // Another node may have evicted some.
+      const stats = await this.deps.store.stat(batch.map(({ hash }) => hash));
+      const left = await this.#delete(batch.filter((_, index) => stats[index] !== undefined));
+      this.#allowance -= batch.length - left.length;
+      vetoed.push(...left);
+    }
+    return vetoed;
+  }
+
+  /** Returns the blobs that stay. */
+  async #delete(batch: readonly SurveyedBlob[]): Promise<SurveyedBlob[]> {
+    const { store, retaining, leases, counts, withChunks } = this.deps;
+    if (batch.length === 0) return [];
+    const left = new Map(batch.map((blob) => [hashKey(blob.hash), blob]));
+    const sweep = async (options: Parameters<typeof retaining.sweep>[1]) => {
+      const hashes = [...left.values()].filter((blob) => this.#isCandidate(blob)).map(({ hash }) => hash);
+      const deleted = hashes.length === 0 ? [] : await retaining.sweep(hashes, { ...options, evicts: true });
+      for (const key of deleted.map(hashKey)) {
+        const { size, rank, expiry } = left.get(key)!;
+        const { now, latestExpiry } = leases;
+        counts.add(size, Math.max(0, latestExpiry - rank), { isLeased: expiry > now, isRecent: rank > now });
+        left.delete(key);
       }
-      hasFreedChunks ||= hadChunks;
-      countMin = gone.size === 0 ? countMin + Math.ceil(countMin / 4) : 1;
-    }
-    return hasFreedChunks;
-  }
-
-  async #delete(batch: readonly Digest[], pageCount: number): Promise<{ gone: Set<string>; hadChunks: boolean }> {
-    const { store, retaining, leases, evictCollectable, withChunks } = this.deps;
-    const hashes = batch.map(({ hash }) => hash);
-    const cause = { unusedSeconds: leases.now - this.#cutoff };
-    const gone = new Set<string>();
-    const evict = async () => {
-      const deleted = await retaining.sweep(hashes, { remove: (some) => store.evict(some), cause, evicts: true });
-      for (const hash of deleted) gone.add(hashKey(hash));
       return deleted;
     };
-    const hadChunks = withChunks === undefined ? await evict().then(() => false) : await withChunks(batch, evict);
-    if (evictCollectable !== undefined && gone.size < batch.length) {
-      const isOld = new Set(hashes.map(hashKey));
-      const listing = { after: this.#cursor, limit: pageCount, collectableOnly: true, withoutChunks: true } as const;
-      const collectable = (await store.list(listing)).map(({ hash }) => hash);
-      const old = collectable.filter((hash) => isOld.has(hashKey(hash)));
-      for (const hash of await evictCollectable(old)) gone.add(hashKey(hash));
-    }
-    return { gone, hadChunks };
+    const cause = { unusedSeconds: leases.now - this.#cutoff - rankSkewSeconds };
+    // The first sweep deletes standalone blobs, and the second one collectable blobs, which clients can also hold.
+    const evict = async () => [...(await sweep({ remove: (some) => store.evict(some), cause })), ...(await sweep({}))];
+    if (withChunks === undefined) await evict();
+    else await withChunks(batch, evict);
+    return [...left.values()];
   }
 }
 
@@ -180,8 +178,4 @@ function countThatFrees(blobs: readonly Digest[], bytes: number): number {
   let count = 0;
   for (let left = bytes; left > 0 && count < blobs.length; count++) left -= blobs[count]!.size;
   return count;
-}
-
-function isAtOrAfter(cursor: BlobHash, start: BlobHash | undefined): boolean {
-  return start !== undefined && Buffer.compare(cursor, start) >= 0;
 }

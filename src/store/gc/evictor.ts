@@ -1,36 +1,30 @@
 // Keeps a store within its size limit: decides when to evict and how much, and admits or refuses writes.
 //
-// Above the high watermark, the evictor deletes blobs that have been unused for a lease period, down to the low
-// watermark, or further for a large blob that waits. Only if a write would still be refused does it delete blobs that
-// were used more recently: those without a lease, or any under the policy that breaks leases.
+// Eviction runs ahead of the writers, and keeps a few percent of the limit free. A write waits only if it needs more than
+// that, and is admitted as soon as it fits.
 //
 // In a cluster each node watches its own space. It evicts a blob from all replicas, unless another replica has seen a
 // more recent use.
 
-import type { BlobHash } from '../../base/digest.js';
+import { type BlobHash, emptyDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { formatBytes } from '../../base/quantities.js';
 import type { Quota } from '../../base/quota.js';
 import type { Random } from '../../base/random.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
+import { CacheSpace, marks } from './cache-space.js';
 import { CacheSurvey } from './cache-survey.js';
 import type { Collected } from './collector.js';
 import { EvictionCounts } from './eviction-counts.js';
-import { EvictionScan, type EvictionStores } from './eviction-scan.js';
+import { type Obstacle, refusalFor, secondsUntilRetry } from './eviction-obstacle.js';
+import { type EvictionOutcome, EvictionScan, type EvictionStores } from './eviction-scan.js';
 import type { Leases } from './leases.js';
-import { Reservations } from './reservations.js';
+import { Reservations, type WaitingWrite } from './reservations.js';
 
-/**
- * Fractions of the size limit. Writes stop at `fullMark`, because compaction needs the rest to copy records. Eviction of
- * recently used blobs stops at `reliefMark`.
- */
-const [fullMark, reliefMark, highWatermark, lowWatermark] = [0.94, 0.9, 0.85, 0.75];
-
-/** The bytes that a cache of this size accepts, and so the size of its largest blob. */
+/** The size of the largest blob that a cache of this size accepts. */
 export function capacityOf(bytesMax: number): number {
-  return Math.floor(fullMark * bytesMax);
+  return Math.floor(marks.blob * bytesMax);
 }
 
 export interface EvictorDeps {
@@ -40,18 +34,6 @@ export interface EvictorDeps {
   readonly onEvicted: (evicted: Collected) => void;
   readonly tasks: TaskRunner;
 }
-
-/** Why eviction cannot free enough space. */
-export type Obstacle =
-  | { readonly cause: 'failure'; readonly error: Error }
-  /** Names reference this many bytes. */
-  | { readonly cause: 'names'; readonly bytes: number }
-  /** This many bytes may be git-lfs objects of 0.2.0. */
-  | { readonly cause: 'unclassified'; readonly bytes: number }
-  /** Enough leases expire in this many seconds, unless they are renewed. */
-  | { readonly cause: 'leases'; readonly seconds: number }
-  /** Other servers use the oldest blobs, or writes in flight have reserved the space. */
-  | { readonly cause: 'use' };
 
 export interface CacheTrouble {
   /** `crowded`: writes still fit. `overfull`: a store with a soft limit is above it. */
@@ -63,10 +45,10 @@ export class Evictor implements Quota {
   readonly bytesMax: number;
   readonly counts = new EvictionCounts();
   #started: (EvictionStores & { readonly scan: EvictionScan }) | undefined;
-  /** Cached, because it is expensive to compute. */
-  #deadBytes = 0;
+  readonly #space: CacheSpace;
+  #isExhausted = false;
   readonly #reservations: Reservations;
-  /** No background round starts before this lease time, because the last round could not reach the low watermark. */
+  /** No background round starts before this lease time, because the last one found little to evict. */
   #pausedUntil = 0;
   /** The last round could not make space for this many bytes, so no larger write starts a round before `until`. */
   #shortage: { readonly bytes: number; readonly until: number } | undefined;
@@ -83,19 +65,24 @@ export class Evictor implements Quota {
 
   constructor(private readonly deps: EvictorDeps) {
     this.bytesMax = deps.bytesMax;
-    this.#reservations = new Reservations((fullMark - lowWatermark) * deps.bytesMax);
+    this.#space = new CacheSpace(deps.bytesMax);
+    this.#reservations = new Reservations((marks.full - marks.low) * deps.bytesMax);
     this.#rounds = deps.tasks.add({
       name: 'eviction',
-      isDue: () => this.#isRoundDue,
+      isDue: () => this.#isRoundDue(marks.high),
       hasFailureCondition: true,
-      run: () => this.#runRound(),
+      run: async () => {
+        while (await this.#runRound());
+      },
     });
     this.#ticks = deps.tasks.add({
       name: 'lease-clock',
       intervalMilliseconds: limits.evictionCheckMilliseconds,
       run: () => {
         deps.leases.advanceClock();
-        if (this.#isRoundDue) void this.#rounds.join();
+        this.#space.measureDisk().catch((error: unknown) => this.#ticks.warn(error));
+        this.onSpaceFreed();
+        this.#evictAbove(marks.high);
       },
     });
   }
@@ -104,13 +91,22 @@ export class Evictor implements Quota {
   start(stores: EvictionStores): void {
     const { leases, random } = this.deps;
     this.#started = { ...stores, scan: new EvictionScan({ ...stores, leases, random, counts: this.counts }) };
+    this.#space.start(stores.store);
     this.#ticks.start();
     this.#rounds.start();
-    if (this.#isRoundDue) void this.#rounds.join();
+    this.#evictAbove(marks.high);
   }
 
-  get #isRoundDue(): boolean {
-    return this.isCrowded && this.deps.leases.now >= this.#pausedUntil;
+  #evictAbove(mark: number): void {
+    if (this.#isRoundDue(mark)) void this.#rounds.join();
+  }
+
+  #isRoundDue(mark: number): boolean {
+    return this.#started !== undefined && this.#excessOver(mark) > 0 && this.deps.leases.now >= this.#pausedUntil;
+  }
+
+  #excessOver(mark: number): number {
+    return this.#space.excessOver(mark, this.#reservations.reservedBytes + this.#reservations.wantedBytes);
   }
 
   async close(): Promise<void> {
@@ -126,25 +122,37 @@ export class Evictor implements Quota {
   }
 
   get isCrowded(): boolean {
-    if (this.#started === undefined) return false;
-    this.#deadBytes = this.#started.store.deadBytes();
-    return this.#storedBytes + this.#reservations.wantedBytes > highWatermark * this.bytesMax;
+    return this.#excessOver(marks.crowded) + this.#space.reclaimableBytes > 0;
+  }
+
+  get isExhausted(): boolean {
+    return this.#isExhausted;
+  }
+
+  onSpaceFreed(): void {
+    this.#space.measure();
+    this.#reservations.admit((bytes) => this.#fits(bytes));
   }
 
   /** The stored size of the leased blobs. An estimate in a large cache. */
   async leasedBytes(): Promise<number> {
     if (this.#started === undefined) return 0;
-    const survey = await CacheSurvey.take({ ...this.deps, ...this.#started, findEvictable: async (blobs) => blobs });
+    const survey = await CacheSurvey.take(
+      { ...this.deps, ...this.#started, findEvictable: async (blobs) => blobs },
+      emptyDigest.hash,
+      limits.evictionSampleBlobsCount,
+    );
     return Math.round(survey.leasedBytes(this.deps.leases.now));
   }
 
   /** Undefined while eviction keeps up, however full the cache is. */
   get trouble(): CacheTrouble | undefined {
-    const { isCrowded } = this;
     const refused = this.#refused !== undefined && this.deps.leases.now < this.#refused.until ? this.#refused.bytes : 0;
     const obstacle = this.#obstacleTo(refused);
     if (this.#fits(refused)) {
-      return isCrowded && obstacle.cause === 'failure' ? { state: 'crowded', obstacle } : undefined;
+      return this.#excessOver(marks.high) > 0 && obstacle.cause === 'failure'
+        ? { state: 'crowded', obstacle }
+        : undefined;
     }
     // Without a refusal or a round that fell short, the next round will free the space.
     if (refused === 0 && this.#shortage === undefined) return undefined;
@@ -170,7 +178,7 @@ export class Evictor implements Quota {
     if (this.hasSpace(bytes) || !this.#mayEvictionHelp(bytes)) return this.take(bytes);
     const write = this.#reservations.enqueue(bytes);
     do {
-      await this.#rounds.join();
+      await Promise.race([write.admission.promise, this.#rounds.join()]);
       if (write.isAdmitted) return this.#forgetRefusal(bytes);
     } while (write.failedTries < limits.evictionTriesCountMax && this.#mayEvictionHelp(bytes));
     this.#reservations.dequeue(write);
@@ -178,19 +186,20 @@ export class Evictor implements Quota {
   }
 
   #mayEvictionHelp(bytes: number): boolean {
-    if (bytes > this.#capacityBytes || this.#started === undefined || this.#rounds.isClosed) return false;
+    if (bytes > capacityOf(this.bytesMax) || this.#started === undefined || this.#rounds.isClosed) return false;
     const shortage = this.#shortage;
     return shortage === undefined || bytes < shortage.bytes || this.deps.leases.now >= shortage.until;
   }
 
   take(bytes: number): void {
-    if (bytes > this.#capacityBytes) {
-      const message = `a blob of ${bytes} bytes exceeds the size of this cache, which accepts at most ${this.#capacityBytes} bytes`;
+    if (bytes > capacityOf(this.bytesMax)) {
+      const message = `a blob of ${bytes} bytes exceeds the size of this cache, which accepts at most ${capacityOf(this.bytesMax)} bytes`;
       throw new CairnError('too_large', message);
     }
     if (!this.#fits(bytes)) throw this.#refuse(bytes);
     this.#forgetRefusal(bytes);
     this.#reservations.take(bytes);
+    this.#evictAbove(marks.urgent);
   }
 
   settle(bytes: number): void {
@@ -201,17 +210,9 @@ export class Evictor implements Quota {
     if (this.#refused !== undefined && acceptedBytes >= this.#refused.bytes) this.#refused = undefined;
   }
 
-  get #capacityBytes(): number {
-    return capacityOf(this.bytesMax);
-  }
-
-  get #storedBytes(): number {
-    return this.#started === undefined ? 0 : this.#started.store.liveBytes + this.#deadBytes;
-  }
-
   /** Unlike `hasSpace`, ignores the waiting writes. */
   #fits(bytes: number): boolean {
-    return this.#storedBytes + this.#reservations.reservedBytes + bytes <= this.#capacityBytes;
+    return this.#space.storedBytes + this.#reservations.reservedBytes + bytes <= this.#space.capacityBytes;
   }
 
   #refuse(bytes: number): CairnError {
@@ -219,135 +220,103 @@ export class Evictor implements Quota {
     const seconds = Math.min(limits.refusalReportedSecondsMax, secondsUntilRetry(obstacle));
     this.#refused = { bytes, until: this.deps.leases.now + seconds };
     this.counts.refusedWrites++;
-    if (obstacle.cause === 'failure') {
-      const { error } = obstacle;
-      // Other failures may quote a path or a peer's URL, which clients must not see.
-      const isRefusal = error instanceof CairnError && error.code === 'failed_precondition';
-      const cause = isRefusal ? (error.publicMessage ?? error.message) : 'see `cairn status`';
-      const publicMessage = `the cache is full, and eviction is failing: ${cause}`;
-      return new CairnError('no_space', describeObstacle(obstacle), { publicMessage });
-    }
-    const advice = this.#started?.obstacle?.();
-    return new CairnError('no_space', describeObstacle(obstacle) + (advice === undefined ? '' : `; ${advice}`));
+    return refusalFor(obstacle, this.#started?.obstacle?.());
   }
 
   #obstacleTo(bytes: number): Obstacle {
     const survey = this.#survey;
     if (this.#failure !== undefined) return { cause: 'failure', error: this.#failure };
     if (survey === undefined) return { cause: 'use' };
-    if (survey.referencedBytes + bytes > this.#capacityBytes) return { cause: 'names', bytes: survey.referencedBytes };
-    if (survey.referencedBytes + survey.unclassifiedBytes + bytes > this.#capacityBytes) {
+    if (survey.referencedBytes + bytes > this.#space.capacityBytes)
+      return { cause: 'names', bytes: survey.referencedBytes };
+    if (survey.referencedBytes + survey.unclassifiedBytes + bytes > this.#space.capacityBytes) {
       return { cause: 'unclassified', bytes: survey.unclassifiedBytes };
     }
+    const { reclaimableBytes } = this.#space;
+    if (reclaimableBytes > 0 && this.#fits(bytes - reclaimableBytes)) return { cause: 'compaction' };
     if (this.deps.leases.breaksLeases) return { cause: 'use' };
-    const seconds = survey.expiryThatFrees(this.#storedBytes + bytes - this.#capacityBytes) - this.deps.leases.now;
+    const seconds =
+      survey.expiryThatFrees(this.#space.storedBytes + bytes - this.#space.capacityBytes) - this.deps.leases.now;
     return seconds > 0 ? { cause: 'leases', seconds } : { cause: 'use' };
   }
 
-  async #runRound(): Promise<void> {
+  /** Returns whether another round should follow immediately. */
+  async #runRound(): Promise<boolean> {
     const { leases, onEvicted } = this.deps;
     const { blobs, bytes, recentBlobs, leasedBlobs } = this.counts;
-    try {
-      await this.#evict(this.#started!);
-      this.#failure = undefined;
-    } catch (error) {
+    const continues = await this.#evict(this.#started!).catch((error: unknown) => {
       this.#failure = error as Error;
-      this.#shortage = { bytes: 0, until: leases.now + 1 };
+      this.#pausedUntil = leases.now + 1;
+      this.#shortage = { bytes: 0, until: this.#pausedUntil };
       this.#rounds.fail(error);
-    }
+      return false;
+    });
     const until = leases.now + limits.earlyEvictionReportedSeconds;
     if (this.counts.recentBlobs > recentBlobs) this.#reportedUntil.recent = until;
     if (this.counts.leasedBlobs > leasedBlobs) this.#reportedUntil.leased = until;
     if (this.counts.blobs > blobs) onEvicted({ blobs: this.counts.blobs - blobs, bytes: this.counts.bytes - bytes });
+    return continues;
   }
 
-  async #evict({ store, scan }: EvictionStores & { scan: EvictionScan }): Promise<void> {
+  async #evict({ store, scan }: EvictionStores & { scan: EvictionScan }): Promise<boolean> {
     const { leases } = this.deps;
     const reservations = this.#reservations;
     // A write that joins later may come too late for this round, so its failure proves no shortage.
-    const served = [...reservations.waiting].map((write) => write.bytes);
-    if (served.length === 0 && store.liveBytes <= lowWatermark * this.bytesMax) return this.#compact(store);
-    await this.#freeSpace(scan);
-
-    const pauseSeconds = Math.min(limits.evictionPauseSeconds, leases.seconds);
-    const isAboveLow = store.liveBytes > lowWatermark * this.bytesMax;
-    if (isAboveLow) this.#pausedUntil = leases.now + pauseSeconds;
-    const bytes = [0, ...served].sort((a, b) => a - b).find((size) => !this.#fits(size));
-    const isOnlyReserved = bytes !== undefined && this.#fits(bytes - reservations.reservedBytes);
-    const hasAdvanced = reservations.admit((size) => this.#fits(size));
-    if (bytes !== undefined || isAboveLow) this.#survey = await scan.survey();
+    const served = [...reservations.waiting];
+    const [evictedBefore, begunAt] = [this.counts.blobs, leases.now];
+    await scan.begin();
+    if (reservations.hasLargeWrite) reservations.setAttainable(this.#attainableBytes(await scan.survey()));
+    const outcome = await scan.evict(() => {
+      this.#rounds.progress();
+      this.onSpaceFreed();
+      if (this.#rounds.isClosed) return 0;
+      if (this.#space.reclaimableBytes > 0) void store.compact();
+      return this.#excessOver(marks.high) > 0 ? this.#excessOver(marks.low) : 0;
+    });
     [this.#failure, this.#shortage] = [undefined, undefined];
+    // A long search for a few blobs is worth repeating only for a write that waits.
+    const pauseSeconds = Math.max(this.#pauseSeconds, scan.isSparse ? leases.now - begunAt : 0);
+    const rests = outcome === 'exhausted' || (outcome === 'unfinished' && scan.isSparse && this.hasSpace(0));
+    this.#pausedUntil = rests ? leases.now + pauseSeconds : 0;
+    if (outcome === 'unfinished') return !rests;
+    if (reservations.waiting.size > 0) await this.#awaitSpace(store, outcome);
+    if (this.counts.blobs === evictedBefore) await this.#recordShortage(scan, served);
+    return false;
+  }
+
+  get #pauseSeconds(): number {
+    return Math.min(limits.evictionPauseSeconds, this.deps.leases.seconds);
+  }
+
+  /** The most that eviction could make space for. */
+  #attainableBytes(survey: CacheSurvey): number {
+    const { leases } = this.deps;
+    const leasedBytes = leases.breaksLeases ? 0 : survey.leasedBytes(leases.now);
+    return this.#space.capacityBytes - survey.referencedBytes - survey.unclassifiedBytes - leasedBytes;
+  }
+
+  /** Waits for what else can free space: compaction, and the blobs in flight, which may be evictable once stored. */
+  async #awaitSpace(store: EvictionStores['store'], outcome: EvictionOutcome): Promise<void> {
+    this.#isExhausted = outcome === 'exhausted';
+    await this.#rounds.waitFor(Promise.all([store.compact(), this.#isExhausted && this.#reservations.untilSettled()]));
+    this.#isExhausted = false;
+    this.onSpaceFreed();
+  }
+
+  /** After a round that has evicted nothing. */
+  async #recordShortage(scan: EvictionScan, served: readonly WaitingWrite[]): Promise<void> {
+    const waiting = served.filter(({ isAdmitted }) => !isAdmitted);
+    if (waiting.length === 0 && this.#fits(0)) return;
+    for (const write of served) {
+      if (write.isAdmitted) break;
+      write.failedTries++;
+    }
+    this.#survey = await scan.survey();
+    const bytes = [0, ...waiting.map((write) => write.bytes)].sort((a, b) => a - b).find((size) => !this.#fits(size));
     if (bytes === undefined) return;
     const obstacle = this.#obstacleTo(bytes);
-    // Other writes have the space, and the next round may free more.
-    if (obstacle.cause === 'use' && (isOnlyReserved || hasAdvanced)) return;
-    this.#shortage = { bytes, until: leases.now + Math.min(pauseSeconds, secondsUntilRetry(obstacle)) };
-  }
-
-  /** Evicts unused blobs, and then more recent ones while the waiting writes do not fit. */
-  async #freeSpace(scan: EvictionScan): Promise<void> {
-    const { leases } = this.deps;
-    await scan.begin();
-    const survey = await scan.survey();
-    const leasedBytes = leases.breaksLeases ? 0 : survey.leasedBytes(leases.now);
-    this.#reservations.setAttainable(
-      this.#capacityBytes - survey.referencedBytes - survey.unclassifiedBytes - leasedBytes,
-    );
-    await this.#evictDownTo(lowWatermark, leases.now);
-    if (this.hasSpace(0)) return;
-    // Leases from before a restart with a shorter lease period end later than new ones.
-    const rankMax = () => Math.max(leases.latestExpiry, leases.breaksLeases ? survey.rankMax : 0);
-    await this.#evictDownTo(reliefMark, rankMax());
-    if (this.hasSpace(0) || !leases.breaksLeases) return;
-    // The blobs in flight become evictable when they are stored.
-    await this.#rounds.waitFor(this.#reservations.untilSettled());
-    await this.#evictDownTo(reliefMark, rankMax());
-  }
-
-  /** Evicts down to a fraction of the limit, and further if the waiting writes need that. */
-  async #evictDownTo(mark: number, rankMax: number): Promise<void> {
-    const { store, scan } = this.#started!;
-    /** The dead bytes that compaction has left. */
-    let leftBytes = 0;
-    const excessBytes = () => {
-      // The scan calls this for every page.
-      this.#rounds.progress();
-      const { wantedBytes, reservedBytes } = this.#reservations;
-      const fitting = this.#capacityBytes - wantedBytes - reservedBytes - leftBytes;
-      return this.#rounds.isClosed ? 0 : store.liveBytes - Math.min(mark * this.bytesMax, fitting);
-    };
-    for (let tries = 0; tries < limits.evictionTriesCountMax; tries++) {
-      await scan.evict({ excessBytes, rankMax });
-      const isExhausted = excessBytes() > 0;
-      await this.#compact(store);
-      if (isExhausted || this.hasSpace(0)) return;
-      leftBytes = this.#deadBytes;
-    }
-  }
-
-  async #compact(store: EvictionStores['store']): Promise<void> {
-    await this.#rounds.waitFor(store.compact());
-    this.#deadBytes = store.deadBytes();
-  }
-}
-
-/** Infinite if only an operator can remove the obstacle. */
-function secondsUntilRetry(obstacle: Obstacle): number {
-  if (obstacle.cause === 'leases') return obstacle.seconds;
-  return obstacle.cause === 'use' ? 1 : Number.POSITIVE_INFINITY;
-}
-
-export function describeObstacle(obstacle: Obstacle): string {
-  switch (obstacle.cause) {
-    case 'failure':
-      return `the cache is full, and eviction is failing: ${obstacle.error.message}`;
-    case 'names':
-      return `the cache is full: ${formatBytes(Math.round(obstacle.bytes))} cannot be evicted, because files, trees or other names reference them`;
-    case 'unclassified':
-      return `the cache is full: ${formatBytes(Math.round(obstacle.bytes))} are unclassified blobs of Cairn 0.2.0`;
-    case 'leases':
-      return `the cache is full of leased blobs: try again in ${obstacle.seconds} s`;
-    case 'use':
-      return 'the cache is full, and its oldest blobs are in use: try again in 1 s';
+    const isPassing = obstacle.cause === 'use' || obstacle.cause === 'compaction';
+    if (isPassing && waiting.some(({ failedTries }) => failedTries < limits.evictionTriesCountMax)) return;
+    this.#shortage = { bytes, until: this.deps.leases.now + Math.min(this.#pauseSeconds, secondsUntilRetry(obstacle)) };
   }
 }

@@ -1,11 +1,14 @@
 // The space that a cache has reserved for writes in flight, and the queue of writes that wait for space. Freed space
 // goes to the queue in order of arrival, so that later writes cannot starve a waiting one.
 
+import { type Deferred, deferred } from '../../base/async/deferred.js';
+
 export interface WaitingWrite {
   readonly bytes: number;
   /** Set once the write has left the queue with a reservation. */
   isAdmitted: boolean;
-  /** The calls of `admit` that served neither this write nor one before it. */
+  readonly admission: Deferred<void>;
+  /** The rounds of eviction that fell short, and served neither this write nor one before it. */
   failedTries: number;
 }
 
@@ -38,6 +41,11 @@ export class Reservations {
     return bytes <= this.smallBytesMax || wanted + bytes <= this.#attainableBytes ? wanted + bytes : wanted;
   }
 
+  /** Whether `wantedBytes` depends on `setAttainable`. */
+  get hasLargeWrite(): boolean {
+    return [...this.#waiting].some(({ bytes }) => bytes > this.smallBytesMax);
+  }
+
   /** Sets the most that eviction could make space for. */
   setAttainable(bytes: number): void {
     [this.#attainableBytes, this.#wantedBytes] = [bytes, undefined];
@@ -65,7 +73,7 @@ export class Reservations {
   }
 
   enqueue(bytes: number): WaitingWrite {
-    const write = { bytes, isAdmitted: false, failedTries: 0 };
+    const write = { bytes, isAdmitted: false, admission: deferred(), failedTries: 0 };
     this.#wantedBytes = this.#addWanted(this.wantedBytes, bytes);
     this.#waiting.add(write);
     return write;
@@ -75,17 +83,14 @@ export class Reservations {
     if (this.#waiting.delete(write)) this.#wantedBytes = undefined;
   }
 
-  /** Reserves space for the waiting writes that fit, earliest first. Returns whether any did. */
-  admit(fits: (bytes: number) => boolean): boolean {
-    let hasAdvanced = false;
+  /** Reserves space for the waiting writes that fit, earliest first. */
+  admit(fits: (bytes: number) => boolean): void {
     for (const write of this.#waiting) {
-      write.isAdmitted = fits(write.bytes);
-      hasAdvanced ||= write.isAdmitted;
-      if (!hasAdvanced) write.failedTries++;
-      if (!write.isAdmitted) continue;
+      if (!fits(write.bytes)) continue;
       this.take(write.bytes);
       this.dequeue(write);
+      write.isAdmitted = true;
+      write.admission.resolve();
     }
-    return hasAdvanced;
   }
 }

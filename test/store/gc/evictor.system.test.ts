@@ -6,7 +6,6 @@ import { type BlobHash, hashHex } from '../../../src/base/digest.js';
 import { errorCode } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { capacityOf } from '../../../src/store/gc/evictor.js';
 import { streamOf } from '../../support/file-service.js';
 import { itRandom } from '../../support/it-random.js';
 import { seededRandom } from '../../support/random.js';
@@ -161,7 +160,8 @@ it('evicts the oldest blobs for a large one of unknown size, and no more than it
     const hashes = await fill(cache, 30);
     cache.pass(keepSeconds + 1);
     await cache.store.write(streamOf([seededRandom(2).bytes(2_500_000)]));
-    expect(await present(cache, hashes)).toEqual(hashes.slice(18));
+    await cache.settle();
+    expect(await present(cache, hashes)).toEqual(hashes.slice(17));
   }));
 
 it('evicts nothing for a large blob that cannot fit, and says when it will', () =>
@@ -170,8 +170,8 @@ it('evicts nothing for a large blob that cannot fit, and says when it will', () 
     cache.pass(keepSeconds + 1);
     await fill(cache, 19, 2);
     const large = seededRandom(3).bytes(2_500_000);
-    // The old blobs and seven of the leased ones must go. The seventh was stored 13 seconds ago.
-    const seconds = keepSeconds + 1 - 13;
+    // The old blobs and five of the leased ones must go. The fifth was stored 15 seconds ago.
+    const seconds = keepSeconds + 1 - 15;
     await expect(cache.store.write(large)).rejects.toThrow(`try again in ${seconds} s`);
     expect(await present(cache, old)).toEqual(old);
     expect(cache.evictor.trouble).toEqual({ state: 'refusing', obstacle: { cause: 'leases', seconds } });
@@ -196,6 +196,7 @@ it('evicts blobs that were only read last, but before it refuses a write', () =>
 it('evicts leased blobs oldest first if it may', () =>
   withCache({ bytesMax: 4_000_000, breaksLeases: true }, async (cache) => {
     const hashes = await fill(cache, 45);
+    await cache.settle();
     const left = await present(cache, hashes);
     expect(left.length).toBeGreaterThanOrEqual(34);
     expect(left).toEqual(hashes.slice(-left.length));
@@ -214,7 +215,7 @@ it.each([
       const random = seededRandom(2 + index);
       for (let count = 0; count < 8; count++, cache.pass(1)) {
         await cache.store.write(random.bytes(size));
-        expect(cache.local.liveBytes).toBeLessThanOrEqual(capacityOf(4_000_000));
+        expect(cache.local.liveBytes).toBeLessThanOrEqual(0.99 * 4_000_000);
       }
     });
     expect((await Promise.allSettled(writers)).filter(({ status }) => status === 'rejected')).toEqual([]);
@@ -251,14 +252,15 @@ it('makes space once for a blob that many clients upload concurrently', () =>
   withCache({ bytesMax: 4_000_000 }, async (cache) => {
     const hashes = await fill(cache, 32);
     cache.pass(keepSeconds + 1);
-    const blob = seededRandom(2).bytes(700_000);
+    const blob = seededRandom(2).bytes(800_000);
     await Promise.all(Array.from({ length: 6 }, () => cache.store.write(blob)));
+    await cache.settle();
     expect(await present(cache, hashes)).toEqual(hashes.slice(2));
   }));
 
 it('packs the blobs of a batch that waits for eviction', () =>
   withCache({ bytesMax: 4_000_000, breaksLeases: true }, async (cache) => {
-    await fill(cache, 37);
+    await fill(cache, 38);
     const bytes = seededRandom(2).bytes(200_000);
     const digest = digestBlob(bytes);
     await cache.local.writeMany([{ bytes, digest }], { packs: true });
@@ -305,7 +307,7 @@ it('reports for a limited time that it has evicted recently used blobs', () =>
     for (const hash of read) await (await store.open(hash))?.close();
     expect(evictor.earlyEviction).toBeUndefined();
     await fill(cache, 10, 2);
-    await evictor.forgetObstacle();
+    await cache.settle();
     expect(evictor.counts).toMatchObject({ recentBlobs: 14 - (await present(cache, read)).length, leasedBlobs: 0 });
     expect(evictor.earlyEviction).toBe('recent');
     pass(limits.earlyEvictionReportedSeconds);

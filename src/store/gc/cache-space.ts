@@ -1,0 +1,79 @@
+// Measures a cache against its watermarks. Writes are admitted by what the disk holds. Eviction goes by what it will hold
+// after the compactions that are due, so that it neither waits for them nor evicts in their place.
+
+import type { EvictableStore } from './eviction-scan.js';
+
+/** Fractions of the size limit. */
+export const marks = {
+  /** Writes stop here, because compaction needs the rest to copy records. */
+  full: 0.99,
+  /** A write starts eviction. Below, only a timer does, so that the nodes of a cluster seldom start together. */
+  urgent: 0.975,
+  /** Eviction runs above `high`, in batches that aim at `low`. */
+  high: 0.965,
+  low: 0.955,
+  /** The largest blob. */
+  blob: 0.94,
+  /** Compaction keeps the dead bytes few. */
+  crowded: 0.85,
+} as const;
+
+/** A full disk shrinks a cache at most to this fraction of what it has held, since evictions may not help that disk. */
+const shrunkFractionMin = 0.5;
+
+export class CacheSpace {
+  #store: EvictableStore | undefined;
+  /** Cached, because they take a pass over the log's segments. */
+  #deadBytes = 0;
+  #reclaimableBytes = 0;
+  #lastLiveBytes = 0;
+  #peakBytes = 0;
+  /** Less than the size limit if the disk has less space. */
+  #targetBytes: number;
+
+  constructor(private readonly bytesMax: number) {
+    this.#targetBytes = bytesMax;
+  }
+
+  /** Until this is called, the cache counts as empty. */
+  start(store: EvictableStore): void {
+    this.#store = store;
+    this.measure();
+  }
+
+  measure(): void {
+    this.#deadBytes = this.#store?.deadBytes() ?? 0;
+    this.#reclaimableBytes = this.#store?.reclaimableBytes() ?? 0;
+  }
+
+  async measureDisk(): Promise<void> {
+    const spareBytes = (await this.#store?.spareDiskBytes?.()) ?? Number.POSITIVE_INFINITY;
+    const { storedBytes } = this;
+    this.#peakBytes = Math.max(this.#peakBytes, storedBytes);
+    this.#targetBytes = Math.min(
+      this.bytesMax,
+      Math.max(storedBytes + spareBytes, shrunkFractionMin * this.#peakBytes),
+    );
+  }
+
+  get capacityBytes(): number {
+    return Math.floor(marks.full * this.bytesMax);
+  }
+
+  get storedBytes(): number {
+    const liveBytes = this.#store?.liveBytes ?? 0;
+    // Deletions have turned live bytes into dead ones.
+    if (liveBytes < this.#lastLiveBytes) this.measure();
+    this.#lastLiveBytes = liveBytes;
+    return liveBytes + this.#deadBytes;
+  }
+
+  get reclaimableBytes(): number {
+    return this.#reclaimableBytes;
+  }
+
+  /** By how much the cache will exceed the mark, after compaction and with `addedBytes` more. */
+  excessOver(mark: number, addedBytes: number): number {
+    return this.storedBytes - this.#reclaimableBytes + addedBytes - mark * this.#targetBytes;
+  }
+}

@@ -1,0 +1,199 @@
+// Eviction from a model of a store, which lets a test stop its compaction, fill its disk, and play other servers.
+
+import { expect, it } from 'vitest';
+import { deferred } from '../../../src/base/async/deferred.js';
+import { type BlobHash, type Digest, hashHex, toDigest, toHash } from '../../../src/base/digest.js';
+import type { EvictableStore } from '../../../src/store/gc/eviction-scan.js';
+import { Evictor } from '../../../src/store/gc/evictor.js';
+import { Leases, shareLeases } from '../../../src/store/gc/leases.js';
+import type { SweepOptions } from '../../../src/store/gc/retaining-store.js';
+import { lowerLimits } from '../../support/lower-limits.js';
+import { ManualClock } from '../../support/manual-clock.js';
+import { noEvictionHooks } from '../../support/no-hooks.js';
+import { seededRandom } from '../../support/random.js';
+import { tasksOn } from '../../support/tasks.js';
+
+const [blobBytes, bytesMax] = [1000, 1_000_000];
+
+/** Evicts leased blobs. Each write takes a second. */
+class ModelCache implements EvictableStore {
+  readonly #random = seededRandom(1);
+  readonly #clock = new ManualClock();
+  readonly leases = new Leases(shareLeases(60, undefined, { breaksLeases: true }));
+  readonly evictor = new Evictor({
+    leases: this.leases,
+    bytesMax,
+    random: this.#random,
+    onEvicted() {},
+    tasks: tasksOn(this.#clock),
+  });
+  /** By hex hash, oldest first. */
+  readonly blobs = new Map<string, Digest>();
+  readonly named = new Set<string>();
+  readonly collectable = new Set<string>();
+  /** The rank that another server has for every blob. */
+  remoteRank = 0;
+  listedCount = 0;
+  dead = 0;
+  spareDiskBytes = async () => Number.POSITIVE_INFINITY;
+  compact = async () => this.reclaim(this.dead);
+
+  constructor() {
+    const findEvictable = async (hashes: readonly BlobHash[]) =>
+      hashes.filter((hash) => !this.named.has(hashHex(hash)));
+    const sweep = async (hashes: readonly BlobHash[], { cause }: SweepOptions = {}) => {
+      if (typeof cause === 'object' && this.leases.now - this.remoteRank < cause.unusedSeconds) return [];
+      const deleted = hashes.filter((hash) => this.collectable.has(hashHex(hash)) === (cause === undefined));
+      await this.evict(deleted);
+      return deleted;
+    };
+    this.evictor.start({ ...noEvictionHooks, store: this, retaining: { findEvictable, sweep } });
+  }
+
+  get liveBytes(): number {
+    return this.blobs.size * blobBytes;
+  }
+
+  deadBytes = () => this.dead;
+  reclaimableBytes = () => this.dead;
+  stat = async (hashes: readonly BlobHash[]) => hashes.map((hash) => this.blobs.get(hashHex(hash)));
+
+  list: EvictableStore['list'] = async ({ after, limit }) => {
+    const from = after === undefined ? '' : hashHex(after);
+    const page = [...this.blobs.keys()]
+      .filter((hex) => hex > from)
+      .sort()
+      .slice(0, limit);
+    this.listedCount += page.length;
+    return page.map((hex) => this.blobs.get(hex)!);
+  };
+
+  async evict(hashes: readonly BlobHash[]): Promise<boolean[]> {
+    this.dead += hashes.length * blobBytes;
+    return hashes.map((hash) => this.blobs.delete(hashHex(hash)));
+  }
+
+  reclaim(bytes: number): void {
+    this.dead -= bytes;
+    this.evictor.onSpaceFreed();
+  }
+
+  async pass(seconds: number): Promise<void> {
+    for (let second = 0; second < seconds; second++) {
+      this.#clock.advance(1000);
+      await new Promise(setImmediate);
+    }
+  }
+
+  /** Throws if a write would have to wait. */
+  async write(count: number, kind?: Set<string>): Promise<string[]> {
+    const written: string[] = [];
+    while (written.length < count) {
+      const hash = toHash(this.#random.bytes(32));
+      this.evictor.take(blobBytes);
+      this.blobs.set(hashHex(hash), toDigest(hash, blobBytes));
+      kind?.add(hashHex(hash));
+      this.leases.grant([hash]);
+      this.evictor.settle(blobBytes);
+      written.push(hashHex(hash));
+      await this.pass(1);
+    }
+    return written;
+  }
+}
+
+it('evicts in LRU order ahead of the writers, and stays nearly full', async () => {
+  const cache = new ModelCache();
+  const written = await cache.write(1000);
+  for (let step = 0; step < 100; step++) {
+    written.push(...(await cache.write(7)));
+    expect(cache.liveBytes).toBeGreaterThan(0.95 * bytesMax);
+  }
+  expect([...cache.blobs.keys()]).toEqual(written.slice(-cache.blobs.size));
+});
+
+it('keeps a blob that is used after its survey', async () => {
+  const cache = new ModelCache();
+  await cache.write(1000);
+  const [[used, { hash }] = expect.fail(), [unused] = expect.fail()] = cache.blobs;
+  cache.leases.touch(hash);
+  await cache.write(50);
+  expect([cache.blobs.has(used), cache.blobs.has(unused)]).toEqual([true, false]);
+});
+
+it('lists a few blobs for each one that it evicts from a store of many runs, and evicts only old ones', async () => {
+  lowerLimits({ evictionRunBlobsCount: 200, evictionBatchCountMax: 10 });
+  const cache = new ModelCache();
+  const written = await cache.write(3000);
+  expect(cache.listedCount).toBeLessThan(10 * cache.evictor.counts.blobs);
+  expect(written.slice(-700).filter((hex) => !cache.blobs.has(hex))).toEqual([]);
+  expect(written.slice(0, -1300).filter((hex) => cache.blobs.has(hex))).toEqual([]);
+});
+
+it('finds the only evictable blob in a store of many runs, and then names the obstacle', async () => {
+  lowerLimits({ evictionRunBlobsCount: 50 });
+  const cache = new ModelCache();
+  const [released] = await cache.write(990, cache.named);
+  cache.named.delete(released!);
+  await cache.evictor.takeAfterEviction(blobBytes);
+  cache.evictor.settle(blobBytes);
+  await expect(cache.evictor.takeAfterEviction(2 * blobBytes)).rejects.toThrow('names reference them');
+});
+
+it('evicts collectable blobs that nothing references', async () => {
+  const cache = new ModelCache();
+  const leftBehind = await cache.write(900, cache.collectable);
+  await cache.write(1000);
+  expect(leftBehind.filter((hex) => cache.blobs.has(hex))).toEqual([]);
+});
+
+it('makes space although another server has used every blob more recently', async () => {
+  const cache = new ModelCache();
+  await cache.write(960);
+  cache.remoteRank = cache.leases.latestExpiry;
+  await cache.write(100);
+  expect(cache.evictor.counts.blobs).toBeGreaterThan(90);
+});
+
+it('admits a write as soon as it fits, while the compaction goes on', async () => {
+  const cache = new ModelCache();
+  await cache.write(960);
+  cache.compact = () => deferred().promise;
+  await cache.write(30);
+  let isAdmitted = false;
+  void cache.evictor.takeAfterEviction(blobBytes).then(() => {
+    isAdmitted = true;
+  });
+  await cache.pass(1);
+  expect(isAdmitted).toBe(false);
+  cache.reclaim(blobBytes);
+  await new Promise(setImmediate);
+  expect(isAdmitted).toBe(true);
+});
+
+it('stops evicting, and says why, if compaction frees nothing', async () => {
+  const cache = new ModelCache();
+  cache.compact = async () => {};
+  await cache.write(990);
+  await expect(cache.evictor.takeAfterEviction(blobBytes)).rejects.toThrow('compaction has not freed');
+  expect(cache.evictor.trouble).toEqual({ state: 'refusing', obstacle: { cause: 'compaction' } });
+  await cache.pass(100);
+  expect(cache.blobs.size).toBeGreaterThan(950);
+});
+
+it('keeps within a disk that is smaller than its limit', async () => {
+  const cache = new ModelCache();
+  cache.spareDiskBytes = async () => 300_000 - cache.liveBytes - cache.dead;
+  await cache.write(900);
+  expect(cache.blobs.size).toBeGreaterThan(280);
+  expect(cache.blobs.size).toBeLessThan(300);
+});
+
+it('gives up only about half of its blobs to a disk that stays full', async () => {
+  const cache = new ModelCache();
+  await cache.write(800);
+  cache.spareDiskBytes = async () => -100_000;
+  await cache.pass(100);
+  expect(cache.blobs.size).toBeGreaterThan(370);
+  expect(cache.blobs.size).toBeLessThan(400);
+});
