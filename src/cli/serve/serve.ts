@@ -18,7 +18,7 @@ export function addServeCommand(program: Command): void {
     details: ['Runs until SIGTERM or Ctrl-C, then lets requests in flight finish. A second signal exits immediately.'],
     examples: [
       'cairn serve --data /var/lib/cairn',
-      'cairn serve --gateway all --max-size 100GiB',
+      'cairn serve --cache 100GiB',
       'cairn serve --upstream https://cache.example.com:9000 --upstream-token-file token',
       'cairn serve --meta raft --node-id node-2 --peer-listen 127.0.0.1:9102 --join 127.0.0.1:9100',
       'cairn serve --config /etc/cairn.toml',

@@ -21,6 +21,7 @@ import { parseDuration } from '../command/duration.js';
 import { addRenamedOption } from '../command/help.js';
 import { exitCodes } from '../terminal/exit-codes.js';
 import { parseCount } from '../terminal/format.js';
+import { expandCacheFlag } from './cache-flag.js';
 import { applyConfigFile, RepeatableOption } from './config-file.js';
 import { readOidcFile } from './oidc-file.js';
 import { parseUpstream, type UpstreamFlags, upstreamSettings } from './upstream-flags.js';
@@ -87,6 +88,11 @@ export function addServerFlags(command: Command): void {
   );
   option('--data <directory>', `data directory (default: ${defaults.data})`, nonEmpty);
   option(
+    '--cache <size>',
+    'run as a build cache of this size; short for --gateway all --max-size SIZE --when-full evict',
+    parseBytes,
+  );
+  option(
     '--gateway <names>',
     'enable build-tool protocols: all, or a comma-separated list of bazel, http, turbo, nx, lfs',
     parseGateways,
@@ -113,12 +119,12 @@ export function addServerFlags(command: Command): void {
   );
   option(
     '--keep <time>',
-    `with --max-size, do not evict a blob for this long after a client was informed that it exists (default: ${defaultKeep})`,
+    `in a cache, do not evict a blob for this long after a client was informed that it exists (default: ${defaultKeep})`,
     parseDuration,
   );
   choice(
     '--when-full <policy>',
-    'with --max-size, when only leased blobs are left: refuse new blobs, or evict the oldest leased ones (default: refuse)',
+    'in a cache, when only leased blobs are left: refuse new blobs, or evict the oldest leased ones (default: refuse; evict with --cache)',
     ['refuse', 'evict'],
   );
   option(
@@ -291,6 +297,7 @@ export function configOf(command: Command): ServerConfig {
   const { config: file } = command.opts<{ config?: string }>();
   try {
     if (file !== undefined) applyConfigFile(command, file);
+    expandCacheFlag(command);
     return readFlags(command.opts<ServeFlags>());
   } catch (error) {
     if (!(error instanceof CairnError)) throw error;
@@ -325,7 +332,7 @@ function readFlags(flags: ServeFlags): ServerConfig {
   if (cacheSize !== undefined && store === undefined) {
     throw new CairnError(
       'invalid_argument',
-      '--cache-size needs --store: without it, all blobs are on the local disk (see --max-size)',
+      '--cache-size needs --store: without it, all blobs are on the local disk (for a build cache, use --cache)',
     );
   }
   return serverConfig({
