@@ -67,6 +67,8 @@ export interface WriteOptions {
   readonly readsAll?: true | undefined;
   /** The size of the source, if it is known and `expect` does not give it. */
   readonly size?: number | undefined;
+  /** The blob is a self-contained value, on which no client relies. A cache records a use instead of a lease. */
+  readonly isValue?: true | undefined;
   /** An existing standalone blob stays standalone. */
   readonly collectable?: Collectable | undefined;
   /**
@@ -87,6 +89,8 @@ export interface NamedBlob {
 export interface WriteManyOptions {
   /** As for `write`. The blobs are retained for as long as the caller's hold lasts. */
   readonly collectable?: Collectable | undefined;
+  /** As for `write`. */
+  readonly isValue?: true | undefined;
   /** As for `write`. */
   readonly copiesMin?: number | undefined;
   /** The caller has computed the digests from these bytes, so the store need not. */

@@ -78,7 +78,7 @@ export class Peers {
   }
 }
 
-/** Uses the API between nodes for a blob of unknown digest, which `RemoteStore` would buffer, and for marking chunks. */
+/** Uses the API between nodes for a blob of unknown digest, which `RemoteStore` would buffer, and to mark chunks and values. */
 class PeerStore extends RemoteStore {
   readonly #transport: ClientTransport;
   readonly #durability: Durability;
@@ -90,15 +90,17 @@ class PeerStore extends RemoteStore {
   }
 
   override async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
-    const { expect, collectable } = options;
+    const { expect, collectable, isValue } = options;
     const isKnown = source instanceof Uint8Array || expect?.size !== undefined;
-    if (isKnown && collectable !== 'chunk') return super.write(source, options);
+    if (isKnown && collectable !== 'chunk' && !isValue) return super.write(source, options);
     const agent = new AgentClient(transportOver(this.#transport));
     const taken = await agent.takeBlob(source instanceof Uint8Array ? [source] : source, options);
     return { ...taken, durability: this.#durability };
   }
 
   override writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
-    return options?.collectable === 'chunk' ? writeEach(this, blobs, options) : super.writeMany(blobs, options);
+    return options?.collectable === 'chunk' || options?.isValue
+      ? writeEach(this, blobs, options)
+      : super.writeMany(blobs, options);
   }
 }

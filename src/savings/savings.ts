@@ -188,6 +188,8 @@ export class Savings implements NodeSavings {
         this.#saver.task.pacer('now', signal),
         collectable,
       );
+      // Makes the lease final and durable, as the store stack does for other writes.
+      if (config.cache && !collectable) await this.deps.retaining.stat([created.digest.hash], { intent: 'keep' });
       return { ...created, durability: config.durability };
     }
     const written = await store.write(pieces, options);

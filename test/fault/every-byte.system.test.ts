@@ -45,7 +45,6 @@ const film = seededRandom(1).bytes(65_537);
 const letter = seededRandom(2).bytes(100);
 const deleted = Buffer.from('to be deleted');
 /** Far fewer cells than a server's lease file has. That suffices, because one checksum covers them all. */
-const leaseCellsCount = 64;
 
 /** Unreachable bytes in the log. Where they occur twice, the first occurrence is meant. */
 const dead: readonly { readonly bytes: Uint8Array; readonly reason: string }[] = [
@@ -88,7 +87,7 @@ beforeAll(async () => {
     await client.put(letter.subarray(1));
     client.close();
   });
-  await saveLeases(data, shareLeases(60, leaseCellsCount));
+  await saveLeases(data, shareLeases(60));
   await scrubFile(fs, data).write(emptyScrubRecord);
   await writeOutboard();
   blobs = await check(() => {});
@@ -126,7 +125,7 @@ const finders: readonly { readonly files: RegExp; readonly finds: (at: number) =
   { files: /^log-reached$/, finds: async () => readLogProgress(data) === undefined },
   { files: /^scrub$/, finds: () => isCorrupt(() => scrubFile(fs, data).read()) },
   { files: /^history$/, finds: () => isCorrupt(() => historyFile(fs, data).load()) },
-  { files: /^promises$/, finds: async () => (await readLeases(data, leaseCellsCount)) === undefined },
+  { files: /^promises$/, finds: async () => (await readLeases(data)) === undefined },
   { files: /^table\.clean$/, finds: async () => (await loadTable(fs, join(data, 'table.clean'))) === undefined },
   { files: /^index\//, finds: async () => (await checkLevelFiles(join(data, 'index'), true)).length > 0 },
   { files: /^meta\//, finds: async () => (await checkLevelFiles(join(data, 'meta'), true)).length > 0 },

@@ -79,6 +79,9 @@ export async function countedLookup(
   }
 }
 
+/** The files of a Nix cache refer to each other, and Nix remembers what it has uploaded. They get leases. */
+const linkedKey = /\/nar\/[^/]+$|\.narinfo$/;
+
 /** Stores the request body under the key, replacing any previous value. */
 export async function writeValue(
   { keyWriter }: GatewayDeps,
@@ -88,7 +91,8 @@ export async function writeValue(
 ): Promise<void> {
   authorizeKey(exchange.principal, 'write', checkedName(name));
   const { size, pieces } = uploadedValue(exchange);
-  await keyWriter.put(name, pieces, { signal: exchange.signal, size, details });
+  const isValue = !linkedKey.test(`${name.namespace}/${name.key}`) || undefined;
+  await keyWriter.put(name, pieces, { signal: exchange.signal, size, details, isValue });
 }
 
 /**

@@ -32,8 +32,24 @@ export const gcLimits = {
   deletionTriesCountMax: 3,
   /** Versions pruned per transaction. The rest of `kvOperationsCountMax` is left for other rows. */
   prunedPerTxnCountMax: 100,
-  /** Cells of the hash table of lease expiry times that all blobs share, 4 bytes each. A power of two. */
+  /** Cells of the hash table of holds, and of leases without an entry, 4 bytes each. A power of two. */
   leaseCellsCount: 2 ** 22,
+  /** The table of uses has a chain, of 4 bytes, for this much of a cache's size limit. The bounds are powers of two. */
+  cacheBytesPerUseChain: 1024,
+  useChainsCountMin: 2 ** 16,
+  useChainsCountMax: 2 ** 22,
+  /** Its entries, of 25 bytes, for each chain on average, and in one chain. Further blobs share cells. */
+  useEntriesPerChain: 4,
+  useChainLengthMax: 64,
+  /** Its entries that background work visits in one event loop turn. */
+  useEntriesPerTurn: 8192,
+  /** How long a thread waits for its mutex. */
+  useTableLockMilliseconds: 2 * second,
+  /** The entries of deleted blobs are removed when the table has grown by this factor. */
+  leaseCensusGrowthFactor: 1.5,
+  /** A cache that may break leases saves its LRU order, at 16 bytes for each blob, at most this often and this fast. */
+  useCheckpointSecondsMin: 10,
+  useCheckpointBlobsPerSecond: 2000,
   /** A lease is idle once this share of it has passed without a renewal. Only idle leases are recorded durably. */
   idleLeaseDivisor: 4,
   /** The interval of the checkpoints of idle leases: this share of the lease duration, up to a maximum. */

@@ -35,13 +35,14 @@ export class AgentClient {
   /** Stores a stream on that node only. Rethrows errors from the source. */
   async takeBlob(
     source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
-    { expect, collectable, signal }: Pick<WriteOptions, 'expect' | 'collectable' | 'signal'>,
+    { expect, collectable, isValue, signal }: Pick<WriteOptions, 'expect' | 'isValue' | 'collectable' | 'signal'>,
   ): Promise<{ readonly digest: Digest; readonly existed: boolean }> {
     let sourceFailure: { readonly error: unknown } | undefined;
     async function* requests() {
       yield {
         asPart: collectable !== undefined,
         asChunk: collectable === 'chunk',
+        asValue: isValue === true,
         ...(expect && { expectedHash: expect.hash }),
         ...(expect?.size !== undefined && { expectedSize: BigInt(expect.size) }),
       };

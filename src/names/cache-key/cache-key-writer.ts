@@ -32,6 +32,8 @@ export interface CacheKeyWriterDeps {
   readonly retention: Pick<Retention, 'commitRoot' | 'hold'>;
   /** Whether values are stored as collectable blobs, which GC deletes once unreferenced. Default: standalone. */
   readonly valuesAreCollectable?: (() => boolean) | undefined;
+  /** Whether the store takes `WriteOptions.isValue`. Default: it does not. */
+  readonly skipsValueLeases?: (() => boolean) | undefined;
   /** Whether other servers also delete blobs from this store. */
   isShared(): boolean;
   /** Whether blobs and key records go into one local log. */
@@ -49,7 +51,7 @@ export interface KeyRules extends Pick<WriteRules, 'isWriteOnce'> {
   onWritten(cacheKey: LiveCacheKey): void;
 }
 
-type PutOptions = Pick<WriteOptions, 'signal' | 'size'> & Partial<Pick<CacheKey, 'details'>>;
+type PutOptions = Pick<WriteOptions, 'signal' | 'size' | 'isValue'> & Partial<Pick<CacheKey, 'details'>>;
 
 const textOf = ({ namespace, key }: CacheKeyName) => `${namespace}\0${key}`;
 
@@ -80,27 +82,42 @@ export class CacheKeyWriter {
     }
   }
 
-  async #put(name: CacheKeyName, value: BlobSource, { details, ...options }: PutOptions): Promise<void> {
+  async #put(
+    name: CacheKeyName,
+    value: BlobSource,
+    { details, isValue: isSelfContained, ...options }: PutOptions,
+  ): Promise<void> {
     const { store, retention, valuesAreCollectable, wholeBlobs = new WholeBlobs() } = this.deps;
     const collectable = valuesAreCollectable?.() || undefined;
+    const isValue = this.deps.skipsValueLeases?.() ? isSelfContained : undefined;
     const putting = wholeBlobs.receive(value, options, (bytes) =>
-      this.#putWhole(name, bytes, details ?? {}, collectable),
+      this.#putWhole(name, bytes, details ?? {}, { collectable, isValue }),
     );
     if (putting !== undefined) return putting;
-    const { digest } = await store.write(value, { ...options, collectable });
+    const { digest } = await store.write(value, { ...options, collectable, isValue });
     const release = retention.hold(referrerOf([digest.hash]));
-    await this.set(name, digest, details).finally(release);
+    await this.set(name, digest, details, isValue).finally(release);
   }
 
   /**
    * A new key shares one group commit with its value. If the value is refused, the key refers to a missing blob, which is
    * a miss. A key that has a record, or another writer, is written only after its value is durable.
    */
-  async #putWhole(name: CacheKeyName, bytes: Uint8Array, details: CacheKey['details'], collectable?: true) {
+  async #putWhole(
+    name: CacheKeyName,
+    bytes: Uint8Array,
+    details: CacheKey['details'],
+    { collectable, isValue }: WriteOptions,
+  ) {
     const { store, keyRecords, retention, sharesLog, rules } = this.deps;
     const digest = digestBlob(bytes);
     const writeValue = async () => {
-      const [result] = await store.writeMany([{ digest, bytes }], { collectable, areVerified: true, packs: true });
+      const [result] = await store.writeMany([{ digest, bytes }], {
+        collectable,
+        isValue,
+        areVerified: true,
+        packs: true,
+      });
       this.#isRefusing = result instanceof CairnError;
       if (result instanceof CairnError) throw result;
     };
@@ -110,14 +127,14 @@ export class CacheKeyWriter {
       const isNew = known === undefined && this.#writers.get(textOf(name)) === 1;
       if (!isNew || rules.isWriteOnce(nameOfKey(name)) || this.#isRefusing || !sharesLog?.()) {
         await writeValue();
-        return await this.set(name, digest, details);
+        return await this.set(name, digest, details, isValue);
       }
       this.deps.refuseWrites();
       const record = this.#record(name, known, digest, details);
       await allDone([writeValue(), keyRecords.write([record])]);
       // A delete may have missed the key, or the key may have been dropped as stale before its value arrived.
       await retention.commitRoot(
-        () => this.#checkBlob(digest),
+        () => this.#checkBlob(digest, isValue),
         () => keyRecords.keep([record]),
       );
       this.#onWritten(name, digest);
@@ -127,8 +144,8 @@ export class CacheKeyWriter {
   }
 
   /** Resolves when the cache key is durable. Throws `not_found` if the blob is missing, and `already_exists` for a write-once key with another value. */
-  set(name: CacheKeyName, blob: Digest, details: CacheKey['details'] = {}): Promise<void> {
-    const set = () => this.#set(name, blob, details).then(() => this.#onWritten(name, blob));
+  set(name: CacheKeyName, blob: Digest, details: CacheKey['details'] = {}, isValue?: true): Promise<void> {
+    const set = () => this.#set(name, blob, details, isValue).then(() => this.#onWritten(name, blob));
     if (!this.deps.rules.isWriteOnce(nameOfKey(name))) return this.#counted(name, set);
     return this.#locks.hold(textOf(name), async () => {
       const known = await readCacheKey(this.deps.keyRecords, name);
@@ -141,9 +158,9 @@ export class CacheKeyWriter {
     this.deps.rules.onWritten({ namespace, key, blob, details: {}, writtenAt: this.deps.clock.now() });
   }
 
-  async #set(name: CacheKeyName, blob: Digest, details: CacheKey['details']): Promise<void> {
+  async #set(name: CacheKeyName, blob: Digest, details: CacheKey['details'], isValue?: true): Promise<void> {
     const { keyRecords, retention, isShared } = this.deps;
-    const checkBlobs = () => this.#checkBlob(blob);
+    const checkBlobs = () => this.#checkBlob(blob, isValue);
     const write = async () =>
       keyRecords.write([this.#record(name, await findCacheKey(keyRecords, name), blob, details)]);
     if (isShared()) {
@@ -156,8 +173,8 @@ export class CacheKeyWriter {
     }
   }
 
-  async #checkBlob({ hash }: Digest): Promise<void> {
-    const stat = await holdBlob(this.deps.store, hash);
+  async #checkBlob({ hash }: Digest, isValue?: true): Promise<void> {
+    const stat = await holdBlob(this.deps.store, hash, isValue && 'use');
     if (stat === undefined) throw new CairnError('not_found', `blob ${formatHash(hash)} not found`);
   }
 

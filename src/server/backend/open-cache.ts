@@ -44,7 +44,10 @@ export function openCache({ config, logger, clock, random, tasks }: CacheDeps): 
   const budgetBytes = bytesMax / limits.readerLeasesDivisor / 2 / (isShared ? usualReplicasCount : 1);
   // The leases that a tier reports are its upstream's.
   const readerBytes = config.upstream === undefined ? budgetBytes : 0;
-  const shared = shareLeases(keepSeconds, limits.leaseCellsCount, { readerBytes, breaksLeases: whenFull === 'evict' });
+  const shared = shareLeases(keepSeconds, chainsCountFor(bytesMax), {
+    readerBytes,
+    breaksLeases: whenFull === 'evict',
+  });
   // On a shared bucket, the other servers have newer leases than this server's file.
   const isAlone = bucket === undefined || !isShared;
   const storage = idleLeasesFile(data, () => onSharedBucket?.session ?? '');
@@ -54,7 +57,7 @@ export function openCache({ config, logger, clock, random, tasks }: CacheDeps): 
     clock,
     tasks,
   });
-  const unrecord: Unrecord = (cells) => idle.unrecord(cells);
+  const unrecord: Unrecord = (entries) => idle.unrecord(entries);
   const leases = new Leases(shared, unrecord);
   const evictor = new Evictor({
     random,
@@ -66,13 +69,9 @@ export function openCache({ config, logger, clock, random, tasks }: CacheDeps): 
   /** Returns the session of the process that crashed, if it was on a shared bucket and has left a record. */
   const restore = async (): Promise<string | undefined> => {
     const saved = await readLeases(data);
-    if (saved !== undefined && 'entries' in saved && isAlone === (saved.session === '')) {
-      idle.recover(saved);
+    if (saved !== undefined && isAlone === !saved.session) {
+      await idle.recover(saved);
       return saved.session;
-    }
-    if (saved !== undefined && 'cells' in saved && isAlone) {
-      shared.now[0] = saved.now;
-      shared.cells.set(saved.cells);
     }
     await storage.clear();
     return undefined;
@@ -86,8 +85,7 @@ export function openCache({ config, logger, clock, random, tasks }: CacheDeps): 
     use: onSharedBucket ?? soleServerUse(leases),
     async start(stores) {
       if (isAlone) await restore();
-      // A tier has no leases that a crash could make it forget.
-      if (config.upstream === undefined) idle.start(stores.store);
+      idle.start(stores.store);
       evictor.start(stores);
     },
     async close() {
@@ -98,4 +96,9 @@ export function openCache({ config, logger, clock, random, tasks }: CacheDeps): 
       );
     },
   };
+}
+
+function chainsCountFor(bytesMax: number): number {
+  const wanted = 2 ** Math.ceil(Math.log2(bytesMax / limits.cacheBytesPerUseChain));
+  return Math.min(limits.useChainsCountMax, Math.max(limits.useChainsCountMin, wanted));
 }

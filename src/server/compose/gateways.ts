@@ -36,6 +36,8 @@ import type { Foundation } from './foundation.js';
 /** The capability of a node whose GC retains collectable blobs that cache keys reference. */
 export const keepsKeyValues = 'keeps-key-values';
 
+import { olderNodes } from './savings.js';
+
 export interface GatewaysDeps extends Foundation, Pick<CacheKeyWriterDeps, 'retention'> {
   readonly keyQuotas: KeyQuotas;
   /** The full store stack, as clients use it. */
@@ -86,6 +88,8 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     refuseWrites: deps.refuseWrites,
     clock,
     valuesAreCollectable,
+    // A node of 0.2.0 lacks the RPC that replicates such a value.
+    skipsValueLeases: () => config.cache !== undefined && !backend.hasOnlyCopies && olderNodes(deps).length === 0,
     wholeBlobs,
     rules: {
       isWriteOnce: (name) => rules.isWriteOnce(name),

@@ -126,6 +126,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
       obstacle: () => trust.refusal?.message ?? (unclassified.bytes > 0 ? unclassifiedAdvice : undefined),
     });
     closers.add(() => cache.close());
+    (backend.savings?.store ?? backend.disk?.encodings)?.uses.deferTo(cache.leases);
     monitor.add(unclassifiedCheck(unclassified, cache.evictor));
   }
 

@@ -18,7 +18,7 @@ import type { ReplicaStatOptions, ReplicaStore } from '../../base/replica-store.
 import { replicaBase } from '../../store/gc/durable-lease-store.js';
 import type { Leases } from '../../store/gc/leases.js';
 import { writeAdmitted } from '../../store/replicated/quorum/deferred-blobs.js';
-import { type BegunWrite, type LocalReplica, protectBlobs } from '../../store/replicated/replica/local-replica.js';
+import type { BegunWrite, LocalReplica } from '../../store/replicated/replica/local-replica.js';
 import type { Channel, Notifier, Remote } from './channel.js';
 import type { SharedNumbers } from './shared-numbers.js';
 
@@ -64,7 +64,7 @@ export class LocalReplicaProxy extends ForwardingStore {
     store: BlobStore,
     channel: Channel<unknown, { replica: ReplicaService }>,
     numbers: SharedNumbers,
-    private readonly leases: Leases | undefined,
+    leases: Leases | undefined,
   ) {
     super(replicaBase(store, leases));
     this.#remote = channel.proxy('replica');
@@ -77,7 +77,6 @@ export class LocalReplicaProxy extends ForwardingStore {
     options: ReplicaStatOptions = {},
   ): Promise<(BlobStat | undefined)[]> {
     const { pendingDeletes } = this.#numbers;
-    protectBlobs(this.leases, hashes, options);
     const stats = await super.stat(hashes, options);
     // A deletion that is prepared after this check sees the caller's lease or hold.
     if (!(options.intent === 'hold' || options.reliedOn) || Atomics.load(pendingDeletes, 0) === 0) return stats;

@@ -9,12 +9,13 @@ import type { BlobHash } from '../../base/digest.js';
 import { type BlobUse, type EndedSession, noUse } from '../bucket/delete/blob-use.js';
 import { Leases, type SharedLeases } from './leases.js';
 import { decodeLeases, encodeLeases } from './leases-file.js';
+import { copyLeases, mergeLeases, resetLeases } from './saved-leases.js';
 
 /** For the only server of a bucket, whose data directory has the leases of its earlier sessions. */
 export function soleServerUse(leases: Leases): BlobUse {
   return {
     ...noUse,
-    want: (hash) => leases.grant([hash]),
+    want: (hash) => leases.grantToWrite(hash),
     findUsed: (blobs, seconds) => blobs.filter((blob) => leases.retains(blob, seconds)),
   };
 }
@@ -41,7 +42,7 @@ export class BucketLeases implements BlobUse {
   }
 
   want(hash: BlobHash): void {
-    this.#leases.grant([hash]);
+    this.#leases.grantToWrite(hash);
   }
 
   onWritten(hash: BlobHash): void {
@@ -62,7 +63,7 @@ export class BucketLeases implements BlobUse {
   async begin(session: string, others: readonly string[]): Promise<string | undefined> {
     const isFirst = this.session === undefined;
     const predecessor = this.session ?? (await this.recover());
-    if (isFirst && predecessor === undefined && others.length > 0) this.shared.cells.fill(0);
+    if (isFirst && predecessor === undefined && others.length > 0) resetLeases(this.#leases, 0);
     // Other servers may have come and gone since the earlier session.
     if (predecessor !== undefined && others.length === 0) this.#addUnknown();
     // A gap in this server's knowledge outlasts its session.
@@ -83,9 +84,9 @@ export class BucketLeases implements BlobUse {
     return {
       isUnknown: () => this.#unknown.includes(gone) && this.#leases.now < gone.until,
       inherit: (handOver) => {
-        const leases = decodeLeases(handOver, this.shared.cells.length);
+        const leases = decodeLeases(handOver);
         if (leases === undefined) return;
-        this.#leases.inherit(leases);
+        mergeLeases(this.#leases, leases);
         forget();
       },
       onResumed: () => {
@@ -103,6 +104,6 @@ export class BucketLeases implements BlobUse {
   }
 
   leave(): Uint8Array | undefined {
-    return this.#hasUnknownLeases ? undefined : encodeLeases(this.shared);
+    return this.#hasUnknownLeases ? undefined : encodeLeases(copyLeases(this.#leases));
   }
 }

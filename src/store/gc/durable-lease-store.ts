@@ -1,5 +1,5 @@
-// A `BlobStore` that delays a result until the leases that it implies would survive a crash. The leases themselves are
-// granted elsewhere: before a lookup by the caller, and during a write by the store.
+// A `BlobStore` that grants the leases that its results imply, and delays a result until they would survive a crash.
+// During a write, the underlying store leases the blob. This one then makes that lease final, or withdraws it for a value.
 
 import type {
   BlobSource,
@@ -11,39 +11,78 @@ import type {
   WriteResult,
 } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
-import type { CairnError } from '../../base/errors.js';
+import { CairnError } from '../../base/errors.js';
 import { ForwardingStore } from '../../base/forwarding-store.js';
 import type { ReplicaStatOptions } from '../../base/replica-store.js';
 import type { Leases } from './leases.js';
 
 export class DurableLeaseStore extends ForwardingStore {
-  /** `isLeasing` returns whether the caller has granted leases for a lookup with these options. */
+  /** `isLeasing` returns whether a lookup with these options leases the blobs that it finds. */
   constructor(
     store: BlobStore,
-    private readonly leases: Pick<Leases, 'untilDurable'>,
+    private readonly leases: Leases,
     private readonly isLeasing: (options: ReplicaStatOptions) => boolean,
   ) {
     super(store);
   }
 
   override stat(hashes: readonly BlobHash[], options?: ReplicaStatOptions): Promise<(BlobStat | undefined)[]> {
-    const finding = super.stat(hashes, options);
-    if (options === undefined || !this.isLeasing(options)) return finding;
-    const found = (stats: (BlobStat | undefined)[]) => hashes.filter((_, index) => stats[index] !== undefined);
-    return finding.then((stats) => this.#whenDurable(found(stats), stats));
+    if (options !== undefined && this.isLeasing(options)) return this.#statAndLease(hashes, options);
+    if (options?.protection !== 'use') return super.stat(hashes, options);
+    return super.stat(hashes, options).then((stats) => {
+      for (const [index, stat] of stats.entries()) if (stat !== undefined) this.leases.touch(hashes[index]!);
+      return stats;
+    });
   }
 
-  override write(source: BlobSource, options?: WriteOptions): Promise<WriteResult> {
-    return super.write(source, options).then((written) => this.#whenDurable([written.digest.hash], written));
+  async #statAndLease(hashes: readonly BlobHash[], options: ReplicaStatOptions): Promise<(BlobStat | undefined)[]> {
+    const { leases } = this;
+    const skipped = leases.renew(hashes);
+    const stats = await super.stat(hashes, options);
+    const late = skipped.filter((index) => stats[index] !== undefined);
+    const unleased = late.map((index) => hashes[index]!);
+    if (late.length > 0) leases.grant(unleased);
+    if (leases.breaksLeases) return stats;
+    if (late.length > 0) {
+      // A blob may have been evicted before its lease was granted.
+      for (const [at, stat] of (await super.stat(unleased, options)).entries()) stats[late[at]!] = stat;
+    }
+    return leases.untilDurable(hashes.filter((_, index) => stats[index] !== undefined))?.then(() => stats) ?? stats;
   }
 
-  override writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
-    const hashes = blobs.map(({ digest }) => digest.hash);
-    return super.writeMany(blobs, options).then((results) => this.#whenDurable(hashes, results));
+  override async write(source: BlobSource, options?: WriteOptions): Promise<WriteResult> {
+    const written = await super.write(source, options);
+    await this.#afterWrite([written.digest.hash], options);
+    return written;
   }
 
-  #whenDurable<T>(hashes: readonly BlobHash[], result: T): Promise<T> | T {
-    return this.leases.untilDurable(hashes)?.then(() => result) ?? result;
+  override async writeMany(
+    blobs: readonly NamedBlob[],
+    options?: WriteManyOptions,
+  ): Promise<(WriteResult | CairnError)[]> {
+    const results = await super.writeMany(blobs, options);
+    const stored = blobs.filter((_, index) => !(results[index] instanceof CairnError)).map(({ digest }) => digest.hash);
+    await this.#afterWrite(stored, options);
+    return results;
+  }
+
+  async #afterWrite(
+    hashes: readonly BlobHash[],
+    { isValue, collectable }: Pick<WriteOptions, 'isValue' | 'collectable'> = {},
+  ): Promise<void> {
+    const { leases } = this;
+    if (isValue) {
+      for (const hash of hashes) leases.withdrawFromWrite(hash);
+      return;
+    }
+    if (collectable === true) for (const hash of hashes) leases.touch(hash);
+    if (collectable) return leases.untilDurable(hashes);
+    leases.grant(hashes);
+    const exposed = leases.breaksLeases ? [] : hashes.filter((hash) => leases.wasWithdrawn(hash));
+    if (exposed.length > 0 && (await super.stat(exposed, { intent: 'keep' })).includes(undefined)) {
+      throw new CairnError('unavailable', 'the blob was evicted during its upload: try again');
+    }
+    return leases.untilDurable(hashes);
   }
 }
 

@@ -114,7 +114,7 @@ export class Evictor implements Quota {
   }
 
   want(hash: BlobHash): void {
-    this.deps.leases.grant([hash]);
+    this.deps.leases.grantToWrite(hash);
   }
 
   isWanted(hash: BlobHash): boolean {

@@ -1,36 +1,31 @@
-// Bounds the leases durably, so that a cache can evict right after a crash. Now and then it records the expiry of the
-// idle blobs, which have not been leased for a while. Before a client learns of a new lease on such a blob, the blob's
-// cell is durably removed from the record. After a crash, the cells in the record keep their expiry, and all others get
-// a full lease. So new blobs and blobs in steady use cost no write.
+// Bounds the leases durably, so that a cache can evict right after a crash. Now and then it records the times of the
+// idle blobs, which have not been leased for a while. Before a client learns of a new lease on such a blob, the blob is
+// durably removed from the record. After a crash, the blobs in the record keep their times, and all others get a full
+// lease. So new blobs and blobs in steady use cost no write. A cache that may break leases records all blobs, for their
+// LRU order, and removes none.
 //
-// A checkpoint flags a cell before it reads the expiry, and a thread that grants a lease raises the expiry before it
-// reads the flag. So either the checkpoint sees the lease, or that thread removes the cell from the record.
+// A checkpoint flags an entry before it reads the expiry, and a thread that grants a lease raises the expiry before it
+// reads the flag. So either the checkpoint sees the lease, or that thread removes the blob from the record.
 //
 // Main thread only. Checkpoints and removals write one at a time, and concurrent removals share a write.
 
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
-import type { BlobHash } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
-import { type SharedLeases, savedExpiry } from './leases.js';
-import { cellOf } from './shared-cells.js';
-
-export interface IdleLeaseRecord {
-  /** The lease time of the checkpoint. */
-  readonly now: number;
-  /** The lease duration of the process that wrote it. */
-  readonly seconds: number;
-  /** Pairs of a cell and its expiry. */
-  readonly entries: Uint32Array;
-}
+import { takeCensus } from './lease-census.js';
+import { Leases, type SharedLeases } from './leases.js';
+import { copyEntry, restoreLeases, type SavedLeases, savedBlobWords } from './saved-leases.js';
+import { field, flag } from './use-table.js';
 
 /** Each change is durable when it resolves. Calls do not overlap. */
 export interface IdleLeaseStorage {
-  replace(record: IdleLeaseRecord): Promise<void>;
-  removeCells(cells: readonly number[]): Promise<void>;
+  replace(record: SavedLeases): Promise<void>;
+  /** Takes the two words of each blob's key. */
+  remove(keys: Int32Array): Promise<void>;
   /** Removes the whole record. Needs no free space. */
   clear(): Promise<void>;
 }
@@ -43,25 +38,28 @@ export interface IdleLeasesDeps {
 }
 
 export class IdleLeases {
+  readonly #leases: Leases;
   readonly #lock = new Semaphore(1);
-  /** The removal that waits for the lock, and still accepts cells. */
-  #next: { readonly cells: Set<number>; readonly done: Promise<void> } | undefined;
-  /** The cells that the last checkpoint recorded, or that a failed one may have. */
-  #flagged: readonly number[] = [];
+  /** The removal that waits for the lock, and still accepts entries. */
+  #next: { readonly entries: Set<number>; readonly done: Promise<void> } | undefined;
+  /** The sum of the ranks in the record, which shows whether a blob was used since. Undefined without a record. */
+  #ranksSum: number | undefined;
   /** After a failed write the storage may hold anything, so the next removal clears it. */
   #isSuspect = false;
+  /** The number of entries at which the next census is due. */
+  #censusCount = 0;
   readonly #task: Task;
   #store: Pick<BlobStore, 'list'> | undefined;
 
   constructor(private readonly deps: IdleLeasesDeps) {
     const { leases, clock, tasks } = deps;
-    const seconds = Math.min(limits.leaseCheckpointSecondsMax, leases.seconds / limits.leaseCheckpointDivisor);
+    this.#leases = new Leases(leases);
     let begunAt = 0;
     this.#task = tasks.add({
       name: 'lease-checkpoint',
-      // Listing a very large store must not take most of the time.
+      // A very large store must not take most of the time.
       intervalMilliseconds: () =>
-        Math.max(1000, 1000 * seconds, limits.backgroundTimeDivisor * (clock.monotonic() - begunAt)),
+        Math.max(1000, 1000 * this.#intervalSeconds, limits.backgroundTimeDivisor * (clock.monotonic() - begunAt)),
       run: () => {
         begunAt = clock.monotonic();
         return this.checkpoint(this.#store!);
@@ -69,19 +67,24 @@ export class IdleLeases {
     });
   }
 
-  /** Loads the record of a process that crashed, which the storage still has. Must precede all leases. */
-  recover({ now, seconds, entries }: IdleLeaseRecord): void {
-    const { leases } = this.deps;
-    // The lease clock resumes at the checkpoint, which extends every lease by the time since then.
-    leases.now[0] = now;
-    leases.cells.fill(now + Math.max(seconds, leases.seconds) + 1);
-    const cells: number[] = [];
-    for (let at = 0; at < entries.length; at += 2) {
-      leases.cells[entries[at]!] = entries[at + 1]!;
-      leases.recorded[entries[at]!] = 1;
-      cells.push(entries[at]!);
-    }
-    this.#flagged = cells;
+  get #intervalSeconds(): number {
+    const { breaksLeases, seconds, table } = this.#leases;
+    if (breaksLeases) return Math.max(limits.useCheckpointSecondsMin, table.count / limits.useCheckpointBlobsPerSecond);
+    return Math.min(limits.leaseCheckpointSecondsMax, seconds / limits.leaseCheckpointDivisor);
+  }
+
+  /** Loads what the storage has from the previous process. Must precede all leases. */
+  async recover(saved: SavedLeases): Promise<void> {
+    const { table, breaksLeases, seconds } = this.#leases;
+    // Only a checkpoint can stay in the storage, and only if each of its blobs can be removed from it, and the
+    // lease that it assumes covers those of this process.
+    let staysValid = saved.session !== undefined && saved.blobs.length > 0 && saved.assumed > saved.now + seconds;
+    restoreLeases(this.#leases, saved, (entry) => {
+      staysValid &&= entry !== 0;
+      if (staysValid && !breaksLeases) table.mark(entry, flag.recorded);
+    });
+    if (staysValid) this.#ranksSum = Number.NaN;
+    else await this.#clear();
   }
 
   /** Takes a checkpoint now, and then periodically. */
@@ -90,57 +93,58 @@ export class IdleLeases {
     void this.#task.runNow();
   }
 
+  /** Calls must not overlap. */
   async checkpoint(store: Pick<BlobStore, 'list'>): Promise<void> {
-    const { leases } = this.deps;
-    const pause = this.#task.pacer('soon');
-    const idle: number[] = [];
-    const isListed = new Uint8Array(leases.cells.length);
-    for (let after: BlobHash | undefined; ; await pause()) {
-      const page = await store.list({ after, limit: limits.gcBatchCountMax, withoutChunks: true });
-      const idleUntil = this.#idleUntil;
-      for (const { hash } of page) {
-        const cell = cellOf(hash, leases.cells);
-        if (isListed[cell] === 0 && leases.cells[cell]! <= idleUntil) idle.push(cell);
-        isListed[cell] = 1;
-      }
-      if (page.length < limits.gcBatchCountMax) return this.#record(idle);
-      after = page.at(-1)!.hash;
+    const { table } = this.#leases;
+    if (table.count < this.#censusCount) return this.#lock.run(() => this.#record(() => false));
+    const isUnneeded = await takeCensus(this.#leases, store, this.#task.pacer('soon'));
+    try {
+      await this.#lock.run(() => this.#record(isUnneeded));
+    } finally {
+      const isRemovable = (entry: number) => isUnneeded(entry) && !table.has(entry, flag.recorded);
+      await inSteps(table.last, (start, end) => table.remove(start, end, isRemovable));
+      this.#censusCount = Math.min(table.capacity, limits.leaseCensusGrowthFactor * table.count + 1);
     }
   }
 
-  /** A lease that expires by this time is idle. */
-  get #idleUntil(): number {
-    const { now, seconds } = this.deps.leases;
-    return Atomics.load(now, 0) + seconds - Math.ceil(seconds / limits.idleLeaseDivisor);
+  async #record(isUnneeded: (entry: number) => boolean): Promise<void> {
+    const leases = this.#leases;
+    const { table, now, seconds, breaksLeases, latestExpiry: assumed } = leases;
+    const { last } = table;
+    const idleUntil = now + seconds - Math.ceil(seconds / limits.idleLeaseDivisor);
+    const blobs = new Int32Array(savedBlobWords * last);
+    const isRecorded = new Uint8Array(last + 1);
+    let [at, ranksSum] = [0, 0];
+    await inSteps(last, (start, end) => {
+      for (let entry = start; entry < end; entry++) {
+        if (!table.has(entry, flag.allocated) || isUnneeded(entry)) continue;
+        if (!breaksLeases) {
+          // A lease from a longer lease period is recorded too, since the assumed one would be shorter.
+          const expiry = leases.expiryAt(entry);
+          if (expiry > idleUntil && expiry <= leases.latestExpiry) continue;
+          table.mark(entry, flag.recorded);
+        }
+        isRecorded[entry] = 1;
+        at = copyEntry(leases, entry, blobs, at);
+        ranksSum += blobs[at - 2]!;
+      }
+    });
+    if (this.#ranksSum === undefined ? at === 0 : breaksLeases && ranksSum === this.#ranksSum) return;
+    [this.#ranksSum, this.#isSuspect] = [Number.NaN, true];
+    await this.deps.storage.replace({ now, assumed, blobs: blobs.subarray(0, at), cells: new Int32Array(0) });
+    [this.#ranksSum, this.#isSuspect] = [ranksSum, false];
+    await this.#unflag((entry) => isRecorded[entry] === 0);
   }
 
-  #record(candidates: readonly number[]): Promise<void> {
-    const { leases, storage } = this.deps;
-    return this.#lock.run(async () => {
-      if (candidates.length === 0 && this.#flagged.length === 0) return;
-      const [now, idleUntil] = [Atomics.load(leases.now, 0), this.#idleUntil];
-      const entries = new Uint32Array(2 * candidates.length);
-      const isRecorded = new Uint8Array(leases.cells.length);
-      const cells: number[] = [];
-      const flagged = [...this.#flagged];
-      for (const cell of candidates) {
-        if (Atomics.exchange(leases.recorded, cell, 1) === 0) flagged.push(cell);
-        const expiry = Math.max(Atomics.load(leases.cells, cell), savedExpiry(leases, cell, now));
-        if (expiry > Math.max(now, idleUntil)) continue;
-        entries[2 * cells.length] = cell;
-        entries[2 * cells.length + 1] = expiry;
-        isRecorded[cell] = 1;
-        cells.push(cell);
-      }
-      [this.#flagged, this.#isSuspect] = [flagged, true];
-      await storage.replace({ now, seconds: leases.seconds, entries: entries.subarray(0, 2 * cells.length) });
-      for (const cell of flagged) if (isRecorded[cell] === 0) Atomics.store(leases.recorded, cell, 0);
-      [this.#flagged, this.#isSuspect] = [cells, false];
+  #unflag(test: (entry: number) => boolean): Promise<void> {
+    const { table } = this.#leases;
+    return inSteps(table.last, (start, end) => {
+      for (let entry = start; entry < end; entry++) if (test(entry)) table.unmark(entry, flag.recorded);
     });
   }
 
   /** See `Unrecord`. Rejects only if the storage can neither be written nor cleared. */
-  unrecord(cells: readonly number[]): Promise<void> {
+  unrecord(entries: readonly number[]): Promise<void> {
     if (this.#next === undefined) {
       const batch = new Set<number>();
       const remove = async () => {
@@ -149,27 +153,31 @@ export class IdleLeases {
         this.#next = undefined;
         await this.#remove([...batch]);
       };
-      this.#next = { cells: batch, done: this.#lock.run(remove) };
+      this.#next = { entries: batch, done: this.#lock.run(remove) };
     }
-    for (const cell of cells) this.#next.cells.add(cell);
+    for (const entry of entries) this.#next.entries.add(entry);
     return this.#next.done;
   }
 
   async #remove(wanted: readonly number[]): Promise<void> {
-    const { leases, storage } = this.deps;
-    let cells: readonly number[] = wanted.filter((cell) => leases.recorded[cell] === 1);
-    if (cells.length === 0) return;
+    const { table } = this.#leases;
+    const entries = wanted.filter((entry) => table.has(entry, flag.recorded));
+    if (entries.length === 0) return;
     if (!this.#isSuspect) {
-      await storage.removeCells(cells).catch((error: unknown) => {
+      const keys = entries.flatMap((entry) => [table.get(entry, field.low), table.get(entry, field.high)]);
+      await this.deps.storage.remove(Int32Array.from(keys)).catch((error: unknown) => {
         this.#isSuspect = true;
         this.#task.warn(error);
       });
     }
-    if (this.#isSuspect) {
-      await storage.clear();
-      [cells, this.#flagged, this.#isSuspect] = [this.#flagged, [], false];
-    }
-    for (const cell of cells) Atomics.store(leases.recorded, cell, 0);
+    if (this.#isSuspect) return this.#clear();
+    for (const entry of entries) table.unmark(entry, flag.recorded);
+  }
+
+  async #clear(): Promise<void> {
+    await this.deps.storage.clear();
+    [this.#ranksSum, this.#isSuspect] = [undefined, false];
+    await this.#unflag(() => true);
   }
 
   /** Afterwards nothing writes to the storage, as long as no lease is granted. */
@@ -178,5 +186,13 @@ export class IdleLeases {
     await this.#lock.run(async () => {
       this.#isSuspect = true;
     });
+  }
+}
+
+/** Covers the entries from 1 to `last`, with one call in each event loop turn. */
+async function inSteps(last: number, step: (start: number, end: number) => void): Promise<void> {
+  for (let start = 1; start <= last; start += limits.useEntriesPerTurn) {
+    if (start > 1) await nextTurn();
+    step(start, Math.min(last + 1, start + limits.useEntriesPerTurn));
   }
 }

@@ -1,67 +1,55 @@
 // The file `promises` in a data directory; see docs/reference/formats.md. After a shutdown it has all leases of the
-// cache, which also give the LRU order. While the server runs, and so after a crash, it has the record of idle leases.
-// The two forms share the name, so that a release that cannot maintain the record removes it.
+// cache, which also give the LRU order. While the server runs, and so after a crash, it has the last checkpoint.
+// The two forms share the name, so that a release that cannot maintain the checkpoint removes it.
 
+import { endianness } from 'node:os';
 import { join } from 'node:path';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { crc32 } from '../../base/node/crc32.js';
 import { nodeFileSystem as fs } from '../../lib/log/node-file-system.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
-import type { IdleLeaseRecord, IdleLeaseStorage } from './idle-leases.js';
-import { type SharedLeases, savedExpiry } from './leases.js';
+import type { IdleLeaseStorage } from './idle-leases.js';
+import { Leases, type SharedLeases } from './leases.js';
+import { cellsAbove, copyLeases, type SavedLeases, savedBlobWords } from './saved-leases.js';
 
-const headBytes = 8;
-const [version, recordVersion] = [1, 2];
-const bytesFor = (cellsCount: number) => headBytes + 4 * cellsCount + 4;
+/** Releases up to 0.3.0 wrote the first two. */
+const versions = { cells: 1, idleCells: 2, complete: 3, checkpoint: 4 };
+
+/** A blob takes 16 bytes in the checkpoint, and at most as many in a removal. */
+const fileBytesMax = 32 * limits.useEntriesPerChain * limits.useChainsCountMax + 8 * limits.leaseCellsCount;
 
 const pathIn = (directory: string) => join(directory, 'promises');
 
-interface SavedLeases {
-  readonly now: number;
-  readonly cells: Uint32Array;
-}
-
-interface SavedRecord extends IdleLeaseRecord {
-  readonly session: string;
-}
-
 /** Returns undefined if the file is missing or damaged. */
-export async function readLeases(
-  directory: string,
-  cellsCount: number = limits.leaseCellsCount,
-): Promise<SavedLeases | SavedRecord | undefined> {
+export async function readLeases(directory: string): Promise<SavedLeases | undefined> {
   const file = await fs.open(pathIn(directory), 'read');
   if (file === undefined) return undefined;
   try {
     const size = await file.size();
-    // A cell takes 8 bytes in the checkpoint, and at most 12 in a removal.
-    if (size > 6 * bytesFor(cellsCount)) return undefined;
+    if (size > fileBytesMax) return undefined;
     const bytes = Buffer.alloc(size);
     await file.read(bytes, 0);
-    return decodeLeases(bytes, cellsCount) ?? decodeRecord(bytes, cellsCount);
+    return decodeLeases(bytes);
   } finally {
     await file.close();
   }
 }
 
 export async function saveLeases(directory: string, leases: SharedLeases): Promise<void> {
-  await replaceFile(fs, pathIn(directory), encodeLeases(leases));
+  await replaceFile(fs, pathIn(directory), encodeLeases(copyLeases(new Leases(leases))));
 }
 
 /** `session` returns the server's current session on a shared bucket, and otherwise the empty string. */
 export function idleLeasesFile(directory: string, session: () => string): IdleLeaseStorage {
   const path = pathIn(directory);
   return {
-    replace({ now, seconds, entries }) {
-      const head = Buffer.concat([encodeNumbers([recordVersion, now, seconds]), Buffer.from(session())]);
-      return replaceFile(fs, path, Buffer.concat([encodeFrame(head), encodeFrame(encodeNumbers(entries))]));
-    },
-    async removeCells(cells) {
+    replace: (record) => replaceFile(fs, path, encodeLeases({ ...record, session: session() })),
+    async remove(keys) {
       const file = await fs.open(path, 'write');
       if (file === undefined) throw new CairnError('storage', `${path} is missing`);
       try {
-        await file.write([encodeFrame(encodeNumbers(cells))], await file.size());
+        await file.write([encodeFrames([encodeWords(keys)])], await file.size());
         await file.sync();
       } finally {
         await file.close();
@@ -74,21 +62,79 @@ export function idleLeasesFile(directory: string, session: () => string): IdleLe
   };
 }
 
-function encodeNumbers(numbers: ArrayLike<number>): Buffer {
-  const bytes = Buffer.alloc(4 * numbers.length);
-  const view = new DataView(bytes.buffer, bytes.byteOffset);
-  for (let i = 0; i < numbers.length; i++) view.setUint32(4 * i, numbers[i]!, true);
+export function encodeLeases({ now, assumed, blobs, cells, session }: SavedLeases): Buffer {
+  const version = session === undefined ? versions.complete : versions.checkpoint;
+  const head = Buffer.concat([encodeWords(Int32Array.of(version, now, assumed)), Buffer.from(session ?? '')]);
+  return encodeFrames([head, encodeWords(blobs), encodeWords(cells)]);
+}
+
+/** Returns undefined if the bytes are damaged. */
+export function decodeLeases(encoded: Uint8Array): SavedLeases | undefined {
+  const bytes = Buffer.from(encoded.buffer, encoded.byteOffset, encoded.byteLength);
+  if (bytes.length === 12 + 4 * limits.leaseCellsCount && bytes.readUInt32LE(0) === versions.cells) {
+    if (crc32(bytes.subarray(0, -4)) !== bytes.readUInt32LE(bytes.length - 4)) return undefined;
+    return fromCells(bytes.readUInt32LE(4), decodeWords(bytes.subarray(8, -4)));
+  }
+  const [head, ...frames] = decodeFrames(bytes) ?? [];
+  const [listed, ...rest] = frames.map(decodeWords);
+  if (head === undefined || listed === undefined) return undefined;
+  const [version, now = 0, time = 0] = decodeWords(head);
+  const session = head.subarray(12).toString();
+  if (version === versions.idleCells) return { ...fromCells(now, idleCells(now + time + 1, listed, rest)), session };
+  const [cells, ...removals] = rest;
+  if (cells === undefined) return undefined;
+  const saved = { now, assumed: time, blobs: listed, cells };
+  if (version === versions.complete) return saved;
+  if (version !== versions.checkpoint) return undefined;
+  applyRemovals(saved, removals);
+  return { ...saved, session };
+}
+
+/** A removed blob has at least the assumed lease. */
+function applyRemovals({ blobs, assumed }: SavedLeases, removals: readonly Int32Array[]): void {
+  const removed = new Map<number, number[]>();
+  for (const keys of removals) {
+    for (let at = 0; at < keys.length; at += 2)
+      removed.set(keys[at]!, [...(removed.get(keys[at]!) ?? []), keys[at + 1]!]);
+  }
+  for (let at = 0; at < blobs.length; at += savedBlobWords) {
+    if (removed.get(blobs[at]!)?.includes(blobs[at + 1]!)) blobs[at + 3] = Math.max(assumed, blobs[at + 3]!);
+  }
+}
+
+function idleCells(assumed: number, pairs: Int32Array, removals: readonly Int32Array[]): Int32Array {
+  const cells = new Int32Array(limits.leaseCellsCount).fill(assumed);
+  for (let at = 0; at < pairs.length; at += 2) cells[pairs[at]!] = pairs[at + 1]!;
+  for (const removal of removals) for (const cell of removal) cells[cell] = assumed;
+  return cells;
+}
+
+function fromCells(now: number, cells: Int32Array): SavedLeases {
+  const assumed = cells.reduce((least, expiry) => Math.min(least, expiry));
+  return { now, assumed, blobs: new Int32Array(0), cells: cellsAbove(cells, assumed) };
+}
+
+function encodeWords(words: Int32Array): Buffer {
+  const bytes = Buffer.from(words.buffer, words.byteOffset, words.byteLength);
+  return endianness() === 'LE' ? bytes : Buffer.from(bytes).swap32();
+}
+
+function decodeWords(bytes: Buffer): Int32Array {
+  const words = new Int32Array(bytes.length >>> 2);
+  const copy = Buffer.from(words.buffer);
+  bytes.copy(copy);
+  if (endianness() !== 'LE') copy.swap32();
+  return words;
+}
+
+function encodeFrames(payloads: readonly Buffer[]): Buffer {
+  const bytes = Buffer.alloc(payloads.reduce((sum, { length }) => sum + length + 8, 0));
+  let start = 0;
+  for (const payload of payloads) {
+    const end = bytes.writeUInt32LE(payload.length, start) + payload.copy(bytes, start + 4);
+    start = bytes.writeUInt32LE(crc32(bytes.subarray(start, end)), end);
+  }
   return bytes;
-}
-
-function decodeNumbers(bytes: Buffer): Uint32Array {
-  const view = new DataView(bytes.buffer, bytes.byteOffset);
-  return new Uint32Array(bytes.length >>> 2).map((_, i) => view.getUint32(4 * i, true));
-}
-
-function encodeFrame(payload: Buffer): Buffer {
-  const body = Buffer.concat([encodeNumbers([payload.length]), payload]);
-  return Buffer.concat([body, encodeNumbers([crc32(body)])]);
 }
 
 /** Returns the payloads. A torn last frame counts as damage, because it looks like a damaged one that was acknowledged. */
@@ -101,42 +147,4 @@ function decodeFrames(bytes: Buffer): Buffer[] | undefined {
     start = end + 4;
   }
   return payloads;
-}
-
-function decodeRecord(bytes: Buffer, cellsCount: number): SavedRecord | undefined {
-  const [head, checkpoint, ...removals] = decodeFrames(bytes) ?? [];
-  if (head === undefined || checkpoint === undefined) return undefined;
-  const [found, now = 0, seconds = 0] = decodeNumbers(head);
-  if (found !== recordVersion) return undefined;
-  const isRemoved = new Uint8Array(cellsCount);
-  for (const removal of removals) for (const cell of decodeNumbers(removal)) isRemoved[cell] = 1;
-  const entries = decodeNumbers(checkpoint).filter((_, at, all) => isRemoved[all[at - (at % 2)]!] === 0);
-  return { now, seconds, entries, session: head.subarray(12).toString() };
-}
-
-/** Returns undefined if the bytes are damaged, or have another number of cells. */
-export function decodeLeases(encoded: Uint8Array, cellsCount: number): SavedLeases | undefined {
-  const bytes = Buffer.from(encoded.buffer, encoded.byteOffset, encoded.byteLength);
-  const isIntact = bytes.length === bytesFor(cellsCount) && bytes.readUInt32LE(0) === version;
-  if (!isIntact || crc32(bytes.subarray(0, -4)) !== bytes.readUInt32LE(bytes.length - 4)) return undefined;
-  const cells = new Uint32Array(cellsCount);
-  const view = viewOfCells(bytes);
-  for (let i = 0; i < cells.length; i++) cells[i] = view.getUint32(4 * i, true);
-  return { now: bytes.readUInt32LE(4), cells };
-}
-
-export function encodeLeases(leases: SharedLeases): Buffer {
-  const [now, { cells }] = [leases.now[0]!, leases];
-  const bytes = Buffer.alloc(bytesFor(cells.length));
-  bytes.writeUInt32LE(version, 0);
-  bytes.writeUInt32LE(now, 4);
-  const view = viewOfCells(bytes);
-  for (let i = 0; i < cells.length; i++) view.setUint32(4 * i, savedExpiry(leases, i, now), true);
-  bytes.writeUInt32LE(crc32(bytes.subarray(0, -4)), bytes.length - 4);
-  return bytes;
-}
-
-/** For millions of cells, a `DataView` is several times faster than the methods of `Buffer`. */
-function viewOfCells(bytes: Buffer): DataView {
-  return new DataView(bytes.buffer, bytes.byteOffset + headBytes);
 }

@@ -1,15 +1,19 @@
-// Blob leases and recency. A cache that reports a blob as present does not evict it until the lease expires. Blobs share
-// a fixed number of cells by hash, and each cell has the latest expiry of its blobs. So a lease can be too long but
-// never too short, and granting one is a single memory write. A use that promises nothing, such as a read, is recorded
-// in a second table of cells. The later of the two gives the LRU order.
+// The time of last use and the lease of each blob in a cache. A cache that reports a blob as present does not evict it
+// until the lease expires. A blob's entry in the `UseTable` has three times on the lease clock:
+//   use     when a lease granted at its last use without one, such as a read, would expire
+//   lease   when its lease expires
+//   write   when the lease of its last write expires. The upload of a value withdraws this one
+// The latest of them is its LRU rank. A lease that gets no entry goes to a cell that blobs share by hash, so a lease can
+// be too long but never too short.
 //
 // Any thread grants leases; the main thread advances the clock and evicts. The evictor hides a blob before it reads the
-// cell, and a reader writes the cell before it looks the blob up. So either the evictor sees the lease, or the reader
+// lease, and a reader writes the lease before it looks the blob up. So either the evictor sees the lease, or the reader
 // misses the blob.
 
 import type { BlobHash } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
-import { cellOf, raise, type SharedCells } from './shared-cells.js';
+import { raiseAt } from './shared-cells.js';
+import { field, flag, highKey, lowKey, type SharedUseTable, shareUseTable, shareWords, UseTable } from './use-table.js';
 
 export interface LeasePolicy {
   /** Whether a full cache evicts leased blobs instead of refusing writes. */
@@ -22,11 +26,14 @@ export interface SharedLeases extends LeasePolicy {
   readonly seconds: number;
   /** The lease clock: seconds since an arbitrary start. It may run slow, but never fast. */
   readonly now: Int32Array<SharedArrayBuffer>;
-  readonly cells: SharedCells;
-  /** Like `cells`, for uses without a lease: when a lease granted at the last such use would expire. */
-  readonly uses: SharedCells;
-  /** 1 for each cell whose expiry may be in the durable record of idle leases: see `idle-leases.ts`. */
-  readonly recorded: Uint8Array<SharedArrayBuffer>;
+  readonly table: SharedUseTable;
+  /** The expiry of blobs without an entry, until a census has given each stored blob one. */
+  readonly assumed: Int32Array<SharedArrayBuffer>;
+  /** The leases of older releases, and the times that got no entry. Usually untouched, and so without physical memory. */
+  readonly cells: Int32Array<SharedArrayBuffer>;
+  readonly useCells: Int32Array<SharedArrayBuffer>;
+  /** 1 once any of those cells is used. */
+  readonly hasCells: Int32Array<SharedArrayBuffer>;
   /** The readers' token bucket, as the lease time in microseconds at which it is full again. */
   readonly readersPaidUntil: BigInt64Array<SharedArrayBuffer>;
 }
@@ -34,34 +41,40 @@ export interface SharedLeases extends LeasePolicy {
 /** Every blob starts with one full lease, because the leases of the previous process are unknown. */
 export function shareLeases(
   seconds: number,
-  cellsCount: number = limits.leaseCellsCount,
+  chainsCount: number = limits.useChainsCountMin,
   { breaksLeases = false, readerBytes = Number.POSITIVE_INFINITY }: Partial<LeasePolicy> = {},
 ): SharedLeases {
   return {
     seconds,
     breaksLeases,
     readerBytes,
-    now: new Int32Array(new SharedArrayBuffer(4)),
-    cells: new Uint32Array(new SharedArrayBuffer(4 * cellsCount)).fill(seconds),
-    uses: new Uint32Array(new SharedArrayBuffer(4 * cellsCount)),
-    recorded: new Uint8Array(new SharedArrayBuffer(cellsCount)),
+    now: shareWords(1),
+    table: shareUseTable(chainsCount),
+    assumed: shareWords(1).fill(Math.min(seconds, timeMax)),
+    cells: shareWords(limits.leaseCellsCount),
+    useCells: shareWords(chainsCount),
+    hasCells: shareWords(1),
     readersPaidUntil: new BigInt64Array(new SharedArrayBuffer(8)),
   };
 }
 
-/** The expiry to save for a cell. A use without a lease is saved as an expired lease, which keeps its LRU rank. */
-export function savedExpiry({ cells, uses }: SharedLeases, cell: number, now: number): number {
-  return Math.max(cells[cell]!, Math.min(uses[cell]!, now));
-}
+/** The end of the lease clock, after 68 years. */
+export const timeMax = 2 ** 31 - 1;
 
-/** Resolves when the durable record of idle leases no longer covers the cells. */
-export type Unrecord = (cells: readonly number[]) => Promise<void>;
+/** Resolves when the durable record of idle leases no longer has these entries of the table. */
+export type Unrecord = (entries: readonly number[]) => Promise<void>;
+
+type Time = (typeof field)['use' | 'lease' | 'write'];
 
 export class Leases {
+  readonly table: UseTable;
+
   constructor(
-    private readonly shared: SharedLeases,
+    readonly shared: SharedLeases,
     private readonly unrecord: Unrecord = async () => {},
-  ) {}
+  ) {
+    this.table = new UseTable(shared.table);
+  }
 
   get now(): number {
     return Atomics.load(this.shared.now, 0);
@@ -74,7 +87,7 @@ export class Leases {
 
   /** The expiry of a lease that is granted now. The current, partial second does not count. */
   get latestExpiry(): number {
-    return this.now + this.shared.seconds + 1;
+    return Math.min(this.now + this.shared.seconds + 1, timeMax);
   }
 
   get breaksLeases(): boolean {
@@ -88,29 +101,85 @@ export class Leases {
 
   /** Must be called before the blobs are looked up. No client may learn of the lease before `untilDurable` allows it. */
   grant(hashes: readonly BlobHash[]): void {
-    const { now, cells } = this.shared;
+    this.#raiseAll(hashes, field.lease);
+  }
+
+  /** Like `grant`, for blobs that may be absent: it skips those without an entry, and returns their indexes. */
+  renew(hashes: readonly BlobHash[]): number[] {
     const until = this.latestExpiry;
-    for (const hash of hashes) raise(cells, hash, until);
-    // A memory barrier: the lookup that follows cannot be reordered before this read-modify-write.
-    Atomics.add(now, 0, 0);
+    return this.table.consistently(() => {
+      const skipped: number[] = [];
+      for (let index = 0; index < hashes.length; index++) {
+        const entry = this.#find(hashes[index]!);
+        if (entry === 0) skipped.push(index);
+        else this.table.raise(entry, field.lease, until);
+      }
+      return skipped;
+    });
+  }
+
+  /** Like `grant`, for a store that finds or commits the blob of a write. Only a later `grant` makes this lease final. */
+  grantToWrite(hash: BlobHash): void {
+    this.#raiseAll([hash], field.write);
+  }
+
+  /** Turns the lease of `grantToWrite` into a use, because the blob was uploaded as a value. */
+  withdrawFromWrite(hash: BlobHash): void {
+    this.touch(hash);
+    // The use keeps the entry from being removed.
+    const entry = this.table.consistently(() => this.#find(hash));
+    if (entry === 0) return;
+    this.table.mark(entry, flag.value);
+    this.table.set(entry, field.write, 0);
+  }
+
+  /** Whether `withdrawFromWrite` may have taken the lease of another write of the blob. */
+  wasWithdrawn(hash: BlobHash): boolean {
+    return this.table.consistently(() => this.table.has(this.#find(hash), flag.value));
+  }
+
+  /** Records a use that promises nothing. The blob should exist. */
+  touch(hash: BlobHash): void {
+    this.#raiseAll([hash], field.use);
+  }
+
+  #raiseAll(hashes: readonly BlobHash[], time: Time): void {
+    const until = this.latestExpiry;
+    this.table.consistently(() => {
+      for (const hash of hashes) this.raise(lowKey(hash), highKey(hash), time, until);
+    });
+  }
+
+  /** Raises a time of the blob with this key. Returns its entry, or 0 if it gets none. */
+  raise(low: number, high: number, time: Time, until: number): number {
+    const entry = this.table.findOrAdd(low, high, this.shared.assumed[0]!);
+    if (entry === 0) this.raiseCell(low, until, time);
+    else this.table.raise(entry, time, until);
+    return entry;
+  }
+
+  raiseCell(low: number, until: number, time: Time = field.lease): void {
+    const cells = time === field.use ? this.shared.useCells : this.shared.cells;
+    Atomics.store(this.shared.hasCells, 0, 1);
+    raiseAt(cells, low & (cells.length - 1), until);
+  }
+
+  #find(hash: BlobHash): number {
+    return this.table.find(lowKey(hash), highKey(hash));
+  }
+
+  #cell(cells: Int32Array, low: number): number {
+    return Atomics.load(this.shared.hasCells, 0) === 0 ? 0 : Atomics.load(cells, low & (cells.length - 1));
   }
 
   /** Resolves when the leases just granted would survive a crash. Undefined if they already would, as most do. */
   untilDurable(hashes: readonly BlobHash[]): Promise<void> | undefined {
-    const { cells, recorded } = this.shared;
-    let outdated: number[] | undefined;
-    for (const hash of hashes) {
-      const cell = cellOf(hash, cells);
-      if (Atomics.load(recorded, cell) === 0) continue;
-      outdated ??= [];
-      outdated.push(cell);
-    }
-    return outdated && this.unrecord(outdated);
-  }
-
-  /** Records a use that promises nothing. */
-  touch(hash: BlobHash): void {
-    raise(this.shared.uses, hash, this.latestExpiry);
+    if (this.breaksLeases) return undefined;
+    const { table } = this;
+    const outdated = table.consistently(() =>
+      hashes.map((hash) => this.#find(hash)).filter((entry) => table.has(entry, flag.recorded)),
+    );
+    return outdated.length === 0 ? undefined : this.unrecord(outdated);
   }
 
   /**
@@ -134,25 +203,33 @@ export class Leases {
   }
 
   /** When the blob's lease expires or expired, by the lease clock. */
+  /** When the blob's lease expires or expired, by the lease clock. Exact on the main thread. */
   expiryOf(hash: BlobHash): number {
-    const { cells } = this.shared;
-    return Atomics.load(cells, cellOf(hash, cells));
+    return this.expiryAt(this.#find(hash), lowKey(hash));
+  }
+
+  /** Like `expiryOf`, by the blob's entry. A blob without one needs `low`. */
+  expiryAt(entry: number, low = this.table.get(entry, field.low)): number {
+    const { table, shared } = this;
+    const own =
+      entry === 0 ? shared.assumed[0]! : Math.max(table.get(entry, field.write), table.get(entry, field.lease));
+    return Math.max(own, this.#cell(shared.cells, low));
   }
 
   /** The blob's LRU rank: when a lease granted at its last use would expire. 0 if no use is known. */
   rankOf(hash: BlobHash): number {
-    const { uses } = this.shared;
-    return Math.max(this.expiryOf(hash), Atomics.load(uses, cellOf(hash, uses)));
+    return this.rankAt(this.#find(hash), lowKey(hash));
   }
 
-  /** Merges in the leases of the previous process. No other thread may grant leases during the call. */
-  inherit({ now, cells }: { readonly now: number; readonly cells: Uint32Array }): void {
-    const own = this.shared.cells;
-    const shift = this.now - now + 1;
-    for (let cell = 0; cell < cells.length; cell++) {
-      const until = cells[cell] === 0 ? 0 : cells[cell]! + shift;
-      if (until > own[cell]!) own[cell] = until;
-    }
+  rankAt(entry: number, low = this.table.get(entry, field.low)): number {
+    const expiry = this.expiryAt(entry, low);
+    return Math.max(expiry, entry === 0 ? this.#cell(this.shared.useCells, low) : this.table.get(entry, field.use));
+  }
+
+  /** The time since the blob's last use. Infinite if none is known. */
+  idleSeconds(hash: BlobHash): number {
+    const rank = this.rankOf(hash);
+    return rank === 0 ? Number.POSITIVE_INFINITY : Math.max(0, this.latestExpiry - rank);
   }
 
   isActive(hash: BlobHash): boolean {

@@ -49,11 +49,13 @@ export class LeasingStore extends ForwardingStore {
     if (options?.intent === undefined) return super.stat(hashes, options);
     if (leases === undefined) return super.stat(hashes, options.protection ? withLease(options) : options);
     if (this.#isRemote) {
-      if (options.protection !== 'none') for (const hash of hashes) leases.touch(hash);
-      return super.stat(hashes, options);
+      return super.stat(hashes, options).then((stats) => {
+        for (const [index, stat] of stats.entries())
+          if (stat && options.protection !== 'none') leases.touch(hashes[index]!);
+        return stats;
+      });
     }
     if (options.protection !== undefined) return this.#statForLimitedCaller(leases, hashes, options);
-    leases.grant(hashes);
     return super.stat(hashes, options);
   }
 
@@ -68,24 +70,26 @@ export class LeasingStore extends ForwardingStore {
       leases.chargeReaders([...new Map(found.map((blob) => [hashKey(blob.hash), blob])).values()])
     ) {
       const present = found.map(({ hash }) => hash);
-      leases.grant(present);
-      // A blob may have been evicted before the lease was granted.
       const confirmed = await super.stat(present, withLease(options));
       let next = 0;
       return stats.map((stat) => stat && confirmed[next++]);
     }
-    if (isUse) for (const { hash } of found) leases.touch(hash);
     return stats.map((stat): BlobStat | undefined => stat && { size: stat.size, isUnleased: true });
   }
 
   override open(hash: BlobHash, options?: OpenOptions): Promise<BlobHandle | undefined> {
-    if (!options?.isBackground) this.#leases?.touch(hash);
-    return super.open(hash, options);
+    const leases = this.#leases;
+    if (leases === undefined || options?.isBackground) return super.open(hash, options);
+    return super.open(hash, options).then((handle) => {
+      if (handle !== undefined) leases.touch(hash);
+      return handle;
+    });
   }
 
   override readNow(hash: BlobHash, target: Uint8Array): number | undefined {
-    this.#leases?.touch(hash);
-    return super.readNow(hash, target);
+    const length = super.readNow(hash, target);
+    if (length !== undefined) this.#leases?.touch(hash);
+    return length;
   }
 
   override writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {

@@ -12,7 +12,10 @@ export function cellOf(hash: BlobHash, cells: SharedCells): number {
 
 /** Atomically raises the blob's cell to at least `value`. */
 export function raise(cells: SharedCells, hash: BlobHash, value: number): void {
-  const cell = cellOf(hash, cells);
+  raiseAt(cells, cellOf(hash, cells), value);
+}
+
+export function raiseAt(cells: SharedCells | Int32Array, cell: number, value: number): void {
   for (let seen = Atomics.load(cells, cell); seen < value; ) {
     const before = Atomics.compareExchange(cells, cell, seen, value);
     if (before === seen) return;

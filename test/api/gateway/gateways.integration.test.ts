@@ -98,7 +98,7 @@ describe('http', () => {
     const headers = { 'content-type': 'application/vnd.gradle.build-cache-artifact.v2', authorization: 'Basic eDp5' };
     const put = async (path: string) =>
       (await fetch(url + path, { method: 'PUT', headers, body: path.at(-1)!.repeat(600_000) })).status;
-    expect([await put('/cache/gradle/a'), await put('/cache/gradle/b')]).toEqual([200, 413]);
+    expect([await put('/cache/nix/nar/a'), await put('/cache/gradle/b')]).toEqual([200, 413]);
     // Turborepo would retry after any other status.
     expect(await put('/v8/artifacts/c')).toBe(413);
     expect((await fetch(`${url}/cache/gradle/b`, { headers })).status).toBe(404);

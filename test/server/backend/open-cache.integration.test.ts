@@ -7,7 +7,7 @@ import { serverConfig } from '../../../src/server/config/config.js';
 import { startServer } from '../../../src/server/server.js';
 import { Leases, shareLeases } from '../../../src/store/gc/leases.js';
 import { readLeases, saveLeases } from '../../../src/store/gc/leases-file.js';
-import { cellOf } from '../../../src/store/gc/shared-cells.js';
+import { restoreLeases } from '../../../src/store/gc/saved-leases.js';
 
 let data: string;
 
@@ -48,7 +48,10 @@ it('preserves the expiry of leases, and discards them if the file is damaged', a
   leases.grant([emptyDigest.hash]);
   const endAfter = async () => {
     const saved = await readLeases(data);
-    return saved && 'cells' in saved ? [saved.now, saved.cells[cellOf(emptyDigest.hash, before.cells)]] : saved;
+    if (saved === undefined) return undefined;
+    const after = new Leases(shareLeases(60));
+    restoreLeases(after, saved);
+    return [after.now, after.expiryOf(emptyDigest.hash)];
   };
   await saveLeases(data, before);
   expect(await endAfter()).toEqual([100, 161]);

@@ -1,9 +1,10 @@
 // The durable record of idle leases, in a real file.
 
-import { appendFile, rm } from 'node:fs/promises';
+import { appendFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { BlobHash } from '../../../src/base/digest.js';
+import { crc32 } from '../../../src/base/node/crc32.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { type IdleLeaseStorage, IdleLeases } from '../../../src/store/gc/idle-leases.js';
 import { Leases, shareLeases } from '../../../src/store/gc/leases.js';
@@ -13,22 +14,26 @@ import { withDirectory } from '../../support/local-store.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { tasksOn } from '../../support/tasks.js';
 
-const [keepSeconds, cellsCount] = [20, 1024];
+const keepSeconds = 20;
 const blobs = Array.from({ length: 30 }, (_, index) => digestBlob(Buffer.from(`blob ${index}`)));
 const hashes = blobs.map(({ hash }) => hash);
 
 /** A process that starts in the directory, as after a crash. */
-async function start(directory: string, adapt = (storage: IdleLeaseStorage) => storage) {
-  const shared = shareLeases(keepSeconds, cellsCount);
+async function start(
+  directory: string,
+  adapt = (storage: IdleLeaseStorage) => storage,
+  { seconds = keepSeconds, chainsCount = 1024, breaksLeases = false } = {},
+) {
+  const shared = shareLeases(seconds, chainsCount, { breaksLeases });
   const storage = adapt(idleLeasesFile(directory, () => ''));
   const clock = new ManualClock();
   const idle = new IdleLeases({ leases: shared, storage, clock, tasks: tasksOn(clock) });
-  const saved = await readLeases(directory, cellsCount);
-  if (saved !== undefined && 'entries' in saved) idle.recover(saved);
-  const leases = new Leases(shared, (cells) => idle.unrecord(cells));
+  const saved = await readLeases(directory);
+  if (saved !== undefined) await idle.recover(saved);
+  const leases = new Leases(shared, (entries) => idle.unrecord(entries));
   return {
     leases,
-    checkpoint: () => idle.checkpoint({ list: async () => blobs }),
+    checkpoint: (stored = blobs) => idle.checkpoint({ list: async () => stored }),
     secondsLeft: (hash: BlobHash) => leases.expiryOf(hash) - leases.now,
     lease(hash: BlobHash) {
       leases.grant([hash]);
@@ -80,14 +85,17 @@ itRandom('never shortens an acknowledged lease, whichever writes fail and whenev
       };
       return {
         replace: (record) => mayFail(() => storage.replace(record)),
-        removeCells: (cells) => mayFail(() => storage.removeCells(cells)),
+        remove: (keys) => mayFail(() => storage.remove(keys)),
         clear: () => storage.clear(),
       };
     };
     /** The real time, and when the acknowledged leases end. */
     let time = 0;
     const ends = new Map<BlobHash, number>();
-    let process = await start(directory, failing);
+    // The smaller table has no entries for half of the blobs.
+    const restart = () => start(directory, failing, { chainsCount });
+    const chainsCount = random.pick([4, 1024]);
+    let process = await restart();
     for (let step = 0; step < 80; step++) {
       const checkpoint = random.chance(0.4) && process.checkpoint().catch(() => {});
       const leasing = Array.from({ length: 3 }, async (_, turns) => {
@@ -97,11 +105,76 @@ itRandom('never shortens an acknowledged lease, whichever writes fail and whenev
         ends.set(hash, time + keepSeconds);
       });
       await Promise.all([checkpoint, ...leasing]);
-      const recovered = await start(directory, failing);
+      const recovered = await start(directory, (storage) => ({ ...storage, clear: async () => {} }));
       expect([...ends].filter(([hash, end]) => time + recovered.secondsLeft(hash) < end)).toEqual([]);
-      if (random.chance(0.05)) process = recovered;
+      if (random.chance(0.05)) process = await restart();
       process.pass(2);
       time += 2;
     }
+  }),
+);
+
+it('keeps a long lease through a restart with a shorter period, and another crash', () =>
+  withDirectory(async (directory) => {
+    const first = await start(directory);
+    first.pass(keepSeconds);
+    await first.checkpoint();
+    await first.lease(hashes[0]!);
+    await (await start(directory, undefined, { seconds: 2 })).checkpoint();
+    expect((await start(directory, undefined, { seconds: 2 })).secondsLeft(hashes[0]!)).toBe(keepSeconds + 1);
+  }));
+
+it('keeps the LRU order through a crash, and delays no lease, where leases may be broken', () =>
+  withDirectory(async (directory) => {
+    const before = await start(directory, undefined, { breaksLeases: true });
+    for (const hash of hashes) {
+      before.pass(1);
+      await before.lease(hash);
+    }
+    await before.checkpoint();
+    const ranks = hashes.map((hash) => before.leases.rankOf(hash));
+    expect(before.lease(hashes[0]!)).toBeUndefined();
+    const { leases } = await start(directory, undefined, { breaksLeases: true });
+    expect(hashes.map((hash) => leases.rankOf(hash))).toEqual(ranks);
+  }));
+
+it('reuses the entries of deleted blobs, unless they are leased', () =>
+  withDirectory(async (directory) => {
+    const { leases, pass, checkpoint } = await start(directory, undefined, { chainsCount: 8 });
+    leases.grant(hashes);
+    pass(2 * keepSeconds);
+    leases.grant([hashes[10]!]);
+    pass(1);
+    await checkpoint(blobs.slice(0, 10));
+    expect(hashes.filter((hash) => leases.rankOf(hash) > 0)).toEqual(hashes.slice(0, 11));
+    leases.grant(hashes);
+    expect([leases.table.count, leases.table.last]).toEqual([30, 30]);
+  }));
+
+const words = (...numbers: number[]) => Buffer.from(Uint32Array.from(numbers).buffer);
+const checked = (...pieces: Buffer[]) => Buffer.concat([...pieces, words(crc32(Buffer.concat(pieces)))]);
+const frame = (...numbers: number[]) => checked(words(4 * numbers.length, ...numbers));
+const cell = (index: number) => Buffer.from(hashes[index]!).readUInt32LE(9) % 2 ** 22;
+
+it.each([
+  {
+    name: 'a shutdown',
+    file() {
+      const cells = Object.assign(new Uint32Array(2 ** 22).fill(20), { [cell(0)]: 90, [cell(1)]: 115 });
+      return checked(words(1, 100), Buffer.from(cells.buffer));
+    },
+    want: [-10, 15, -80],
+  },
+  {
+    name: 'a crash',
+    file: () => Buffer.concat([frame(2, 100, 20), frame(cell(0), 90, cell(1), 95), frame(cell(1))]),
+    want: [-10, 21, 21],
+  },
+])('reads what 0.3.0 has left after $name', ({ file, want }) =>
+  withDirectory(async (directory) => {
+    await writeFile(join(directory, 'promises'), file());
+    const upgraded = await start(directory);
+    await upgraded.checkpoint();
+    expect(hashes.slice(0, 3).map(upgraded.secondsLeft)).toEqual(want);
   }),
 );

@@ -1,7 +1,12 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import type { BlobHash } from '../../../src/base/digest.js';
 import { hashBytes } from '../../../src/lib/blake3/hasher.js';
+import { shareHolds } from '../../../src/store/gc/holds.js';
 import { Leases, shareLeases } from '../../../src/store/gc/leases.js';
+import { LeasingStore } from '../../../src/store/gc/leasing-store.js';
+import { resetLeases } from '../../../src/store/gc/saved-leases.js';
+import { MemoryStore } from '../../support/memory-store.js';
+import { seededRandom } from '../../support/random.js';
 
 const blob = hashBytes(Buffer.from('a blob'));
 
@@ -16,4 +21,67 @@ it('a thread that stalls while granting a lease never shortens it', () => {
   };
   leases.grant(slow as unknown as BlobHash[]);
   expect(leases.expiryOf(blob)).toBe(5 + 10 + 1);
+});
+
+function emptyCache(chainsCount?: number) {
+  const leases = new Leases(shareLeases(10, chainsCount));
+  resetLeases(leases, 0);
+  const base = new MemoryStore();
+  return { leases, base, store: new LeasingStore({ store: base, leases, holds: shareHolds(1) }) };
+}
+
+function randomHashes(count: number): BlobHash[] {
+  const random = seededRandom(1);
+  return Array.from({ length: count }, () => random.bytes(32) as BlobHash);
+}
+
+it('has exact times at the load of ten million blobs in the largest table', () => {
+  const { leases } = emptyCache(2 ** 12);
+  const hashes = randomHashes(10_000);
+  const want = hashes.map((hash, index) => {
+    leases.advanceClock();
+    if (index % 2) leases.grant([hash]);
+    else leases.touch(hash);
+    return [leases.latestExpiry, index % 2 ? leases.latestExpiry : 0];
+  });
+  expect(hashes.map((hash) => [leases.rankOf(hash), leases.expiryOf(hash)])).toEqual(want);
+});
+
+it('keeps the leases for which the table is too small', () => {
+  const { leases } = emptyCache(2);
+  const hashes = randomHashes(100);
+  leases.grant(hashes);
+  expect(hashes.filter((hash) => !leases.isActive(hash))).toEqual([]);
+});
+
+it('repeats a grant that a removal has overlapped', () => {
+  const { leases } = emptyCache();
+  vi.spyOn(leases.table, 'raise').mockImplementationOnce((entry) => leases.table.remove(entry, entry + 1, () => true));
+  leases.grant([blob]);
+  expect(leases.isActive(blob)).toBe(true);
+});
+
+it('records nothing for absent blobs', async () => {
+  const { leases, store } = emptyCache();
+  for (const protection of [undefined, 'reader', 'use'] as const)
+    await store.stat([blob], { intent: 'keep', protection });
+  await store.open(blob);
+  store.readNow(blob, new Uint8Array(10));
+  expect([leases.table.count, leases.rankOf(blob)]).toEqual([0, 0]);
+});
+
+it('reports a blob as missing if it is evicted just before its first lease', async () => {
+  const { base, store } = emptyCache();
+  vi.spyOn(base, 'stat').mockResolvedValueOnce([{ size: 6 }]);
+  expect(await store.stat([blob], { intent: 'keep' })).toEqual([undefined]);
+});
+
+it('withdraws only the lease of the write that stores a value', async () => {
+  const { leases, store } = emptyCache();
+  const isLeasedAfter = async (isValue?: true) => {
+    leases.grantToWrite(blob);
+    await store.write(Buffer.from('a blob'), { isValue });
+    return leases.isActive(blob);
+  };
+  expect([await isLeasedAfter(true), await isLeasedAfter(), await isLeasedAfter(true)]).toEqual([false, true, true]);
 });

@@ -40,7 +40,7 @@ export interface EncodableStore {
   readonly space: StoredSpace;
   /** The number of chunked blobs, including damaged ones. Infinite while the store is still loading its index. */
   readonly chunkedCount: number;
-  readonly uses: Pick<BlobUses, 'tick' | 'idleSeconds'>;
+  readonly uses: Pick<BlobUses, 'tick' | 'idleSeconds' | 'deferTo'>;
   /** The name under which this process claims chunks. No other process uses it at the same time. */
   readonly writer: string;
   listStored(options: StoredListOptions): Promise<StoredPage>;

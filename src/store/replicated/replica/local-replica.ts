@@ -52,22 +52,11 @@ export interface LocalReplicaDeps {
   readonly pendingDeletesCount?: PendingDeletesOptions['count'];
 }
 
-export interface StoredLeases {
-  grant(hashes: readonly BlobHash[]): void;
-  /** Records a use without a lease. */
-  touch(hash: BlobHash): void;
+interface StoredLeases {
+  /** Extends the leases of known blobs before a lookup waits. The store leases the others when it finds them. */
+  renew(hashes: readonly BlobHash[]): void;
   /** This node's vote on an eviction: see `DeletionCause`. */
   retains(hash: BlobHash, unusedSeconds: number): boolean;
-}
-
-/** Must precede the lookup: then either the evictor sees the lease, or the caller misses the blob. */
-export function protectBlobs(
-  leases: StoredLeases | undefined,
-  hashes: readonly BlobHash[],
-  { reliedOn, protection }: ReplicaStatOptions = {},
-): void {
-  if (reliedOn) leases?.grant(hashes);
-  else if (protection === 'use') for (const hash of hashes) leases?.touch(hash);
 }
 
 export interface BegunWrite {
@@ -213,7 +202,7 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
   }
 
   override async stat(hashes: readonly BlobHash[], options?: ReplicaStatOptions): Promise<(BlobStat | undefined)[]> {
-    protectBlobs(this.#leases, hashes, options);
+    if (options?.reliedOn) this.#leases?.renew(hashes);
     if (options?.intent !== 'hold' && !options?.reliedOn) return super.stat(hashes, options);
     await this.#pendingDeletes.decided(hashes);
     const stats = await super.stat(hashes, options);

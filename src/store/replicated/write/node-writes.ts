@@ -24,10 +24,10 @@ export class NodeWrites {
   async writeMany(
     nodeId: string,
     blobs: readonly NamedBlob[],
-    { collectable, signal }: Pick<WriteManyOptions, 'collectable' | 'signal'>,
+    { collectable, isValue, signal }: Pick<WriteManyOptions, 'collectable' | 'isValue' | 'signal'>,
   ): Promise<(WriteResult | CairnError)[]> {
     throwIfCanceled(signal);
-    const write = () => this.#write(nodeId, blobs, { collectable, signal });
+    const write = () => this.#write(nodeId, blobs, { collectable, isValue, signal });
     // A local write cannot be abandoned, because it reads the caller's buffers until it ends. A remote node rejects
     // bytes that the caller has changed since.
     if (nodeId === this.self) return write();
@@ -37,23 +37,23 @@ export class NodeWrites {
   async #write(
     nodeId: string,
     blobs: readonly NamedBlob[],
-    { collectable, signal }: Pick<WriteManyOptions, 'collectable' | 'signal'>,
+    { collectable, isValue, signal }: Pick<WriteManyOptions, 'collectable' | 'isValue' | 'signal'>,
   ): Promise<(WriteResult | CairnError)[]> {
-    const results = await this.#batch(nodeId, collectable).writeMany(blobs, signal);
+    const results = await this.#batch(nodeId, collectable, isValue).writeMany(blobs, signal);
     const deferred = results.flatMap((result, at) => (isDeferred(result) ? [at] : []));
     if (deferred.length === 0) return results;
     const some = deferred.map((at) => blobs[at]!);
-    const late = await this.nodes.call(nodeId, (store) => store.writeMany(some, { collectable, signal }));
+    const late = await this.nodes.call(nodeId, (store) => store.writeMany(some, { collectable, isValue, signal }));
     for (const [i, at] of deferred.entries()) results[at] = late[i]!;
     return results;
   }
 
-  #batch(nodeId: string, collectable: Collectable | undefined): BatchedWrites {
-    const name = `${collectable} ${nodeId}`;
+  #batch(nodeId: string, collectable: Collectable | undefined, isValue: true | undefined): BatchedWrites {
+    const name = `${collectable} ${isValue} ${nodeId}`;
     let batch = this.#batches.get(name);
     if (batch === undefined) {
       batch = new BatchedWrites(
-        (blobs, signal) => this.nodes.call(nodeId, (store) => store.writeMany(blobs, { collectable, signal })),
+        (blobs, signal) => this.nodes.call(nodeId, (store) => store.writeMany(blobs, { collectable, isValue, signal })),
         (send) => this.#sendLater(send),
       );
       this.#batches.set(name, batch);

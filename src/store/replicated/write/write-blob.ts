@@ -39,7 +39,7 @@ export async function writeBlob(
 }
 
 async function writeBytes(deps: QuorumWriteDeps, bytes: Uint8Array, options: WriteOptions): Promise<WriteResult> {
-  const { expect, collectable } = options;
+  const { expect, collectable, isValue } = options;
   const digest = digestBlob(bytes);
   checkExpected(expect, digest);
   const { map, nodes } = deps;
@@ -54,7 +54,7 @@ async function writeBytes(deps: QuorumWriteDeps, bytes: Uint8Array, options: Wri
     deps,
     digest.hash,
     options,
-    () => (store, stopped) => store.write(bytes, { expect: digest, collectable, signal: stopped }),
+    () => (store, stopped) => store.write(bytes, { expect: digest, collectable, isValue, signal: stopped }),
   );
 }
 
@@ -76,7 +76,7 @@ async function writeStream(
   source: AsyncIterable<Uint8Array>,
   options: WriteOptions,
 ): Promise<WriteResult> {
-  const { expect, collectable } = options;
+  const { expect, collectable, isValue } = options;
   const { hash } = expect!;
   const shared = new SharedSource(source, deps.clock);
   try {
@@ -85,7 +85,7 @@ async function writeStream(
       return async (store, stopped, nodeId) => {
         const { pieces, left, leave } = readers.get(nodeId)!;
         try {
-          return await store.write(pieces, { expect, collectable, signal: AbortSignal.any([stopped, left]) });
+          return await store.write(pieces, { expect, collectable, isValue, signal: AbortSignal.any([stopped, left]) });
         } catch (error) {
           // `tooSlow` makes `NodeStores` back off the stalled node.
           if (left.aborted) throw left.reason;
@@ -117,13 +117,13 @@ async function stageAndReplicate(
   throwIfCutOff(map);
   const replicasCount = map.placement.partitions.reduce((most, { replicas }) => Math.max(most, replicas.length), 0);
   refuseMoreReplicas(replicasCount, options);
-  const { expect, size, collectable, signal } = options;
+  const { expect, size, collectable, isValue, signal } = options;
   // The check is for nodes of release 0.2.0, which cannot stage a stream for another node.
   const otherStager = () => (map.recordsDeletions ? nearestWriter(deps) : undefined);
   const isShort = ((await deps.freeBytes?.()) ?? Infinity) < (size ?? 0) + limits.spoolFreeBytesMin;
   let holder = (isShort ? otherStager() : undefined) ?? map.self;
   const take = (stream: AsyncIterable<Uint8Array>) =>
-    nodes.call(holder, (store) => store.write(stream, { expect, size, collectable, signal }));
+    nodes.call(holder, (store) => store.write(stream, { expect, size, collectable, isValue, signal }));
   const written = await take(source.read()!).catch((error: unknown) => {
     const stream = errorCode(error) === 'no_space' && holder === map.self ? source.read() : undefined;
     const other = stream && otherStager();
@@ -145,7 +145,7 @@ function nearestWriter({ map, nodes }: QuorumWriteDeps): string | undefined {
 export async function spreadBlob(
   deps: QuorumWriteDeps,
   written: WriteResult,
-  options: Pick<WriteOptions, 'collectable' | 'copiesMin' | 'signal'>,
+  options: Pick<WriteOptions, 'collectable' | 'isValue' | 'copiesMin' | 'signal'>,
   holder = deps.map.self,
 ): Promise<WriteResult> {
   const { map, nodes } = deps;
@@ -161,7 +161,12 @@ export async function spreadBlob(
   const copy: ReplicaWriter = async (store, stopped, nodeId) => {
     const isHere = nodeId === holder && (await store.stat([digest.hash]))[0] !== undefined;
     if (isHere) return written;
-    return store.write(blobPieces(handle), { expect: digest, collectable: options.collectable, signal: stopped });
+    return store.write(blobPieces(handle), {
+      expect: digest,
+      collectable: options.collectable,
+      isValue: options.isValue,
+      signal: stopped,
+    });
   };
   const result = await writeQuorum(deps, digest.hash, options, () => copy).finally(() => handle.close());
   // Only now: until the replicas had the blob, the staged copy may have been the only one.

@@ -31,7 +31,7 @@ export interface QuorumWriteDeps extends ReplicaSetDeps {
 
 export type ReplicaWriter = (store: BlobStore, signal: AbortSignal, nodeId: string) => Promise<WriteResult>;
 
-export interface QuorumWriteOptions extends Pick<WriteOptions, 'collectable' | 'signal' | 'copiesMin'> {
+export interface QuorumWriteOptions extends Pick<WriteOptions, 'collectable' | 'isValue' | 'signal' | 'copiesMin'> {
   /** Disables the retry, for example because the source can be read only once. */
   readonly isLast?: boolean;
 }
@@ -86,7 +86,7 @@ async function writeToAll(
 function copyFrom(
   { nodes }: QuorumWriteDeps,
   done: ReadonlyMap<string, WriteResult>,
-  { collectable }: QuorumWriteOptions,
+  { collectable, isValue }: QuorumWriteOptions,
 ): ReplicaWriter {
   const [[holder, { digest }]] = [...done] as [[string, WriteResult]];
   return async (store, stopped, nodeId) => {
@@ -94,7 +94,7 @@ function copyFrom(
     if (written !== undefined && (await store.stat([digest.hash]))[0] !== undefined) return written;
     const handle = await nodes.call(holder, (theirs) => theirs.open(digest.hash));
     if (handle === undefined) throw new CairnError('conflict', 'the blob was deleted while it was being copied');
-    const copied = store.write(blobPieces(handle), { expect: digest, collectable, signal: stopped });
+    const copied = store.write(blobPieces(handle), { expect: digest, collectable, isValue, signal: stopped });
     return copied.finally(() => handle.close());
   };
 }
@@ -115,7 +115,7 @@ async function writeManyToAll(
   options: WriteManyOptions,
   isLast: boolean,
 ): Promise<(WriteResult | CairnError)[]> {
-  const { collectable, signal } = options;
+  const { collectable, isValue, signal } = options;
   if (signal?.aborted) return blobs.map(() => failureOf(new Map(), signal));
   const { map, writes, clock } = deps;
   const { placementRevision } = map;
@@ -142,7 +142,7 @@ async function writeManyToAll(
     const some = batch.map((index) => blobs[index]!);
     const run = async (stopped: AbortSignal) => {
       try {
-        const results = await writes.writeMany(nodeId, some, { collectable, signal: stopped });
+        const results = await writes.writeMany(nodeId, some, { collectable, isValue, signal: stopped });
         for (const [at, result] of results.entries()) {
           const { done, failed } = perBlob[batch[at]!]!;
           if (result instanceof CairnError) failed.set(nodeId, result);
