@@ -88,7 +88,7 @@ async function allocatedBytes(directory: string): Promise<number> {
 /** bazel-remote takes its limit in whole GiB, so a smaller run only shows that the scenario works. */
 export async function fullCache(directory: string, limitMib: number): Promise<string> {
   const [ours, theirs] = [join(directory, 'cairn'), join(directory, 'bazel-remote')];
-  const cairn = await spawnSecuredCairn(ours, ['--gateway=all', '--when-full=evict', `--max-size=${limitMib}MiB`]);
+  const cairn = await spawnSecuredCairn(ours, [`--cache=${limitMib}MiB`]);
   const peer = await spawnBazelRemote(theirs, { storage_mode: 'zstd', max_size: `${Math.ceil(limitMib / 1024)}` });
   const before = { cpuSeconds: 0, writtenMib: 0 };
   const caches: Cache[] = [{ process: cairn, directory: ours, url: cairn.url, headers: cairn.headers, before }];

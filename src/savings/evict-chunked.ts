@@ -1,9 +1,11 @@
 // Frees the chunks of evicted blobs right away. Evicting a chunked blob frees nothing by itself, so without this the
-// evictor would see no progress, and evict more than it has to.
+// evictor would see no progress, and evict more than it has to. If the chunks must stay, as during a backup, no other
+// chunked blob is evicted until they are gone.
 
 import { inBatches } from '../base/async/in-batches.js';
 import { type Clock, sleep } from '../base/clock.js';
 import { type BlobHash, type Digest, hashKey } from '../base/digest.js';
+import { errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { manifestNodes } from '../format/chunk/manifest-nodes.js';
 import type { RetainingStore } from '../store/gc/retaining-store.js';
@@ -15,28 +17,75 @@ export interface EvictChunkedDeps {
   readonly backend: Pick<SavingsBackend, 'store' | 'chunks'>;
   readonly claims: Pick<ChunkClaims, 'of'>;
   readonly tracker: Pick<ClaimTracker, 'releasePending'>;
-  readonly retaining: Pick<RetainingStore, 'sweep'>;
+  readonly retaining: Pick<RetainingStore, 'stat' | 'sweep' | 'findEvictable'>;
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
 }
 
-/** Calls `evict`, which returns those of the candidates that it has deleted. Returns whether any of them was chunked. */
-export async function evictWithChunks(
-  deps: EvictChunkedDeps,
-  candidates: readonly Digest[],
-  evict: () => Promise<readonly BlobHash[]>,
-): Promise<boolean> {
-  const { backend, retaining } = deps;
-  const roots = new Map<string, BlobHash>();
-  for (const { hash, size } of backend.store.chunkedCount === 0 ? [] : candidates) {
-    const manifest = size > limits.packedBlobBytesMax ? await backend.store.manifestOf(hash) : undefined;
-    if (manifest !== undefined) roots.set(hashKey(hash), manifest.root);
+interface ChunkedBlob {
+  readonly hash: BlobHash;
+  /** Of its manifest. */
+  readonly root: BlobHash;
+}
+
+export class ChunkEviction {
+  /** The last evicted blobs, if that has freed none of them. */
+  #unfreed: { readonly blobs: readonly ChunkedBlob[]; readonly until: number } | undefined;
+
+  constructor(private readonly deps: EvictChunkedDeps) {}
+
+  get obstacle(): string | undefined {
+    return (
+      this.#unfreed &&
+      'evicting chunked blobs frees nothing, because a backup, a download or another node holds their chunks'
+    );
   }
-  const evicted = (await evict()).filter((hash) => roots.has(hashKey(hash)));
-  if (evicted.length === 0) return false;
-  await untilReleased(deps, evicted);
-  const blobs = blobsOf(deps, new Set(evicted.map((hash) => roots.get(hashKey(hash))!)));
-  for await (const batch of inBatches(blobs, limits.gcBatchCountMax)) await retaining.sweep(batch);
-  return true;
+
+  /** Calls `evict` with the candidates that are worth it. That returns those which it has deleted. */
+  async run<T extends Digest>(
+    candidates: readonly T[],
+    evict: (blobs: readonly T[]) => Promise<readonly BlobHash[]>,
+  ): Promise<void> {
+    const { backend, clock } = this.deps;
+    const chunked = new Map<string, ChunkedBlob>();
+    for (const { hash, size } of backend.store.chunkedCount === 0 ? [] : candidates) {
+      const manifest = size > limits.packedBlobBytesMax ? await backend.store.manifestOf(hash) : undefined;
+      if (manifest !== undefined) chunked.set(hashKey(hash), { hash, root: manifest.root });
+    }
+    const unfreed = this.#unfreed;
+    if (unfreed && (clock.monotonic() >= unfreed.until || (await this.#free(unfreed.blobs)))) this.#unfreed = undefined;
+    const evicted = await evict(
+      this.#unfreed ? candidates.filter(({ hash }) => !chunked.has(hashKey(hash))) : candidates,
+    );
+    const blobs = evicted.flatMap((hash) => chunked.get(hashKey(hash)) ?? []);
+    if (blobs.length === 0) return;
+    await untilReleased(
+      this.deps,
+      blobs.map(({ hash }) => hash),
+    );
+    if (!(await this.#free(blobs)))
+      this.#unfreed = { blobs, until: clock.monotonic() + limits.unfreedChunksMilliseconds };
+  }
+
+  /** Returns whether any of the blobs has left nothing behind but what other content references. */
+  async #free(blobs: readonly ChunkedBlob[]): Promise<boolean> {
+    const { backend, claims, retaining } = this.deps;
+    try {
+      const chunks = blobsOf(
+        this.deps,
+        blobs.map(({ root }) => root),
+      );
+      for await (const batch of inBatches(chunks, limits.gcBatchCountMax)) await retaining.sweep(batch);
+    } catch (error) {
+      // A node that has just failed cannot vote.
+      if (errorCode(error) !== 'unavailable') throw error;
+    }
+    for (const { hash, root } of blobs) {
+      const [stat] = await retaining.stat([root]);
+      if (stat === undefined || backend.store.findStored(hash) !== undefined) return true;
+      if ((await claims.of(hash)).length === 0 && (await retaining.findEvictable([root])).length === 0) return true;
+    }
+    return false;
+  }
 }
 
 /** Waits for a short time, since other nodes release their own claims. The collector frees what is released later. */

@@ -35,8 +35,7 @@ it('evicts the oldest chunked blobs with their chunks, and not many more than it
     return blob;
   });
   expect(hashesOf(left)).toEqual(hashesOf(newest));
-  expect(leastBytes).toBeGreaterThan(0.6 * cache.bytesMax);
-  expect(leastBytes).toBeLessThan(0.8 * cache.bytesMax);
+  expect(leastBytes).toBeGreaterThan(0.85 * cache.bytesMax);
   expect(await server.writers()).toHaveLength(left.length);
   for (const { digest, bytes } of left) expect(await readBlob(server.store, digest.hash)).toEqual(bytes);
   expect(server.failures).toEqual([]);
@@ -52,8 +51,25 @@ it('holds about three times as much if its blobs compress to a quarter once they
   });
   expect(hashesOf(left)).toEqual(hashesOf(newest));
   expect(leastBytes).toBeGreaterThan(0.6 * cache.bytesMax);
-  expect(leastBytes).toBeLessThan(0.8 * cache.bytesMax);
   expect(70_000 * left.length).toBeGreaterThan(3 * 0.7 * cache.bytesMax);
+});
+
+it('stops evicting chunked blobs while a backup holds their chunks, and resumes afterwards', async () => {
+  const server = await runServer({ cache, settings: { compressionAtRest: false } });
+  const random = seededRandom(1);
+  const { left } = await fill(server, 14, async () => {
+    const blob = spliced([random.bytes(70_000), random.bytes(70_000)]);
+    await server.share(blob);
+    return blob;
+  });
+  await server.pass(5);
+  const endHold = server.holds.begin(true);
+  const bytes = random.bytes(300_000);
+  await expect(server.store.write(bytes)).rejects.toThrow('holds their chunks');
+  await server.pass(30);
+  expect((await Promise.all(left.map(server.isPresent))).filter(Boolean).length).toBeGreaterThanOrEqual(11);
+  endHold();
+  await server.store.write(bytes);
 });
 
 it('does not wait for a conversion, which may itself be waiting for space', async () => {

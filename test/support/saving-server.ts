@@ -7,7 +7,7 @@ import type { Clock } from '../../src/base/clock.js';
 import type { KvStore } from '../../src/meta/kv.js';
 import type { RowDb } from '../../src/meta/row-db.js';
 import { allClaims, type StoredClaim } from '../../src/savings/claim-rows.js';
-import { evictWithChunks } from '../../src/savings/evict-chunked.js';
+import { ChunkEviction } from '../../src/savings/evict-chunked.js';
 import { Savings, type SavingsDeps, type SavingsSettings } from '../../src/savings/savings.js';
 import type { SavingsBackend } from '../../src/savings/savings-backend.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';
@@ -123,12 +123,13 @@ export async function openSavingServer(options: SavingServerOptions) {
     store: retaining,
     tasks,
   });
-  const chunked = { backend, claims: savings.claims, tracker: savings.tracker, retaining, clock };
+  const chunks = new ChunkEviction({ backend, claims: savings.claims, tracker: savings.tracker, retaining, clock });
   evictor?.start({
     ...noEvictionHooks,
     store: local,
     retaining,
-    withChunks: (...batch) => evictWithChunks(chunked, ...batch),
+    withChunks: (blobs, evict) => chunks.run(blobs, evict),
+    obstacle: () => chunks.obstacle,
   });
   savings.start();
   return {

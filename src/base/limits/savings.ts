@@ -48,6 +48,8 @@ export const savingsLimits = {
   chunkClaimsCountMax: 1_000_000,
   /** Blobs that wait for a check of their claims. Beyond this number, the server checks all claims. */
   pendingClaimsCountMax: 10_000,
+  /** For how long at most the evictor skips chunked blobs, after evicting some has freed nothing. */
+  unfreedChunksMilliseconds: 600_000,
   /** How long the evictor waits for other nodes to release the claims of the blobs that it has evicted. */
   claimReleaseMillisecondsMax: 3000,
   claimReleasePollMilliseconds: 50,

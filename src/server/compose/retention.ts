@@ -17,7 +17,7 @@ import { UnclassifiedBlobs } from '../../names/cache-key/unclassified-blobs.js';
 import type { KeyQuotas } from '../../names/namespace/key-quotas.js';
 import { Pins } from '../../names/pin/pins.js';
 import { collectAndSave } from '../../savings/collect-and-save.js';
-import { evictWithChunks } from '../../savings/evict-chunked.js';
+import { ChunkEviction } from '../../savings/evict-chunked.js';
 import type { Savings } from '../../savings/savings.js';
 import { Collector } from '../../store/gc/collector.js';
 import { Holds } from '../../store/gc/holds.js';
@@ -117,13 +117,14 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   const unclassified = new UnclassifiedBlobs({ kv, clock, listNotes, leaseSeconds: cache?.leases.seconds ?? 0 });
   // The cache loads the leases of the previous process before the collector can delete anything.
   if (cache !== undefined) {
+    const chunks = chunked && new ChunkEviction({ ...chunked, retaining, clock });
     await cache.start({
       store: gc.evictable,
       retaining,
       protectedBlobs: () => trust.verify().then(() => unclassified.find()),
       reservedBlobs: async () => deps.keyQuotas.reserved(),
-      ...(chunked && { withChunks: (...batch) => evictWithChunks({ ...chunked, retaining, clock }, ...batch) }),
-      obstacle: () => trust.refusal?.message ?? (unclassified.bytes > 0 ? unclassifiedAdvice : undefined),
+      ...(chunks && { withChunks: (blobs, evict) => chunks.run(blobs, evict) }),
+      obstacle: () => trust.refusal?.message ?? (unclassified.bytes > 0 ? unclassifiedAdvice : chunks?.obstacle),
     });
     closers.add(() => cache.close());
     (backend.savings?.store ?? backend.disk?.encodings)?.uses.deferTo(cache.leases);

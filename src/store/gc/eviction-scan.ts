@@ -4,13 +4,14 @@
 
 import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, hashKey, hashLength, toHash } from '../../base/digest.js';
+import { errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
 import { CacheSurvey, type SurveyedBlob } from './cache-survey.js';
 import type { EvictionCounts } from './eviction-counts.js';
 import type { HashSet } from './hash-set.js';
 import type { Leases } from './leases.js';
-import type { RetainingStore } from './retaining-store.js';
+import type { RetainingStore, SweepOptions } from './retaining-store.js';
 
 /** The lease clocks of two servers tick at different moments, so their ranks for one use differ. */
 const rankSkewSeconds = 1;
@@ -37,8 +38,11 @@ export interface EvictionStores {
   protectedBlobs(): Promise<Pick<HashSet, 'has'>>;
   /** Called before each round. Returns the blobs that quotas reserve. They count as referenced by names. */
   reservedBlobs(): Promise<Pick<HashSet, 'has'> | undefined>;
-  /** Calls `evict`, and then frees the chunks of the candidates that it deleted. Returns whether any had chunks. */
-  withChunks?(candidates: readonly Digest[], evict: () => Promise<readonly BlobHash[]>): Promise<boolean>;
+  /** Calls `evict` with the candidates whose eviction can free space, and then frees the chunks of the deleted ones. */
+  withChunks?<T extends Digest>(
+    candidates: readonly T[],
+    evict: (blobs: readonly T[]) => Promise<readonly BlobHash[]>,
+  ): Promise<void>;
   /** Describes what fills the cache other than leased blobs, and the remedy; undefined if nothing is known. */
   obstacle?(): string | undefined;
 }
@@ -153,8 +157,10 @@ export class EvictionScan {
     const { store, retaining, leases, counts, withChunks } = this.deps;
     if (batch.length === 0) return [];
     const left = new Map(batch.map((blob) => [hashKey(blob.hash), blob]));
-    const sweep = async (options: Parameters<typeof retaining.sweep>[1]) => {
-      const hashes = [...left.values()].filter((blob) => this.#isCandidate(blob)).map(({ hash }) => hash);
+    const sweep = async (blobs: readonly SurveyedBlob[], options?: SweepOptions) => {
+      const hashes = blobs
+        .filter((blob) => left.has(hashKey(blob.hash)) && this.#isCandidate(blob))
+        .map(({ hash }) => hash);
       const deleted = hashes.length === 0 ? [] : await retaining.sweep(hashes, { ...options, evicts: true });
       for (const key of deleted.map(hashKey)) {
         const { size, rank, expiry } = left.get(key)!;
@@ -165,10 +171,15 @@ export class EvictionScan {
       return deleted;
     };
     const cause = { unusedSeconds: leases.now - this.#cutoff - rankSkewSeconds };
-    // The first sweep deletes standalone blobs, and the second one collectable blobs, which clients can also hold.
-    const evict = async () => [...(await sweep({ remove: (some) => store.evict(some), cause })), ...(await sweep({}))];
-    if (withChunks === undefined) await evict();
-    else await withChunks(batch, evict);
+    const evict = async (blobs: readonly SurveyedBlob[]) => {
+      const standalone = await sweep(blobs, { remove: (some) => store.evict(some), cause });
+      // Only holds protect a collectable blob, so it stays while a node cannot vote.
+      const collectable = await sweep(blobs).catch((error: unknown) =>
+        errorCode(error) === 'unavailable' ? [] : Promise.reject(error),
+      );
+      return [...standalone, ...collectable];
+    };
+    await (withChunks?.(batch, evict) ?? evict(batch));
     return [...left.values()];
   }
 }

@@ -7,7 +7,7 @@
 // more recent use.
 
 import { type BlobHash, emptyDigest } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Quota } from '../../base/quota.js';
 import type { Random } from '../../base/random.js';
@@ -244,18 +244,22 @@ export class Evictor implements Quota {
   async #runRound(): Promise<boolean> {
     const { leases, onEvicted } = this.deps;
     const { blobs, bytes, recentBlobs, leasedBlobs } = this.counts;
-    const continues = await this.#evict(this.#started!).catch((error: unknown) => {
-      this.#failure = error as Error;
-      this.#pausedUntil = leases.now + 1;
-      this.#shortage = { bytes: 0, until: this.#pausedUntil };
-      this.#rounds.fail(error);
-      return false;
-    });
+    const continues = await this.#evict(this.#started!).catch((error: unknown) => this.#fail(error as Error));
     const until = leases.now + limits.earlyEvictionReportedSeconds;
     if (this.counts.recentBlobs > recentBlobs) this.#reportedUntil.recent = until;
     if (this.counts.leasedBlobs > leasedBlobs) this.#reportedUntil.leased = until;
     if (this.counts.blobs > blobs) onEvicted({ blobs: this.counts.blobs - blobs, bytes: this.counts.bytes - bytes });
     return continues;
+  }
+
+  #fail(error: Error): false {
+    const isFirst = this.#failure === undefined;
+    this.#failure = error;
+    this.#rounds.fail(error);
+    this.#pausedUntil = this.deps.leases.now + 1;
+    // The request may have been in flight when the metadata's leader failed, so the waiting writes get another round.
+    if (!isFirst || errorCode(error) !== 'unavailable') this.#shortage = { bytes: 0, until: this.#pausedUntil };
+    return false;
   }
 
   async #evict({ store, scan }: EvictionStores & { scan: EvictionScan }): Promise<boolean> {

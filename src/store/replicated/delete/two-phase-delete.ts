@@ -15,7 +15,7 @@ import { type BlobHash, hashKey } from '../../../base/digest.js';
 import type { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { type Random, uniqueName } from '../../../base/random.js';
-import { NodeStores } from '../peers/node-stores.js';
+import { isUnreachable, NodeStores } from '../peers/node-stores.js';
 import { type ClusterMap, cutOff } from '../placement/cluster-map.js';
 import { type Placement, partitionOf } from '../placement/placement.js';
 import type { PartitionReplica, StaleMarks } from '../placement/stale-marks.js';
@@ -90,7 +90,7 @@ export class TwoPhaseDeletes {
     return new Map(impossible.map((blob) => [hashKey(blob), refusalToDelete(map, blob, reaches(blob))]));
   }
 
-  /** Steps 1 and 2. Fails if a node with clients does not vote. An explicit delete ignores holds, and has no vote. */
+  /** Steps 1 and 2. GC fails if a node with clients does not vote. An explicit delete ignores holds, and has no vote. */
   async prepare(blobs: readonly BlobHash[], cause: DeletionCause): Promise<PreparedTransaction> {
     if (cause !== 'ordered') return this.#prepareUnheld(blobs, cause);
     const transaction = await this.#begin(blobs, cause);
@@ -101,24 +101,28 @@ export class TwoPhaseDeletes {
 
   async #prepareUnheld(blobs: readonly BlobHash[], cause: DeletionCause): Promise<PreparedTransaction> {
     // Filter out held blobs first, so that their clients do not have to wait for the delete.
-    const free = await this.#unheld(blobs);
+    const free = await this.#unheld(blobs, cause);
     const transaction = await this.#begin(free, cause);
     const commit = (unreachable: readonly BlobHash[]) => this.#commit(transaction, unreachable);
     try {
       const prepared = free.filter((blob) => this.#isEnough(cause, blob, isPreparedAt(transaction, blob)));
-      return { blobs: await this.#unheld(prepared), commit };
+      return { blobs: await this.#unheld(prepared, cause), commit };
     } catch (error) {
       await commit([]);
       throw error;
     }
   }
 
-  /** Collects the votes: returns the blobs that no client on any node holds. */
-  async #unheld(blobs: readonly BlobHash[]): Promise<readonly BlobHash[]> {
+  /**
+   * Collects the votes: returns the blobs that no client on any node holds. Writes cannot wait until a failed node counts
+   * as offline, so an eviction skips it immediately. The replicas know the leases of its clients.
+   */
+  async #unheld(blobs: readonly BlobHash[], cause: DeletionCause): Promise<readonly BlobHash[]> {
     const { clientNodes, nodeOf } = this.deps;
     if (blobs.length === 0) return [];
     const nodeIds = await clientNodes();
-    const responses = await Promise.all(nodeIds.map((nodeId) => nodeOf(nodeId).findHeld(blobs)));
+    const skip = (error: unknown) => (cause !== 'unneeded' && isUnreachable(error) ? [] : Promise.reject(error));
+    const responses = await Promise.all(nodeIds.map((nodeId) => nodeOf(nodeId).findHeld(blobs).catch(skip)));
     const held = new Set(responses.flat().map(hashKey));
     return blobs.filter((blob) => !held.has(hashKey(blob)));
   }
