@@ -4,6 +4,7 @@ import { afterEach, expect, it } from 'vitest';
 import { type BlobHash, hashKey } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { limits } from '../../../../src/base/limits.js';
+import { Leases, shareLeases } from '../../../../src/store/gc/leases.js';
 import { holdersOf, TwoPhaseDeletes } from '../../../../src/store/replicated/delete/two-phase-delete.js';
 import { InFlightChanges } from '../../../../src/store/replicated/quorum/in-flight-changes.js';
 import type { DeleteParticipant } from '../../../../src/store/replicated/replica/delete-participant.js';
@@ -24,9 +25,16 @@ async function begin({ heldAt }: { readonly heldAt?: string } = {}) {
   cluster = await MemoryCluster.open({ names, clock, placement: roundPlacement(names, 3, 0) });
   const { staleMarks, placement, silent } = cluster;
   const nodes = new Map<string, LocalReplica>();
+  const leases = new Leases(shareLeases(60, undefined, { breaksLeases: true }));
   for (const name of names) {
     const onDeleteLost = (blobs: readonly BlobHash[]) => staleMarks.mark(() => holdersOf(placement, blobs));
-    const local = new LocalReplica({ store: cluster.stores.get(name)!, map: cluster.mapAt(name), clock, onDeleteLost });
+    const local = new LocalReplica({
+      store: cluster.stores.get(name)!,
+      map: cluster.mapAt(name),
+      clock,
+      onDeleteLost,
+      leases,
+    });
     nodes.set(name, local);
   }
   const nodeOf = (name: string): DeleteParticipant => {
@@ -185,4 +193,14 @@ it('aborts a transaction that times out, and marks the replicas stale', async ()
   await expect.poll(isThere).toBe(true);
   expect(await cluster.readBehind()).toEqual(['a/0', 'b/0', 'c/0']);
   expect((await commit([collectable])).deleted).toEqual([]);
+});
+
+it('evicts, but does not collect, while a node that counts as online cannot vote', async () => {
+  const { nodes, deletes, collectable, holders } = await begin();
+  cluster.silent.add('c');
+  await expect(deletes.prepare([collectable], 'unneeded')).rejects.toMatchObject({ code: 'unavailable' });
+  for (const local of nodes.values()) await local.write(bytes);
+  const { blobs, commit } = await deletes.prepare([collectable], { unusedSeconds: -100 });
+  await commit(blobs);
+  expect(await holders()).toEqual(['c']);
 });
