@@ -12,6 +12,7 @@
 import type { BlobHash, Digest } from './digest.js';
 import type { CairnError } from './errors.js';
 import type { ExpectedBlob } from './expected-blob.js';
+import type { NamespaceQuota } from './namespace.js';
 import type { ByteRange } from './range.js';
 
 export interface BlobStat {
@@ -69,6 +70,8 @@ export interface WriteOptions {
   readonly size?: number | undefined;
   /** The blob is a self-contained value, on which no client relies. A cache records a use instead of a lease. */
   readonly isValue?: true | undefined;
+  /** The quota that a stream must fit. The server's admission step applies it, and other stores ignore it. */
+  readonly quota?: NamespaceQuota | undefined;
   /** An existing standalone blob stays standalone. */
   readonly collectable?: Collectable | undefined;
   /**

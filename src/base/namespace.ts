@@ -19,6 +19,12 @@ export interface NamespaceSettings {
   readonly quotaBytes?: number | undefined;
 }
 
+/** The quota of one namespace, whose name has no `*`. */
+export interface NamespaceQuota {
+  readonly namespace: string;
+  readonly quotaBytes: number;
+}
+
 /** The cache keys that one server has deleted since it started, to keep a namespace within its quota. */
 export interface QuotaEvictions {
   readonly keys: number;
@@ -63,6 +69,19 @@ export function matchedNamespace({ namespace }: NamespaceSettings, name: string)
   if (name.length === start || !name.startsWith(namespace.slice(0, start))) return undefined;
   const end = name.indexOf('/', start);
   return end < 0 ? name : name.slice(0, end);
+}
+
+/** The quotas that apply to a name. A namespace's own quota replaces that of its `*`, which sorts before it in `all`. */
+export function quotasOf(all: readonly NamespaceSettings[], name: string): NamespaceQuota[] {
+  const quotas: NamespaceQuota[] = [];
+  for (const settings of all) {
+    const { quotaBytes } = settings;
+    const namespace = quotaBytes && matchedNamespace(settings, name);
+    if (!namespace) continue;
+    const replaced = quotas.findIndex((each) => each.namespace === namespace);
+    quotas[replaced < 0 ? quotas.length : replaced] = { namespace, quotaBytes };
+  }
+  return quotas;
 }
 
 /** Only ASCII that needs no encoding in a URL, so that a namespace has one spelling in all protocols. */

@@ -177,7 +177,7 @@ export class Savings implements NodeSavings {
   async splice(
     pieces: AsyncIterable<Uint8Array>,
     lengths: readonly number[],
-    options: Pick<WriteOptions, 'expect' | 'size' | 'signal' | 'collectable'>,
+    options: Pick<WriteOptions, 'expect' | 'size' | 'signal' | 'collectable' | 'quota'>,
   ): Promise<WriteResult> {
     const { backend, store, config } = this.deps;
     const { expect, signal, collectable } = options;

@@ -234,6 +234,6 @@ export class RequestWorkers {
   }
 }
 
-function workerConfig({ bucket: _bucket, ...config }: ServerConfig): WorkerConfig {
-  return config;
+function workerConfig({ bucket, ...config }: ServerConfig): WorkerConfig {
+  return { ...config, hasBucket: bucket !== undefined };
 }

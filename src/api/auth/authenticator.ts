@@ -241,7 +241,7 @@ function withNamespaces(principal: Principal, all: readonly NamespaceSettings[])
   const isConcerned = (settings: NamespaceSettings) =>
     principal.operations.size > 0 ||
     grants.some(({ namespace }) => covers(namespace, settings.namespace) || matchedNamespace(settings, namespace));
-  const settings = all.filter((each) => (each.fallback || each.isWriteOnce) && isConcerned(each));
+  const settings = all.filter((each) => (each.fallback || each.isWriteOnce || each.quotaBytes) && isConcerned(each));
   const { grants: _grants, settings: _settings, ...rest } = principal;
   return { ...rest, ...(grants.length > 0 && { grants }), ...(settings.length > 0 && { settings }) };
 }

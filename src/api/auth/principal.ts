@@ -49,7 +49,7 @@ export interface Principal {
   readonly operations: ReadonlySet<Operation>;
   /** What the caller may do in namespaces, in addition. */
   readonly grants?: readonly Grant[] | undefined;
-  /** The fallbacks and write-once settings that concern the caller, by name. They reach workers and tiers this way. */
+  /** The fallbacks, quotas and write-once settings that concern the caller, by name. They reach workers and tiers this way. */
   readonly settings?: readonly NamespaceSettings[] | undefined;
   /** Identifies the issuer of an OIDC caller, and its settings. */
   readonly issuerStamp?: string;

@@ -2,8 +2,15 @@
 
 import { CairnError, errorCode, errorReason } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { type CacheKey, type CacheKeyName, type LiveCacheKey, readCacheKey } from '../../names/cache-key/cache-key.js';
+import {
+  type CacheKey,
+  type CacheKeyName,
+  type LiveCacheKey,
+  nameOfKey,
+  readCacheKey,
+} from '../../names/cache-key/cache-key.js';
 import { authorizeKey, keysToRead } from '../auth/key-access.js';
+import { quotaOfName } from '../auth/write-quota.js';
 import type { Exchange } from '../http/exchange.js';
 import { serveBlob } from '../http/read-blob.js';
 import { type HttpResponse, Refusal, type ResponseHeaders } from '../http/response.js';
@@ -92,7 +99,8 @@ export async function writeValue(
   authorizeKey(exchange.principal, 'write', checkedName(name));
   const { size, pieces } = uploadedValue(exchange);
   const isValue = !linkedKey.test(`${name.namespace}/${name.key}`) || undefined;
-  await keyWriter.put(name, pieces, { signal: exchange.signal, size, details, isValue });
+  const quota = quotaOfName(exchange.principal, nameOfKey(name));
+  await keyWriter.put(name, pieces, { signal: exchange.signal, size, quota, details, isValue });
 }
 
 /**

@@ -4,6 +4,7 @@ import { createGunzip } from 'node:zlib';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { decompressStream } from '../../lib/zstd/decompress-stream.js';
+import { expandsTooMuch } from '../flow/expansion.js';
 import { HeldBytes } from '../flow/held-bytes.js';
 import { readBatches } from './body-batches.js';
 import type { Exchange } from './exchange.js';
@@ -68,7 +69,7 @@ async function* withinRatio(exchange: Exchange, pieces: AsyncIterable<Uint8Array
   let decodedBytes = 0;
   for await (const piece of pieces) {
     decodedBytes += piece.length;
-    if (decodedBytes > limits.decodedBodyBytesFree + limits.decodedBodyRatioMax * exchange.bytesIn) {
+    if (expandsTooMuch(exchange.bytesIn, decodedBytes)) {
       throw new CairnError(
         'too_large',
         `the ${encodingOf(exchange)} body exceeds the maximum compression ratio after ${exchange.bytesIn} bytes`,

@@ -7,6 +7,7 @@ import { formatHash, hashHex, parseHash, toDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { isBoundByWriteOnce } from '../auth/principal.js';
+import { quotaOfCaller } from '../auth/write-quota.js';
 import { type ResumableWriteDeps, writeResumable } from '../uploads/resumable-write.js';
 import { blobTag, requireConditions } from './conditions.js';
 import { encodingOf, uploadedBlob } from './decoded-body.js';
@@ -55,7 +56,7 @@ export async function putBlob(deps: WriteBlobDeps, exchange: Exchange, name: str
     // Streaming a small body, and creating its abort signal, cost more than storing it.
     const whole = takeBufferedBody(exchange, declared);
     return whole === undefined
-      ? store.write(pieces, { signal: exchange.signal, expect, copiesMin })
+      ? store.write(pieces, { signal: exchange.signal, expect, copiesMin, quota: quotaOfCaller(exchange.principal) })
       : store.write(whole, { expect, copiesMin });
   };
   const written = await write();
@@ -69,7 +70,8 @@ export async function postBlob({ store, keptUntil }: WriteBlobDeps, exchange: Ex
   const { size, pieces } = uploadedBlob(exchange);
   refuseOtherThanWholeBlobs(exchange);
   const until = keptUntil?.();
-  const options = { size, signal: exchange.signal, copiesMin: wantedReplicas(exchange) };
+  const quota = quotaOfCaller(exchange.principal);
+  const options = { size, quota, signal: exchange.signal, copiesMin: wantedReplicas(exchange) };
   return writtenResponse(exchange, await store.write(pieces, options), until);
 }
 

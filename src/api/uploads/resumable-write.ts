@@ -6,6 +6,7 @@ import { type Digest, hashHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Principal } from '../auth/principal.js';
+import { quotaOfCaller } from '../auth/write-quota.js';
 import { type FedUpload, feedUpload, resumeUpload, type Uploads } from './open-uploads.js';
 
 export interface ResumableWriteDeps {
@@ -53,7 +54,7 @@ export async function writeResumable(
 ): Promise<WriteResult> {
   const { digest, start, collectable, copiesMin } = options;
   const write = (bytes: BlobSource, signal: AbortSignal | undefined) =>
-    store.write(bytes, { expect: digest, signal, collectable, copiesMin });
+    store.write(bytes, { expect: digest, signal, collectable, copiesMin, quota: quotaOfCaller(options.principal) });
   if (uploads === undefined || digest.size < limits.resumableBlobBytesMin) {
     if (start) throw new CairnError('out_of_range', 'this upload cannot be resumed: send the whole blob');
     return write(source, options.signal);

@@ -7,6 +7,8 @@ const gib = 1024 * mib;
 export const storeLimits = {
   /** Largest blob. Larger files are split into chunks. */
   blobBytesMax: 1024 * gib,
+  /** The bytes that a write may receive without a measurement of the free disk. */
+  admissionStepBytes: 4 * mib,
   /** Checksummed unit of stored bytes. */
   blockBytes: 64 * kib,
   /** Largest `BlobHandle.read`, and therefore the most that one reader reads ahead. */

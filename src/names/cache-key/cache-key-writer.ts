@@ -51,7 +51,7 @@ export interface KeyRules extends Pick<WriteRules, 'isWriteOnce'> {
   onWritten(cacheKey: LiveCacheKey): void;
 }
 
-type PutOptions = Pick<WriteOptions, 'signal' | 'size' | 'isValue'> & Partial<Pick<CacheKey, 'details'>>;
+type PutOptions = Pick<WriteOptions, 'signal' | 'size' | 'quota' | 'isValue'> & Partial<Pick<CacheKey, 'details'>>;
 
 const textOf = ({ namespace, key }: CacheKeyName) => `${namespace}\0${key}`;
 

@@ -14,6 +14,7 @@ import { ReadReportingStore } from '../../store/replicated/read-reporting-store.
 import { ReplicatedStore } from '../../store/replicated/replicated-store.js';
 import type { ServerConfig } from '../config/config.js';
 import type { NodeView } from './follow-nodes.js';
+import { admittingReplica } from './write-space.js';
 
 export interface ClusterStoreDeps<Local extends BlobStore> {
   readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'cache'>;
@@ -33,8 +34,9 @@ export function clusterStore<Local extends BlobStore>(deps: ClusterStoreDeps<Loc
   const map = new FollowedMap({ self, rows, nodes });
   const staleMarks = new StaleMarks({ kv, map, clock });
   const local = deps.localReplica(map, staleMarks);
+  const admitting = admittingReplica(local, config);
   const stores = new NodeStores<BlobStore>({
-    of: (nodeId) => (nodeId === self ? local : peers.storeOf(nodeId)),
+    of: (nodeId) => (nodeId === self ? admitting : peers.storeOf(nodeId)),
     clock,
   });
   const tombstones = new Tombstones({ kv, map, random });
@@ -42,5 +44,5 @@ export function clusterStore<Local extends BlobStore>(deps: ClusterStoreDeps<Loc
   const replicated = new ReplicatedStore({ map, nodes: stores, staleMarks, tombstones, clock, freeBytes });
   // A cache reports reads to the replicas, for their LRU eviction.
   const clients: BlobStore = config.cache === undefined ? replicated : new ReadReportingStore(replicated, clock);
-  return { map, staleMarks, local, stores, tombstones, replicated, clients };
+  return { map, staleMarks, local, admitting, stores, tombstones, replicated, clients };
 }

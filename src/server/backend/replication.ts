@@ -193,7 +193,7 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
     sweeps,
     agentOf,
     swept: () => participant,
-    take: (...blob) => local.write(...blob),
+    take: (...blob) => cluster.admitting.write(...blob),
     capabilities: [
       supportsTwoPhaseDelete,
       writesTombstones,

@@ -37,6 +37,7 @@ import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import type { KeyQuotas } from '../../names/namespace/key-quotas.js';
 import type { Scrubbing } from '../backend/backend.js';
 import { openOutboards } from '../backend/outboards.js';
+import { admittingReplica } from '../backend/write-space.js';
 import type { ListenAddress } from '../config/config.js';
 import { originChecksFor } from '../config/origin-checks.js';
 import type { Sharing } from '../threads/worker-services.js';
@@ -139,7 +140,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   const nodeCalls = composeNodeCalls({
     config,
     clients: rpcDeps,
-    store: backend.nodeStore,
+    store: admittingReplica(backend.nodeStore, config),
     http,
     admit: nodeAdmission(new NodeAuthorizer({ verify: verifyNode, keyGeneration, clock })),
     agent: disk && agentDepsOf({ config, store: disk, clock, replication, beginHold, savings: deps.retention.savings }),

@@ -30,6 +30,7 @@ import { UsageMeter } from '../../store/gc/usage.js';
 import { CheckedTables } from '../../store/trust/checked-tables.js';
 import { StoreTrust } from '../../store/trust/store-trust.js';
 import type { Cache } from '../backend/open-cache.js';
+import { writeSpace } from '../backend/write-space.js';
 import { engineOf } from '../config/config.js';
 import { dataKinds } from '../data-kinds.js';
 import { collectionCheck, trustCheck, unclassifiedCheck } from '../health/retention-checks.js';
@@ -88,6 +89,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   const { store, guard: retaining } = storeStack({
     ...deps,
     backend: blobs,
+    space: writeSpace(config, backend.hasOnlyCopies || config.bucket !== undefined),
     leases: cache?.leases,
     isRemote: backend.hasOnlyCopies,
     guardDeletes: (store) =>

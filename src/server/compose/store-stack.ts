@@ -4,6 +4,7 @@
 //   WriteOnceGuard     main thread only (`write-once.ts`): refuses to delete write-once data, except for admins
 //   MaintenanceStore   refuses writes while the node is in maintenance
 //   MeteredStore       measures each call for the metrics
+//   AdmittingStore     refuses a stream that cannot fit the quota, the cache or the disk; each replica has one too
 //   delete guard       main thread: RetainingStore, which refuses to delete a blob that a GC root references
 //                      worker: DelegatedDeletes, which sends each delete to the main thread's guard
 //   LeasingStore       grants leases (in a cache) and records holds, both in memory that all threads share
@@ -27,6 +28,7 @@ import type { Clock } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
 import { ForwardingStore } from '../../base/forwarding-store.js';
 import { MaintenanceStore } from '../../cluster/maintenance-store.js';
+import { AdmittingStore, type WriteSpace } from '../../store/cas/admitting-store.js';
 import { MeteredStore } from '../../store/cas/metered-store.js';
 import type { Leases, SharedLeases } from '../../store/gc/leases.js';
 import { LeasingStore } from '../../store/gc/leasing-store.js';
@@ -34,7 +36,8 @@ import type { SharedNumbers } from '../threads/shared-numbers.js';
 
 export interface StoreStackDeps<Guard extends BlobStore> {
   readonly backend: BlobStore;
-  readonly numbers: Pick<SharedNumbers, 'holds'>;
+  readonly numbers: Pick<SharedNumbers, 'holds' | 'isReplicated'>;
+  readonly space: WriteSpace;
   /** Undefined unless the server is a cache. */
   readonly leases: Leases | undefined;
   /** Whether the backend is an upstream server. */
@@ -50,7 +53,8 @@ export function storeStack<Guard extends BlobStore>(deps: StoreStackDeps<Guard>)
   const { backend, numbers, leases, clock, metrics, refuseWrites } = deps;
   const leasing = new LeasingStore({ store: backend, leases, holds: numbers.holds, isRemote: deps.isRemote });
   const guard = deps.guardDeletes(leasing);
-  const metered = new MeteredStore({ store: guard, clock, observe: metrics.observeStore });
+  const admitting = new AdmittingStore(guard, () => (Atomics.load(numbers.isReplicated, 0) ? undefined : deps.space));
+  const metered = new MeteredStore({ store: admitting, clock, observe: metrics.observeStore });
   return { store: refuseWrites ? new MaintenanceStore(metered, { refuseWrites }) : metered, guard };
 }
 

@@ -49,6 +49,7 @@ import type { WorkerStore } from '../../store/cas/worker-store.js';
 import type { Leases } from '../../store/gc/leases.js';
 import { UnreplicatedStore } from '../../store/replicated/unreplicated-store.js';
 import type { WorkerReplication } from '../backend/worker-replication.js';
+import { admittingReplica, writeSpace } from '../backend/write-space.js';
 import type { ListenAddress, ServerConfig } from '../config/config.js';
 import { originChecksFor } from '../config/origin-checks.js';
 import type { Runtime } from '../config/runtime.js';
@@ -61,7 +62,7 @@ import { callObservers } from './observers.js';
 import { DelegatedDeletes, keptUntil, storeStack } from './store-stack.js';
 
 /** The configuration without the settings that hold objects, which cannot be passed to a thread. */
-export type WorkerConfig = Omit<ServerConfig, 'bucket'>;
+export type WorkerConfig = Omit<ServerConfig, 'bucket'> & { readonly hasBucket: boolean };
 
 export interface ComposeWorkerDeps extends Runtime {
   readonly config: WorkerConfig;
@@ -152,6 +153,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   const stackOver = (backend: BlobStore, refuseWrites?: () => void) =>
     storeStack({
       backend,
+      space: writeSpace(config, config.hasBucket),
       numbers,
       leases: deps.leases,
       clock,
@@ -212,7 +214,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     ownMethods({
       ...fastPathDeps,
       outboards,
-      store: deps.own,
+      store: admittingReplica(deps.own, config),
       keptUntil: undefined,
       isReplicaDraining: () => serving.status === 'draining',
     }),

@@ -15,6 +15,7 @@ import { checkedSha256 } from '../../../names/cache-key/sha256-store.js';
 import type { DataOperation } from '../../auth/grants.js';
 import { forCaller } from '../../auth/object-access.js';
 import { authorizeName, operationOf } from '../../auth/principal.js';
+import { quotaOfName } from '../../auth/write-quota.js';
 import type { Exchange } from '../../http/exchange.js';
 import { consume } from '../../http/request-body.js';
 import type { HttpResponse } from '../../http/response.js';
@@ -101,10 +102,12 @@ async function writeObject(
   oid: BlobHash,
 ): Promise<void> {
   const { size, pieces } = uploadedValue(exchange);
+  await lfsObjects.checkQuota(repository, size ?? 0);
+  const quota = quotaOfName(exchange.principal, repository);
   const [present] = await sha256.stat([oid], { intent: 'keep' });
   // The row lets the repository's readers read the object, so knowing its ID must not be enough to create one.
   const expect = { hash: oid, size };
   if (present !== undefined) await consume(checkedSha256(new Interruptible(pieces), expect));
-  else await sha256.write(pieces, { expect, readsAll: true, signal: exchange.signal });
+  else await sha256.write(pieces, { expect, quota, readsAll: true, signal: exchange.signal });
   await lfsObjects.add(repository, oid);
 }

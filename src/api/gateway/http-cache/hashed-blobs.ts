@@ -11,6 +11,7 @@ import { type CacheKeyName, readCacheKey } from '../../../names/cache-key/cache-
 import { sha256Digest } from '../../../names/cache-key/sha256-store.js';
 import { encodeAlias } from '../../../names/cache-key/target.js';
 import { recordUploads } from '../../auth/object-access.js';
+import { quotaOfCaller } from '../../auth/write-quota.js';
 import type { Exchange } from '../../http/exchange.js';
 import { serveBlob } from '../../http/read-blob.js';
 import { consume } from '../../http/request-body.js';
@@ -96,7 +97,8 @@ export async function writeHashed(deps: GatewayDeps, exchange: Exchange, hash: B
     await (isSha256 ? deps.sha256 : deps.blobs).write(bytes, { expect: toDigest(hash, bytes.length), signal });
   });
   if (writing !== undefined) return writing;
-  const { digest } = await deps.blobs.write(checked(pieces, hash), { size, signal });
+  const quota = quotaOfCaller(exchange.principal);
+  const { digest } = await deps.blobs.write(checked(pieces, hash), { size, quota, signal });
   if (hashesEqual(digest.hash, hash)) return;
   await deps.keyRecords.keep([{ key: hash, bytes: encodeAlias(digest) }]);
   await recordUploads(deps.lfsAccess, exchange.principal, [hash]);

@@ -20,13 +20,16 @@ import {
 import { digestBlob } from '../../../lib/blake3/hasher.js';
 import { findAliased, sha256Digest } from '../../../names/cache-key/sha256-store.js';
 import { encodeAlias } from '../../../names/cache-key/target.js';
+import { sizeRefusal } from '../../../store/cas/admitting-store.js';
 import { forCaller } from '../../auth/object-access.js';
 import type { Principal } from '../../auth/principal.js';
+import { quotaOfCaller } from '../../auth/write-quota.js';
+import { expandsTooMuch } from '../../flow/expansion.js';
 import { refuseTooMany } from '../../rpc/blobs/missing-digests.js';
 import type { GatewayDeps } from '../gateway-deps.js';
 import { fromRemoteDigest, storeFor } from './remote-digest.js';
 
-export type BlobChunksDeps = Pick<GatewayDeps, 'blobs' | 'sha256' | 'keyRecords' | 'chunks'>;
+export type BlobChunksDeps = Pick<GatewayDeps, 'blobs' | 'sha256' | 'keyRecords' | 'chunks' | 'blobBytesMax'>;
 
 /**
  * Returns the digests of a blob's chunks, which the client can then read. If the server cannot store the blob itself as
@@ -120,6 +123,10 @@ export async function spliceBlob(
   if (total !== digest.size) {
     throw new CairnError('invalid_argument', `the chunks have ${total} bytes, but the blob has ${digest.size}`);
   }
+  const quota = quotaOfCaller(principal);
+  // A splice that shares its chunks writes none of their bytes, so it skips the store's admission step.
+  const refusal = sizeRefusal(total, deps.blobBytesMax, quota);
+  if (refusal !== undefined && expandsTooMuch(distinctBytes(chunks), total)) throw refusal;
   const pieces = async function* () {
     for (const chunk of chunks) {
       const handle = await open(store, chunk);
@@ -131,8 +138,13 @@ export async function spliceBlob(
     }
   };
   const splicing = forCaller(deps.chunks.splicing(lengths), principal);
-  await storeFor(splicing, digestFunction).write(pieces(), { expect: digest, signal });
+  await storeFor(splicing, digestFunction).write(pieces(), { expect: digest, quota, signal });
   return { blobDigest: blobDigest! };
+}
+
+function distinctBytes(chunks: readonly Digest[]): number {
+  const sizes = new Map(chunks.map(({ hash, size }) => [hashHex(hash), size]));
+  return [...sizes.values()].reduce((sum, size) => sum + size, 0);
 }
 
 /** Throws `not_found` if the blob is missing. */

@@ -41,7 +41,13 @@ export function byteStreamService(
       const { value: first } = await messages.next();
       const sequence = new WriteSequence(first);
       const call = { signal, held: values.get(callStateKey)?.held };
-      return writeResource(visible(values), sequence, new WrittenData(first!, messages, sequence), call);
+      return writeResource(
+        visible(values),
+        sequence,
+        new WrittenData(first!, messages, sequence),
+        call,
+        values.get(principalKey),
+      );
     },
 
     queryWriteStatus: ({ resourceName }, { values }) => queryWriteStatus(visible(values), resourceName),

@@ -96,7 +96,7 @@ export function remoteMethods(all: GatewayReading, lookups: Lookups): FastPathMe
     const batches = new BatchBuffers(sent.size, call.memory);
     try {
       const chunks = new UploadChunks(messages, sent, batches, writeRequests(sequence, data));
-      return encodeWriteResponse(await writeResource(deps, sequence, chunks.source, call));
+      return encodeWriteResponse(await writeResource(deps, sequence, chunks.source, call, call.principal));
     } finally {
       batches.close();
     }

@@ -1,13 +1,15 @@
 // ByteStream.Write and QueryWriteStatus. An upload of an existing blob is acknowledged before its bytes arrive. A large
 // upload can be resumed (`open-uploads.ts`); any other restarts from the beginning.
 
-import type { BlobSource } from '../../../base/blob-store.js';
+import type { BlobSource, WriteOptions } from '../../../base/blob-store.js';
 import { limits } from '../../../base/limits.js';
+import type { Principal } from '../../auth/principal.js';
+import { quotaOfCaller } from '../../auth/write-quota.js';
 import type { BatchCall } from '../../rpc/blobs/batch-call.js';
 import type { ChunkSource } from '../../rpc/blobs/upload.js';
 import { type FedUpload, feedUpload, resumeUpload } from '../../uploads/open-uploads.js';
 import type { GatewayReading } from '../gateway-deps.js';
-import { decompressed } from './compressed-blobs.js';
+import { decompressedUpload } from './compressed-blobs.js';
 import { orFinalRefusal } from './final-refusal.js';
 import { storeFor } from './remote-digest.js';
 import { type BlobResource, parseResourceName } from './resource-name.js';
@@ -28,8 +30,8 @@ async function isStored(deps: GatewayReading, { digestFunction, digest }: BlobRe
   return present?.size === digest.size;
 }
 
-function store(deps: GatewayReading, resource: BlobResource, bytes: BlobSource, signal?: AbortSignal) {
-  return orFinalRefusal(storeFor(deps, resource.digestFunction).write(bytes, { expect: resource.digest, signal }));
+function store(deps: GatewayReading, resource: BlobResource, bytes: BlobSource, options?: WriteOptions) {
+  return orFinalRefusal(storeFor(deps, resource.digestFunction).write(bytes, { ...options, expect: resource.digest }));
 }
 
 /** For an upload that arrived in one message. `bytes` must not change afterwards. */
@@ -44,13 +46,15 @@ export async function writeResource(
   sequence: WriteSequence,
   data: ChunkSource,
   { signal, held }: Pick<BatchCall, 'signal' | 'held'>,
+  principal: Principal,
 ): Promise<WriteOutcome> {
   const { name, resource, start } = sequence;
   if (await isStored(deps, resource)) return completed(resource);
-  const blob = resource.isCompressed ? decompressed(data, resource.digest, held) : data;
+  const blob = resource.isCompressed ? decompressedUpload(data, resource.digest, held, signal) : data;
+  const quota = quotaOfCaller(principal);
   try {
     if (start > 0) return await resume(deps, sequence, blob);
-    const write = (source: BlobSource, signal: AbortSignal) => store(deps, resource, source, signal);
+    const write = (source: BlobSource, signal: AbortSignal) => store(deps, resource, source, { signal, quota });
     const isLarge = resource.digest.size >= limits.resumableBlobBytesMin;
     const feeding = isLarge ? deps.uploads.own.begin(name, write, (upload) => feed(upload, sequence, blob)) : undefined;
     if (feeding !== undefined) return await feeding;

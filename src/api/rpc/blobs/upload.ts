@@ -8,6 +8,7 @@ import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { UploadRequest } from '../../../gen/zako/v1/transport/transport_pb.js';
 import type { Principal } from '../../auth/principal.js';
+import { quotaOfCaller } from '../../auth/write-quota.js';
 import { type Resumption, writeResumable } from '../../uploads/resumable-write.js';
 import { principalOf } from '../call/call-state.js';
 import { untilAborted } from '../call/until-aborted.js';
@@ -17,6 +18,7 @@ import { fromDigestMessage } from './digest-message.js';
 export type UploadDeps = Pick<BlobDeps, 'store' | 'uploads' | 'keptUntil'>;
 
 interface UploadOptions extends Pick<WriteOptions, 'signal' | 'collectable' | 'copiesMin'> {
+  readonly quota: WriteOptions['quota'];
   /** Undefined unless the client can resume the upload. */
   readonly resumption?: Resumption | undefined;
 }
@@ -46,6 +48,7 @@ export async function upload(
 export function writeOptionsOf(first: UploadRequest | undefined, principal: Principal): UploadOptions {
   const range = first?.payload.case === 'metadata' ? first.payload.value.range : undefined;
   return {
+    quota: quotaOfCaller(principal),
     collectable: first?.asPart || undefined,
     copiesMin: first?.copiesMin || undefined,
     resumption: first?.resumable ? { principal, start: range && Number(range.start) } : undefined,
@@ -61,14 +64,14 @@ export async function writeUpload(
   { store, uploads, keptUntil }: UploadDeps,
   digest: Digest,
   chunks: ChunkSource,
-  { signal, collectable, copiesMin, resumption }: UploadOptions,
+  { signal, collectable, copiesMin, quota, resumption }: UploadOptions,
 ): Promise<Uploaded> {
   const until = keptUntil?.() ?? 0;
   // From here on a collectable blob is held, whether it exists or is about to be written.
   await refuseWhenPresent(store, digest, { copiesMin, intent: collectable ? 'hold' : 'keep' });
   try {
     const { copies = 0 } = await (resumption === undefined
-      ? store.write(chunks, { expect: digest, signal, collectable, copiesMin })
+      ? store.write(chunks, { expect: digest, signal, collectable, copiesMin, quota })
       : writeResumable({ store, uploads }, chunks, { ...resumption, digest, signal, collectable, copiesMin }));
     return { committedSize: BigInt(digest.size), keptUntilMs: BigInt(until), copies };
   } catch (error) {

@@ -16,6 +16,7 @@ import type {
 import { createHasher } from '../../../lib/blake3/hasher.js';
 import type { FileService } from '../../../names/file/file-service.js';
 import { authorizeName, type Principal } from '../../auth/principal.js';
+import { quotaOfCaller } from '../../auth/write-quota.js';
 import { fromDigestMessage } from '../blobs/digest-message.js';
 import { refuseTooMany } from '../blobs/missing-digests.js';
 import { refuseExcess, refuseOversized, type UploadDeps, writeUpload } from '../blobs/upload.js';
@@ -48,6 +49,7 @@ export async function assemble(
     const { keptUntilMs, copies } = await writeUpload(deps, digest, content, {
       signal,
       copiesMin,
+      quota: quotaOfCaller(principal),
       collectable: asPart || undefined,
       resumption: resumeOffset === undefined ? undefined : { principal, start },
     });
@@ -56,6 +58,7 @@ export async function assemble(
   const { fileId, version } = await deps.files.upload(file.name, verified(content, digest), {
     signal,
     copiesMin,
+    expectedSize: digest.size,
     contentType: file.contentType,
     ifExists: file.failIfExists ? 'fail' : 'version',
     skipsIfEqualAfter: Number(file.knownVersion),

@@ -1,0 +1,23 @@
+// The space against which a server admits writes, in any of its threads.
+
+import type { BlobStore } from '../../base/blob-store.js';
+import { diskSpaceOf } from '../../base/node/disk-space.js';
+import { AdmittingStore, type WriteSpace } from '../../store/cas/admitting-store.js';
+import { capacityOf } from '../../store/gc/evictor.js';
+import type { ServerConfig } from '../config/config.js';
+
+type SpaceConfig = Pick<ServerConfig, 'data' | 'cache'>;
+
+/** The limit of a bucket is soft. So is that of a tier, which also passes on the blobs that it cannot copy. */
+export function writeSpace({ data, cache }: SpaceConfig, hasSoftLimit: boolean): WriteSpace {
+  return {
+    capacityBytes: cache === undefined || hasSoftLimit ? undefined : capacityOf(cache.bytesMax),
+    diskSpace: () => diskSpaceOf(data),
+  };
+}
+
+/** The local replica behind its own admission step, since the nodes of a cluster differ in their space. */
+export function admittingReplica(replica: BlobStore, config: SpaceConfig): BlobStore {
+  const space = writeSpace(config, false);
+  return new AdmittingStore(replica, () => space);
+}
