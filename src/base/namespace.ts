@@ -32,6 +32,19 @@ export interface QuotaEvictions {
   readonly ageSeconds: number;
 }
 
+/** Bytes that count in a name's quotas while they arrive. */
+export interface QuotaReservation {
+  /** Raises the reservation to this size. Calls must not overlap. Throws `no_space`, and then releases all of it. */
+  growTo(bytes: number): Promise<void>;
+  /** Idempotent. A `charge` in the same synchronous step gets the released bytes before any other write. */
+  release(): void;
+}
+
+/** What metadata rows with this much content count in a quota. The minimum bounds the number of rows. */
+export function rowCost(bytes: number, rowsCount = 1): number {
+  return Math.max(bytes, rowsCount * limits.quotaRowBytesMin);
+}
+
 /** What the settings demand of a write to a name, whichever protocol it comes from. */
 export interface WriteRules {
   isWriteOnce(name: string): boolean;
@@ -39,12 +52,15 @@ export interface WriteRules {
   checkQuota(name: string, bytes: number, movedFrom?: string): Promise<void>;
   /** Like `checkQuota`, and then commits. The bytes count from the start, so that concurrent writes cannot overshoot. */
   charge<T>(name: string, bytes: number, commit: () => Promise<T>, movedFrom?: string): Promise<T>;
+  /** Returns an empty reservation, or undefined if the name has no quota. */
+  reserve(name: string): QuotaReservation | undefined;
 }
 
 export const noWriteRules: WriteRules = {
   isWriteOnce: () => false,
   checkQuota: async () => {},
   charge: (_name, _bytes, commit) => commit(),
+  reserve: () => undefined,
 };
 
 /** An option of listings. */

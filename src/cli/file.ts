@@ -23,6 +23,7 @@ import { addDeltaOption, likeOf } from './delta/delta-options.js';
 import { TransferMeter } from './delta/transfer-meter.js';
 import { warnChanged } from './files/changed-file.js';
 import { spoolStdin } from './files/stdin-file.js';
+import { addUploadCommands } from './files/upload-commands.js';
 import { writePieces } from './files/write-pieces.js';
 import { folderHelp, folderPrefix } from './folder/folder-argument.js';
 import { getRecursively, putRecursively, type RecursiveFlags } from './folder/recursive-commands.js';
@@ -241,6 +242,7 @@ export function addFileCommand(program: Command): void {
         for (const id of ids) await client.delete(await idOf(client, id));
       }),
     );
+  addUploadCommands(file);
 }
 
 function run(command: Command, work: (client: FileClient, context: CommandContext) => Promise<void>): Promise<never> {

@@ -368,6 +368,12 @@ const rows: readonly Row[] = [
   ...['.tar', '', '/{path...}'].map((rest) => route(`GET /trees/{tree}${rest}`, 'read', aTree)),
   ['cairn.v1.TreeService/SetNamedTree', 'write', nothing, (caller, name) => allowed(aTree(caller, name))],
   [
+    'cairn.v1.TreeService/CheckTreeQuota',
+    'write',
+    nothing,
+    (caller, name) => allowed(caller.rpc(TreeService).checkTreeQuota({ name })),
+  ],
+  [
     'cairn.v1.TreeService/GetNamedTree',
     'read',
     aTree,

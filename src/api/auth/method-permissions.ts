@@ -59,6 +59,7 @@ const methodPermissions: ReadonlyMap<string, Permission> = new Map([
     diffTrees: 'read:blob',
     checkTree: 'read:blob',
     setNamedTree: 'write:name',
+    checkTreeQuota: 'write:name',
     getNamedTree: 'read:name',
     listNamedTrees: 'read:name',
     listTreeVersions: 'read:name',

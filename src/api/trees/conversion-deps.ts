@@ -12,7 +12,7 @@ import type { Savings } from '../../savings/savings.js';
 export interface ConversionDeps {
   readonly store: BlobStore;
   readonly files: FileService;
-  readonly treeNames: Pick<TreeNames, 'find' | 'set'>;
+  readonly treeNames: Pick<TreeNames, 'find' | 'set' | 'checkQuota'>;
   readonly rules: WriteRules;
   /** Undefined if the store cannot share chunks. */
   readonly savings: Pick<Savings, 'splice' | 'shareChunks'> | undefined;

@@ -7,7 +7,7 @@ import { blobPieces } from '../../base/blob-pieces.js';
 import { type BlobHash, type Digest, hashesEqual } from '../../base/digest.js';
 import { CairnError, lostContent } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { overwriteRefusal } from '../../base/namespace.js';
+import { overwriteRefusal, rowCost } from '../../base/namespace.js';
 import type { FileItem, TreeItem } from '../../format/tree/tree-item.js';
 import { TreeReader } from '../../format/tree/tree-reader.js';
 import type { FileInfo } from '../../names/file/file-info.js';
@@ -72,7 +72,7 @@ async function checkOpening(deps: ConversionDeps, request: TreeOpening, reader: 
   const skippedPaths: string[] = [];
   let [skipped, bytes] = [0, 0];
   for await (const items of inBatches(reader.items(), limits.batchFilesCountMax)) {
-    for (const { digest } of await changesOf(deps, request, items)) bytes += digest.size;
+    for (const { digest } of await changesOf(deps, request, items)) bytes += rowCost(digest.size);
     for (const { kind, path } of items) {
       if (kind !== 'file' && ++skipped <= limits.skippedPathsListedCountMax) skippedPaths.push(path);
     }

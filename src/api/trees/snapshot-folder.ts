@@ -54,7 +54,7 @@ export async function snapshotFolder(deps: ConversionDeps, request: FolderSnapsh
 }
 
 async function checkSnapshot(
-  { files, treeNames, rules }: ConversionDeps,
+  { files, treeNames }: ConversionDeps,
   { prefix, name, signal }: FolderSnapshot,
 ): Promise<void> {
   checkFolder('prefix', prefix);
@@ -73,8 +73,7 @@ async function checkSnapshot(
       bytes += file.size;
     }
   }
-  // An unchanged tree needs no quota. The commit decides that case.
-  if ((await unlessMissing(treeNames.find(name)))?.fileBytes !== bytes) await rules.checkQuota(name, bytes);
+  await treeNames.checkQuota(name, bytes);
 }
 
 async function storeTree(deps: ConversionDeps, request: FolderSnapshot): Promise<TreeRoot> {

@@ -6,6 +6,14 @@ export const namespaceLimits = {
   grantsCountMax: 64,
   /** Namespaces that have settings. Every server keeps them in memory. */
   configuredNamespacesCountMax: 1000,
+  /** The least that a version, an upload, a pin, a stream, or an object or lock of git-lfs counts in a quota. */
+  quotaRowBytesMin: 1024,
+  /** The same for a cache key. */
+  quotaKeyBytesMin: 128,
+  /** Namespaces whose bytes a server remembers, apart from those with writes in flight. A quota with `*` has many. */
+  quotaTalliesCountMax: 10_000,
+  /** The share of a quota above which names count as crowding out the cache keys. */
+  quotaCrowdedFraction: 0.9,
   /** The age at which a write makes a server count a namespace's bytes again, which finds those of other servers. */
   quotaCountMilliseconds: 30_000,
   /** After a count, the next one waits this many times as long as it took. */

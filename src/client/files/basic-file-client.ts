@@ -181,6 +181,12 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     return uploads.map((state) => this.#deps.openSession(state, uniqueName(this.#deps.random)));
   }
 
+  /** Discards an incomplete upload. Throws `not_found` if there is none with this ID. */
+  async abortUploadSession(uploadId: string): Promise<void> {
+    const path = `/api/v1/uploads/${encodeURIComponent(stringArgument(uploadId, 'uploadId'))}`;
+    await this.#deps.calls.data({ method: 'DELETE', path, isIdempotent: true });
+  }
+
   /** Returns a file's details. Throws `not_found` if the file or version does not exist. */
   async info(fileId: string, { version }: { readonly version?: number | undefined } = {}): Promise<FileDetails> {
     return this.#deps.calls.data(get(`${filePath(fileId)}/info${query({ version })}`));

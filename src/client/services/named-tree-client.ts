@@ -2,6 +2,7 @@
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../base/digest.js';
+import { errorCode } from '../../base/errors.js';
 import type { KeepRule } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
 import { copyOmissions, omissionsProperty, type TreeOmissions } from '../../base/tree-omissions.js';
@@ -67,6 +68,20 @@ export class NamedTreeClient {
       signal,
     );
     return decode(response.tree!);
+  }
+
+  /**
+   * Throws `no_space` if a new version would exceed a quota. Calls `measure`, for the total size of the tree's files,
+   * only if the name has one. A server before 0.4.0 checks nothing.
+   */
+  async checkQuota(name: string, measure: () => Promise<number>, { signal }: CallOptions = {}): Promise<void> {
+    const check = (size?: { fileBytes: bigint }) =>
+      called(this.#service.checkTreeQuota({ name, ...size }, withSignal(signal)), signal);
+    try {
+      if ((await check()).hasQuota) await check({ fileBytes: BigInt(await measure()) });
+    } catch (error) {
+      if (errorCode(error) !== 'unimplemented') throw error;
+    }
   }
 
   /** Resolves `docs`, `docs@3`, or `docs@2026-01-05` (as of the end of that UTC day). Throws `not_found` otherwise. */

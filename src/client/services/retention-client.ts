@@ -87,7 +87,7 @@ export interface ListedKeyValue {
 
 /** The storage used by a name: all versions of a file or tree, a stream, or all pins with that name. */
 export interface NameUsage {
-  readonly kind: 'file' | 'tree' | 'pin' | 'blocks' | 'stream' | 'lfs';
+  readonly kind: 'file' | 'tree' | 'pin' | 'blocks' | 'stream' | 'lfs' | 'upload';
   readonly name: string;
   /** The total size of the distinct blobs reachable from this name. */
   readonly bytes: number;
@@ -325,6 +325,7 @@ const nameKinds: Readonly<Record<Kind, NameUsage['kind']>> = {
   [Kind.BLOCKS]: 'blocks',
   [Kind.STREAM]: 'stream',
   [Kind.LFS]: 'lfs',
+  [Kind.UPLOAD]: 'upload',
 };
 
 const kinds: Readonly<Record<PinnedKind, Pin['kind']>> = {

@@ -9,6 +9,7 @@ import { limits } from '../../base/limits.js';
 import { coversOmissions, truncateOmissions } from '../../base/tree-omissions.js';
 import type { DirectoryClient } from '../directory-client.js';
 import type { NamedTree } from '../services/named-tree-client.js';
+import { directoryBytes } from './directory-bytes.js';
 import { type Excludes, omissionsOf } from './sync-excludes.js';
 import { type SyncDeps, type SyncResult, syncDirectory } from './sync-run.js';
 
@@ -31,6 +32,7 @@ export async function syncWithName(
 ): Promise<NamedSync> {
   const { client, signal } = deps;
   const names = await client.namedTrees();
+  await names.checkQuota(name, () => directoryBytes(deps.directory, deps), { signal });
   for (let round = 1; ; round++) {
     const release = await holdParts(client, signal);
     try {

@@ -4,6 +4,7 @@
 import { createHash } from 'node:crypto';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
+import { rowCost, type WriteRules } from '../../base/namespace.js';
 import { type Random, uniqueName } from '../../base/random.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
 import { absent, prefixRange, textKey } from '../../meta/keys.js';
@@ -30,6 +31,7 @@ export interface LfsLocksDeps {
   readonly kv: Pick<KvStore, 'get' | 'range' | 'txn'>;
   readonly clock: Pick<Clock, 'now'>;
   readonly random: Random;
+  readonly rules: WriteRules;
 }
 
 export const lfsLockPrefix = 'lfs-lock/';
@@ -52,11 +54,13 @@ export class LfsLocks {
     const key = keyOf(repository, hashOf(path));
     const id = hashOf(path) + uniqueName(random).slice(0, 8);
     const lock: LfsLock = { repository, path, id, owner, lockedAt: clock.now() };
-    const { results } = await kv.txn({
-      compares: [absent(key)],
-      success: [{ kind: 'put', key, value: encodeJsonRow(lock) }],
-      failure: [{ kind: 'range', range: { start: key } }],
-    });
+    const { results } = await this.deps.rules.charge(repository, rowCost(0), () =>
+      kv.txn({
+        compares: [absent(key)],
+        success: [{ kind: 'put', key, value: encodeJsonRow(lock) }],
+        failure: [{ kind: 'range', range: { start: key } }],
+      }),
+    );
     const existing = results[0]?.kind === 'range' ? results[0].items[0] : undefined;
     return existing === undefined ? { lock, isNew: true } : { lock: decodeLfsLock(existing.value), isNew: false };
   }

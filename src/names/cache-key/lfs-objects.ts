@@ -5,7 +5,7 @@ import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, hashHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
-import type { WriteRules } from '../../base/namespace.js';
+import { rowCost, type WriteRules } from '../../base/namespace.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import type { LfsIndex } from './lfs-index.js';
@@ -46,7 +46,7 @@ export class LfsObjects {
       if (stat === undefined) throw gone();
     };
     const [key, value] = [lfsKeys.object(repository, oid), encodeLfsObject({ repository, oid, blob })];
-    const { revision } = await rules.charge(repository, blob.size, () =>
+    const { revision } = await rules.charge(repository, rowCost(blob.size), () =>
       retention.commitRoot(checkBlobs, (writer) => writer.txn({ success: [{ kind: 'put', key, value }] })),
     );
     await this.deps.index.reached(revision);

@@ -6,7 +6,7 @@ import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { checkKeepRule, type KeepRule, type PruneVersionsOptions, versionsToPrune } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
-import { overwriteRefusal, type Within, type WriteRules } from '../../base/namespace.js';
+import { overwriteRefusal, rowCost, type Within, type WriteRules } from '../../base/namespace.js';
 import { prefixRange, unchanged } from '../../meta/keys.js';
 import type { KeyValue } from '../../meta/kv.js';
 import { hasNegativeCount, readCounts, sumCounts } from './file-counts.js';
@@ -70,16 +70,17 @@ export class FileCatalog {
   }
 
   add(added: NewVersion): Promise<FileInfo> {
-    const { name, manifest, when } = added;
-    return this.#rules.charge(name, manifest.bytes, () =>
-      this.#adder.add({ ...added, when: this.#condition(name, when) }),
-    );
+    return this.#rules.charge(added.name, rowCost(added.manifest.bytes), () => this.addCharged(added));
   }
 
-  /** Fails early if `add` would fail now, before the client uploads anything. */
-  async checkNew(added: Pick<NewVersion, 'name' | 'ifExists' | 'when'>, size = 0): Promise<void> {
-    await this.#adder.checkNew({ ...added, when: this.#condition(added.name, added.when) });
-    await this.#rules.checkQuota(added.name, size);
+  /** Like `add`, for a version that replaces an upload session, whose size counts in the quotas already. */
+  addCharged(added: NewVersion): Promise<FileInfo> {
+    return this.#adder.add({ ...added, when: this.#condition(added.name, added.when) });
+  }
+
+  /** Fails early if a precondition of `add` would fail now, before the client uploads anything. */
+  checkNew(added: Pick<NewVersion, 'name' | 'ifExists' | 'when'>): Promise<void> {
+    return this.#adder.checkNew({ ...added, when: this.#condition(added.name, added.when) });
   }
 
   /** Adds the rule of a write-once namespace to a precondition. */
@@ -99,7 +100,7 @@ export class FileCatalog {
       const { manifest, contentType } = await this.#version(found.row, version);
       const row = nextVersion(this.deps.clock, found.row, { manifest, contentType });
       const { kv } = this.deps;
-      const { succeeded } = await this.#rules.charge(row.name, manifest.bytes, () =>
+      const { succeeded } = await this.#rules.charge(row.name, rowCost(manifest.bytes), () =>
         putVersions(kv, kv, [{ before: found, row }]),
       );
       return succeeded ? fileInfo(row, row.latest) : undefined;

@@ -7,7 +7,7 @@ import { inBatches } from '../../base/async/in-batches.js';
 import { yieldTurn } from '../../base/async/interruptible.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { WriteRules } from '../../base/namespace.js';
+import { rowCost, type WriteRules } from '../../base/namespace.js';
 import { absent, prefixRange, unchanged } from '../../meta/keys.js';
 import type { KvStore, Operation } from '../../meta/kv.js';
 import { rowsIn } from '../../meta/within-ranges.js';
@@ -100,7 +100,7 @@ export class FileMover {
         await allDone(others.map(({ row, newName }) => this.#checkDestination(row.name, newName)));
       }
       count += moves.length;
-      for (const { row } of moves) bytes += row.bytes;
+      for (const { row } of moves) bytes += rowCost(row.bytes, row.versions);
     }
     if (count === 0) throw folderNotFound(from);
     await rules.checkQuota(to, bytes, from);
@@ -149,7 +149,14 @@ export class FileMover {
     // Each file may enter other namespaces.
     const chargeFrom = (index: number): Promise<boolean> => {
       const move = moves[index];
-      return move ? rules.charge(move.newName, move.row.bytes, () => chargeFrom(index + 1), move.row.name) : commit();
+      return move
+        ? rules.charge(
+            move.newName,
+            rowCost(move.row.bytes, move.row.versions),
+            () => chargeFrom(index + 1),
+            move.row.name,
+          )
+        : commit();
     };
     return chargeFrom(0);
   }

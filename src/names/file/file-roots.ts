@@ -40,20 +40,19 @@ export function fileRoots({ store, kv }: RootDeps): RootKind {
 }
 
 export function uploadRoots({ store, kv }: RootDeps): RootKind[] {
+  const idOf = (key: Uint8Array) => keyText(key).slice(chunksPrefix.length);
+  const nameOf = async (uploadId: string) => {
+    const upload = await kv.get(uploadKeys.session(uploadId));
+    return upload === undefined ? uploadId : decodeUploadRow(upload.value).name;
+  };
   const uploads: RootKind = {
     prefix: chunksPrefix,
     groupOf: () => chunksPrefix,
-    root({ key, value }) {
-      const uploadId = keyText(key).slice(chunksPrefix.length);
-      return {
-        mark: savedUploadReferrer(store, value).mark,
-        async describe() {
-          const upload = await kv.get(uploadKeys.session(uploadId));
-          const name = upload === undefined ? '' : ` of ${JSON.stringify(decodeUploadRow(upload.value).name)}`;
-          return `the upload ${uploadId}${name}`;
-        },
-      };
-    },
+    holder: ({ key }) => ({ kind: 'upload', id: idOf(key), name: () => nameOf(idOf(key)) }),
+    root: ({ key, value }) => ({
+      mark: savedUploadReferrer(store, value).mark,
+      describe: async () => `the upload ${idOf(key)} of ${JSON.stringify(await nameOf(idOf(key)))}`,
+    }),
   };
   const tails: RootKind = {
     prefix: sessionsPrefix,

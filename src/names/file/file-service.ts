@@ -12,7 +12,7 @@ import { type BlobHash, hashOfKey } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeepRule, PruneVersionsOptions } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
-import type { Within, WriteRules } from '../../base/namespace.js';
+import { type QuotaReservation, rowCost, type Within, type WriteRules } from '../../base/namespace.js';
 import type { Random } from '../../base/random.js';
 import { type Chunk, digestChunk } from '../../format/chunk/chunk.js';
 import { type Chunking, uncutBytesMax } from '../../format/chunk/chunking.js';
@@ -80,6 +80,10 @@ export interface UploadOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+interface ReceiveOptions extends Pick<UploadOptions, 'expectedSize' | 'signal'> {
+  readonly reservation: QuotaReservation | undefined;
+}
+
 export interface WhichVersion {
   /** Defaults to the latest. */
   readonly version?: number | undefined;
@@ -110,18 +114,22 @@ export class FileService {
   ): Promise<StoredFile> {
     checkFileName(name);
     checkContentType(contentType);
-    await this.#catalog.checkNew({ name, ifExists, when }, expectedSize);
-    const { retention } = this.deps;
+    await this.#catalog.checkNew({ name, ifExists, when });
+    const { retention, rules } = this.deps;
+    const reservation = rules.reserve(name);
     const store = copiesMin ? new MinReplicasStore(this.deps.store, copiesMin) : this.deps.store;
     const { deletedCount } = retention;
     const builder = new ManifestBuilder(store);
     const referrer = builderReferrer(store, builder);
     const release = retention.hold(referrer);
     try {
-      const manifest = await this.#store(store, builder, source, { expectedSize, signal });
+      if (reservation)
+        await reservation.growTo(rowCost(source instanceof Uint8Array ? source.length : (expectedSize ?? 0)));
+      const manifest = await this.#store(store, builder, source, { expectedSize, signal, reservation });
       // List the chunks before the commit. A failure after it would make the client retry an upload that succeeded.
       const chunks = await firstChunksOfNew(store, manifest, builder);
       throwIfCanceled(signal);
+      reservation?.release();
       const info = await this.#catalog.add({
         name,
         manifest,
@@ -136,6 +144,7 @@ export class FileService {
       retention.release(referrer);
       throw error;
     } finally {
+      reservation?.release();
       release();
     }
   }
@@ -167,15 +176,16 @@ export class FileService {
     store: BlobStore,
     builder: ManifestBuilder,
     source: Uint8Array | AsyncIterable<Uint8Array>,
-    { expectedSize, signal }: Pick<UploadOptions, 'expectedSize' | 'signal'>,
+    options: ReceiveOptions,
   ): Promise<Manifest> {
+    const { expectedSize } = options;
     if (source instanceof Uint8Array && source.length <= this.#wholeBytesMax) {
       if (expectedSize !== undefined && source.length !== expectedSize) throw wrongSize(expectedSize, source.length);
       return storeWhole(store, builder, source);
     }
     const { chunking, budget } = this.deps;
     const openSpill = async () => new StoreSpill(store);
-    return receive(new ChunkWriter({ store, chunking, budget, openSpill, builder }), source, expectedSize, signal);
+    return receive(new ChunkWriter({ store, chunking, budget, openSpill, builder }), source, options);
   }
 
   /** Throws `not_found` if there is no such file or version. */
@@ -300,14 +310,14 @@ export class FileService {
 async function receive(
   writer: ChunkWriter,
   source: Uint8Array | AsyncIterable<Uint8Array>,
-  expectedSize: number | undefined,
-  signal: AbortSignal | undefined,
+  { expectedSize, signal, reservation }: ReceiveOptions,
 ): Promise<Manifest> {
   try {
     let size = 0;
     for await (const piece of interruptible(piecesOf(source), signal)) {
       size += piece.length;
       if (expectedSize !== undefined && size > expectedSize) throw wrongSize(expectedSize, size);
+      if (reservation) await reservation.growTo(size);
       await writer.take(piece);
     }
     if (expectedSize !== undefined && size < expectedSize) throw wrongSize(expectedSize, size);

@@ -20,8 +20,14 @@ type Summary = Pick<ManifestNode, 'level' | 'bytes' | 'chunkCount'>;
  * `too_large` above `storedFileChunksCountMax` or `storedFileBytesMax`. The chunks' SHA-256 values are not verified.
  */
 export async function storedManifest(store: Store, root: BlobHash, signal?: AbortSignal): Promise<Manifest> {
-  const { level, bytes, chunkCount } = await loadRoot(store, root);
-  const summaries = new Map<string, Summary>([[hashKey(root), { level, bytes, chunkCount }]]);
+  const { bytes, chunkCount } = await loadRoot(store, root);
+  await checkStatedSizes(store, root, signal);
+  return { root, bytes, chunkCount };
+}
+
+/** Throws `failed_precondition` unless every node and chunk exists, with the size that its parent states. */
+export async function checkStatedSizes(store: Store, root: BlobHash, signal?: AbortSignal): Promise<void> {
+  const summaries = new Map<string, Summary>();
   /** Checks that a node and all its parents agree on its summary. */
   const agree = (hash: BlobHash, stated: Summary) => {
     const known = summaries.get(hashKey(hash));
@@ -45,7 +51,6 @@ export async function storedManifest(store: Store, root: BlobHash, signal?: Abor
     }
     await refuseMissing(store, [{ hash }, ...('chunks' in node ? node.chunks.map(({ digest }) => digest) : [])]);
   }
-  return { root, bytes, chunkCount };
 }
 
 async function loadRoot(store: Store, root: BlobHash): Promise<ManifestNode> {

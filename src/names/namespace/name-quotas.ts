@@ -5,7 +5,7 @@
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { covers, type NamespaceSettings, type WriteRules } from '../../base/namespace.js';
+import { covers, type NamespaceQuota, type QuotaReservation, quotasOf, type WriteRules } from '../../base/namespace.js';
 import { formatBytes } from '../../base/quantities.js';
 import type { NamespaceCatalog } from './namespace-catalog.js';
 
@@ -32,6 +32,17 @@ class Tally {
   /** In monotonic time: when the last count ended, and when the next one may begin. */
   countedAt = Number.NEGATIVE_INFINITY;
   pausedUntil = Number.NEGATIVE_INFINITY;
+
+  settle(bytes: number, isWritten: boolean): void {
+    this.pendingBytes -= bytes;
+    if (!isWritten) return;
+    this.bytes += bytes;
+    this.writtenBytes += bytes;
+  }
+}
+
+interface Reservation extends QuotaReservation {
+  release(isWritten?: boolean): void;
 }
 
 export class NameQuotas implements WriteRules {
@@ -44,13 +55,15 @@ export class NameQuotas implements WriteRules {
   }
 
   async checkQuota(name: string, bytes: number, movedFrom?: string): Promise<void> {
-    (await this.#reserve(this.#quotasOf(name, movedFrom), bytes))(false);
+    const reservation = this.reserve(name, movedFrom);
+    await reservation?.growTo(bytes);
+    reservation?.release();
   }
 
   charge<T>(name: string, bytes: number, commit: () => Promise<T>, movedFrom?: string): Promise<T> {
-    const quotas = this.#quotasOf(name, movedFrom);
-    if (quotas.length === 0) return commit();
-    return this.#reserve(quotas, bytes).then(async (settle) => {
+    const reservation = this.reserve(name, movedFrom);
+    if (reservation === undefined) return commit();
+    return reservation.growTo(bytes).then(async () => {
       let mayBeWritten = true;
       try {
         return await commit();
@@ -58,9 +71,40 @@ export class NameQuotas implements WriteRules {
         mayBeWritten = !refusals.includes(errorCode(error));
         throw error;
       } finally {
-        settle(mayBeWritten);
+        reservation.release(mayBeWritten);
       }
     });
+  }
+
+  reserve(name: string, movedFrom = ''): Reservation | undefined {
+    const quotas = quotasOf(this.deps.catalog.all, name).filter(({ namespace }) => !covers(namespace, movedFrom));
+    if (quotas.length === 0) return undefined;
+    const tallies = quotas.map(({ namespace }) => this.#tallyOf(namespace));
+    let heldBytes = 0;
+    const release = (isWritten = false) => {
+      for (const tally of tallies) tally.settle(heldBytes, isWritten);
+      heldBytes = 0;
+    };
+    const growTo = async (bytes: number) => {
+      if (heldBytes > 0 && bytes <= heldBytes) return;
+      const usedOf = (index: number) => tallies[index]!.bytes + tallies[index]!.pendingBytes - heldBytes;
+      const isOver = ({ quotaBytes }: NamespaceQuota, index: number) => usedOf(index) + bytes > quotaBytes;
+      for (const [index, quota] of quotas.entries()) {
+        const tally = tallies[index]!;
+        const age = this.deps.clock.monotonic() - tally.countedAt;
+        if (!Number.isFinite(age) || isOver(quota, index)) await this.#recount(quota.namespace, tally);
+        // The next write retries a count that fails.
+        else if (age > limits.quotaCountMilliseconds) this.#recount(quota.namespace, tally)?.catch(() => {});
+      }
+      const index = quotas.findIndex(isOver);
+      if (index >= 0) {
+        release();
+        throw overQuota(quotas[index]!, usedOf(index), bytes);
+      }
+      for (const tally of tallies) tally.pendingBytes += bytes - heldBytes;
+      heldBytes = bytes;
+    };
+    return { growTo, release };
   }
 
   /** Counts the namespace's bytes, after the pause that follows the last count. */
@@ -75,37 +119,6 @@ export class NameQuotas implements WriteRules {
   /** The last count, plus this server's writes since. */
   estimateOf(namespace: string): number {
     return this.#tallies.get(namespace)?.bytes ?? 0;
-  }
-
-  #quotasOf(name: string, movedFrom = ''): NamespaceSettings[] {
-    return this.deps.catalog.all.filter(
-      ({ namespace, quotaBytes }) => quotaBytes && covers(namespace, name) && !covers(namespace, movedFrom),
-    );
-  }
-
-  /** Returns a function that ends the reservation. */
-  async #reserve(quotas: readonly NamespaceSettings[], bytes: number): Promise<(isWritten: boolean) => void> {
-    const tallies = quotas.map(({ namespace }) => this.#tallyOf(namespace));
-    const usedOf = (index: number) => tallies[index]!.bytes + tallies[index]!.pendingBytes;
-    const isOver = ({ quotaBytes }: NamespaceSettings, index: number) => usedOf(index) + bytes > quotaBytes!;
-    for (const [index, quota] of quotas.entries()) {
-      const tally = tallies[index]!;
-      const age = this.deps.clock.monotonic() - tally.countedAt;
-      if (!Number.isFinite(age) || isOver(quota, index)) await this.#recount(quota.namespace, tally);
-      // The next write retries a count that fails.
-      else if (age > limits.quotaCountMilliseconds) this.#recount(quota.namespace, tally)?.catch(() => {});
-    }
-    const index = quotas.findIndex(isOver);
-    if (index >= 0) throw overQuota(quotas[index]!, usedOf(index), bytes);
-    for (const tally of tallies) tally.pendingBytes += bytes;
-    return (isWritten) => {
-      for (const tally of tallies) {
-        tally.pendingBytes -= bytes;
-        if (!isWritten) continue;
-        tally.bytes += bytes;
-        tally.writtenBytes += bytes;
-      }
-    };
   }
 
   #recount(namespace: string, tally: Tally): Promise<void> | undefined {
@@ -129,24 +142,30 @@ export class NameQuotas implements WriteRules {
     return tally.counting;
   }
 
+  /** Keeps the tallies in the order of their use, and forgets the oldest idle one above the limit. */
   #tallyOf(namespace: string): Tally {
     const tally = this.#tallies.get(namespace) ?? new Tally();
+    this.#tallies.delete(namespace);
+    for (const [other, { pendingBytes, counting }] of this.#tallies) {
+      if (this.#tallies.size < limits.quotaTalliesCountMax) break;
+      if (pendingBytes === 0 && counting === undefined) this.#tallies.delete(other);
+    }
     this.#tallies.set(namespace, tally);
     return tally;
   }
 
   /** Call this when the settings change: writes are not tallied while a namespace has no quota. */
   onSettingsChanged(): void {
-    const hasQuota = new Set(
-      this.deps.catalog.all.flatMap(({ namespace, quotaBytes }) => (quotaBytes ? namespace : [])),
-    );
-    this.#tallies = new Map([...this.#tallies].filter(([namespace]) => hasQuota.has(namespace)));
+    const hasQuota = (name: string) =>
+      quotasOf(this.deps.catalog.all, name).some(({ namespace }) => namespace === name);
+    this.#tallies = new Map([...this.#tallies].filter(([namespace]) => hasQuota(namespace)));
   }
 }
 
-function overQuota({ namespace, quotaBytes }: NamespaceSettings, usedBytes: number, bytes: number): CairnError {
-  const state = `has ${formatBytes(usedBytes)} of its quota of ${formatBytes(quotaBytes!)}`;
-  const advice = 'delete or prune something in it, or ask an admin to raise the quota';
+function overQuota({ namespace, quotaBytes }: NamespaceQuota, usedBytes: number, bytes: number): CairnError {
+  const state = `has ${formatBytes(usedBytes)} of its quota of ${formatBytes(quotaBytes)}`;
+  const advice =
+    'delete or prune something in it, abort its unfinished uploads (`cairn file uploads`), or ask an admin to raise the quota';
   return new CairnError(
     'no_space',
     `the namespace ${JSON.stringify(namespace)} ${state}, and cannot take ${formatBytes(bytes)} more: ${advice}`,

@@ -1,34 +1,46 @@
-// Counts the logical bytes of a namespace's names: the sizes of all versions of its files and trees, and of its pins,
-// streams and git-lfs objects. Compression and sharing do not count, so that one team's count does not depend on another
-// team's data. Only rows are read, and only those of the namespace, except for git-lfs, whose keys are hashed.
+// Counts the logical bytes of a namespace's names: the sizes of all versions of its files and trees, and of its unfinished
+// uploads, pins, streams and git-lfs objects, each at its `rowCost`. Compression and sharing do not count, so that one team's
+// count does not depend on another team's data. Only rows are read, and only those of the namespace, except for uploads and
+// git-lfs, whose keys have no name.
 
-import { covers } from '../../base/namespace.js';
+import { covers, rowCost } from '../../base/namespace.js';
 import { prefixRange, textKey } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
 import { namespaceRanges, rowsIn } from '../../meta/within-ranges.js';
+import { decodeLfsLock, lfsLockPrefix } from '../cache-key/lfs-locks.js';
 import { decodeLfsObject, lfsPrefix } from '../cache-key/lfs-rows.js';
 import { decodeFileRow, fileKeys } from '../file/file-rows.js';
+import { decodeUploadRow, uploadKeys } from '../file/upload-rows.js';
 import { decodePin, pinKeys } from '../pin/pin-rows.js';
 import { decodeStream, decodeTail, streamKeys } from '../stream/stream-rows.js';
 import { decodeVersion, treeNameKeys } from '../tree/tree-name-rows.js';
 
 export async function countNamedBytes(kv: Pick<KvStore, 'range' | 'get'>, namespace: string): Promise<number> {
   let bytes = 0;
+  // Before the files, so that an upload that completes meanwhile is not missed.
+  for await (const { value } of rowsIn(kv, prefixRange(uploadKeys.sessions()))) {
+    const { name, size } = decodeUploadRow(value);
+    if (covers(namespace, name)) bytes += rowCost(size);
+  }
   for await (const { value } of rowsIn(kv, ...namespaceRanges(fileKeys.byName, namespace))) {
-    bytes += decodeFileRow(value).bytes;
+    const file = decodeFileRow(value);
+    bytes += rowCost(file.bytes, file.versions);
   }
   for await (const { value } of rowsIn(kv, ...treeNameKeys.versionsWithin(namespace))) {
-    bytes += decodeVersion(value).fileBytes;
+    bytes += rowCost(decodeVersion(value).fileBytes);
   }
-  for await (const { value } of rowsIn(kv, ...pinKeys.within(namespace))) bytes += decodePin(value).bytes ?? 0;
+  for await (const { value } of rowsIn(kv, ...pinKeys.within(namespace))) bytes += rowCost(decodePin(value).bytes ?? 0);
   for await (const { value } of rowsIn(kv, ...namespaceRanges(streamKeys.stream, namespace))) {
     const { id, over } = decodeStream(value);
     const tail = over === undefined ? await kv.get(streamKeys.tail(id)) : undefined;
-    bytes += tail === undefined ? (over?.size ?? 0) : decodeTail(tail.value).end;
+    bytes += rowCost(tail === undefined ? (over?.size ?? 0) : decodeTail(tail.value).end);
   }
   for await (const { value } of rowsIn(kv, prefixRange(textKey(lfsPrefix)))) {
     const { repository, blob } = decodeLfsObject(value);
-    if (covers(namespace, repository)) bytes += blob.size;
+    if (covers(namespace, repository)) bytes += rowCost(blob.size);
+  }
+  for await (const { value } of rowsIn(kv, prefixRange(textKey(lfsLockPrefix)))) {
+    if (covers(namespace, decodeLfsLock(value).repository)) bytes += rowCost(0);
   }
   return bytes;
 }

@@ -4,7 +4,7 @@ import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import type { Within, WriteRules } from '../../base/namespace.js';
+import { rowCost, type Within, type WriteRules } from '../../base/namespace.js';
 import { nextKey, prefixRange } from '../../meta/keys.js';
 import type { KeyValue, KvStore } from '../../meta/kv.js';
 import { type ListedRows, withinRanges } from '../../meta/within-ranges.js';
@@ -41,7 +41,7 @@ export class Pins {
       const found = await kv.get(key);
       if (found !== undefined) return decodePin(found.value);
       const pin = { ...added, addedAt: clock.now() };
-      await rules.charge(pin.name, pin.bytes ?? 0, () =>
+      await rules.charge(pin.name, rowCost(pin.bytes ?? 0), () =>
         writer.txn({ success: [{ kind: 'put', key, value: encodePin(pin) }] }),
       );
       return pin;

@@ -5,7 +5,7 @@ import { setMaxListeners } from 'node:events';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { Within, WriteRules } from '../../base/namespace.js';
+import type { Within } from '../../base/namespace.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
@@ -33,7 +33,6 @@ export interface LiveStreamsDeps extends StreamCatalogDeps, Omit<AppendDeps, 'pi
   /** Whether this node takes over the unfinished work of `nodeId`. */
   standsInFor(nodeId: string): boolean;
   readonly tasks: TaskRunner;
-  readonly rules: WriteRules;
 }
 
 export interface StreamStatus {

@@ -3,7 +3,7 @@
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { Within } from '../../base/namespace.js';
+import { rowCost, type Within, type WriteRules } from '../../base/namespace.js';
 import { type Random, uniqueName } from '../../base/random.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
 import { absent, prefixRange, unchanged } from '../../meta/keys.js';
@@ -28,6 +28,7 @@ export interface StreamCatalogDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly nodeId: string;
+  readonly rules: WriteRules;
   /** Returns an operation that broadcasts the start or stop of a stream when its transaction commits. */
   announce(change: 'started' | 'stopped', key: string): Operation;
 }
@@ -89,7 +90,7 @@ export class StreamCatalog {
     return untilCommitted(this.deps, async () => {
       const row = await this.read(key);
       if (options.id !== undefined && row?.id !== options.id) throw noStream(key);
-      if (row === undefined) return this.#begin(key, options);
+      if (row === undefined) return this.deps.rules.charge(key, rowCost(0), () => this.#begin(key, options));
       if (row.over === undefined) {
         const known = await this.readTail(row.id);
         return known && claim(known);

@@ -14,7 +14,7 @@ import {
   versionsToPrune,
 } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
-import { overwriteRefusal, type Within, type WriteRules } from '../../base/namespace.js';
+import { overwriteRefusal, rowCost, type Within, type WriteRules } from '../../base/namespace.js';
 import type { Random } from '../../base/random.js';
 import { coversOmissions, mergeOmissions, omissionsFit } from '../../base/tree-omissions.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
@@ -84,6 +84,21 @@ export class TreeNames {
     return this.deps.retention.commitRoot(checkBlobs, (writer) => this.#set(added, writer));
   }
 
+  /**
+   * Throws `no_space` if a version of this size would exceed a quota, and returns whether the name has one. A tree with
+   * the size of the latest version passes, since an unchanged tree adds no version.
+   */
+  async checkQuota(name: string, fileBytes: number | undefined): Promise<boolean> {
+    checkTreeName(name);
+    const reservation = this.deps.rules.reserve(name);
+    if (reservation === undefined || fileBytes === undefined) return reservation !== undefined;
+    const found = await this.deps.kv.get(treeNameKeys.name(name));
+    if ((found && decodeTreeName(found.value).latest.fileBytes) !== fileBytes)
+      await reservation.growTo(rowCost(fileBytes));
+    reservation.release();
+    return true;
+  }
+
   #set({ expectedVersion, ...added }: NewNamedTree, writer: RootWriter): Promise<NamedTree> {
     const { kv, clock, rules } = this.deps;
     const { name, tree, omissions } = added;
@@ -110,7 +125,7 @@ export class TreeNames {
       if (row !== undefined && rules.isWriteOnce(name)) throw overwriteRefusal(`the tree ${JSON.stringify(name)}`);
       const version = (row?.last ?? 0) + 1;
       const latest = { ...added, version, storedAt: nextVersionTime(clock.now(), row?.latest.storedAt) };
-      const { succeeded } = await rules.charge(name, added.fileBytes, () => commit(latest, version));
+      const { succeeded } = await rules.charge(name, rowCost(added.fileBytes), () => commit(latest, version));
       return succeeded ? latest : undefined;
     });
   }

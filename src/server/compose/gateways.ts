@@ -124,7 +124,7 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
         : Math.min(limits.blobBytesMax, capacityOf(config.cache.bytesMax)),
     lfsObjects: new LfsObjects({ keyRecords, store, retention, kv, index, rules }),
     lfsAccess,
-    lfsLocks: new LfsLocks({ kv, clock, random }),
+    lfsLocks: new LfsLocks({ kv, clock, random, rules }),
     chunks: gatewayChunks(deps, lfsAccess),
     random,
     isEncrypted: config.tls !== undefined,

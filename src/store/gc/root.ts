@@ -16,7 +16,7 @@ export interface RootKind {
 
 /** A user-visible name. Its roots are adjacent in key order. */
 export interface Holder {
-  readonly kind: 'file' | 'tree' | 'pin' | 'blocks' | 'stream' | 'lfs';
+  readonly kind: 'file' | 'tree' | 'pin' | 'blocks' | 'stream' | 'lfs' | 'upload';
   /** The same for all roots of the name. */
   readonly id: string;
   name(): Promise<string>;

@@ -150,6 +150,7 @@ export const englishOperations = {
       blocks: 'numbered file',
       stream: 'stream',
       lfs: 'git-lfs repository',
+      upload: 'unfinished upload',
     },
     noNames: 'No names yet.',
     pins: 'Pins',

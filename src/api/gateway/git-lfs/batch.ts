@@ -6,6 +6,7 @@ import { Semaphore } from '../../../base/async/semaphore.js';
 import { type BlobHash, parseHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import { rowCost } from '../../../base/namespace.js';
 import { forCaller } from '../../auth/object-access.js';
 import { authorizeName, type Principal } from '../../auth/principal.js';
 import type { Exchange } from '../../http/exchange.js';
@@ -54,7 +55,7 @@ export async function serveBatch(deps: GatewayDeps, exchange: Exchange, reposito
   });
   if (operation === 'upload') {
     // git-lfs would send each refused object nine times before it shows the error.
-    const bytes = described.reduce((sum, { size, actions }) => sum + (actions === undefined ? 0 : size), 0);
+    const bytes = described.reduce((sum, { size, actions }) => sum + (actions === undefined ? 0 : rowCost(size)), 0);
     await deps.lfsObjects.checkQuota(repository, bytes);
   }
   return lfsResponse(200, { transfer: 'basic', objects: described, hash_algo: 'sha256' });

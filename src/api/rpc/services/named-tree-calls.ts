@@ -30,6 +30,7 @@ export interface TreeServiceDeps extends TreeCheckDeps {
 
 type NamedTreeMethod =
   | 'setNamedTree'
+  | 'checkTreeQuota'
   | 'getNamedTree'
   | 'listNamedTrees'
   | 'listTreeVersions'
@@ -50,6 +51,10 @@ export function namedTreeCalls(deps: TreeServiceDeps): Pick<ServiceImpl<typeof T
     setNamedTree: async (request, context) => ({
       tree: message(await setNamedTree(deps, namesFor(context, 'write', request.name), request, context)),
     }),
+    async checkTreeQuota({ name, fileBytes }, context) {
+      const bytes = fileBytes === undefined ? undefined : Number(fileBytes);
+      return { hasQuota: await namesFor(context, 'write', name).checkQuota(name, bytes) };
+    },
     getNamedTree: async ({ name }, context) => ({ tree: message(await namesFor(context, 'read', name).find(name)) }),
     listNamedTrees: (request, context) => listNamedTrees(names(), request, namespacesOf(principalOf(context), 'read')),
     listTreeVersions: (request, context) => listTreeVersions(namesFor(context, 'read', request.name), request),

@@ -13,6 +13,7 @@ import {
   type RetentionService,
 } from '../../../gen/cairn/v1/retention_service_pb.js';
 import { refuseMissingChunks } from '../../../names/file/missing-chunks.js';
+import { checkStatedSizes } from '../../../names/file/stored-manifest.js';
 import type { Pin } from '../../../names/pin/pin-rows.js';
 import { type PinnedKind, pinnedKind } from '../../../names/pin/pinned-kind.js';
 import { noPin, type Pins } from '../../../names/pin/pins.js';
@@ -56,7 +57,10 @@ async function addPin(deps: Deps, { name, hash }: AddPinRequest, context: Handle
     const found = await holdBlob(deps.store, blob);
     if (found === undefined) throw new CairnError('not_found', `${formatHash(blob)} was deleted concurrently`);
     if (kind === 'tree') await refuseIncomplete(deps, blob, signal);
-    if (kind === 'file') await refuseMissingChunks(deps.store, { root: blob }, signal);
+    if (kind !== 'file') return;
+    await refuseMissingChunks(deps.store, { root: blob }, signal);
+    // The quota counts the size that the manifest states.
+    await checkStatedSizes(deps.store, blob, signal);
   };
   const kind = await pinnedKind(deps.store, blob);
   return deps.pins.add({ name, blob, kind, bytes: await pinnedBytes(deps, kind, blob, signal) }, verify);

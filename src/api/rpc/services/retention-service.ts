@@ -149,6 +149,7 @@ const kinds = {
   blocks: Kind.BLOCKS,
   stream: Kind.STREAM,
   lfs: Kind.LFS,
+  upload: Kind.UPLOAD,
 };
 
 function nameMessage({ kind, name, bytes, aloneBytes }: NameUsage) {

@@ -1,12 +1,13 @@
 // Resumable uploads. A session uploads one file of known size, in order, over any number of requests and server
 // restarts. Its offset counts the durable bytes, and decreases only if staged bytes are lost or damaged. After the last
 // byte the client completes the session, which commits a version of the file. Idle sessions expire.
+// The whole size counts in the name's quotas from the start.
 
 import type { BlobStore } from '../../../base/blob-store.js';
 import { emptyDigest } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
-import { isWithin, type Within } from '../../../base/namespace.js';
+import { isWithin, rowCost, type Within } from '../../../base/namespace.js';
 import { uniqueName } from '../../../base/random.js';
 import type { Task } from '../../../base/tasks/task.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
@@ -111,7 +112,7 @@ export class UploadSessions {
     if (partBytesMax !== undefined && !(Number.isSafeInteger(partBytesMax) && partBytesMax > 0)) {
       throw noSize('chunk_size', partBytesMax);
     }
-    await this.#catalog.checkNew({ name, ifExists }, size);
+    await this.#catalog.checkNew({ name, ifExists });
     await this.#storeFor({ copiesMin }).stat([emptyDigest.hash], { intent: 'hold' });
     const { kv, clock, random, chunking } = this.deps;
     const uploadId = `u_${uniqueName(random)}`;
@@ -134,7 +135,7 @@ export class UploadSessions {
       tail: undefined,
     };
     const put: Operation = { kind: 'put', key: uploadKeys.session(uploadId), value: encodeUploadRow(row) };
-    await kv.txn({ success: [put] });
+    await this.deps.rules.charge(name, rowCost(size), () => kv.txn({ success: [put] }));
     return this.#info(row);
   }
 
@@ -143,7 +144,6 @@ export class UploadSessions {
     return this.#info((await readUpload(this.deps.kv, uploadId)).row);
   }
 
-  /** Lists the unfinished sessions, sorted by id. */
   /** The name of the file that a session uploads or has uploaded. Undefined if there is no such session. */
   async nameOf(uploadId: string): Promise<string | undefined> {
     if (!isUploadId(uploadId)) return undefined;
@@ -153,6 +153,7 @@ export class UploadSessions {
     return done && (await this.#catalog.find(decodeDoneRow(done.value).fileId)).info.name;
   }
 
+  /** Lists the unfinished sessions, sorted by id. */
   async list({ within, ...request }: PageRequest & Within = {}): Promise<PageOf<UploadInfo>> {
     const resolved = resolvePage(request);
     const { kv } = this.deps;
@@ -256,7 +257,7 @@ export class UploadSessions {
         throw error;
       });
       const extra = this.#endOf(held);
-      const info = await this.#catalog.add({ name, manifest, contentType, ifExists, when, extra, deletedCount });
+      const info = await this.#catalog.addCharged({ name, manifest, contentType, ifExists, when, extra, deletedCount });
       if (tail !== undefined) await staging.remove(tail.name);
       return { ...info, chunks: await firstChunks(store, manifest), metadata };
     } finally {

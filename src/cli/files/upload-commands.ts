@@ -1,0 +1,49 @@
+// cairn file uploads and cairn file abort: list and discard unfinished uploads.
+
+import type { Command } from 'commander';
+import { formatTime } from '../../base/clock.js';
+import { limits } from '../../base/limits.js';
+import type { FileClient } from '../../client/files/file-client.js';
+import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
+import { withFileClient } from '../command/with-service.js';
+import { formatPath } from '../terminal/format.js';
+
+export function addUploadCommands(file: Command): void {
+  addClientCommand(file, 'uploads', {
+    summary: 'list unfinished uploads',
+    details: [
+      'Prints "id<tab>received<tab>size<tab>started<tab>name" for each upload. Its whole size counts in a quota until it is aborted or expires.',
+    ],
+    examples: ['cairn file uploads'],
+  }).action(withContext((context) => withFileClient(context, (client) => list(client, context))));
+  addClientCommand(file, 'abort', {
+    summary: 'discard unfinished uploads',
+    examples: ['cairn file abort u_5f0c2a9e71d34b68a0c4e2f19b7d8356'],
+  })
+    .argument('<id...>', 'upload IDs, as "cairn file uploads" prints them')
+    .action(
+      withContext((context, ids: string[]) =>
+        withFileClient(context, async (client) => {
+          for (const id of ids) await client.abortUploadSession(id);
+        }),
+      ),
+    );
+}
+
+async function list(client: FileClient, { output, json }: CommandContext): Promise<void> {
+  const pageSize = limits.filesPageCountMax;
+  for (let page = 1; ; page++) {
+    const sessions = await client.listUploadSessions({ page, pageSize });
+    for (const { uploadId, uploadedSize, fileSize, createdAt, fileName } of sessions) {
+      const started = formatTime(createdAt);
+      const row = { upload_id: uploadId, uploaded_size: uploadedSize, file_size: fileSize, created_at: started };
+      output.line(
+        json
+          ? JSON.stringify({ ...row, file_name: fileName })
+          : [...Object.values(row), formatPath(fileName)].join('\t'),
+      );
+    }
+    await output.ready();
+    if (sessions.length < pageSize) return;
+  }
+}
