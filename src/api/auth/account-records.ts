@@ -10,7 +10,7 @@ import { type Static, Type } from '@sinclair/typebox';
 import { Value } from '@sinclair/typebox/value';
 import { CairnError } from '../../base/errors.js';
 import { textKey } from '../../meta/keys.js';
-import { dataOperations, type Grant } from './grants.js';
+import { type Grant, grantOperations } from './grants.js';
 import { type Operation, operations, type Role, roles, type Session } from './principal.js';
 
 const recordVersion = Type.Literal(1);
@@ -20,7 +20,7 @@ const grants = Type.Array(
   Type.Unsafe<Grant>(
     Type.Object({
       namespace: Type.String(),
-      operations: Type.Array(Type.Union(dataOperations.map((operation) => Type.Literal(operation)))),
+      operations: Type.Array(Type.Union(grantOperations.map((operation) => Type.Literal(operation)))),
     }),
   ),
 );

@@ -47,6 +47,8 @@ export function createAuthorizer({ authenticator, clock, isClosed }: AuthorizerD
     const before = namespacesOf(principal, operation);
     if (before === undefined) authorize(current, operation);
     for (const namespace of before ?? []) authorizeName({ ...current, settings: undefined }, operation, namespace);
+    if (operation !== 'write') return;
+    for (const namespace of namespacesOf(principal, 'cache') ?? []) authorizeName(current, 'cache', namespace);
   };
   const revocations = new RevocationWatch(clock, readmit);
   return {

@@ -10,7 +10,7 @@ import type { Principal } from './principal.js';
 /** Undefined stands for a full lease. `header` returns a request header. */
 export function protectionFor(principal: Principal, header: (name: string) => unknown): Protection | undefined {
   if (header(backgroundHeader) === '1') return 'none';
-  return allowsAnywhere(principal, 'write') ? undefined : 'reader';
+  return allowsAnywhere(principal, 'cache') ? undefined : 'reader';
 }
 
 /** Returns the dependencies with which a call reads blobs. */

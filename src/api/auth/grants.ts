@@ -7,9 +7,13 @@ import { checkNamespace, covers } from '../../base/namespace.js';
 export const dataOperations = ['read', 'write', 'delete'] as const;
 export type DataOperation = (typeof dataOperations)[number];
 
+/** `cache` is the part of `write` that stores cache keys and blobs. Only a grant can have it by itself. */
+export const grantOperations = [...dataOperations, 'cache'] as const;
+export type GrantOperation = (typeof grantOperations)[number];
+
 export interface Grant {
   readonly namespace: string;
-  readonly operations: readonly DataOperation[];
+  readonly operations: readonly GrantOperation[];
   /** The caller has it only because the namespace is public. It is never stored or signed. */
   readonly isPublic?: true;
 }
@@ -20,20 +24,29 @@ export interface Rights {
   readonly grants?: readonly Grant[] | undefined;
 }
 
-/** Whether the rights allow the operation on this name, and so on all names below it. */
-export function allows({ operations, grants }: Rights, operation: DataOperation, name: string): boolean {
-  if (operations.has(operation)) return true;
-  return grants?.some((grant) => grant.operations.includes(operation) && covers(grant.namespace, name)) === true;
+/** The operation that includes this one. */
+export function widened(operation: GrantOperation): DataOperation {
+  return operation === 'cache' ? 'write' : operation;
 }
 
-export function allowsAnywhere({ operations, grants }: Rights, operation: DataOperation): boolean {
-  return operations.has(operation) || grants?.some((grant) => grant.operations.includes(operation)) === true;
+export function isGranted({ operations }: Grant, operation: GrantOperation): boolean {
+  return operations.includes(operation) || operations.includes(widened(operation));
+}
+
+/** Whether the rights allow the operation on this name, and so on all names below it. */
+export function allows({ operations, grants }: Rights, operation: GrantOperation, name: string): boolean {
+  if (operations.has(widened(operation))) return true;
+  return grants?.some((grant) => isGranted(grant, operation) && covers(grant.namespace, name)) === true;
+}
+
+export function allowsAnywhere({ operations, grants }: Rights, operation: GrantOperation): boolean {
+  return operations.has(widened(operation)) || grants?.some((grant) => isGranted(grant, operation)) === true;
 }
 
 /** The namespaces in which the rights allow the operation, none below another. Undefined for the whole store. */
-export function namespacesOf({ operations, grants = [] }: Rights, operation: DataOperation): string[] | undefined {
-  if (operations.has(operation)) return undefined;
-  const all = [...new Set(grants.flatMap((grant) => (grant.operations.includes(operation) ? grant.namespace : [])))];
+export function namespacesOf({ operations, grants = [] }: Rights, operation: GrantOperation): string[] | undefined {
+  if (operations.has(widened(operation))) return undefined;
+  const all = [...new Set(grants.flatMap((grant) => (isGranted(grant, operation) ? grant.namespace : [])))];
   return all.filter((name) => !all.some((other) => other !== name && covers(other, name))).sort();
 }
 
@@ -57,7 +70,7 @@ export function mergeGrants(grants: readonly Grant[]): Grant[] {
   const namespaces = [...new Set(grants.map(({ namespace }) => namespace))].sort();
   const merged = namespaces.map((namespace) => ({
     namespace,
-    operations: dataOperations.filter((each) =>
+    operations: grantOperations.filter((each) =>
       grants.some((grant) => grant.namespace === namespace && grant.operations.includes(each)),
     ),
   }));
@@ -71,10 +84,10 @@ export function checkedGrants(grants: readonly { namespace: string; operations: 
   }
   return grants.map(({ namespace, operations }) => {
     checkNamespace(namespace);
-    const other = operations.find((operation) => !dataOperations.some((each) => each === operation));
+    const other = operations.find((operation) => !grantOperations.some((each) => each === operation));
     if (other !== undefined) {
-      throw new CairnError('invalid_argument', `a grant can allow read, write and delete, but not ${other}`);
+      throw new CairnError('invalid_argument', `a grant can allow read, write, delete and cache, but not ${other}`);
     }
-    return { namespace, operations: dataOperations.filter((each) => operations.includes(each)) };
+    return { namespace, operations: grantOperations.filter((each) => operations.includes(each)) };
   });
 }

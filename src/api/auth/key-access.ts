@@ -6,7 +6,7 @@ import { allows, type DataOperation } from './grants.js';
 import { authorizeName, type Principal } from './principal.js';
 
 export function authorizeKey(principal: Principal, operation: DataOperation, key: CacheKeyName): void {
-  authorizeName(principal, operation, nameOfKey(key));
+  authorizeName(principal, operation === 'write' ? 'cache' : operation, nameOfKey(key));
 }
 
 /**

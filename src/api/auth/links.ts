@@ -6,7 +6,7 @@ import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { covers } from '../../base/namespace.js';
 import type { Accounts } from './accounts.js';
-import { type Grant, ownRights } from './grants.js';
+import { type Grant, isGranted, ownRights } from './grants.js';
 import { authorize, authorizeName, type Permission, type Principal, unrestrictedPrincipal } from './principal.js';
 
 /** Hashes are in hex. `name` is the name that the maker needed the right to read. */
@@ -49,8 +49,9 @@ export class Links {
     // A login outlives its access token.
     const last = (session?.kind === 'login' ? undefined : maker.expiresAt) ?? Number.POSITIVE_INFINITY;
     const expiresAt = Math.min(Math.ceil(this.deps.clock.now() / 1000) + seconds, Math.floor(last / 1000));
-    const isEnough = ({ namespace, operations }: Grant) =>
-      operations.includes(target.kind === 'upload' ? 'write' : 'read') && covers(namespace, targetName ?? namespace);
+    const isEnough = (grant: Grant) =>
+      isGranted(grant, target.kind === 'upload' ? 'cache' : 'read') &&
+      covers(grant.namespace, targetName ?? grant.namespace);
     const data: LinkData = {
       target,
       session,

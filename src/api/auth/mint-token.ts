@@ -18,9 +18,11 @@ import {
   type DataOperation,
   dataOperations,
   type Grant,
+  grantOperations,
   mergeGrants,
   ownRights,
   type Rights,
+  widened,
 } from './grants.js';
 import { type Operation, operations, operationsOf, type Principal } from './principal.js';
 
@@ -98,15 +100,20 @@ export function tokenRights(
     const isWanted = (operation: Operation) => requested.length === 0 || requested.includes(operation);
     const lacking = requested.find((each) => !allowsAnywhere(both, each as DataOperation));
     if (lacking !== undefined) throw refusal(lacking);
-    const grants = both.grants.map((grant) => ({ ...grant, operations: grant.operations.filter(isWanted) }));
+    const grants = both.grants.map((grant) => ({
+      ...grant,
+      operations: grant.operations.filter((each) => isWanted(widened(each))),
+    }));
     return { operations: [...both.operations].filter(isWanted), grants: mergeGrants(grants) };
   }
   if (scope.length === 0) throw new CairnError('invalid_argument', 'a scoped token must have at least one grant');
   const grants = checkedGrants(scope).map(({ namespace, operations: wanted }) => {
-    const allowed = dataOperations.filter((each) => allows(both, each, namespace));
+    const allowed = grantOperations.filter((each) => allows(both, each, namespace));
     const lacking = allowed.length === 0 ? (wanted[0] ?? 'anything') : wanted.find((each) => !allowed.includes(each));
     if (lacking !== undefined) throw refusal(`${lacking} in ${JSON.stringify(namespace)}`);
-    return { namespace, operations: wanted.length === 0 ? allowed : wanted };
+    // Servers before 0.4.0 cannot read `cache`, so it is left out where `write` includes it.
+    const all = allowed.filter((each) => each !== 'cache' || !allowed.includes('write'));
+    return { namespace, operations: wanted.length === 0 ? all : wanted };
   });
   return { operations: [], grants: mergeGrants(grants) };
 }

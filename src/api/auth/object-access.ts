@@ -43,7 +43,7 @@ export function isUploaderId(text: string): boolean {
 
 /** The name alone would not do: the scoped tokens of one account may belong to different teams. */
 function uploaderId(principal: Principal): string {
-  return hash('sha256', JSON.stringify([principal.name, namespacesOf(principal, 'write')])).slice(0, 32);
+  return hash('sha256', JSON.stringify([principal.name, namespacesOf(principal, 'cache')])).slice(0, 32);
 }
 
 /** Returns elements of `oids`, not copies. */

@@ -3,7 +3,15 @@
 
 import { CairnError } from '../../base/errors.js';
 import { matchedNamespace, type NamespaceSettings } from '../../base/namespace.js';
-import { allows, allowsAnywhere, type DataOperation, type Grant, namespacesOf } from './grants.js';
+import {
+  allows,
+  allowsAnywhere,
+  type DataOperation,
+  type Grant,
+  type GrantOperation,
+  namespacesOf,
+  widened,
+} from './grants.js';
 
 /** `admin` covers managing accounts and the server. `node` covers calls between the nodes of a cluster. */
 export const operations = ['read', 'write', 'delete', 'admin', 'node'] as const;
@@ -21,7 +29,7 @@ const operationsOfRole: Readonly<Record<Role, readonly Operation[]>> = {
 
 /**
  * What a method or route requires of its caller: an operation on the whole store, any account, or nothing. With a suffix,
- * the operation in any namespace is enough:
+ * the operation in any namespace is enough, and `cache` passes for `write`:
  *
  * - `:blob` reaches blobs only by their full digests.
  * - `:name` reaches names. Its handler must call `authorizeName` for each, or list only what `namespacesOf` allows.
@@ -113,15 +121,15 @@ export function authorize(principal: Principal, permission: Permission): void {
   const needsCredentials = permission === 'account' || permission === 'read:report';
   if (needsCredentials && isAnonymous(principal)) throw noCredentials();
   if (operation === 'account') return;
-  const isGranted = allowsAnywhere(principal, operation as DataOperation);
+  const isGranted = allowsAnywhere(principal, operation === 'write' ? 'cache' : (operation as DataOperation));
   if (isGranted && isForNamespaces(permission)) return;
   throw refusal(principal, operation, isGranted ? ' for the whole store' : '');
 }
 
 /** Like `authorize`, for an operation on one name. */
-export function authorizeName(principal: Principal, operation: DataOperation, name: string): void {
-  if (!needsName(principal, operation)) return;
-  if (!allows(principal, operation, name)) throw refusal(principal, operation, ` for ${JSON.stringify(name)}`);
+export function authorizeName(principal: Principal, operation: GrantOperation, name: string): void {
+  if (!needsName(principal, widened(operation))) return;
+  if (!allows(principal, operation, name)) throw refusal(principal, widened(operation), ` for ${JSON.stringify(name)}`);
   if (operation !== 'delete' || principal.operations.has('admin')) return;
   if (!principal.settings?.some((each) => each.isWriteOnce && matchedNamespace(each, name) !== undefined)) return;
   const message = `${JSON.stringify(name)} is in a write-once namespace, where only an admin can delete`;

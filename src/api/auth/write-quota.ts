@@ -15,7 +15,7 @@ export function quotaOfName({ settings }: Principal, name: string): NamespaceQuo
 export function quotaOfCaller(principal: Principal): NamespaceQuota | undefined {
   if (principal.settings === undefined) return undefined;
   if (!callerQuotas.has(principal)) {
-    const quotas = namespacesOf(principal, 'write')?.map((namespace) => quotaOfName(principal, namespace));
+    const quotas = namespacesOf(principal, 'cache')?.map((namespace) => quotaOfName(principal, namespace));
     callerQuotas.set(principal, quotas?.every((each) => each !== undefined) ? quotas.sort(bySize).at(-1) : undefined);
   }
   return callerQuotas.get(principal);

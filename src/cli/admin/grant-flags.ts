@@ -20,13 +20,13 @@ export function addNamespaceOption(command: Command, description: string): Comma
 
 /** A second `--allow` is refused: it would look as if each belonged to the `--namespace` before it. */
 export function parseAllow(text: string, earlier: unknown): OperationName[] {
-  if (earlier === undefined) return parseOperations(text);
+  if (earlier === undefined) return parseOperations(text, operationNames);
   throw new InvalidArgumentError(
     'it was given before. For different rights, write --namespace a=read --namespace b=read,write',
   );
 }
 
-function parseOperations(text: string, known = operationNames): OperationName[] {
+function parseOperations<Name extends string>(text: string, known: readonly Name[]): Name[] {
   return text.split(',').map((name) => {
     const found = known.find((each) => each === name.trim());
     if (found === undefined)
@@ -43,7 +43,7 @@ export function parseGrant(text: string): GrantInfo {
   } catch (error) {
     throw error instanceof CairnError ? new InvalidArgumentError(error.message) : error;
   }
-  return { namespace, operations: at < 0 ? [] : parseOperations(text.slice(at + 1), grantOperations) };
+  return { namespace, operations: at < 0 ? [] : parseOperations(text.slice(at + 1), [...grantOperations, 'cache']) };
 }
 
 /** Undefined without `--namespace`. `otherwise` is for a namespace that has no operations, if there is no `--allow`. */

@@ -90,7 +90,7 @@ export function addUserCommand(program: Command): void {
     .argument('<name>', 'account name')
     .argument(
       '<namespace[=operations]>',
-      'namespace, and a list of operations (default: read,write,delete)',
+      'namespace, and a list of operations (default: read,write,delete); cache writes only cache keys',
       parseGrant,
     )
     .action((name: string, grant: GrantInfo, _flags: object, command: Command) =>

@@ -17,9 +17,9 @@ import { toCairnError } from '../transport/error-codes.js';
 /** `reader`, `writer`, `admin` or `node`. */
 export type RoleName = Lowercase<Exclude<keyof typeof WireRole, 'UNSPECIFIED'>>;
 /** `read`, `write`, `delete`, `admin`, `node`. */
-export type OperationName = Lowercase<Exclude<keyof typeof WireOperation, 'UNSPECIFIED'>>;
+export type OperationName = Lowercase<Exclude<keyof typeof WireOperation, 'UNSPECIFIED' | 'CACHE'>>;
 
-/** Allows operations on the names in a namespace: `read`, `write` or `delete`. */
+/** Allows operations on the names in a namespace: `read`, `write`, `delete`, or `cache`, which writes only cache keys. */
 export interface GrantInfo {
   readonly namespace: string;
   readonly operations: readonly string[];

@@ -1,5 +1,5 @@
-// Keeps the cache keys of each namespace within what its names leave of its quota, by deleting the oldest. No write of a
-// key is refused or delayed. In a cache, the blobs of the newest keys are also reserved: eviction skips them, so that a
+// Keeps the cache keys of each namespace within what its names leave of its quota, by deleting the oldest. It refuses
+// and delays no write. In a cache, the blobs of the newest keys are also reserved: eviction skips them, so that a
 // flood from one team cannot evict another's.
 //
 // A pass scans all keys, because they are stored in hash order. Between passes, the keys that this server writes are
@@ -8,7 +8,13 @@
 import type { Clock } from '../../base/clock.js';
 import type { Digest } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
-import { covers, type QuotaEvictions } from '../../base/namespace.js';
+import {
+  covers,
+  type NamespaceQuota,
+  type NamespaceSettings,
+  type QuotaEvictions,
+  quotasOf,
+} from '../../base/namespace.js';
 import { HashSet } from '../../store/gc/hash-set.js';
 import { type LiveCacheKey, nameOfKey } from '../cache-key/cache-key.js';
 import type { ForEachPage, KeyReader, KeyScan } from '../cache-key/key-scan.js';
@@ -45,10 +51,11 @@ class Share {
     private readonly reservedBytesMax: number,
   ) {}
 
-  /** Adds the blobs, unless that would exceed `limit`. Returns whether it did. */
+  /** Adds the blobs of one key, unless that would exceed `limit`. Returns whether it did. */
   add(blobs: readonly Digest[], limit = Number.POSITIVE_INFINITY): boolean {
     const added = blobs.filter(({ hash }) => !this.reserved.has(hash) && !this.#others.has(hash));
-    const bytes = added.reduce((sum, { size }) => sum + size, this.bytes);
+    const addedBytes = added.reduce((sum, { size }) => sum + size, 0);
+    const bytes = this.bytes + Math.max(addedBytes, limits.quotaKeyBytesMin);
     if (bytes > limit) return false;
     this.bytes = bytes;
     for (const { hash } of added) (bytes <= this.reservedBytesMax ? this.reserved : this.#others).add(hash);
@@ -59,6 +66,10 @@ class Share {
 export class KeyQuotas {
   #shares = new Map<string, Share>();
   readonly #evicted = new Map<string, QuotaEvictions>();
+  /** The shares that reserve blobs. Those of a `*` do not, because writers can create any number of them. */
+  #reserving: readonly Share[] = [];
+  /** The namespaces that have lost keys because their names take nearly all of the quota, and still do. */
+  #crowded: readonly string[] = [];
   #isPassing = false;
   /** The keys written during the pass, which its scan may miss. Undefined if there were too many. */
   #overlapping: LiveCacheKey[] | undefined = [];
@@ -78,8 +89,7 @@ export class KeyQuotas {
   }
 
   onWritten(cacheKey: LiveCacheKey): void {
-    const name = nameOfKey(cacheKey);
-    if (!this.#quotas().some(({ namespace }) => covers(namespace, name))) return;
+    if (quotasOf(this.deps.catalog.all, nameOfKey(cacheKey)).length === 0) return;
     if (!this.#isPassing) this.#add(cacheKey);
     else if ((this.#overlapping?.push(cacheKey) ?? 0) > limits.quotaPendingKeysCountMax) this.#overlapping = undefined;
     if (this.#isOld()) this.#request();
@@ -89,14 +99,20 @@ export class KeyQuotas {
     const limited = new Set(this.#quotas().map(({ namespace }) => namespace));
     for (const namespace of this.#evicted.keys()) if (!limited.has(namespace)) this.#evicted.delete(namespace);
     if (this.#quotas().length > 0) this.#request();
-    else this.#shares = new Map();
+    else [this.#shares, this.#reserving, this.#crowded] = [new Map(), [], []];
+  }
+
+  /** The namespaces whose names leave no space for cache keys, as of the last pass. Starts another if that is old. */
+  crowded(): readonly string[] {
+    if (this.#crowded.length > 0 && this.#isOld()) this.#request();
+    return this.#crowded;
   }
 
   /** The blobs that eviction must skip. Waits only for the first pass. */
   async reserved(): Promise<Pick<HashSet, 'has'>> {
     if (this.#quotas().length > 0 && this.#isOld()) this.#request();
     if (!Number.isFinite(this.#passedAt)) await this.deps.scan.hurry(this.#reader);
-    return { has: (blob) => [...this.#shares.values()].some(({ reserved }) => reserved.has(blob)) };
+    return { has: (blob) => this.#reserving.some(({ reserved }) => reserved.has(blob)) };
   }
 
   /** The usage of each namespace with a quota. Starts a pass, unless one has just ended. */
@@ -124,8 +140,9 @@ export class KeyQuotas {
     this.#pendingCount++;
     const name = nameOfKey(cacheKey);
     const count = (blobs: readonly Digest[]) => {
-      for (const [namespace, share] of this.#shares) {
-        if (!covers(namespace, name)) continue;
+      for (const { namespace, quotaBytes } of quotasOf(this.deps.catalog.all, name)) {
+        const share = this.#shares.get(namespace) ?? new Share(quotaBytes, 0);
+        this.#shares.set(namespace, share);
         share.add(blobs);
         if (share.bytes + this.deps.names.estimateOf(namespace) > share.quotaBytes) this.#request();
       }
@@ -164,34 +181,39 @@ export class KeyQuotas {
 
   async #pass(forEachPage: ForEachPage, pause: () => Promise<void>): Promise<void> {
     const { keys, names, cacheBytesMax = 0 } = this.deps;
-    // Inner namespaces come first, since what they lose may be enough for the outer ones.
-    const quotas = this.#quotas().reverse();
+    const all = this.#quotas();
+    const quotas = all.filter(({ namespace }) => !namespace.endsWith('/*'));
     const isOutermost = (name: string) =>
       !quotas.some(({ namespace }) => namespace !== name && covers(namespace, name));
     const totalBytes = quotas.reduce((sum, each) => sum + (isOutermost(each.namespace) ? each.quotaBytes! : 0), 0);
     const reservedFraction = Math.min(1, (limits.quotaReservedFraction * cacheBytesMax) / totalBytes);
-    let found = await keys.find(
-      (key) => quotas.some(({ namespace }) => covers(namespace, nameOfKey(key))),
-      forEachPage,
-    );
+    const found = await keys.find((key) => quotasOf(all, nameOfKey(key)).length > 0, forEachPage);
     found.sort((a, b) => b.writtenAt - a.writtenAt);
     const shares = new Map<string, Share>();
     const failures: unknown[] = [];
-    for (const { namespace, quotaBytes } of quotas) {
-      const bytesMax = Math.max(0, quotaBytes! - (await names.bytesOf(namespace)));
-      const own = found.filter((key) => covers(namespace, nameOfKey(key)));
+    const deleted = new Set<LiveCacheKey>();
+    const crowded: string[] = [];
+    for (const { namespace, quotaBytes, isConfigured, members } of groupByQuota(all, found)) {
+      const namedBytes = await names.bytesOf(namespace);
+      const bytesMax = Math.max(0, quotaBytes - namedBytes);
+      const own = members.filter((key) => !deleted.has(key));
       const fill = (limit: number) =>
-        this.#fill(new Share(quotaBytes!, reservedFraction * quotaBytes!), own, limit, pause);
+        this.#fill(new Share(quotaBytes, isConfigured ? reservedFraction * quotaBytes : 0), own, limit, pause);
       let { share, left } = await fill(bytesMax);
       if (left.length > 0) {
         ({ share, left } = await fill(limits.quotaTrimFraction * bytesMax));
         // A failure must not cost any namespace its reservation.
-        const deleted = new Set(await this.#trim(namespace, left).catch((error: unknown) => void failures.push(error)));
-        found = found.filter((key) => !deleted.has(key));
+        const trimmed = await this.#trim(namespace, left).catch((error: unknown) => void failures.push(error));
+        for (const key of trimmed ?? []) deleted.add(key);
+        if (!isConfigured) this.#evicted.delete(namespace);
       }
+      const hasLostKeys = left.length > 0 || this.#crowded.includes(namespace);
+      if (isConfigured && hasLostKeys && namedBytes > limits.quotaCrowdedFraction * quotaBytes) crowded.push(namespace);
       shares.set(namespace, share);
     }
     this.#shares = shares;
+    this.#reserving = quotas.map(({ namespace }) => shares.get(namespace)!);
+    this.#crowded = crowded;
     if (failures.length > 0) throw failures[0];
   }
 
@@ -227,4 +249,26 @@ export class KeyQuotas {
     }
     return { share, left };
   }
+}
+
+interface QuotaGroup extends NamespaceQuota {
+  /** False if the quota comes from a `*`. */
+  readonly isConfigured: boolean;
+  readonly members: LiveCacheKey[];
+}
+
+/** Keeps the order of the keys. Inner namespaces come first, since what they lose may be enough for the outer ones. */
+function groupByQuota(all: readonly NamespaceSettings[], keys: readonly LiveCacheKey[]): QuotaGroup[] {
+  const groups = new Map<string, QuotaGroup>();
+  for (const { namespace, quotaBytes } of all) {
+    if (quotaBytes && !namespace.endsWith('/*'))
+      groups.set(namespace, { namespace, quotaBytes, isConfigured: true, members: [] });
+  }
+  for (const key of keys) {
+    for (const quota of quotasOf(all, nameOfKey(key))) {
+      if (!groups.has(quota.namespace)) groups.set(quota.namespace, { ...quota, isConfigured: false, members: [] });
+      groups.get(quota.namespace)!.members.push(key);
+    }
+  }
+  return [...groups.values()].sort((a, b) => b.namespace.length - a.namespace.length);
 }

@@ -121,9 +121,9 @@ function changed(before: NamespaceSettings | undefined, changes: NamespaceSettin
   if (fallback !== undefined) checkNamespace(fallback);
   if (fallback === namespace) throw new CairnError('invalid_argument', 'a namespace cannot fall back to itself');
   if (!Number.isSafeInteger(quotaBytes ?? 0)) throw new CairnError('invalid_argument', 'the quota is too large');
-  if (namespace.endsWith('/*') && (isPublic || quotaBytes !== undefined)) {
+  if (namespace.endsWith('/*') && isPublic) {
     const advice = `set that on ${JSON.stringify(namespace.slice(0, -2))}`;
-    throw new CairnError('invalid_argument', `a namespace with * cannot be public or have a quota: ${advice}`);
+    throw new CairnError('invalid_argument', `a namespace with * cannot be public: ${advice}`);
   }
   return settings;
 }

@@ -18,6 +18,7 @@ import type { ServerConfig } from '../config/config.js';
 import { newTaskRunner, type Runtime } from '../config/runtime.js';
 import { accessCheck } from '../health/access-check.js';
 import { HealthMonitor } from '../health/health-monitor.js';
+import { quotaCheck } from '../health/quota-check.js';
 import { newSharedNumbers } from '../threads/shared-numbers.js';
 import type { Sharing } from '../threads/worker-services.js';
 import { openTier } from '../tier/open-tier.js';
@@ -172,6 +173,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
 
   // The store stack.
   const keyQuotas = namespaces.openKeyQuotas({ keys: keyScanner(base), scan: backend.keyRecords.scan, refuseWrites });
+  monitor.add(quotaCheck(keyQuotas));
   closers.add(() => backend.keyRecords.stopScans());
   const trust = await composeTrust(base);
   const retention = await composeRetention({ ...base, trust, metrics, cache, keyQuotas });

@@ -5,7 +5,7 @@
 
 import { createHash } from 'node:crypto';
 import type { Caller } from '../../api/auth/credentials.js';
-import { dataOperations } from '../../api/auth/grants.js';
+import { grantOperations, widened } from '../../api/auth/grants.js';
 import { noCredentials, type Operation, operations, type Principal, roles } from '../../api/auth/principal.js';
 import { Semaphore } from '../../base/async/semaphore.js';
 import { SingleFlight } from '../../base/async/single-flight.js';
@@ -147,7 +147,9 @@ export class UpstreamCallers {
       operations: new Set(operations.filter(isAllowed)),
       grants: grants.map(({ namespace, operations: allowed }) => ({
         namespace,
-        operations: dataOperations.filter((each) => allowed.includes(each) && !exceedsTier(this.deps.upstream, each)),
+        operations: grantOperations.filter(
+          (each) => allowed.includes(each) && !exceedsTier(this.deps.upstream, widened(each)),
+        ),
       })),
       ...(settings.length > 0 && { settings }),
     };

@@ -211,7 +211,7 @@ export const chineseOperations: typeof englishOperations = {
     noTokens: '没有令牌。令牌让程序无需密码即可访问。',
     label: '用途',
     may: '权限',
-    operations: { read: '读取', write: '写入', delete: '删除', admin: '管理', node: '作为节点' },
+    operations: { read: '读取', write: '写入', delete: '删除', cache: '写入缓存键', admin: '管理', node: '作为节点' },
     until: '有效期',
     forever: '直到撤销',
     makeToken: '生成令牌',

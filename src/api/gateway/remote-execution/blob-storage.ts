@@ -48,7 +48,7 @@ export function blobStorageService(
     splitBlob: (request, context) =>
       splitBlob(visible(context), request, {
         signal: context.signal,
-        mayWrite: allowsAnywhere(principalOf(context), 'write'),
+        mayWrite: allowsAnywhere(principalOf(context), 'cache'),
       }),
     spliceBlob: (request, context) => spliceBlob(visible(context), request, principalOf(context), context.signal),
   };

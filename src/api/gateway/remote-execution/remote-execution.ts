@@ -63,7 +63,7 @@ export const remoteExecution: Gateway = {
   services: (deps, rpc) => [
     rpcService(Capabilities, {
       getCapabilities: ({ instanceName }, context) =>
-        capabilitiesOf(deps, allows(principalOf(context), 'write', instanceName)),
+        capabilitiesOf(deps, allows(principalOf(context), 'cache', instanceName)),
     }),
     rpcService(
       ActionCache,

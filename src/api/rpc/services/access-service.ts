@@ -61,7 +61,7 @@ export function accessService(deps: AccessServiceDeps): ServiceImpl<typeof Acces
         const isReadable = isWithin(within, namespace);
         // The settings of an outer namespace apply to the caller too, but its bytes include those of others.
         if (!isReadable && !own!.some((each) => covers(namespace.replace(/\/\*$/, ''), each))) continue;
-        const isCounted = isReadable && quotaBytes !== undefined;
+        const isCounted = isReadable && quotaBytes !== undefined && !namespace.endsWith('/*');
         const { bytes = 0, evicted } = ofKeys?.get(namespace) ?? {};
         namespaces.push({
           settings: toSettingsMessage(settings),

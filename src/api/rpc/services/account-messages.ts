@@ -25,6 +25,8 @@ const wireOperations: Readonly<Record<Operation, WireOperation>> = {
   node: WireOperation.NODE,
 };
 
+const wireGrantOperations = { ...wireOperations, cache: WireOperation.CACHE };
+
 export function toUserMessage(account: Pick<Account, 'name' | 'roles' | 'grants' | 'email' | 'createdAt'>) {
   const { name, roles, grants, email, createdAt } = account;
   return {
@@ -58,13 +60,19 @@ export function fromWireOperations(numbers: readonly WireOperation[]): Operation
 }
 
 export function toWireGrants(grants: readonly Grant[] = []) {
-  return grants.map(({ namespace, operations }) => ({ namespace, operations: toWireOperations(operations) }));
+  return grants.map(({ namespace, operations }) => ({
+    namespace,
+    operations: operations.map((each) => wireGrantOperations[each]),
+  }));
 }
 
 /** Throws `invalid_argument` for an invalid grant. */
 export function fromWireGrants(grants: readonly Pick<WireGrant, 'namespace' | 'operations'>[]): Grant[] {
   return checkedGrants(
-    grants.map(({ namespace, operations }) => ({ namespace, operations: fromWireOperations(operations) })),
+    grants.map(({ namespace, operations }) => ({
+      namespace,
+      operations: operations.map((each) => named(wireGrantOperations, each, 'an operation')),
+    })),
   );
 }
 

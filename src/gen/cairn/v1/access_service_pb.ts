@@ -159,8 +159,8 @@ export type ListNamespacesResponse_Namespace = Message<"cairn.v1.ListNamespacesR
   settings?: NamespaceSettings | undefined;
 
   /**
-   * What counts against the quota: files, trees, pins, streams and git-lfs objects, and cache keys.
-   * Absent without a quota, or if the caller cannot read the whole namespace.
+   * What counts against the quota: files, unfinished uploads, trees, pins, streams and git-lfs objects, and cache keys.
+   * Absent without a quota, for a namespace with `*`, or if the caller cannot read the whole namespace.
    *
    * @generated from field: optional uint64 named_bytes = 2;
    */
