@@ -4,41 +4,12 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Code, ConnectError } from '@connectrpc/connect';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { permissionOfMethod } from '../../src/api/auth/method-permissions.js';
-import type { Permission } from '../../src/api/auth/principal.js';
-import { Router } from '../../src/api/http/router.js';
-import { lmofPermissions } from '../../src/api/lmof/lmof-session.js';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { AgentService } from '../../src/gen/cairn/v1/agent_service_pb.js';
 import { MemberService } from '../../src/gen/cairn/v1/member_service_pb.js';
-import { services } from '../fuzz/services.js';
 import { content, contentPath, messages, namedOperations, treeNode } from '../support/named-operations.js';
+import { methods, readRouteRules, routeRules, ruleOf, rulesThat } from '../support/permission-table.js';
 import { everything, startTeams, type TeamCaller, type Teams } from '../support/teams.js';
-
-/** The permission of each route of the server, by method and path. */
-const routeRules = new Map<string, Permission>();
-
-/** Reads the routes from the router that gets a request. A mocked module would not do: test files share their modules. */
-async function readRouteRules(caller: TeamCaller): Promise<void> {
-  const find = vi.spyOn(Router.prototype, 'find');
-  try {
-    await caller.status('GET /metrics');
-    for (const { route } of (find.mock.contexts[0] as Router).routes) {
-      for (const [method, { need }] of Object.entries(route.methods)) routeRules.set(`${method} ${route.path}`, need);
-    }
-  } finally {
-    find.mockRestore();
-  }
-}
-
-const methods = services.flatMap((service) => service.methods);
-const ruleOf = ({ parent, name }: (typeof methods)[number]) => `${parent.typeName}/${name}`;
-const rulesThat = (has: (permission: Permission) => boolean) =>
-  [
-    ...routeRules,
-    ...methods.map((method) => [ruleOf(method), permissionOfMethod(ruleOf(method))] as const),
-    ...Object.entries(lmofPermissions).map(([action, permission]) => [`LMOF ${action}`, permission] as const),
-  ].flatMap(([rule, permission]) => (has(permission) ? rule : []));
 
 /** By the start of a name: the namespace that it is in. */
 const owners = {
@@ -197,6 +168,28 @@ describe.each([0, 1])('with %i workers', (workers) => {
       expect(await caller.get(contentPath), name).toBe(content);
       expect((await caller.status('POST /blobs', name)) === 201, name).toBe(mayWrite);
     }
+  });
+
+  it('lets a grant for cache keys write no other name', async () => {
+    const caller = await teams.scoped({ 'team-a': ['read', 'cache'] });
+    const passed: string[] = [];
+    for (const { rule, create, attempt } of namedOperations.filter(({ operation }) => operation === 'write')) {
+      for (const name of [`team-a/c${count++}`, `team-b/c${count++}`]) {
+        if (await attempt(caller, name, await create(teams.root, name))) passed.push(rule);
+      }
+    }
+    expect(passed).toEqual([
+      'build.bazel.remote.execution.v2.ActionCache/UpdateActionResult',
+      'PUT /cache/{namespace}/{key...}',
+      'PUT /v8/artifacts/{hash}',
+      'PUT /nx/{namespace...}/v1/cache/{hash}',
+      'cairn.v1.TierService/WriteKeys',
+    ]);
+    expect(await caller.status('POST /blobs', 'an output')).toBe(201);
+    const wider = (await caller.client.accounts()).createToken({
+      grants: [{ namespace: 'team-a', operations: ['write'] }],
+    });
+    await expect(wider).rejects.toMatchObject({ code: 'permission_denied' });
   });
 
   it('keeps the default cache of Nx for callers with a role', async () => {

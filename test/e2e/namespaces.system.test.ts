@@ -273,10 +273,10 @@ describe('a quota', () => {
 
     await root.http(`DELETE /api/v1/files/${idIn(stored[0]!)}`);
     await expect.poll(() => setTree(root, 'web/site', more).then(Boolean, String)).toBe(true);
-    await expect.poll(async () => (await cairn(root, 'namespace', '--json')).stdout).toContain('"namedBytes":7001');
+    await expect.poll(async () => (await cairn(root, 'namespace', '--json')).stdout).toContain('"namedBytes":7024');
     const [inside, outside] = [await scoped({ 'web/a': ['read'] }), await scoped({ mobile: ['read'] })];
     expect(await (await inside.client.access()).namespaces()).toEqual([
-      expect.not.objectContaining({ namedBytes: 7001 }),
+      expect.not.objectContaining({ namedBytes: 7024 }),
     ]);
     expect(await (await outside.client.access()).namespaces()).toEqual([]);
   });

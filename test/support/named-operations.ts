@@ -65,7 +65,7 @@ export async function* messages<T>(...all: T[]): AsyncGenerator<T> {
   yield* all;
 }
 
-async function textOf(responses: Promise<unknown> | AsyncIterable<unknown>): Promise<string> {
+export async function textOf(responses: Promise<unknown> | AsyncIterable<unknown>): Promise<string> {
   const all: unknown[] = [];
   for await (const response of responses instanceof Promise ? [responses] : responses) all.push(response);
   return JSON.stringify(all, (_, value) => (typeof value === 'bigint' ? `${value}` : value));
@@ -74,7 +74,7 @@ async function textOf(responses: Promise<unknown> | AsyncIterable<unknown>): Pro
 const mentions = (responses: Promise<unknown> | AsyncIterable<unknown>, text: string) =>
   allowed(textOf(responses).then((all) => all.includes(text)));
 
-async function lmof(caller: TeamCaller, action: Action, data: object): Promise<string | undefined> {
+export async function lmof(caller: TeamCaller, action: Action, data: object): Promise<string | undefined> {
   const client = new LmofClient(connect(Number(new URL(caller.url).port), '127.0.0.1'));
   if (caller.token) {
     client.sendJson('AUTH', 1n, { token: caller.token });
@@ -88,7 +88,7 @@ async function lmof(caller: TeamCaller, action: Action, data: object): Promise<s
   throw new Error(text);
 }
 
-async function created(response: Promise<RawResponse>, field?: string): Promise<string> {
+export async function created(response: Promise<RawResponse>, field?: string): Promise<string> {
   const { status, text } = await response;
   if (status >= 300) throw new Error(`${status}: ${text}`);
   return field === undefined ? '' : new RegExp(`"${field}":"([^"]*)"`).exec(text)![1]!;

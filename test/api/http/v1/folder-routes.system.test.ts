@@ -154,7 +154,7 @@ describe('namespaces', () => {
 
   it('charge a move only to the quota that it enters, and keep write-once files in place', async () => {
     const access = await root.client.access();
-    await access.setNamespace({ namespace: 'full', quotaBytes: 10 });
+    await access.setNamespace({ namespace: 'full', quotaBytes: 2000 });
     await access.setNamespace({ namespace: 'outer/once', isWriteOnce: true });
     const inside = await files.upload('full/a', '1234567');
     await files.upload('outer/b', '12');

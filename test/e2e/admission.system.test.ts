@@ -1,0 +1,207 @@
+// What a server refuses before the bytes arrive, and what counts in a quota until then.
+
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { writeFile } from 'node:fs/promises';
+import { request } from 'node:http';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { decompressedUpload } from '../../src/api/gateway/remote-execution/compressed-blobs.js';
+import { emptyDigest } from '../../src/base/digest.js';
+import { ContentAddressableStorage } from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
+import { DeltaService } from '../../src/gen/cairn/v1/delta_service_pb.js';
+import { RetentionService } from '../../src/gen/cairn/v1/retention_service_pb.js';
+import { ByteStream } from '../../src/gen/google/bytestream/bytestream_pb.js';
+import type { ServerConfig } from '../../src/server/config/config.js';
+import { runCairn } from '../support/cairn-process.js';
+import { beginUpload, floods, remoteDigest, storeFile, storeManifest } from '../support/floods.js';
+import { formHeaders, formOf } from '../support/multipart.js';
+import { created, messages, textOf } from '../support/named-operations.js';
+import { everything, startTeams, type TeamCaller } from '../support/teams.js';
+import { testDirectory } from '../support/tiers.js';
+import { unsizedFrame } from '../support/zstd-frames.js';
+
+const mib = 2 ** 20;
+const cache = { bytesMax: 16 * mib, keepSeconds: 3600, whenFull: 'evict' } as const;
+const absent = 'a'.repeat(64);
+
+async function start(quotas: Record<string, number>, settings: Partial<ServerConfig> = {}) {
+  const teams = await startTeams(await testDirectory(), { workers: 0, ...settings });
+  onTestFinished(() => teams.close());
+  const access = await teams.root.client.access();
+  for (const [namespace, quotaBytes] of Object.entries(quotas)) await access.setNamespace({ namespace, quotaBytes });
+  const cairn = (...args: string[]) => runCairn(args, { server: teams.url, env: { CAIRN_TOKEN: teams.root.token! } });
+  return { ...teams, access, cairn, web: await teams.scoped({ web: everything }) };
+}
+
+/** The response to a request whose body never ends. */
+async function earlyResponse({ url, token }: TeamCaller, line: string, headers: object, start: Uint8Array) {
+  const [method, path] = line.split(' ');
+  const sending = request(url, {
+    method,
+    path,
+    agent: false,
+    headers: { ...headers, authorization: `Bearer ${token}` },
+  });
+  sending.on('error', () => {}).write(start);
+  const [response] = await once(sending, 'response');
+  const text = `${Buffer.concat(await response.toArray())}`;
+  sending.destroy();
+  return text;
+}
+
+describe('content that can never fit', () => {
+  it.each([0, 1])('is refused by its declared size, with %i workers', async (workers) => {
+    const { root, web } = await start({ web: 2 * mib }, { cache, workers });
+    const sizeBytes = BigInt(512 * mib);
+    const chunk = randomBytes(mib);
+    await root.http(`PUT /cache/web/cas/${remoteDigest(chunk).hash}`, chunk);
+    const base = { kind: { case: 'blob', value: (await root.client.put(chunk)).digest.hash } } as const;
+    const assemble = (caller: TeamCaller, more = {}) =>
+      textOf(
+        caller
+          .rpc(DeltaService)
+          .assemble(messages({ header: { digest: { blake3: randomBytes(32), sizeBytes }, base, ...more } })),
+      );
+    for (const [caller, cause] of [
+      [root, 'size of this cache'],
+      [web, 'quota'],
+    ] as const) {
+      for (const line of ['POST /blobs', `PUT /blobs/${absent}`, `PUT /cache/web/cas/${absent}`]) {
+        expect(await earlyResponse(caller, line, { 'content-length': `${sizeBytes}` }, randomBytes(9))).toContain(
+          cause,
+        );
+      }
+      await expect(assemble(caller)).rejects.toThrow(cause);
+      const resourceName = `uploads/1/compressed-blobs/zstd/${absent}/${sizeBytes}`;
+      await expect(
+        caller.rpc(ByteStream).write(messages({ resourceName, data: unsizedFrame(new Uint8Array(mib)) })),
+      ).rejects.toThrow(cause);
+      const splice = { blobDigest: { hash: absent, sizeBytes }, chunkDigests: Array(512).fill(remoteDigest(chunk)) };
+      await expect(caller.rpc(ContentAddressableStorage).spliceBlob(splice)).rejects.toThrow(cause);
+    }
+    await expect(assemble(root, { file: { name: 'web/a' } })).rejects.toThrow('quota');
+  });
+
+  it('is cut off at the quota if its size is unknown', async () => {
+    const { root } = await start({ web: 100_000 });
+    const content = randomBytes(mib);
+    const form = formOf({ name: 'web/a', content }).subarray(0, mib);
+    expect(await earlyResponse(root, 'POST /api/v1/files', formHeaders, form)).toContain('quota');
+    for (const line of ['PUT /cache/web/a', `PUT /lfs/web/objects/${absent}`]) {
+      expect(await earlyResponse(root, line, {}, content)).toContain('quota');
+    }
+    await storeFile(root, 'web/a', randomBytes(100_000));
+  });
+
+  it('is accepted if it deduplicates', async () => {
+    const { root, web } = await start({ web: 2 * mib }, { cache });
+    await storeFile(root, 'zeros', new Uint8Array(20 * mib));
+    const chunk = randomBytes(mib);
+    await web.http(`PUT /cache/web/cas/${remoteDigest(chunk).hash}`, chunk);
+    const blobDigest = remoteDigest(Buffer.concat(Array(20).fill(chunk)));
+    await web
+      .rpc(ContentAddressableStorage)
+      .spliceBlob({ blobDigest, chunkDigests: Array(20).fill(remoteDigest(chunk)) });
+  });
+
+  it("is measured by the largest of the caller's quotas", async () => {
+    const { scoped } = await start({ web: 1000, mobile: 3000 });
+    const both = await scoped({ web: ['write'], mobile: ['cache'] });
+    const free = await scoped({ web: ['write'], other: ['write'] });
+    const post = (caller: TeamCaller, size: number) => caller.status('POST /blobs', randomBytes(size));
+    expect([await post(both, 3000), await post(both, 3001), await post(free, 3001)]).toEqual([201, 507, 201]);
+  });
+});
+
+it.each([
+  { name: 'at the ratio limit', leaves: false, code: 'failed_precondition' },
+  { name: 'when its client leaves', leaves: true, code: 'canceled' },
+])('a compressed ByteStream write stops $name', async ({ leaves, code }) => {
+  const client = new AbortController();
+  const message = Buffer.concat(Array(80).fill(unsizedFrame(new Uint8Array(mib))));
+  const pieces = decompressedUpload(messages(message), { ...emptyDigest, size: 80 * mib }, undefined, client.signal);
+  const read = async () => {
+    for await (const _ of pieces) if (leaves) client.abort();
+  };
+  await expect(read()).rejects.toMatchObject({ code });
+});
+
+it('a named sync learns of the quota before it uploads, unless its tree is unchanged', async () => {
+  const { root, web } = await start({ web: 10_000 });
+  const directory = await testDirectory();
+  const sync = (...exclude: string[]) => web.client.sync(directory, { name: 'web/site', cache: false, exclude });
+  await writeFile(join(directory, 'a'), randomBytes(6000));
+  await writeFile(join(directory, 'b'), randomBytes(6000));
+  await expect(sync()).rejects.toMatchObject({ code: 'no_space' });
+  expect((await root.client.usage()).blobs).toBe(0);
+  expect([(await sync('b')).version, (await sync('b')).version]).toEqual([1, 1]);
+});
+
+it('an unfinished upload counts in its quota once, is listed, and can be aborted', async () => {
+  const { web, access, cairn } = await start({ web: 4 * mib });
+  const bytes = randomBytes(3 * mib);
+  const id = await beginUpload(web, 'web/a', bytes, 4 * mib);
+  expect((await access.namespaces())[0]!.namedBytes).toBe(4 * mib);
+  await expect(beginUpload(web, 'web/b', bytes)).rejects.toThrow('quota');
+  expect((await cairn('du')).stdout).toMatch(/iB\tupload\tweb\/a\n/);
+  expect((await cairn('file', 'uploads')).stdout).toMatch(new RegExp(`^${id}\t${3 * mib}\t${4 * mib}\t.*\tweb/a\n$`));
+  await cairn('file', 'abort', id);
+  await expect.poll(async () => (await access.namespaces())[0]!.namedBytes).toBe(0);
+  await created(web.http(`POST /api/v1/uploads/${await beginUpload(web, 'web/b', bytes)}/complete`));
+});
+
+describe('a quota', () => {
+  it('charges a minimum for each row', async () => {
+    const { web, access } = await start({});
+    const kinds = [
+      'POST /api/v1/files',
+      'POST /api/v1/uploads',
+      'TreeService/SetNamedTree',
+      'RetentionService/AddPin',
+      'PUT /streams/{key...}',
+      'PUT /lfs/{repository...}/objects/{oid}',
+    ];
+    const lock = (caller: TeamCaller, name: string) =>
+      created(
+        caller.http(`POST /lfs/${name}/locks`, { path: 'a' }, { 'content-type': 'application/vnd.git-lfs+json' }),
+      );
+    const writes = [...kinds.map((kind) => floods.find(({ rules }) => rules.includes(kind))!.write), lock];
+    for (const [index, write] of writes.entries()) {
+      await access.setNamespace({ namespace: `web/${index}`, quotaBytes: 2000 });
+      await write(web, `web/${index}/a`, randomBytes(1));
+      await expect(write(web, `web/${index}/b`, randomBytes(1))).rejects.toThrow('quota');
+    }
+    await access.setNamespace({ namespace: 'web/keys', quotaBytes: 200 });
+    for (const key of 'ab') await web.http(`PUT /cache/web/keys/${key}`, '');
+    await expect.poll(async () => (await access.namespaces()).at(-1)!.evicted?.keys).toBe(1);
+  });
+
+  it('cannot be avoided by pinning a manifest that understates its chunk', async () => {
+    const { root } = await start({ web: 2000 });
+    const hash = await storeManifest(root, randomBytes(10_000), 512);
+    await expect(root.rpc(RetentionService).addPin({ name: 'web/a', hash })).rejects.toThrow('failed_precondition');
+  });
+
+  it('with * applies to each namespace by itself, unless that has its own', async () => {
+    const { web } = await start({ 'web/pr/*': 5000, 'web/pr/3': 9000 });
+    await web.http('PUT /cache/web/pr/2/key', randomBytes(3000));
+    await storeFile(web, 'web/pr/1/a', randomBytes(5000));
+    await expect(storeFile(web, 'web/pr/1/b', randomBytes(1))).rejects.toThrow('quota');
+    await storeFile(web, 'web/pr/3/a', randomBytes(9000));
+    await created(web.http('PUT /cache/web/pr/1/key', randomBytes(3000)));
+    await expect.poll(() => web.status('HEAD /cache/web/pr/1/key')).toBe(404);
+    expect(await web.status('HEAD /cache/web/pr/2/key')).toBe(200);
+  });
+
+  it('is reported while its names leave no space for cache keys', async () => {
+    const { web, access, cairn } = await start({ web: 5000 });
+    // Listing the namespaces starts a pass.
+    const status = () => access.namespaces().then(async () => (await cairn('status', '--json')).stdout);
+    const id = await storeFile(web, 'web/a', randomBytes(5000));
+    await web.http('PUT /cache/web/key', 'value');
+    await expect.poll(status).toContain('quota_crowded');
+    await web.http(`DELETE /api/v1/files/${id}`);
+    await expect.poll(status).not.toContain('quota_crowded');
+  });
+});
