@@ -36,7 +36,9 @@ export interface QuotaEvictions {
 export interface QuotaReservation {
   /** Raises the reservation to this size. Calls must not overlap. Throws `no_space`, and then releases all of it. */
   growTo(bytes: number): Promise<void>;
-  /** Idempotent. A `charge` in the same synchronous step gets the released bytes before any other write. */
+  /** Runs the commit of the reserved bytes, which then count as written. */
+  commit<T>(write: () => Promise<T>): Promise<T>;
+  /** Idempotent, and does nothing after `commit`. */
   release(): void;
 }
 

@@ -142,7 +142,7 @@ it('an unfinished upload counts in its quota once, is listed, and can be aborted
   const { web, access, cairn } = await start({ web: 4 * mib });
   const bytes = randomBytes(3 * mib);
   const id = await beginUpload(web, 'web/a', bytes, 4 * mib);
-  expect((await access.namespaces())[0]!.namedBytes).toBe(4 * mib);
+  await expect.poll(async () => (await access.namespaces())[0]!.namedBytes).toBe(4 * mib);
   await expect(beginUpload(web, 'web/b', bytes)).rejects.toThrow('quota');
   expect((await cairn('du')).stdout).toMatch(/iB\tupload\tweb\/a\n/);
   expect((await cairn('file', 'uploads')).stdout).toMatch(new RegExp(`^${id}\t${3 * mib}\t${4 * mib}\t.*\tweb/a\n$`));
@@ -168,8 +168,8 @@ describe('a quota', () => {
       );
     const writes = [...kinds.map((kind) => floods.find(({ rules }) => rules.includes(kind))!.write), lock];
     for (const [index, write] of writes.entries()) {
-      await access.setNamespace({ namespace: `web/${index}`, quotaBytes: 2000 });
       await write(web, `web/${index}/a`, randomBytes(1));
+      await access.setNamespace({ namespace: `web/${index}`, quotaBytes: 2000 });
       await expect(write(web, `web/${index}/b`, randomBytes(1))).rejects.toThrow('quota');
     }
     await access.setNamespace({ namespace: 'web/keys', quotaBytes: 200 });

@@ -2,7 +2,7 @@
 // names some that the caller has just stored. Each write rejects if the server refuses it.
 
 import { hash } from 'node:crypto';
-import { hashHex, toHash } from '../../src/base/digest.js';
+import { formatHash, hashHex, toHash } from '../../src/base/digest.js';
 import { encodeLeaf } from '../../src/format/chunk/manifest-node.js';
 import { buildTree } from '../../src/format/tree/build-tree.js';
 import {
@@ -175,7 +175,7 @@ export const floods: readonly Flood[] = [
     created(
       caller.http('POST /api/v1/files/stored', {
         file_name: name,
-        manifest: hashHex(await storeManifest(caller, bytes)),
+        manifest: formatHash(await storeManifest(caller, bytes)),
       }),
     ),
   ),

@@ -73,7 +73,7 @@ export class FileCatalog {
     return this.#rules.charge(added.name, rowCost(added.manifest.bytes), () => this.addCharged(added));
   }
 
-  /** Like `add`, for a version that replaces an upload session, whose size counts in the quotas already. */
+  /** Like `add`, for a version whose size counts in the quotas already, as a reservation or an upload session. */
   addCharged(added: NewVersion): Promise<FileInfo> {
     return this.#adder.add({ ...added, when: this.#condition(added.name, added.when) });
   }

@@ -129,16 +129,8 @@ export class FileService {
       // List the chunks before the commit. A failure after it would make the client retry an upload that succeeded.
       const chunks = await firstChunksOfNew(store, manifest, builder);
       throwIfCanceled(signal);
-      reservation?.release();
-      const info = await this.#catalog.add({
-        name,
-        manifest,
-        contentType,
-        ifExists,
-        when,
-        deletedCount,
-        skipsIfEqualAfter,
-      });
+      const added = { name, manifest, contentType, ifExists, when, deletedCount, skipsIfEqualAfter };
+      const info = await (reservation?.commit(() => this.#catalog.addCharged(added)) ?? this.#catalog.add(added));
       return { chunks, ...info };
     } catch (error) {
       retention.release(referrer);

@@ -51,11 +51,11 @@ class Share {
     private readonly reservedBytesMax: number,
   ) {}
 
-  /** Adds the blobs of one key, unless that would exceed `limit`. Returns whether it did. */
-  add(blobs: readonly Digest[], limit = Number.POSITIVE_INFINITY): boolean {
+  /** Adds the blobs, at `bytesMin` or more, unless that would exceed `limit`. Returns whether it did. */
+  add(blobs: readonly Digest[], bytesMin = 0, limit = Number.POSITIVE_INFINITY): boolean {
     const added = blobs.filter(({ hash }) => !this.reserved.has(hash) && !this.#others.has(hash));
     const addedBytes = added.reduce((sum, { size }) => sum + size, 0);
-    const bytes = this.bytes + Math.max(addedBytes, limits.quotaKeyBytesMin);
+    const bytes = this.bytes + Math.max(addedBytes, bytesMin);
     if (bytes > limit) return false;
     this.bytes = bytes;
     for (const { hash } of added) (bytes <= this.reservedBytesMax ? this.reserved : this.#others).add(hash);
@@ -89,7 +89,10 @@ export class KeyQuotas {
   }
 
   onWritten(cacheKey: LiveCacheKey): void {
-    if (quotasOf(this.deps.catalog.all, nameOfKey(cacheKey)).length === 0) return;
+    const quotas = quotasOf(this.deps.catalog.all, nameOfKey(cacheKey));
+    if (quotas.length === 0) return;
+    // A value may have no lease, so it is reserved before its writer's hold ends. The outputs that it names follow.
+    for (const quota of quotas) this.#shareOf(quota).add([cacheKey.blob], limits.quotaKeyBytesMin);
     if (!this.#isPassing) this.#add(cacheKey);
     else if ((this.#overlapping?.push(cacheKey) ?? 0) > limits.quotaPendingKeysCountMax) this.#overlapping = undefined;
     if (this.#isOld()) this.#request();
@@ -128,6 +131,11 @@ export class KeyQuotas {
     return this.deps.catalog.all.filter(({ quotaBytes }) => quotaBytes !== undefined);
   }
 
+  #shareOf({ namespace, quotaBytes }: NamespaceQuota): Share {
+    if (!this.#shares.has(namespace)) this.#shares.set(namespace, new Share(quotaBytes, 0));
+    return this.#shares.get(namespace)!;
+  }
+
   #isOld(): boolean {
     return !this.#isPassing && this.deps.clock.monotonic() - this.#passedAt > limits.quotaCountMilliseconds;
   }
@@ -140,11 +148,10 @@ export class KeyQuotas {
     this.#pendingCount++;
     const name = nameOfKey(cacheKey);
     const count = (blobs: readonly Digest[]) => {
-      for (const { namespace, quotaBytes } of quotasOf(this.deps.catalog.all, name)) {
-        const share = this.#shares.get(namespace) ?? new Share(quotaBytes, 0);
-        this.#shares.set(namespace, share);
+      for (const quota of quotasOf(this.deps.catalog.all, name)) {
+        const share = this.#shareOf(quota);
         share.add(blobs);
-        if (share.bytes + this.deps.names.estimateOf(namespace) > share.quotaBytes) this.#request();
+        if (share.bytes + this.deps.names.estimateOf(quota.namespace) > share.quotaBytes) this.#request();
       }
     };
     this.deps.keys
@@ -214,6 +221,9 @@ export class KeyQuotas {
     this.#shares = shares;
     this.#reserving = quotas.map(({ namespace }) => shares.get(namespace)!);
     this.#crowded = crowded;
+    for (const key of this.#overlapping ?? []) {
+      for (const quota of quotasOf(all, nameOfKey(key))) this.#shareOf(quota).add([key.blob]);
+    }
     if (failures.length > 0) throw failures[0];
   }
 
@@ -241,7 +251,7 @@ export class KeyQuotas {
       await pause();
       const some = keys.slice(at, at + limits.namespaceReadsCountMax);
       for (const [index, blobs] of (await Promise.all(some.map((key) => this.deps.keys.blobsOf(key)))).entries()) {
-        if (share.add(blobs, limit)) continue;
+        if (share.add(blobs, limits.quotaKeyBytesMin, limit)) continue;
         // A key that could never fit must not take all older ones with it.
         if (blobs.reduce((sum, { size }) => sum + size, 0) > limit) left.push(some[index]!);
         else return { share, left: left.concat(keys.slice(at + index)) };

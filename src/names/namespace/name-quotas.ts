@@ -41,10 +41,6 @@ class Tally {
   }
 }
 
-interface Reservation extends QuotaReservation {
-  release(isWritten?: boolean): void;
-}
-
 export class NameQuotas implements WriteRules {
   #tallies = new Map<string, Tally>();
 
@@ -63,20 +59,10 @@ export class NameQuotas implements WriteRules {
   charge<T>(name: string, bytes: number, commit: () => Promise<T>, movedFrom?: string): Promise<T> {
     const reservation = this.reserve(name, movedFrom);
     if (reservation === undefined) return commit();
-    return reservation.growTo(bytes).then(async () => {
-      let mayBeWritten = true;
-      try {
-        return await commit();
-      } catch (error) {
-        mayBeWritten = !refusals.includes(errorCode(error));
-        throw error;
-      } finally {
-        reservation.release(mayBeWritten);
-      }
-    });
+    return reservation.growTo(bytes).then(() => reservation.commit(commit));
   }
 
-  reserve(name: string, movedFrom = ''): Reservation | undefined {
+  reserve(name: string, movedFrom = ''): QuotaReservation | undefined {
     const quotas = quotasOf(this.deps.catalog.all, name).filter(({ namespace }) => !covers(namespace, movedFrom));
     if (quotas.length === 0) return undefined;
     const tallies = quotas.map(({ namespace }) => this.#tallyOf(namespace));
@@ -104,7 +90,18 @@ export class NameQuotas implements WriteRules {
       for (const tally of tallies) tally.pendingBytes += bytes - heldBytes;
       heldBytes = bytes;
     };
-    return { growTo, release };
+    const commit = async <T>(write: () => Promise<T>) => {
+      let mayBeWritten = true;
+      try {
+        return await write();
+      } catch (error) {
+        mayBeWritten = !refusals.includes(errorCode(error));
+        throw error;
+      } finally {
+        release(mayBeWritten);
+      }
+    };
+    return { growTo, commit, release };
   }
 
   /** Counts the namespace's bytes, after the pause that follows the last count. */

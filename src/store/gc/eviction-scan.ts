@@ -73,10 +73,10 @@ export class EvictionScan {
     this.#cursor = toHash(deps.random.bytes(hashLength));
   }
 
-  /** Whether the running scan must skip the blob, which may have been used since the scan chose it. */
+  /** Whether the running scan must skip the blob, which may have been used or reserved since the scan chose it. */
   retains(hash: BlobHash): boolean {
     const { leases } = this.deps;
-    return leases.retains(hash, leases.now - this.#cutoff);
+    return this.#reserved?.has(hash) === true || leases.retains(hash, leases.now - this.#cutoff);
   }
 
   /** Must precede the other calls of a round. Fails if eviction is unsafe. */
