@@ -17,6 +17,7 @@ import { runCairn } from '../support/cairn-process.js';
 import { beginUpload, floods, remoteDigest, storeFile, storeManifest } from '../support/floods.js';
 import { formHeaders, formOf } from '../support/multipart.js';
 import { created, messages, textOf } from '../support/named-operations.js';
+import { RaftProcesses } from '../support/raft-processes.js';
 import { everything, startTeams, type TeamCaller } from '../support/teams.js';
 import { testDirectory } from '../support/tiers.js';
 import { unsizedFrame } from '../support/zstd-frames.js';
@@ -35,12 +36,16 @@ async function start(quotas: Record<string, number>, settings: Partial<ServerCon
 }
 
 /** The response to a request whose body never ends. */
-async function earlyResponse({ url, token }: TeamCaller, line: string, headers: object, start: Uint8Array) {
+async function earlyResponse(
+  { url, token }: Pick<TeamCaller, 'url' | 'token'>,
+  line: string,
+  headers: object,
+  start: Uint8Array,
+) {
   const [method, path] = line.split(' ');
   const sending = request(url, {
     method,
     path,
-    agent: false,
     headers: { ...headers, authorization: `Bearer ${token}` },
   });
   sending.on('error', () => {}).write(start);
@@ -81,6 +86,17 @@ describe('content that can never fit', () => {
       await expect(caller.rpc(ContentAddressableStorage).spliceBlob(splice)).rejects.toThrow(cause);
     }
     await expect(assemble(root, { file: { name: 'web/a' } })).rejects.toThrow('quota');
+  });
+
+  it('is refused by the replicas of a cluster', async () => {
+    const flags = ['--max-size', '16MiB', '--workers', '1'];
+    const cluster = await RaftProcesses.start(await testDirectory(), 3, { flags });
+    onTestFinished(async () => void (await cluster.stop()));
+    const caller = { url: cluster.urls[0]!, token: undefined };
+    for (const line of ['POST /blobs', `PUT /blobs/${absent}`]) {
+      const response = () => earlyResponse(caller, line, { 'content-length': 512 * mib }, randomBytes(4 * mib));
+      await expect.poll(response).toContain('size of this cache');
+    }
   });
 
   it('is cut off at the quota if its size is unknown', async () => {
