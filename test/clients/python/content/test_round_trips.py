@@ -99,6 +99,10 @@ def test_get_keeps_links_modes_and_open_empty_files(fs, tmp_path):
     (tmp_path / "link").symlink_to("file")
     fs.get_file("files/replacement", tmp_path / "link")
     assert (file.read_bytes(), file.stat().st_mode & 0o777) == (b"new", 0o660)
+    file.write_bytes(b"older")
+    (tmp_path / "hard").hardlink_to(file)
+    fs.get_file("files/replacement", tmp_path / "hard")
+    assert file.read_bytes() == b"new"
     with open(tmp_path / "empty", "w+b") as empty:
         fs.get_file("files/replacement", empty.name)
         assert empty.read() == b"new"

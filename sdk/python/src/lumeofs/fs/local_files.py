@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+import shutil
+import tempfile
 import uuid
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
@@ -61,9 +63,26 @@ def replacing(target: str) -> Iterator[BinaryIO]:
     # This also refuses a directory or a read-only file, before any transfer.
     with suppress(FileNotFoundError), open(os.open(target, os.O_WRONLY), "wb") as existing:
         old = os.fstat(existing.fileno())
+    real = os.path.realpath(target)
     # The caller may hold an empty file open to read the result, as with `NamedTemporaryFile`.
-    with _in_place(target) if old and old.st_size == 0 else _renamed(os.path.realpath(target), old) as file:
+    if old and old.st_size == 0:
+        writing = _in_place(target)
+    elif old and (old.st_nlink > 1 or not os.access(os.path.dirname(real), os.W_OK)):
+        writing = _copied(target)
+    else:
+        writing = _renamed(real, old)
+    with writing as file:
         yield file
+
+
+@contextmanager
+def _copied(target: str) -> Iterator[BinaryIO]:
+    """For a file that a rename cannot replace, or would part from its hard links."""
+    with tempfile.TemporaryFile() as staged:
+        yield staged
+        staged.seek(0)
+        with _in_place(target) as file:
+            shutil.copyfileobj(staged, file)
 
 
 @contextmanager
