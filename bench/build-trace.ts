@@ -17,7 +17,7 @@ const cacheBytesPerTarget = 50_000;
 const stampIntervalBytes = 16 * 1024;
 
 export interface TracedOutput extends Sha256Digest {
-  /** Makes the content anew, so that a long trace takes little memory. */
+  /** Makes the content again, so that a long trace takes little memory. */
   content(): Buffer;
 }
 

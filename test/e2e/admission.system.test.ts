@@ -130,17 +130,18 @@ describe('content that can never fit', () => {
   });
 });
 
-it.each([
-  { name: 'at the ratio limit', leaves: false, code: 'failed_precondition' },
-  { name: 'when its client leaves', leaves: true, code: 'canceled' },
-])('a compressed ByteStream write stops $name', async ({ leaves, code }) => {
+it('a compressed ByteStream write has no ratio limit, but stops when its client leaves', async () => {
   const client = new AbortController();
   const message = Buffer.concat(Array(80).fill(unsizedFrame(new Uint8Array(mib))));
   const pieces = decompressedUpload(messages(message), { ...emptyDigest, size: 80 * mib }, undefined, client.signal);
   const read = async () => {
-    for await (const _ of pieces) if (leaves) client.abort();
+    let bytes = 0;
+    for await (const { length } of pieces) {
+      bytes += length;
+      if (bytes > 75 * mib) client.abort();
+    }
   };
-  await expect(read()).rejects.toMatchObject({ code });
+  await expect(read()).rejects.toMatchObject({ code: 'canceled' });
 });
 
 it('a named sync learns of the quota before it uploads, unless its tree is unchanged', async () => {

@@ -77,7 +77,7 @@ export class DiskReserve {
   }
 
   /** The bytes that fit beside a complete reserve and a margin of twice its size. Negative if those do not fit. */
-  async spareBytes(): Promise<number> {
+  async headroomBytes(): Promise<number> {
     const { usualBytes, freeBytes } = await this.#space();
     // Some file systems report no size.
     if (usualBytes === 0) return Number.POSITIVE_INFINITY;

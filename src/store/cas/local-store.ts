@@ -329,8 +329,8 @@ export class LocalStore implements BlobStore {
     return this.deps.reclaimableBytes();
   }
 
-  spareDiskBytes(): Promise<number> {
-    return this.deps.reserve.spareBytes();
+  diskHeadroomBytes(): Promise<number> {
+    return this.deps.reserve.headroomBytes();
   }
 
   /** Reclaims the space of deleted blobs, where that is worthwhile. */

@@ -47,12 +47,12 @@ export class CacheSpace {
   }
 
   async measureDisk(): Promise<void> {
-    const spareBytes = (await this.#store?.spareDiskBytes?.()) ?? Number.POSITIVE_INFINITY;
+    const headroomBytes = (await this.#store?.diskHeadroomBytes?.()) ?? Number.POSITIVE_INFINITY;
     const { storedBytes } = this;
     this.#peakBytes = Math.max(this.#peakBytes, storedBytes);
     this.#targetBytes = Math.min(
       this.bytesMax,
-      Math.max(storedBytes + spareBytes, shrunkFractionMin * this.#peakBytes),
+      Math.max(storedBytes + headroomBytes, shrunkFractionMin * this.#peakBytes),
     );
   }
 

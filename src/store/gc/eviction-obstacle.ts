@@ -1,4 +1,4 @@
-// Why a cache cannot make space, and what it tells its clients.
+// Why a cache cannot make space, and what it reports to its clients.
 
 import { CairnError } from '../../base/errors.js';
 import { formatBytes } from '../../base/quantities.js';

@@ -13,7 +13,7 @@ import type { HashSet } from './hash-set.js';
 import type { Leases } from './leases.js';
 import type { RetainingStore, SweepOptions } from './retaining-store.js';
 
-/** The lease clocks of two servers tick at different moments, so their ranks for one use differ. */
+/** The lease clocks of two servers tick at different times, so their ranks for one use differ. */
 const rankSkewSeconds = 1;
 
 export interface EvictableStore extends Pick<BlobStore, 'list' | 'stat'> {
@@ -24,7 +24,7 @@ export interface EvictableStore extends Pick<BlobStore, 'list' | 'stat'> {
   /** The dead bytes that `compact` would free while the cache is crowded. */
   reclaimableBytes(): number;
   /** By how much the store may grow before its disk is nearly full. Negative if it should shrink. */
-  spareDiskBytes?(): Promise<number>;
+  diskHeadroomBytes?(): Promise<number>;
   /** Deletes those of the blobs that are standalone and not leased. */
   evict(hashes: readonly BlobHash[]): Promise<boolean[]>;
   /** Never rejects. */

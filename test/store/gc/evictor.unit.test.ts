@@ -35,7 +35,7 @@ class ModelCache implements EvictableStore {
   remoteRank = 0;
   listedCount = 0;
   dead = 0;
-  spareDiskBytes = async () => Number.POSITIVE_INFINITY;
+  diskHeadroomBytes = async () => Number.POSITIVE_INFINITY;
   compact = async () => this.reclaim(this.dead);
 
   constructor() {
@@ -155,7 +155,7 @@ it('makes space although another server has used every blob more recently', asyn
   expect(cache.evictor.counts.blobs).toBeGreaterThan(90);
 });
 
-it('admits a write as soon as it fits, while the compaction goes on', async () => {
+it('admits a write as soon as it fits, while the compaction continues', async () => {
   const cache = new ModelCache();
   await cache.write(960);
   cache.compact = () => deferred().promise;
@@ -183,7 +183,7 @@ it('stops evicting, and says why, if compaction frees nothing', async () => {
 
 it('keeps within a disk that is smaller than its limit', async () => {
   const cache = new ModelCache();
-  cache.spareDiskBytes = async () => 300_000 - cache.liveBytes - cache.dead;
+  cache.diskHeadroomBytes = async () => 300_000 - cache.liveBytes - cache.dead;
   await cache.write(900);
   expect(cache.blobs.size).toBeGreaterThan(280);
   expect(cache.blobs.size).toBeLessThan(300);
@@ -192,7 +192,7 @@ it('keeps within a disk that is smaller than its limit', async () => {
 it('gives up only about half of its blobs to a disk that stays full', async () => {
   const cache = new ModelCache();
   await cache.write(800);
-  cache.spareDiskBytes = async () => -100_000;
+  cache.diskHeadroomBytes = async () => -100_000;
   await cache.pass(100);
   expect(cache.blobs.size).toBeGreaterThan(370);
   expect(cache.blobs.size).toBeLessThan(400);

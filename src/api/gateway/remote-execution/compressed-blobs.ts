@@ -8,7 +8,6 @@ import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { decompressStream } from '../../../lib/zstd/decompress-stream.js';
 import { type MemoryAccount, unaccounted } from '../../../lib/zstd/stream-input.js';
-import { expandsTooMuch } from '../../flow/expansion.js';
 
 /** The digest with an upper bound on the compressed size, which can exceed the original size. */
 export function compressedBound({ hash, size }: Digest): Digest {
@@ -26,8 +25,8 @@ function decompressed(
 }
 
 /**
- * Like `decompressed`, for the messages of one call. Stops when the call ends, even within a message. Above the ratio
- * limit it throws `failed_precondition`, which Bazel does not retry.
+ * Like `decompressed`, for the messages of one call. Stops when the call ends, even within a message. There is no ratio
+ * limit: a build may produce an empty disk image, and the store has admitted the declared size.
  */
 export async function* decompressedUpload(
   pieces: AsyncIterable<Uint8Array>,
@@ -35,22 +34,8 @@ export async function* decompressedUpload(
   memory: MemoryAccount | undefined,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
-  let [inputBytes, contentBytes] = [0, 0];
-  async function* counted() {
-    for await (const piece of pieces) {
-      inputBytes += piece.length;
-      yield piece;
-    }
-  }
-  for await (const piece of decompressed(counted(), digest, memory)) {
+  for await (const piece of decompressed(pieces, digest, memory)) {
     throwIfCanceled(signal);
-    contentBytes += piece.length;
-    if (expandsTooMuch(inputBytes, contentBytes)) {
-      throw new CairnError(
-        'failed_precondition',
-        'the blob exceeds the maximum compression ratio: send it uncompressed',
-      );
-    }
     yield piece;
   }
 }
