@@ -87,6 +87,8 @@ export interface WriteOptions {
 export interface NamedBlob {
   readonly digest: Digest;
   readonly bytes: Uint8Array;
+  /** For a blob of one block: the zstd frame that the caller has decompressed to `bytes`, which the store may keep. */
+  readonly frame?: Uint8Array | undefined;
 }
 
 export interface WriteManyOptions {

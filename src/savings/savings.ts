@@ -4,7 +4,7 @@
 import { unlessCanceled } from '../base/async/interruptible.js';
 import type { BlobStore, Durability, WriteOptions, WriteResult } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
-import type { BlobHash } from '../base/digest.js';
+import type { BlobHash, Digest } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { TaskRunner } from '../base/tasks/task-runner.js';
@@ -18,6 +18,7 @@ import { ChunkSharing } from './chunk-sharing.js';
 import { ClaimTracker } from './claim-tracker.js';
 import type { NodeSavings, SavingStep, SavingsBackend, StepOptions, StepResult } from './savings-backend.js';
 import { type Conversion, SpaceSaver, type SpaceSaverDeps } from './space-saver.js';
+import { Splits } from './splits.js';
 
 export interface SavingsSettings {
   readonly compressionAtRest: boolean;
@@ -50,6 +51,7 @@ export class Savings implements NodeSavings {
   readonly tracker: ClaimTracker;
   readonly #sharing: ChunkSharing;
   readonly #saver: SpaceSaver;
+  readonly #splits: Splits;
 
   constructor(private readonly deps: SavingsDeps) {
     const { config, retaining } = deps;
@@ -70,9 +72,19 @@ export class Savings implements NodeSavings {
     this.#saver = new SpaceSaver({
       ...deps,
       sharing: this.#sharing,
+      isCache: config.cache !== undefined,
       coldAfterSeconds: config.coldAfterSeconds,
       isEnabled: (conversion) => (conversion === 'share' ? config.chunkSharing : config.compressionAtRest),
       obstacleTo: (conversion) => this.#obstacleTo(conversion),
+    });
+    const { task } = this.#saver;
+    this.#splits = new Splits({
+      clock: deps.clock,
+      find: async (hash) => (await claims.of(hash))[0]?.manifest,
+      convert: async (hash) => {
+        if (!task.isClosed && (await this.#mayShare())) await this.#shareEverywhere(hash, undefined, task.signal);
+      },
+      onFailed: (error) => task.warn(error),
     });
   }
 
@@ -157,16 +169,9 @@ export class Savings implements NodeSavings {
     if (this.#sharing.accepts(lengths) && (await this.#mayShare())) await this.#shareEverywhere(hash, lengths, signal);
   }
 
-  /**
-   * Returns a manifest of the blob whose chunks exist. That is a lookup if the blob is stored as chunks; otherwise the
-   * blob is converted now. Undefined if it is missing or small, or cannot be converted.
-   */
-  async split(hash: BlobHash, signal?: AbortSignal): Promise<Manifest | undefined> {
-    const find = async () => (await this.claims.of(hash))[0]?.manifest;
-    const known = await find();
-    if (known !== undefined || !(await this.#mayShare())) return known;
-    await this.#shareEverywhere(hash, undefined, signal);
-    return find();
+  /** See `Splits.split`. */
+  split(digest: Digest): Promise<Manifest | undefined> {
+    return this.#splits.split(digest);
   }
 
   /**
@@ -198,6 +203,6 @@ export class Savings implements NodeSavings {
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.tracker.close(), this.#saver.close()]);
+    await Promise.all([this.tracker.close(), this.#saver.close(), this.#splits.settled()]);
   }
 }

@@ -2,14 +2,15 @@
 // space only if it shares chunks. Its *sketch* is its few smallest chunk hashes (a bottom-k sample, as in Broder's
 // MinHash), so two blobs with many common chunks almost surely have one in both sketches, wherever their edits are.
 //
+// A cache does not rewrite a blob to compress it, so there every blob needs such evidence, and more of it.
+//
 // Sketches are metadata rows, so that a blob is read once, and finds relatives on other nodes and after a restart. They
 // are hints and protect nothing: a lost one is computed again.
 
-import { inBatches } from '../base/async/in-batches.js';
 import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobHandle, BlobStore } from '../base/blob-store.js';
 import { concatBytes } from '../base/bytes.js';
-import { type BlobHash, hashHex, hashKey, hashLength, parseHash, toHash } from '../base/digest.js';
+import { type BlobHash, hashHex, hashKey, hashLength, hashOfKey, parseHash, toHash } from '../base/digest.js';
 import { limits } from '../base/limits.js';
 import { createCutter } from '../format/chunk/chunking.js';
 import { wholeChunks } from '../format/chunk/cutter.js';
@@ -30,24 +31,29 @@ export interface SketchesDeps {
   readonly blobs: Pick<BlobStore, 'stat'>;
   readonly kv: Pick<KvStore, 'range' | 'txn'>;
   readonly averageBytes: number;
+  readonly isCache: boolean;
 }
 
-/** The sketches as one pass sees them. */
+/** A copy of the sketches, for one pass at a time. Their blobs may have been deleted since it was loaded. */
 export class Sketches {
   /** By the blob's `hashKey`. */
   readonly #sketches = new Map<string, Uint8Array>();
-  /** How often each chunk occurs in all sketches, by its `fingerprint`. */
-  readonly #counts = new Map<number, number>();
-  readonly #deferred: StoredBlob[] = [];
+  /** By a chunk's `fingerprint`: the `hashKey` of a blob for each time that the chunk occurs in a sketch. */
+  readonly #holders = new Map<number, string[]>();
+  readonly #deferred = new Set<string>();
+  #newBlobsCount = 0;
 
-  private constructor(
-    private readonly deps: SketchesDeps,
-    private readonly pause: Pause,
-  ) {}
+  private constructor(private readonly deps: SketchesDeps) {}
+
+  /** Whether so many blobs have arrived that loading the sketches again costs little for each. */
+  get isOutdated(): boolean {
+    const { sketchesReloadCountMin, sketchesReloadFraction } = limits;
+    return this.#newBlobsCount >= Math.max(sketchesReloadCountMin, sketchesReloadFraction * this.#sketches.size);
+  }
 
   /** Also removes the sketches of blobs that are gone. */
   static async load(deps: SketchesDeps, pause: Pause): Promise<Sketches> {
-    const sketches = new Sketches(deps, pause);
+    const sketches = new Sketches(deps);
     for await (const rows of rootRows(deps.kv, prefix, { pause })) {
       const hashes = rows.map(({ key }) => parseHash(keyText(key).slice(prefix.length)));
       for (const [index, stat] of (await deps.blobs.stat(hashes)).entries()) {
@@ -58,25 +64,54 @@ export class Sketches {
     return sketches;
   }
 
-  /** Returns false if the blob is to be cut in any case. Otherwise it has a sketch now, and `related` decides. */
-  async defers(blob: StoredBlob): Promise<boolean> {
-    if (blob.size < limits.sketchedBlobBytesMin) return false;
-    if (!this.#sketches.has(hashKey(blob.hash)) && !(await this.#create(blob.hash))) return false;
-    this.#deferred.push(blob);
+  /** Returns false if the blob is to be cut in any case. Otherwise `related` decides. */
+  async defers({ hash, size }: StoredBlob, pause: Pause): Promise<boolean> {
+    const { isCache } = this.deps;
+    if (!isCache && size < limits.sketchedBlobBytesMin) return false;
+    if (!this.#sketches.has(hashKey(hash)) && !(await this.#create(hash, pause))) return isCache;
+    this.#deferred.add(hashKey(hash));
     return true;
   }
 
-  /** Yields the deferred blobs with a sampled chunk that occurs twice, or that is already stored. */
-  async *related(): AsyncGenerator<StoredBlob> {
-    for await (const blobs of inBatches(this.#deferred, limits.rootsPerTurnCountMax)) {
-      const samples = blobs.map(({ hash }) => chunksOf(this.#sketches.get(hashKey(hash))!));
-      const stats = await this.deps.blobs.stat(samples.flat());
+  /**
+   * Yields the deferred blobs with enough sampled chunks that occur twice, or that are already stored. In a cache, whose
+   * passes see only new blobs, their older relatives follow.
+   */
+  async *related(pause: Pause): AsyncGenerator<StoredBlob> {
+    const { backend, isCache } = this.deps;
+    const seen = new Set(this.#deferred);
+    const queue = [...seen];
+    this.#deferred.clear();
+    while (queue.length > 0) {
+      const keys = queue.splice(0, limits.rootsPerTurnCountMax);
+      const samples = keys.map((key) => chunksOf(this.#sketches.get(key)!));
+      const holders = await this.#existing(samples.flat().flatMap((chunk) => this.#sharersOf(chunk)));
+      const stored = await this.#existing(samples.flat().map(hashKey));
+      const isShared = (chunk: BlobHash) =>
+        stored.has(hashKey(chunk)) || this.#sharersOf(chunk).filter((key) => holders.has(key)).length > 1;
       for (const [index, chunks] of samples.entries()) {
-        const isStored = stats.splice(0, chunks.length).some((stat) => stat !== undefined);
-        if (isStored || chunks.some((chunk) => this.#counts.get(fingerprint(chunk))! > 1)) yield blobs[index]!;
+        const shared = chunks.filter(isShared);
+        if (shared.length < (isCache ? limits.cacheSharedFractionMin * chunks.length : 1)) continue;
+        const relatives = new Set(isCache ? shared.flatMap((chunk) => this.#sharersOf(chunk)) : []);
+        queue.push(...[...relatives].filter((key) => !seen.has(key)));
+        for (const key of relatives) seen.add(key);
+        const blob = backend.store.findStored(hashOfKey(keys[index]!));
+        if (blob !== undefined) yield blob;
       }
-      await this.pause();
+      await pause();
     }
+  }
+
+  /** The latest holders of a chunk, if it has several. */
+  #sharersOf(chunk: BlobHash): readonly string[] {
+    const holders = this.#holders.get(fingerprint(chunk))!;
+    return holders.length > 1 ? holders : [];
+  }
+
+  async #existing(keys: readonly string[]): Promise<Set<string>> {
+    const distinct = [...new Set(keys)];
+    const stats = await this.deps.blobs.stat(distinct.map(hashOfKey));
+    return new Set(distinct.filter((_, index) => stats[index] !== undefined));
   }
 
   /** Removes the row. Once a blob is cut, its relatives find the chunks themselves. */
@@ -84,12 +119,13 @@ export class Sketches {
     await this.deps.kv.txn({ success: [{ kind: 'delete', range: { start: keyOf(blob) } }] });
   }
 
-  async #create(blob: BlobHash): Promise<boolean> {
+  async #create(blob: BlobHash, pause: Pause): Promise<boolean> {
+    this.#newBlobsCount++;
     if (this.#sketches.size >= limits.sketchesCountMax) return false;
     const handle = await this.deps.backend.store.openStored(blob);
     try {
-      if (handle === undefined || (await samplesShrink(handle))) return false;
-      const value = await this.#compute(handle);
+      if (handle === undefined || (!this.deps.isCache && (await samplesShrink(handle)))) return false;
+      const value = await this.#compute(handle, pause);
       await this.deps.kv.txn({ success: [{ kind: 'put', key: keyOf(blob), value }] });
       this.#add(blob, value);
       return true;
@@ -99,19 +135,22 @@ export class Sketches {
   }
 
   /** A chunk that the blob repeats is also repeated in the sketch. */
-  async #compute(handle: BlobHandle): Promise<Uint8Array> {
+  async #compute(handle: BlobHandle, pause: Pause): Promise<Uint8Array> {
     const cutter = createCutter({ kind: 'fastcdc', averageBytes: this.deps.averageBytes });
     let smallest: BlobHash[] = [];
     for await (const chunk of wholeChunks(blobPieces(handle), cutter)) {
       smallest = [...smallest, hashBytes(chunk)].sort(Buffer.compare).slice(0, limits.sketchChunksCount);
-      await this.pause();
+      await pause();
     }
     return concatBytes(smallest);
   }
 
   #add(blob: BlobHash, sketch: Uint8Array): void {
-    this.#sketches.set(hashKey(blob), sketch);
-    for (const chunk of chunksOf(sketch).map(fingerprint)) this.#counts.set(chunk, (this.#counts.get(chunk) ?? 0) + 1);
+    const key = hashKey(blob);
+    this.#sketches.set(key, sketch);
+    for (const chunk of chunksOf(sketch).map(fingerprint)) {
+      this.#holders.set(chunk, [...(this.#holders.get(chunk) ?? []), key].slice(-limits.sketchHoldersCountMax));
+    }
   }
 }
 

@@ -2,6 +2,8 @@
 // Blobs are written plain, so writes and hot reads cost nothing extra. A background pass runs several times in each
 // `--cold-after` period, unless the store has not changed. While space is short, blobs turn cold sooner and the passes
 // get more time. `cairn gc` converts all blobs, however recently they were used.
+//
+// A cache on a disk compresses during the write, and never stops changing. Its passes examine only a backlog of new files.
 
 import { Semaphore } from '../base/async/semaphore.js';
 import { TaskGroup } from '../base/async/task-group.js';
@@ -14,13 +16,15 @@ import type { TaskRunner } from '../base/tasks/task-runner.js';
 import { isCompressibleSize } from '../store/cas/encoding/compress-blob.js';
 import type { Pause } from '../store/cas/encoding/encodable-store.js';
 import type { StoredBlob } from '../store/cas/encoding/stored-blobs.js';
+import { Backlog } from './backlog.js';
 import type { ChunkSharing } from './chunk-sharing.js';
 import type { SavingsBackend, StepResult } from './savings-backend.js';
 import { Sketches, type SketchesDeps } from './sketches.js';
 
-export type Conversion = 'share' | 'compress';
+const conversions = ['share', 'compress'] as const;
+export type Conversion = (typeof conversions)[number];
 
-export interface SpaceSaverDeps extends Pick<SketchesDeps, 'blobs' | 'kv'> {
+export interface SpaceSaverDeps extends Pick<SketchesDeps, 'blobs' | 'kv' | 'isCache'> {
   readonly backend: SavingsBackend;
   readonly sharing: ChunkSharing;
   readonly clock: Pick<Clock, 'monotonic'>;
@@ -37,6 +41,10 @@ export interface SpaceSaverDeps extends Pick<SketchesDeps, 'blobs' | 'kv'> {
 export interface PassOptions {
   /** Blobs that were used more recently are left for a later pass. */
   readonly idleSecondsMin: number;
+  /** Default: all blobs of the store. */
+  readonly only?: readonly BlobHash[] | undefined;
+  /** Leaves the replaced records to ordinary compaction. */
+  readonly skipsReclaim?: true;
   readonly forgetPaths?: boolean | undefined;
   readonly pause: Pause;
 }
@@ -62,17 +70,25 @@ export class SpaceSaver {
   readonly #ticks: Task;
   /** When the last background pass ended, how long the next one waits at least, and what the store held if it is done. */
   #last: { readonly endedAt: number; readonly restMin: number; readonly finishedAt: string | undefined };
+  /** Only in a cache on a disk, which also keeps its sketches between passes. */
+  readonly #backlogs: Readonly<Record<Conversion, Backlog>> | undefined;
+  #sketches: Sketches | undefined;
+  #stopWatching: (() => void) | undefined;
 
   constructor(private readonly deps: SpaceSaverDeps) {
     this.#last = { endedAt: deps.clock.monotonic(), restMin: 0, finishedAt: undefined };
     const { tasks, backend } = deps;
     this.#ticks = tasks.add({ name: 'use-clock', intervalMilliseconds: 1000, run: () => backend.store.uses.tick() });
+    const hasBacklogs = deps.isCache && backend.store.watchNewFiles !== undefined;
+    const backlogs = hasBacklogs ? { share: new Backlog(deps.clock), compress: new Backlog(deps.clock) } : undefined;
+    this.#backlogs = backlogs;
+    const hasWork = () =>
+      backlogs ? conversions.some((each) => !backlogs[each].isEmpty) : this.#contents !== this.#last.finishedAt;
     this.task = tasks.add({
       name: 'conversion',
       intervalMilliseconds: 1000,
       retryMilliseconds: limits.claimCheckRetryMilliseconds,
-      isDue: () =>
-        this.#contents !== this.#last.finishedAt && this.#rested >= this.#last.restMin && backend.worksInBackground(),
+      isDue: () => hasWork() && this.#rested >= this.#last.restMin && backend.worksInBackground(),
       run: () => this.#convertCold(),
     });
   }
@@ -80,6 +96,19 @@ export class SpaceSaver {
   start(): void {
     this.#ticks.start();
     this.task.start();
+    if (this.#backlogs) this.#stopWatching = this.deps.backend.store.watchNewFiles?.((hash) => this.#onStored(hash));
+  }
+
+  #onStored(hash: BlobHash): void {
+    const blob = this.deps.backend.store.findStored(hash);
+    for (const conversion of conversions) {
+      if (blob !== undefined && this.#isCandidate(conversion, blob)) this.#backlogs?.[conversion].add(hash);
+    }
+  }
+
+  #isCandidate(conversion: Conversion, blob: StoredBlob): boolean {
+    if (conversion === 'share') return this.deps.sharing.isCandidate(blob);
+    return blob.encoding === undefined && !blob.isDamaged && isCompressibleSize(blob.size);
   }
 
   get #contents(): string {
@@ -97,11 +126,15 @@ export class SpaceSaver {
     const contents = this.#contents;
     const { isShort } = await space();
     const coldMilliseconds = Math.min(1000 * coldAfterSeconds, isShort ? limits.shortSpaceColdMilliseconds : Infinity);
-    if (this.#rested < coldMilliseconds / limits.savingsPassesPerColdPeriod) return this.task.markEmpty();
+    const passesCount = this.#backlogs ? 1 : limits.savingsPassesPerColdPeriod;
+    if (this.#rested < coldMilliseconds / passesCount) return this.task.markEmpty();
     const options = { idleSecondsMin: coldMilliseconds / 1000, pause: this.task.pacer(isShort ? 'urgent' : 'idle') };
-    const passes = [await this.run('share', options), await this.run('compress', options)];
+    const passes = this.#backlogs
+      ? await this.#drain(this.#backlogs)
+      : [await this.run('share', options), await this.run('compress', options)];
     const saved = savedBytes(backend.store.space) - savedBytes(before);
-    if (saved > 0) onSaved(saved);
+    // In a cache, writes and evictions change that figure too.
+    if (saved > 0 && !this.#backlogs) onSaved(saved);
     else if (passes.some(({ obstacle }) => obstacle !== undefined)) this.task.markEmpty();
     this.#last = {
       endedAt: clock.monotonic(),
@@ -110,10 +143,24 @@ export class SpaceSaver {
     };
   }
 
+  async #drain(backlogs: Readonly<Record<Conversion, Backlog>>): Promise<Pass[]> {
+    const passes: Pass[] = [];
+    const pause = this.task.pacer('idle');
+    for (const conversion of conversions.filter((each) => !backlogs[each].isEmpty)) {
+      await backlogs[conversion].drain(async (only) => {
+        const pass = await this.run(conversion, { idleSecondsMin: 0, only, skipsReclaim: true, pause });
+        passes.push(pass);
+        // An obstacle that concerns single blobs is no reason to examine all of them again.
+        return !pass.isUnfinished || (await this.deps.obstacleTo(conversion)) === undefined;
+      });
+    }
+    return passes;
+  }
+
   /** Runs one pass over the store. Passes run one at a time. */
   run(conversion: Conversion, options: PassOptions): Promise<Pass> {
     return this.#lock.run(async () => {
-      const { backend, clock, sharing, isEnabled, obstacleTo } = this.deps;
+      const { backend, clock, isEnabled, obstacleTo } = this.deps;
       const tally: Tally = { keptPathBytes: 0, obstacle: undefined, isUnfinished: false, listingMilliseconds: 0 };
       if (!isEnabled(conversion)) return tally;
       const { storedBytes } = backend.store.space;
@@ -123,23 +170,33 @@ export class SpaceSaver {
         const obstacle = await obstacleTo(conversion);
         if (obstacle !== undefined) return { ...tally, obstacle, isUnfinished: true };
         const began = clock.monotonic();
-        if (conversion === 'share') {
-          sketches ??= await Sketches.load({ ...this.deps, averageBytes: sharing.averageBytes }, options.pause);
-        }
-        const { blobs, next } = await backend.store.listStored({ after });
+        if (conversion === 'share') sketches ??= await this.#loadSketches(options);
+        const { blobs, next } = options.only
+          ? { blobs: options.only.flatMap((hash) => backend.store.findStored(hash) ?? []), next: undefined }
+          : await backend.store.listStored({ after });
         tally.listingMilliseconds += clock.monotonic() - began;
         await this.#convertAll(conversion, blobs, { ...options, sketches }, tally);
         await options.pause();
         after = next;
       } while (after !== undefined);
       if (sketches !== undefined) await this.#shareRelated(sketches, options, tally);
-      if (backend.store.space.storedBytes !== storedBytes) await this.task.waitFor(backend.store.reclaim());
+      const reclaims = !options.skipsReclaim && backend.store.space.storedBytes !== storedBytes;
+      if (reclaims) await this.task.waitFor(backend.store.reclaim());
       return tally;
     });
   }
 
+  async #loadSketches({ only, pause }: PassOptions): Promise<Sketches> {
+    if (only !== undefined && this.#sketches?.isOutdated === false) return this.#sketches;
+    this.#sketches = undefined;
+    const sketches = await Sketches.load({ ...this.deps, averageBytes: this.deps.sharing.averageBytes }, pause);
+    if (this.#backlogs) this.#sketches = sketches;
+    return sketches;
+  }
+
   async #shareRelated(sketches: Sketches, options: PassOptions, tally: Tally): Promise<void> {
-    for await (const blob of sketches.related()) {
+    for await (const blob of sketches.related(options.pause)) {
+      if (!this.#isCandidate('share', blob) || (blob.isPathKnown && !options.forgetPaths)) continue;
       const obstacle = await this.deps.obstacleTo('share');
       if (obstacle !== undefined) return void Object.assign(tally, { obstacle, isUnfinished: true });
       await this.#convert('share', blob, options, tally);
@@ -148,14 +205,12 @@ export class SpaceSaver {
   }
 
   async #convertAll(conversion: Conversion, blobs: readonly StoredBlob[], options: ConvertOptions, tally: Tally) {
-    const { backend, sharing } = this.deps;
+    const { backend } = this.deps;
     const large = new TaskGroup(conversion === 'share' ? 1 : limits.compressionsConcurrencyMax);
     const batch = conversion === 'compress' ? backend.compressionBatch : undefined;
     const small = new TaskGroup(batch?.countMax ?? limits.smallCompressionsConcurrencyMax);
-    const isCandidate = (blob: StoredBlob) =>
-      conversion === 'share' ? sharing.isCandidate(blob) : blob.encoding === undefined && isCompressibleSize(blob.size);
     try {
-      for (const blob of blobs.filter(isCandidate)) {
+      for (const blob of blobs.filter((blob) => this.#isCandidate(conversion, blob))) {
         if (blob.isPathKnown && !options.forgetPaths) tally.keptPathBytes += blob.size;
         // A chunk is as cold as the blob that it was cut from.
         else if (!blob.isChunk && backend.store.uses.idleSeconds(blob.hash) < options.idleSecondsMin) {
@@ -180,7 +235,7 @@ export class SpaceSaver {
     const { hash, size } = blob;
     const skip = (obstacle: string) => Object.assign(tally, { obstacle, isUnfinished: true });
     try {
-      if (await sketches?.defers(blob)) return;
+      if (await sketches?.defers(blob, pause)) return;
       if (size > limits.packedBlobBytesMax && size > (await space()).workingBytes) {
         skip('there is too little free space to convert the largest blobs');
         return;
@@ -196,6 +251,7 @@ export class SpaceSaver {
   }
 
   async close(): Promise<void> {
+    this.#stopWatching?.();
     await Promise.all([this.#ticks.close(), this.task.close()]);
     await this.#lock.settled();
   }

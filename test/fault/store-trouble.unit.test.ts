@@ -226,7 +226,7 @@ describe('a waiter for a blob in another thread', () => {
     disk.fs.open = async () => {
       throw new CairnError('overloaded', 'too many open files');
     };
-    const committing = mainThread.commitLarge(digestBlob(bytes), path, new Uint8Array(8));
+    const committing = mainThread.commitLarge(digestBlob(bytes), path, { table: new Uint8Array(8) });
     await expect(committing).rejects.toMatchObject({ code: 'overloaded' });
     expect(disk.fs.paths()).not.toContain(path);
   });

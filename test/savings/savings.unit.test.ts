@@ -59,8 +59,8 @@ it('splits a large blob by converting it, and no small one', async () => {
   const { store, savings, local } = await runServer();
   const large = named(seededRandom(1).bytes(2 ** 20));
   for (const each of [large, blob]) await store.write(each.bytes);
-  const manifest = await savings.split(large.digest.hash);
+  const manifest = await savings.split(large.digest);
   expect(manifest?.chunkCount).toBeGreaterThan(1);
   expect(await local.encodings.manifestOf(large.digest.hash)).toEqual(manifest);
-  expect(await savings.split(digest.hash)).toBeUndefined();
+  expect(await savings.split(digest)).toBeUndefined();
 });

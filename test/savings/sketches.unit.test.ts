@@ -45,7 +45,7 @@ it('cuts a blob once its chunks are stored', async () => {
   const { add, formOf, store, savings } = await start();
   await add(first);
   await store.write(second.bytes);
-  await savings.split(second.digest.hash);
+  await savings.split(second.digest);
   expect([first, second].map(formOf)).toEqual(['plain', 'chunked']);
   await add();
   expect(formOf(first)).toBe('chunked');

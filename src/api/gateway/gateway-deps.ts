@@ -2,7 +2,7 @@
 // cache keys.
 
 import type { NamedBlobs } from '../../base/blob-store.js';
-import type { BlobHash } from '../../base/digest.js';
+import type { Digest } from '../../base/digest.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
 import type { LfsAccess } from '../../base/lfs-access.js';
 import type { Random } from '../../base/random.js';
@@ -39,7 +39,7 @@ export interface GatewayChunks {
   /** The FastCDC average with which the server cuts blobs. */
   readonly averageChunkBytes: number;
   /** See `Savings.split`. */
-  split(hash: BlobHash, signal: AbortSignal): Promise<Manifest | undefined>;
+  split(digest: Digest): Promise<Manifest | undefined>;
   /** Stores in which a streamed write shares the existing chunks that it consists of, given their sizes. */
   splicing(lengths: readonly number[]): Pick<GatewayReading, 'blobs' | 'sha256' | 'lfsAccess'>;
 }

@@ -7,6 +7,11 @@ const gib = 1024 * mib;
 export const savingsLimits = {
   /** The zstd level of stored frames. Higher levels save little more in blocks of 64 KiB. */
   storedCompressionLevel: 3,
+  /** The zstd level with which a cache compresses uploads, and the least gain that it takes. */
+  uploadCompressionLevel: 2,
+  uploadCompressionGainFractionMin: 1 / 32,
+  /** A cache keeps a client's frame that has at most this fraction of the blob's size. */
+  keptFrameFractionMax: 7 / 8,
   /** The zstd level for a partial block that is compressed during a read. */
   transientCompressionLevel: 1,
   /** The sizes of blobs that may be compressed. The upper limit bounds the frame table, at 12 MiB. */
@@ -35,8 +40,26 @@ export const savingsLimits = {
   sketchedBlobBytesMin: 16 * mib,
   /** Chunks in a sketch. One that is shared suggests that this part of the blob is. */
   sketchChunksCount: 8,
-  /** Sketches in the metadata. Beyond this number, a blob is cut without one. */
+  /** Blobs that are remembered for each sampled chunk. */
+  sketchHoldersCountMax: 4,
+  /** Sketches in the metadata. Beyond this number, a blob is cut without one; in a cache it stays whole. */
   sketchesCountMax: 65_536,
+  /** A cache cuts a blob only if this fraction of its sketch is shared. */
+  cacheSharedFractionMin: 1 / 4,
+  /** A cache loads its sketches again after new blobs of this fraction of their number, and at least this many. */
+  sketchesReloadFraction: 1 / 4,
+  sketchesReloadCountMin: 256,
+  /** New blobs that wait for a pass over a cache. Beyond this number, or after this time, the pass lists the store. */
+  conversionBacklogCountMax: 16_384,
+  cacheListingMilliseconds: 24 * 60 * 60_000,
+  /** In a cache that evicts for every write, a conversion may always take this fraction of the size limit. */
+  cacheWorkingFraction: 1 / 16,
+  /** How long a split waits for a blob's chunks, and the largest blob whose conversion it waits for. */
+  splitMillisecondsMax: 10_000,
+  awaitedSplitBytesMax: 8 * mib,
+  /** Conversions that splits have requested, of small and of large blobs each, and the small ones that run concurrently. */
+  pendingSplitsCountMax: 64,
+  awaitedSplitsConcurrencyMax: 4,
   /** Smallest average chunk size for sharing. Smaller chunks cost too much index memory. */
   sharedChunkAverageBytesMin: 128 * kib,
   /** Smallest chunk, other than the last, in a client's splice. With smaller ones the server cuts the blob itself. */
@@ -71,7 +94,7 @@ export const savingsLimits = {
   /** Space is short above this fraction of a cache's size, or below this fraction of free disk space. */
   shortSpaceCacheFraction: 0.6,
   shortSpaceDiskFraction: 0.1,
-  /** While space is short, a blob is cold after this time, and the passes take up to half of the main thread. */
+  /** While space is short, a blob is cold after this time, and a cache on a disk examines its new blobs this often. */
   shortSpaceColdMilliseconds: 10_000,
   /** After a pass, a log segment is compacted if this fraction of it is dead. */
   thoroughCompactionDeadFraction: 0.25,

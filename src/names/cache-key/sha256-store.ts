@@ -141,7 +141,7 @@ export class Sha256Store implements NamedBlobs {
     const { store, keyRecords } = this.deps;
     const refused = blobs.map(({ digest, bytes }) => refusalOf(digest, sha256Digest(bytes)));
     const good = blobs.filter((_, index) => refused[index] === undefined);
-    const named = good.map(({ bytes }) => ({ digest: digestBlob(bytes), bytes }));
+    const named = good.map(({ bytes, frame }) => ({ digest: digestBlob(bytes), bytes, frame }));
     const names = good
       .map(({ digest }, index): KeyRecord => ({ key: digest.hash, bytes: encodeAlias(named[index]!.digest) }))
       .filter(({ key }) => !hashesEqual(key, emptySha256));

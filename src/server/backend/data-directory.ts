@@ -16,7 +16,7 @@ import type { Runtime } from '../config/runtime.js';
 
 export interface DataDirectoryDeps
   extends Runtime,
-    Pick<LocalStoreOptions, 'onSyncFailure' | 'onFull' | 'quota' | 'isOnlyCopy' | 'tasks'> {
+    Pick<LocalStoreOptions, 'onSyncFailure' | 'onFull' | 'quota' | 'compresses' | 'isOnlyCopy' | 'tasks'> {
   readonly config: Pick<ServerConfig, 'data' | 'durability' | 'indexMemoryBytes' | 'maintenanceIntervalMilliseconds'>;
   /** The default creates files that other users can read, as far as the umask allows. */
   readonly fs?: FileSystem | undefined;

@@ -81,6 +81,7 @@ async function open(deps: OpenStoresDeps, adaptIndex?: (home: IndexHome) => Inde
     random,
     tasks: deps.tasks,
     quota,
+    compresses: quota !== undefined && config.compressionAtRest,
     fs,
     ...(adaptIndex && { adaptIndex }),
     isOnlyCopy: !engineOf(config).isShared && quota === undefined,

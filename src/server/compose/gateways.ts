@@ -144,7 +144,7 @@ function gatewayChunks(deps: GatewaysDeps, lfsAccess: GatewayDeps['lfsAccess']):
   const { savings, store, config } = deps;
   return {
     averageChunkBytes: savings?.averageChunkBytes ?? defaultChunking.averageBytes,
-    split: async (hash, signal) => savings?.split(hash, signal),
+    split: async (digest) => savings?.split(digest),
     splicing(lengths) {
       const splicing: NamedBlobs = {
         stat: (...blobs) => store.stat(...blobs),

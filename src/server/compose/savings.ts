@@ -61,10 +61,11 @@ function obstacleFinder(deps: Foundation): () => Promise<string | undefined> {
 async function spaceOf({ config, backend }: Foundation, storedBytes: number) {
   const { freeBytes, totalBytes } = await diskSpaceOf(config.data);
   const cacheBytes = config.cache?.bytesMax ?? Number.POSITIVE_INFINITY;
+  const evictableBytes = config.cache?.whenFull === 'evict' ? limits.cacheWorkingFraction * cacheBytes : 0;
   const isDiskShort =
     backend.disk !== undefined && freeBytes < Math.min(storedBytes, limits.shortSpaceDiskFraction * totalBytes);
   return {
     isShort: isDiskShort || storedBytes > limits.shortSpaceCacheFraction * cacheBytes,
-    workingBytes: Math.min(freeBytes, cacheBytes - storedBytes) / 2,
+    workingBytes: Math.min(freeBytes / 2, Math.max((cacheBytes - storedBytes) / 2, evictableBytes)),
   };
 }

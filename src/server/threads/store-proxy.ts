@@ -6,6 +6,7 @@ import { hashLength, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecord } from '../../base/key-record-store.js';
 import type { CommonCalls, MainThreadStore } from '../../store/cas/main-thread-store.js';
+import type { PackedBlob } from '../../store/cas/writes/packed-blob.js';
 import { fromPlainError, type PlainError, type Remote, toPlainError } from './channel.js';
 
 /** The calls that only a local store has. */
@@ -16,7 +17,10 @@ export interface StoreService extends Omit<CommonCalls, 'commitMany' | 'writeKey
   commitPacked(
     buffer: ArrayBuffer,
     sizes: readonly number[],
-    options: Pick<WriteManyOptions, 'collectable' | 'packs'>,
+    options: Pick<WriteManyOptions, 'collectable' | 'packs'> & {
+      /** If any blob has a form: the form and the uncompressed size of each. */
+      readonly forms: readonly (readonly [PackedBlob['form'], number])[] | undefined;
+    },
     signal?: AbortSignal,
   ): Promise<(Omit<WriteResult, 'digest'> | PlainError)[]>;
 }
@@ -25,8 +29,12 @@ export function storeService({ commitMany, writeKeyRecords, ...store }: CommonCa
   return {
     ...store,
     writePacked: (buffer, sizes) => writeKeyRecords(unpack(buffer, sizes)),
-    async commitPacked(buffer, sizes, options, signal) {
-      const blobs = unpack(buffer, sizes).map(({ key, bytes }) => ({ digest: toDigest(key, bytes.length), bytes }));
+    async commitPacked(buffer, sizes, { forms, ...options }, signal) {
+      const blobs = unpack(buffer, sizes).map(({ key, bytes }, at) => ({
+        digest: toDigest(key, forms?.[at]![1] ?? bytes.length),
+        bytes,
+        form: forms?.[at]![0],
+      }));
       const results = await commitMany(blobs, { ...options, signal });
       // The caller knows the digests.
       return results.map((result) =>
@@ -60,16 +68,19 @@ export function storeProxy(remote: Remote<StoreService>): CommonCalls {
         pack(keyRecords),
         keyRecords.map(({ bytes }) => bytes.length),
       ),
-    commitLarge: (digest, path, checksums, { collectable } = {}) =>
-      remote.commitLarge(digest, path, checksums, { collectable }),
+    commitLarge: (digest, path, form, { collectable } = {}) => remote.commitLarge(digest, path, form, { collectable }),
     async commitMany(blobs, { signal, collectable, packs } = {}) {
       const sizes = blobs.map(({ bytes }) => bytes.length);
       const buffer = pack(blobs.map(({ digest, bytes }) => ({ key: digest.hash, bytes })));
-      const results = await remote.commitPacked(buffer, sizes, { collectable, packs }, signal);
+      const forms = blobs.some(({ form }) => form)
+        ? blobs.map(({ form, digest }) => [form, digest.size] as const)
+        : undefined;
+      const results = await remote.commitPacked(buffer, sizes, { collectable, packs, forms }, signal);
       return results.map((result, at) => {
         if ('code' in result) return fromPlainError(result);
+        const { hash, size } = blobs[at]!.digest;
         // The caller may reuse the memory that its hash points into.
-        return { ...result, digest: toDigest(toHash(new Uint8Array(blobs[at]!.digest.hash)), sizes[at]!) };
+        return { ...result, digest: toDigest(toHash(new Uint8Array(hash)), size) };
       });
     },
   };

@@ -93,7 +93,7 @@ export class BlobPaths {
         spooled = await spool.finish();
         assert(spooled.kind === 'large', 'an expanded blob is large');
         checkExpected(digest, spooled.digest);
-        const expanded = { temporary: spooled.file, table: spooled.checksums, isRewrite: true } as const;
+        const expanded = { temporary: spooled.file, table: spooled.table, isRewrite: true } as const;
         const isCommitted = await commits.rewrite(digest.hash, {
           appliesTo: (row) => row !== undefined && !isPlainFile(row),
           commit: (row) => commits.commitFile(digest, { ...expanded, collectable: row!.collectable }),

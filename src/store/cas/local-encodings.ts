@@ -68,6 +68,10 @@ export class LocalEncodings implements EncodableStore {
     };
   }
 
+  watchNewFiles(onStored: (hash: BlobHash) => void): () => void {
+    return this.deps.commits.newFiles.add(onStored);
+  }
+
   listStored(options: StoredListOptions): Promise<StoredPage> {
     return this.deps.run(() => listStored(this.deps.catalog, options, isPathKnown));
   }

@@ -26,6 +26,7 @@ import type { FileSystem } from '../../lib/log/file-system.js';
 import type { LogPosition, RecordPlace } from '../../lib/log/record.js';
 import { BlobDeletions, type BlobDeletionsDeps } from './blob-deletions.js';
 import { BlobPaths } from './blob-paths.js';
+import { isCompressibleSize } from './encoding/compress-blob.js';
 import type { ChunkSource } from './encoding/encodable-store.js';
 import type { Exemptions } from './exempt-blobs.js';
 import { type BlobLocator, isEmptyBlob, openBlob, readBlobNow } from './files/open-blob.js';
@@ -45,6 +46,7 @@ import { type BlobCondition, type OnRead, verifyBlob } from './verify-blob.js';
 import { BatchWriter } from './writes/batch-writer.js';
 import { BlobCommits, type BlobCommitsDeps } from './writes/blob-commits.js';
 import type { CommitQueue } from './writes/commit-queue.js';
+import { type PackedBlob, packedKindOf } from './writes/packed-blob.js';
 import { type Committer, writeSource } from './writes/write-source.js';
 
 export interface LocalStoreDeps extends BlobCommitsDeps, BlobDeletionsDeps {
@@ -108,6 +110,7 @@ export class LocalStore implements BlobStore {
     this.paths = new BlobPaths({ ...rewriting, checkFreeSpace: (write) => this.#checkFreeSpace(write) });
     this.#committer = {
       durability: deps.durability,
+      compresses: deps.compresses,
       commit: (spooled, options) => this.#commits.commit(spooled, options),
       whenStored: (hash, callback) => this.#whenStored(hash, callback),
       existed: (digest) => this.#commits.result(digest, true),
@@ -200,13 +203,14 @@ export class LocalStore implements BlobStore {
       collectable,
       areVerified,
       packs,
-      appear: (digest: Digest, place: RecordPlace) =>
-        this.#commits.appear(digest, place, { large: false, collectable }),
-      commitSmall: (blob: NamedBlob) => this.#commits.commit({ kind: 'packed', ...blob }, { collectable }),
+      appear: (blob: PackedBlob, place: RecordPlace) =>
+        this.#commits.appear(blob.digest, place, packedKindOf(blob, collectable)),
+      commitSmall: (blob: PackedBlob) => this.#commits.commit({ ...blob, kind: 'packed' }, { collectable }),
       writeLarge: ({ digest, bytes }: NamedBlob) => this.#write(bytes, { expect: digest, signal, collectable }),
     };
     const write = async () => {
       if (collectable) await this.deps.allow(recordsFor(collectable));
+      if (deps.compresses && blobs.some(({ digest }) => isCompressibleSize(digest.size))) await deps.allow('encoded');
       return new BatchWriter(deps, blobs).run();
     };
     return this.#tracked(this.#checkFreeSpace(write));
@@ -389,6 +393,7 @@ export class LocalStore implements BlobStore {
         directory,
         logDirectory,
         durability,
+        compresses: this.deps.compresses,
         table,
         isFull: reserve.isFull,
         temporaryPrefix,

@@ -6,7 +6,6 @@ import type {
   DeleteOptions,
   Durability,
   ListOptions,
-  NamedBlob,
   StoreUsage,
   WriteManyOptions,
   WriteOptions,
@@ -18,6 +17,8 @@ import type { KeyRecord } from '../../base/key-record-store.js';
 import type { LogPosition } from '../../lib/log/record.js';
 import type { SharedBlobUses } from './encoding/blob-uses.js';
 import type { BlobRow, ShardBuffer, SharedTable } from './rows/blob-table.js';
+import type { FileForm } from './writes/file-encoder.js';
+import type { PackedBlob } from './writes/packed-blob.js';
 
 /** A change that the main thread broadcasts to the workers. */
 export type SharedChange =
@@ -34,6 +35,8 @@ export interface SharedDeps {
   readonly directory: string;
   readonly logDirectory: string;
   readonly durability: Durability;
+  /** Whether the worker compresses the blobs that it receives. */
+  readonly compresses: boolean;
   readonly table: SharedTable;
   readonly uses: SharedBlobUses;
   /** The memory of `RecentKeyRecords`. */
@@ -65,13 +68,10 @@ export interface MainThreadStore extends CommonCalls {
 
 /** The calls that are the same for a local store and a bucket. */
 export interface CommonCalls {
-  /**
-   * Commits a large blob. The main thread takes ownership of the temporary file at `path`, which need not be synced.
-   * `checksums` is its checksum table.
-   */
-  commitLarge(digest: Digest, path: string, checksums: Uint8Array, options?: CommitOptions): Promise<WriteResult>;
+  /** Commits a large blob. The main thread takes ownership of the temporary file at `path`, which need not be synced. */
+  commitLarge(digest: Digest, path: string, form: FileForm, options?: CommitOptions): Promise<WriteResult>;
   /** Commits many blobs, whose bytes the caller has checked. */
-  commitMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]>;
+  commitMany(blobs: readonly PackedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]>;
   /** Resolves when the blob is stored, immediately if it already is. Undefined if the signal aborts first. */
   stored(hash: BlobHash, signal: AbortSignal): Promise<Digest | undefined>;
   delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]>;

@@ -55,6 +55,8 @@ export interface LocalStoreOptions {
   readonly onFull?: ((isFull: boolean) => void) | undefined;
   /** Limits the store's size. If undefined, only the disk does. */
   readonly quota?: Quota | undefined;
+  /** Compresses blobs during their writes, in the thread that receives them. */
+  readonly compresses?: boolean | undefined;
   /** Whether a record that a read finds damaged is a loss. A cache may evict it, and a replica is repaired by others. */
   readonly isOnlyCopy?: boolean | undefined;
   readonly report: StoreReport;
@@ -190,6 +192,7 @@ function assemble(options: LocalStoreOptions, assembly: Assembly): LocalStore {
     syncFailure,
     reserve,
     loss,
+    compresses: options.compresses ?? false,
     isOnlyCopy: options.isOnlyCopy ?? false,
     quota,
     report,

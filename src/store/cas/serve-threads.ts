@@ -1,6 +1,6 @@
 // Implements `MainThreadStore`, the calls that worker threads make to the store.
 
-import type { BlobStore, NamedBlob, WriteManyOptions, WriteResult } from '../../base/blob-store.js';
+import type { BlobStore, WriteManyOptions, WriteResult } from '../../base/blob-store.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { DiskReserve } from '../../lib/log/disk-reserve.js';
@@ -9,6 +9,8 @@ import type { LogPosition } from '../../lib/log/record.js';
 import type { LocalKeyRecords } from './key-records/local-key-records.js';
 import type { CommitOptions, MainThreadStore } from './main-thread-store.js';
 import type { Catalog } from './rows/catalog.js';
+import type { FileForm } from './writes/file-encoder.js';
+import type { PackedBlob } from './writes/packed-blob.js';
 import type { Spooled } from './writes/spool.js';
 
 export interface ServeThreadsDeps {
@@ -21,7 +23,7 @@ export interface ServeThreadsDeps {
   /** Commits what another thread has spooled. The store stays open until that is done. */
   commit(spooled: Promise<Spooled>, options: CommitOptions): Promise<WriteResult>;
   /** Stores blobs whose bytes have been checked. */
-  commitMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]>;
+  commitMany(blobs: readonly PackedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]>;
   /** See `Committer`. */
   whenStored(hash: BlobHash, callback: (stored: Digest) => void): () => void;
   damaged(hash: BlobHash, copy: LogPosition, error: CairnError): Promise<void>;
@@ -34,9 +36,9 @@ export function serveThreads(deps: ServeThreadsDeps): MainThreadStore {
       deps.refuseWhenClosed();
       return catalog.rows(hashes);
     },
-    async commitLarge(digest, path, checksums, options = {}) {
+    async commitLarge(digest, path, form, options = {}) {
       deps.refuseWhenClosed();
-      return deps.commit(takeOver(fs, digest, path, checksums), options);
+      return deps.commit(takeOver(fs, digest, path, form), options);
     },
     commitMany: (blobs, options) => deps.commitMany(blobs, options),
     stored: (hash, signal) => untilStored(deps, hash, signal),
@@ -69,11 +71,11 @@ export async function untilStored(
 }
 
 /** Takes over a large blob that another thread has spooled. Removes its file if that cannot be opened. */
-export async function takeOver(fs: FileSystem, digest: Digest, path: string, checksums: Uint8Array): Promise<Spooled> {
+export async function takeOver(fs: FileSystem, digest: Digest, path: string, form: FileForm): Promise<Spooled> {
   try {
     const file = await fs.open(path, 'write');
     if (file === undefined) throw new CairnError('storage', `${path} is missing`);
-    return { kind: 'large', digest, file, checksums };
+    return { kind: 'large', digest, file, ...form };
   } catch (error) {
     await fs.remove(path).catch(() => {});
     throw error;

@@ -1,6 +1,7 @@
-// The part of a worker thread's store that does not depend on the backend. The worker hashes and spools writes. The main
-// thread commits, deletes and lists. A subclass adds lookups and reads.
+// The part of a worker thread's store that does not depend on the backend. The worker hashes, compresses and spools writes.
+// The main thread commits, deletes and lists. A subclass adds lookups and reads.
 
+import { allDone } from '../../base/async/all-done.js';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { BatchedWrites } from '../../base/batched-writes.js';
 import type {
@@ -27,8 +28,10 @@ import type { Random } from '../../base/random.js';
 import { refuseMoreReplicas } from '../../base/replicas-min.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
+import { takeTurn } from '../../lib/zstd/take-turn.js';
 import { TemporaryFiles } from './files/temporary-files.js';
 import type { CommonCalls, SharedDeps } from './main-thread-store.js';
+import { compressPacked, isPackable, type PackedBlob } from './writes/packed-blob.js';
 import { dropSpooled, type Spooled } from './writes/spool.js';
 import { type Committer, writeSource } from './writes/write-source.js';
 
@@ -36,6 +39,7 @@ export interface WorkerStoreDeps {
   readonly shared: Pick<SharedDeps, 'directory' | 'durability' | 'temporaryPrefix'> & {
     /** False if the commit copies a spooled file, which then need not be durable. */
     readonly syncsSpools?: false;
+    readonly compresses?: boolean;
   };
   readonly mainThread: CommonCalls;
   /** Calls back before the next message to the main thread, which the callback's calls then join. Default: at the end of this turn. */
@@ -65,6 +69,7 @@ export abstract class WorkerStore<Deps extends WorkerStoreDeps = WorkerStoreDeps
     );
     this.#committer = {
       durability: shared.syncsSpools === false ? 'memory' : shared.durability,
+      compresses: shared.compresses,
       commit: (spooled, options) => this.commit(spooled, options),
       whenStored: (hash, callback) => {
         let stop: AbortController | undefined;
@@ -109,20 +114,22 @@ export abstract class WorkerStore<Deps extends WorkerStoreDeps = WorkerStoreDeps
   }
 
   protected async commit(spooled: Spooled, { expect, collectable }: WriteOptions): Promise<WriteResult> {
-    const { mainThread } = this.deps;
+    const { mainThread, shared } = this.deps;
     const { digest } = spooled;
     try {
       checkExpected(expect, digest);
       if (digest.size === 0) return this.#committer.existed(emptyDigest);
-      if (spooled.kind === 'packed')
-        return await this.#batchOf({ collectable }).write({ digest, bytes: spooled.bytes });
+      if (spooled.kind === 'packed') {
+        return await this.#batchOf({ collectable }).write(shared.compresses ? compressPacked(spooled) : spooled);
+      }
       await spooled.file.close();
     } catch (error) {
       await dropSpooled(this.#temporary, spooled);
       throw error;
     }
     // From here on the main thread owns the file, even if the commit fails.
-    return mainThread.commitLarge(digest, spooled.file.path, spooled.checksums, { collectable });
+    const { file, table, storedSize, isIncompressible } = spooled;
+    return mainThread.commitLarge(digest, file.path, { table, storedSize, isIncompressible }, { collectable });
   }
 
   async writeMany(blobs: readonly NamedBlob[], options: WriteManyOptions = {}): Promise<(WriteResult | CairnError)[]> {
@@ -130,12 +137,41 @@ export abstract class WorkerStore<Deps extends WorkerStoreDeps = WorkerStoreDeps
     refuseMoreReplicas(1, options);
     const refused = blobs.map((blob) => refusalOf(blob, options));
     const good = blobs.filter((_blob, index) => refused[index] === undefined);
-    // A single blob joins the others of this turn. Its write has started, so it need not be cancelable.
-    const commit = () =>
-      good.length === 1 ? this.#batchOf(options).writeMany(good) : this.deps.mainThread.commitMany(good, options);
-    const results = good.length === 0 ? [] : await this.#tracked(commit());
+    const { compresses } = this.deps.shared;
+    const results = await this.#tracked(
+      compresses ? this.#compressMany(good, options) : this.#commitMany(good, options),
+    );
     let next = 0;
     return refused.map((refusal) => refusal ?? results[next++]!);
+  }
+
+  #commitMany(blobs: readonly PackedBlob[], options: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
+    if (blobs.length === 0) return Promise.resolve([]);
+    // A single blob joins the others of this turn. Its write has started, so it need not be cancelable.
+    return blobs.length === 1
+      ? this.#batchOf(options).writeMany(blobs)
+      : this.deps.mainThread.commitMany(blobs, options);
+  }
+
+  /** Like `#commitMany`, but leaves no compression to the main thread. */
+  async #compressMany(blobs: readonly NamedBlob[], options: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
+    const { packs, collectable, signal } = options;
+    const packed: PackedBlob[] = [];
+    for (const blob of blobs.filter((blob) => isPackable(blob, packs))) {
+      if (packed.length > 0) await takeTurn(blob.bytes.length);
+      packed.push(compressPacked(blob));
+    }
+    const committing = this.#commitMany(packed, options);
+    if (packed.length === blobs.length) return committing;
+    let next = 0;
+    const resultOf = async (blob: NamedBlob) => {
+      if (!isPackable(blob, packs)) {
+        return this.spoolAndCommit(blob.bytes, { expect: blob.digest, collectable, signal }).catch(asRefusal);
+      }
+      const index = next++;
+      return (await committing)[index]!;
+    };
+    return allDone(blobs.map(resultOf));
   }
 
   #batchOf({ collectable, packs }: WriteManyOptions): BatchedWrites {
@@ -191,7 +227,11 @@ function refusalOf({ digest, bytes }: NamedBlob, { signal, areVerified }: WriteM
     if (!areVerified) checkExpected(digest, digestBlob(bytes));
     return undefined;
   } catch (error) {
-    if (error instanceof CairnError) return error;
-    throw error;
+    return asRefusal(error);
   }
+}
+
+function asRefusal(error: unknown): CairnError {
+  if (error instanceof CairnError) return error;
+  throw error;
 }

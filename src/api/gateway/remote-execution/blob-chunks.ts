@@ -8,8 +8,7 @@ import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { holdBlob } from '../../../base/readable-blobs.js';
 import type { Chunk } from '../../../format/chunk/chunk.js';
-import { createCutter } from '../../../format/chunk/chunking.js';
-import { wholeChunks } from '../../../format/chunk/cutter.js';
+import { fastCdcSizes } from '../../../format/chunk/fastcdc.js';
 import { ManifestReader } from '../../../format/chunk/manifest-reader.js';
 import {
   ChunkingFunction_Value,
@@ -17,8 +16,7 @@ import {
   type SpliceBlobRequest,
   type SplitBlobRequest,
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
-import { digestBlob } from '../../../lib/blake3/hasher.js';
-import { findAliased, sha256Digest } from '../../../names/cache-key/sha256-store.js';
+import { findAliased } from '../../../names/cache-key/sha256-store.js';
 import { encodeAlias } from '../../../names/cache-key/target.js';
 import { sizeRefusal } from '../../../store/cas/admitting-store.js';
 import { forCaller } from '../../auth/object-access.js';
@@ -27,37 +25,35 @@ import { quotaOfCaller } from '../../auth/write-quota.js';
 import { expandsTooMuch } from '../../flow/expansion.js';
 import { refuseTooMany } from '../../rpc/blobs/missing-digests.js';
 import type { GatewayDeps } from '../gateway-deps.js';
+import { orFinalRefusal } from './final-refusal.js';
 import { fromRemoteDigest, storeFor } from './remote-digest.js';
 
 export type BlobChunksDeps = Pick<GatewayDeps, 'blobs' | 'sha256' | 'keyRecords' | 'chunks' | 'blobBytesMax'>;
 
 /**
- * Returns the digests of a blob's chunks, which the client can then read. If the server cannot store the blob itself as
- * chunks, it stores copies of the chunks for a caller that `mayWrite`. Others get `not_found`, and read the whole blob.
+ * Returns the digests of a blob's chunks, which the client can then read. Every obstacle is `not_found`, because Bazel
+ * then reads the whole blob, but takes any other error for a failed download.
  */
 export async function splitBlob(
   deps: BlobChunksDeps,
   { blobDigest, digestFunction }: SplitBlobRequest,
-  { signal, mayWrite }: { readonly signal: AbortSignal; readonly mayWrite: boolean },
+  mayWrite: boolean,
 ) {
   const digest = fromRemoteDigest(blobDigest);
-  const isBlake3 = digestFunction === DigestFunction_Value.BLAKE3;
   const store = storeFor(deps, digestFunction);
-  // The blob's lease also keeps its chunks in a cache.
-  const found = await holdBlob(store, digest.hash, mayWrite ? undefined : 'reader');
-  if (found?.size !== digest.size) throw absent(digest);
-  const handle = await open(store, digest);
-  try {
-    let chunks = await sharedChunks(deps, digest, isBlake3, signal);
-    if (chunks === undefined && mayWrite) {
-      chunks = await copyChunks(deps, store, handle, isBlake3 ? digestBlob : sha256Digest, signal);
-    }
-    if (chunks === undefined) throw new CairnError('not_found', `${hashHex(digest.hash)} is not stored as chunks`);
-    const chunkDigests = chunks.map(({ hash, size }) => ({ hash: hashHex(hash), sizeBytes: BigInt(size) }));
-    return { chunkDigests, chunkingFunction: ChunkingFunction_Value.FAST_CDC_2020 };
-  } finally {
-    await handle.close();
-  }
+  const find = async () => {
+    // The blob's lease also keeps its chunks in a cache.
+    const found = await holdBlob(store, digest.hash, mayWrite ? undefined : 'reader');
+    if (found?.size !== digest.size) return undefined;
+    if (digest.size <= fastCdcSizes(deps.chunks.averageChunkBytes).min) return digest.size === 0 ? [] : [digest];
+    return sharedChunks(deps, digest, digestFunction === DigestFunction_Value.BLAKE3);
+  };
+  const unsplit = (cause?: unknown): never => {
+    throw new CairnError('not_found', `${hashHex(digest.hash)} is not stored as chunks`, { cause });
+  };
+  const chunks = (await find().catch(unsplit)) ?? unsplit();
+  const chunkDigests = chunks.map(({ hash, size }) => ({ hash: hashHex(hash), sizeBytes: BigInt(size) }));
+  return { chunkDigests, chunkingFunction: ChunkingFunction_Value.FAST_CDC_2020 };
 }
 
 /** The chunks that the blob is stored as. Undefined if it cannot be stored so. */
@@ -65,10 +61,9 @@ async function sharedChunks(
   { blobs, keyRecords, chunks: sharing }: BlobChunksDeps,
   digest: Digest,
   isBlake3: boolean,
-  signal: AbortSignal,
 ): Promise<Digest[] | undefined> {
   const [blob] = isBlake3 ? [digest] : await findAliased(keyRecords, [digest.hash]);
-  const manifest = blob && (await sharing.split(blob.hash, signal));
+  const manifest = blob && (await sharing.split(blob));
   if (manifest === undefined) return undefined;
   refuseTooMany(manifest.chunkCount, limits.remoteChunksCountMax, 'chunks');
   const chunks: Chunk[] = [];
@@ -80,25 +75,6 @@ async function sharedChunks(
     await keyRecords.keep(aliases.slice(at, at + limits.batchItemsCountMax));
   }
   return chunks.map((chunk) => toDigest(toHash(chunk.sha256), chunk.digest.size));
-}
-
-/** Stores those of the blob's chunks that are missing, as standalone blobs. */
-async function copyChunks(
-  { chunks: { averageChunkBytes } }: BlobChunksDeps,
-  store: NamedBlobs,
-  handle: BlobHandle,
-  digestOf: (bytes: Uint8Array) => Digest,
-  signal: AbortSignal,
-): Promise<Digest[]> {
-  const digests: Digest[] = [];
-  const cutter = createCutter({ kind: 'fastcdc', averageBytes: averageChunkBytes });
-  for await (const bytes of wholeChunks(piecesOf(handle, signal), cutter)) {
-    const digest = digestOf(bytes);
-    const [present] = await store.stat([digest.hash], { intent: 'keep' });
-    if (present === undefined) await store.write(bytes, { expect: digest, signal });
-    refuseTooMany(digests.push(digest), limits.remoteChunksCountMax, 'chunks');
-  }
-  return digests;
 }
 
 /** Stores the concatenation of existing chunks as a blob. The server reads them all, to verify the blob's digest. */
@@ -138,7 +114,7 @@ export async function spliceBlob(
     }
   };
   const splicing = forCaller(deps.chunks.splicing(lengths), principal);
-  await storeFor(splicing, digestFunction).write(pieces(), { expect: digest, quota, signal });
+  await orFinalRefusal(storeFor(splicing, digestFunction).write(pieces(), { expect: digest, quota, signal }));
   return { blobDigest: blobDigest! };
 }
 

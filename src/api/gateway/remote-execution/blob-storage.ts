@@ -46,10 +46,7 @@ export function blobStorageService(
     getTree: (request, context) =>
       walkTree(storeFor(visible(context), request.digestFunction), request, context.signal),
     splitBlob: (request, context) =>
-      splitBlob(visible(context), request, {
-        signal: context.signal,
-        mayWrite: allowsAnywhere(principalOf(context), 'cache'),
-      }),
+      splitBlob(visible(context), request, allowsAnywhere(principalOf(context), 'cache')),
     spliceBlob: (request, context) => spliceBlob(visible(context), request, principalOf(context), context.signal),
   };
 }

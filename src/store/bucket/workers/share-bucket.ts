@@ -53,10 +53,10 @@ export function shareBucket(deps: ShareBucketDeps): BucketShare {
 
 function commonCalls({ store, keyRecords, fs, inSession }: ShareBucketDeps): CommonCalls {
   return {
-    async commitLarge(digest, path, checksums, options = {}) {
+    async commitLarge(digest, path, form, options = {}) {
       try {
         return await inSession(async ({ committer }) =>
-          committer.commit(await takeOver(fs, digest, path, checksums), options),
+          committer.commit(await takeOver(fs, digest, path, form), options),
         );
       } catch (error) {
         // Without a session, nothing has taken the file over.

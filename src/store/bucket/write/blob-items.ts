@@ -65,8 +65,8 @@ export class BlobItems {
       return { entry: { kind: 'packed', hash, size, collectable }, record: packedBlobRecord(hash, bytes, collectable) };
     }
     if (spooled.kind === 'large') {
-      assert(spooled.checksums.length === 4 * blockCount(size), 'every block has a checksum');
-      return this.#upload(digest, collectable, { source: spooled.file, table: spooled.checksums });
+      assert(spooled.table.length === 4 * blockCount(size), 'every block has a checksum');
+      return this.#upload(digest, collectable, { source: spooled.file, table: spooled.table });
     }
     const table = new Uint8Array(4 * blockCount(size));
     writeChecksums(spooled.bytes, table, 0);

@@ -1,6 +1,6 @@
 // Compresses a blob for storage: each block of 64 KiB becomes one independent zstd frame, so a range decompresses only
 // the blocks that it touches. A block that does not shrink becomes a raw frame. The concatenated frames are an ordinary
-// zstd stream. Every frame is decompressed again and the result is hashed, so a wrong copy never replaces a good one.
+// zstd stream. A conversion decompresses and hashes its frames, so a wrong copy never replaces a good one.
 
 import type { BlobHandle } from '../../../base/blob-store.js';
 import { formatHash, hashesEqual } from '../../../base/digest.js';
@@ -64,6 +64,17 @@ export async function compressBlob(
 export function frameOf(bytes: Uint8Array, level: number): Uint8Array {
   const frame = compress(bytes, level);
   return frame.length <= (1 - limits.compressionGainFractionMin) * bytes.length ? frame : rawFrame(bytes);
+}
+
+/** Like `frameOf`, for an upload to a cache, where even a small gain raises the hit rate. */
+export function uploadFrameOf(block: Uint8Array): Uint8Array {
+  const frame = compress(block, limits.uploadCompressionLevel);
+  // libzstd has made a raw frame itself if the block does not shrink at all.
+  return frame.length > block.length || uploadShrinks(frame.length, block.length) ? frame : rawFrame(block);
+}
+
+export function uploadShrinks(storedSize: number, size: number): boolean {
+  return storedSize <= (1 - limits.uploadCompressionGainFractionMin) * size;
 }
 
 /** Compresses a few evenly spaced samples, so that incompressible blobs cost little. */

@@ -66,6 +66,8 @@ export interface EncodableStore {
   markChunksLost(hash: BlobHash, manifest: BlobHash, cause: unknown): Promise<void>;
   /** Frees the space of the records that conversions have replaced. */
   reclaim(): Promise<void>;
+  /** Calls back for each blob that a write stores as a file. Absent if other servers write to the store too. */
+  watchNewFiles?(onStored: (hash: BlobHash) => void): () => void;
   /** Returns a function that unsubscribes. */
   subscribe(listener: EncodingListener): () => void;
 }

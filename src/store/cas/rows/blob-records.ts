@@ -84,19 +84,30 @@ export function packedBlobRecord(hash: BlobHash, bytes: Uint8Array, collectable?
 
 /** A record whose payload is the blob's frames, one for each block. */
 export function compressedPackedRecord(
-  { hash, size }: Digest,
+  digest: Digest,
   frames: readonly Uint8Array[],
   collectable: Collectable | undefined,
 ): NewRecord {
-  const meta = new Uint8Array(hashLength + 4 * frames.length);
+  const lengths = frames.map(({ length }) => length);
+  return framesRecord(digest, concatBytes(frames), lengths, collectable);
+}
+
+/** Like `compressedPackedRecord`, for frames of these lengths that are already concatenated. */
+export function framesRecord(
+  { hash, size }: Digest,
+  payload: Uint8Array,
+  lengths: readonly number[],
+  collectable: Collectable | undefined,
+): NewRecord {
+  const meta = new Uint8Array(hashLength + 4 * lengths.length);
   const view = viewOf(meta);
   meta.set(hash);
   view.setUint32(hashLength, size, true);
-  for (let block = 1, start = 0; block < frames.length; block++) {
-    start += frames[block - 1]!.length;
+  for (let block = 1, start = 0; block < lengths.length; block++) {
+    start += lengths[block - 1]!;
     view.setUint32(hashLength + 4 * block, start, true);
   }
-  return { type: recordType.compressedPackedBlob, version: versionOf(collectable), meta, payload: concatBytes(frames) };
+  return { type: recordType.compressedPackedBlob, version: versionOf(collectable), meta, payload };
 }
 
 /** A record that points to a large blob's file. `table` is the file's checksum table or, if compressed, its frame table. */

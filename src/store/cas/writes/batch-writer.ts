@@ -14,10 +14,10 @@ import { digestBlob } from '../../../lib/blake3/hasher.js';
 import type { DiskReserve } from '../../../lib/log/disk-reserve.js';
 import type { AppendObserver, Log } from '../../../lib/log/log.js';
 import type { RecordPlace } from '../../../lib/log/record.js';
-import { packedBlobRecord } from '../rows/blob-records.js';
 import type { Catalog } from '../rows/catalog.js';
 import type { SyncFailure } from '../sync-failure.js';
 import type { CommitQueue } from './commit-queue.js';
+import { compressPacked, isPackable, type PackedBlob, packedRecordOf } from './packed-blob.js';
 
 export interface BatchWriterDeps extends WriteManyOptions {
   readonly log: Log;
@@ -26,18 +26,20 @@ export interface BatchWriterDeps extends WriteManyOptions {
   readonly syncFailure: SyncFailure;
   readonly reserve: DiskReserve;
   readonly quota: Quota | undefined;
+  readonly compresses: boolean;
   /** Limits how many blobs all writers together hash and queue in one turn of the event loop. */
   readonly turns: TurnBudget;
   readonly durability: Durability;
   /** Called in log order, when a small blob's record is durable. */
-  readonly appear: (digest: Digest, place: RecordPlace) => void;
+  readonly appear: (blob: PackedBlob, place: RecordPlace) => void;
   readonly writeLarge: (blob: NamedBlob) => Promise<WriteResult>;
   /** Commits a verified small blob on the slow path, which waits for eviction and for other writers of the blob. */
-  readonly commitSmall: (blob: NamedBlob) => Promise<WriteResult>;
+  readonly commitSmall: (blob: PackedBlob) => Promise<WriteResult>;
 }
 
 export class BatchWriter implements AppendObserver {
-  readonly #blobs: readonly NamedBlob[];
+  /** A blob in flight has its stored form here. */
+  readonly #blobs: PackedBlob[];
   /** For a blob in flight, this holds the result that it gets on success. */
   readonly #results: (WriteResult | CairnError)[];
   readonly #others: Promise<void>[] = [];
@@ -48,9 +50,9 @@ export class BatchWriter implements AppendObserver {
 
   constructor(
     private readonly deps: BatchWriterDeps,
-    blobs: readonly NamedBlob[],
+    blobs: readonly PackedBlob[],
   ) {
-    this.#blobs = blobs;
+    this.#blobs = [...blobs];
     this.#results = new Array(blobs.length);
   }
 
@@ -82,64 +84,67 @@ export class BatchWriter implements AppendObserver {
     return { end, cost: Math.max(end - start, Math.ceil((bytes / writeSliceBytesMax) * writeSliceCountMax)) };
   }
 
-  #begin(index: number, blob: NamedBlob): void {
+  #begin(index: number, blob: PackedBlob): void {
     const { syncFailure, signal, areVerified, packs } = this.deps;
     try {
       throwIfCanceled(signal);
       syncFailure.refuseWrites();
-      if (blob.bytes.length > (packs ? limits.packableBlobBytesMax : limits.packedBlobBytesMax)) {
+      if (!isPackable(blob, packs)) {
         this.#track(index, this.deps.writeLarge(blob));
         return;
       }
       const digest = areVerified ? blob.digest : digestBlob(blob.bytes);
       checkExpected(blob.digest, digest);
-      this.#beginSmall(index, blob, digest);
+      this.#beginSmall(index, areVerified ? blob : { ...blob, digest });
     } catch (error) {
       this.#refuse(index, error);
     }
   }
 
-  #beginSmall(index: number, blob: NamedBlob, digest: Digest): void {
-    const { log, catalog, commits, reserve, quota, collectable } = this.deps;
+  #beginSmall(index: number, received: PackedBlob): void {
+    const { digest } = received;
+    const { log, catalog, commits, reserve, quota, collectable, compresses } = this.deps;
     quota?.want(digest.hash);
     const existed =
       digest.size === 0 || (collectable ? catalog.hasIntact(digest.hash) : catalog.hasStandalone(digest.hash));
     // A collectable write that repairs a damaged blob may have to leave it standalone; `commitSmall` decides that.
     const isRepair = !existed && collectable && catalog.has(digest.hash);
-    if (!existed && (isRepair || quota?.hasSpace(digest.size) === false || !commits.tryBegin(digest.hash))) {
-      this.#track(index, this.deps.commitSmall({ digest, bytes: blob.bytes }));
+    const blob = compresses && !existed ? compressPacked(received) : received;
+    if (!existed && (isRepair || quota?.hasSpace(blob.bytes.length) === false || !commits.tryBegin(digest.hash))) {
+      this.#track(index, this.deps.commitSmall(blob));
       return;
     }
     this.#results[index] = { digest, existed, durability: this.deps.durability };
     if (existed) return;
+    this.#blobs[index] = blob;
     this.#inFlight++;
     try {
       reserve.refuseWhenFull();
-      quota?.take(digest.size);
+      quota?.take(blob.bytes.length);
     } catch (error) {
       this.#refuse(index, error);
       this.#end(digest);
       return;
     }
     try {
-      log.enqueue(packedBlobRecord(digest.hash, blob.bytes, collectable), this, index);
+      log.enqueue(packedRecordOf(blob, collectable), this, index);
     } catch (error) {
       this.failed(index, error);
     }
   }
 
   durable(index: number, place: RecordPlace): void {
-    const digest = this.#digestOf(index);
-    this.deps.appear(digest, place);
-    this.deps.quota?.settle(digest.size);
-    this.#end(digest);
+    const blob = this.#blobs[index]!;
+    this.deps.appear(blob, place);
+    this.deps.quota?.settle(blob.bytes.length);
+    this.#end(blob.digest);
   }
 
   failed(index: number, error: unknown): void {
-    const digest = this.#digestOf(index);
+    const blob = this.#blobs[index]!;
     this.#refuse(index, error);
-    this.deps.quota?.settle(digest.size);
-    this.#end(digest);
+    this.deps.quota?.settle(blob.bytes.length);
+    this.#end(blob.digest);
   }
 
   #end({ hash }: Digest): void {
@@ -156,10 +161,6 @@ export class BatchWriter implements AppendObserver {
         (error: unknown) => this.#refuse(index, error),
       ),
     );
-  }
-
-  #digestOf(index: number): Digest {
-    return (this.#results[index] as WriteResult).digest;
   }
 
   #refuse(index: number, error: unknown): void {

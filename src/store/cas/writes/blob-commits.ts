@@ -2,6 +2,7 @@
 // becomes visible when its record is durable. A damaged copy is removed only after its replacement is durable, so a
 // false damage report costs an upload, never a blob.
 
+import { Listeners } from '../../../base/async/listeners.js';
 import { NameLocks } from '../../../base/async/name-locks.js';
 import type { Collectable, WriteOptions, WriteResult } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, emptyDigest, hashKey } from '../../../base/digest.js';
@@ -20,7 +21,6 @@ import {
   type LargeFileRecord,
   largeBlobRecord,
   type PlacedBlob,
-  packedBlobRecord,
   rowOf,
 } from '../rows/blob-records.js';
 import type { BlobRow } from '../rows/blob-table.js';
@@ -29,13 +29,16 @@ import { isPathKnown } from '../rows/table-slot.js';
 import { type NewerRecords, recordsFor } from '../store-file.js';
 import type { SyncFailure } from '../sync-failure.js';
 import { CommitQueue } from './commit-queue.js';
-import { dropSpooled, type Spooled } from './spool.js';
+import { compressPacked, type PackedBlob, packedKindOf, packedRecordOf } from './packed-blob.js';
+import { dropSpooled, type Spooled, spooledSize } from './spool.js';
 
 export interface BlobCommitsDeps extends OldFilesDeps {
   readonly catalog: Catalog;
   readonly syncFailure: SyncFailure;
   readonly reserve: DiskReserve;
   readonly quota: Quota | undefined;
+  /** See `LocalStoreOptions`. */
+  readonly compresses: boolean;
   readonly uses: BlobUses;
   /** Sets the feature bit that makes older versions, which would lose such records, refuse the directory. */
   readonly allow: (records: NewerRecords) => Promise<void>;
@@ -52,28 +55,34 @@ export interface Rewrite {
 export interface NewFile extends Omit<LargeFileRecord, 'file' | 'unsynced'> {
   readonly temporary: OpenFile;
   readonly table: Uint8Array;
+  readonly isIncompressible?: boolean | undefined;
   /** See `BlobCommits.append`. */
   readonly isRewrite?: true | undefined;
 }
 
 export class BlobCommits {
   readonly queue = new CommitQueue();
+  /** Reports each blob that a write has stored as a file. */
+  readonly newFiles = new Listeners<[BlobHash]>();
   readonly #waitingForSpace = new NameLocks();
 
   constructor(private readonly deps: BlobCommitsDeps) {}
 
-  /** Takes ownership of `spooled`. */
-  async commit(spooled: Spooled, { expect, collectable }: WriteOptions): Promise<WriteResult> {
-    const { digest } = spooled;
-    const { files, quota } = this.deps;
+  /** Takes ownership of `received`. */
+  async commit(received: Spooled, { expect, collectable }: WriteOptions): Promise<WriteResult> {
+    const { digest } = received;
+    const { files, quota, compresses } = this.deps;
+    const spooled: Spooled =
+      compresses && received.kind === 'packed' ? { ...compressPacked(received), kind: 'packed' } : received;
     try {
       checkExpected(expect, digest);
       if (digest.size === 0) return this.result(emptyDigest, true);
       if (collectable) await this.deps.allow(recordsFor(collectable));
+      if (spooledSize(spooled) < digest.size) await this.deps.allow('encoded');
       await this.deps.log.waitForSpace();
       // The fast path does not yield between this check and taking the space.
       const mayWait =
-        quota !== undefined && (!quota.hasSpace(digest.size) || this.queue.settled(digest.hash) !== undefined);
+        quota !== undefined && (!quota.hasSpace(spooledSize(spooled)) || this.queue.settled(digest.hash) !== undefined);
       const existed = await (mayWait
         ? this.#commitAfterEviction(spooled, collectable, quota)
         : this.#commitUnlessStored(spooled, collectable, quota));
@@ -88,7 +97,8 @@ export class BlobCommits {
   /** Writers of the same blob take turns, so that the cache makes space for it once. */
   #commitAfterEviction(spooled: Spooled, collectable: Collectable | undefined, quota: Quota): Promise<boolean> {
     const { catalog } = this.deps;
-    const { hash, size } = spooled.digest;
+    const { hash } = spooled.digest;
+    const size = spooledSize(spooled);
     return this.#waitingForSpace.hold(hashKey(hash), async () => {
       while (this.queue.settled(hash) !== undefined) await this.queue.settled(hash);
       const isStored = collectable ? catalog.hasIntact(hash) : catalog.hasStandalone(hash);
@@ -133,7 +143,8 @@ export class BlobCommits {
 
   async #commitNew(spooled: Spooled, collectable: Collectable | undefined, quota: Quota | undefined): Promise<void> {
     const { syncFailure, reserve } = this.deps;
-    const { hash, size } = spooled.digest;
+    const { hash } = spooled.digest;
+    const size = spooledSize(spooled);
     syncFailure.refuseWrites();
     reserve.refuseWhenFull();
     if (spooled.kind === 'large' && this.#promotableRow(hash) && (await this.promoteInPlace(hash))) {
@@ -145,18 +156,20 @@ export class BlobCommits {
         ? this.#commitPacked(spooled, collectable)
         : this.commitFile(spooled.digest, {
             temporary: spooled.file,
-            table: spooled.checksums,
+            table: spooled.table,
+            storedSize: spooled.storedSize,
+            isIncompressible: spooled.isIncompressible,
             collectable,
-            isMovable: true,
+            isMovable: spooled.storedSize === undefined || undefined,
           }));
     } finally {
       quota?.settle(size);
     }
   }
 
-  #commitPacked({ digest, bytes }: Spooled & { kind: 'packed' }, collectable: Collectable | undefined): Promise<void> {
-    const record = packedBlobRecord(digest.hash, bytes, collectable);
-    return this.deps.log.append(record, (place) => this.appear(digest, place, { large: false, collectable }));
+  #commitPacked(blob: PackedBlob, collectable: Collectable | undefined): Promise<void> {
+    const record = packedRecordOf(blob, collectable);
+    return this.deps.log.append(record, (place) => this.appear(blob.digest, place, packedKindOf(blob, collectable)));
   }
 
   /** Runs in log order, when the blob's record is durable. */
@@ -165,6 +178,7 @@ export class BlobCommits {
     if (kind.collectable !== 'chunk') this.deps.uses.touch(digest.hash);
     this.deps.catalog.place(digest.hash, { size: digest.size, segment, offset, ...kind });
     if (!kind.collectable) this.queue.announce(digest);
+    if (kind.large) this.newFiles.emit(digest.hash);
   }
 
   /** Returns whether the rewrite applied. */
@@ -214,10 +228,14 @@ export class BlobCommits {
   }
 
   /** Within a commit: takes over the temporary file, appends its record, and removes the file of the blob's old record. */
-  async commitFile(digest: Digest, { temporary, table, isRewrite, ...about }: NewFile): Promise<void> {
+  async commitFile(
+    digest: Digest,
+    { temporary, table, isRewrite, isIncompressible, ...about }: NewFile,
+  ): Promise<void> {
     const { log, catalog, files, durability, lagging, syncFailure } = this.deps;
     // A record that outlives its unsynced file loses the blob, so a file that replaces another copy is always synced.
-    const lazily = durability === 'memory' && !catalog.has(digest.hash);
+    // So is a compressed file: recovery, also that of 0.3.0, verifies an unsynced file as a plain one.
+    const lazily = durability === 'memory' && !catalog.has(digest.hash) && about.storedSize === undefined;
     if (!lazily) await syncFailure.guard(() => temporary.sync());
     const replaced = await this.#replacedFile(digest.hash);
     const name = await files.adopt(temporary, digest.hash);
@@ -225,7 +243,8 @@ export class BlobCommits {
       if (!lazily) await syncFailure.guard(() => files.syncDirectory(digest.hash));
       syncFailure.refuseWrites();
       if (lazily) lagging.addUnsynced(name);
-      await this.append(largeBlobRecord(digest, { ...about, file: name.file, unsynced: lazily }, table), isRewrite);
+      const record = largeBlobRecord(digest, { ...about, file: name.file, unsynced: lazily }, table);
+      await this.append(record, isRewrite, isIncompressible);
     } catch (error) {
       lagging.forgetUnsynced(name);
       // The record may be in the log nevertheless, so keep the file. Recovery removes it if it is an orphan.
@@ -237,11 +256,12 @@ export class BlobCommits {
   }
 
   /** Within a commit: appends a blob's record. A rewrite is no use of the blob, and grants no lease. */
-  append(record: NewRecord, isRewrite: true | undefined): Promise<void> {
+  append(record: NewRecord, isRewrite: true | undefined, isIncompressible = false): Promise<void> {
     const blob = decodeBlobRecord({ ...record, payloadBytes: record.payload.length }) as PlacedBlob;
     return this.deps.log.append(record, (place) => {
-      if (isRewrite) this.deps.catalog.place(blob.digest.hash, rowOf(blob, place));
-      else this.appear(blob.digest, place, rowOf(blob, place));
+      const row: BlobRow = { ...rowOf(blob, place), ...(isIncompressible && { encoding: 'incompressible' }) };
+      if (isRewrite) this.deps.catalog.place(blob.digest.hash, row);
+      else this.appear(blob.digest, place, row);
     });
   }
 

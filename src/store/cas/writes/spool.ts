@@ -1,35 +1,52 @@
 // Receives and hashes the bytes of one blob. Up to `packedBlobBytesMax` bytes stay in memory; a longer blob spills to a
 // temporary file, with a checksum for each block. Nothing is visible until the store commits the blob. Large pieces are
 // written directly and hashed during the write; small ones are buffered first. Between pieces a spool holds at most
-// `spoolBufferBytes`, so that a thousand stalled writers stay cheap.
+// `spoolBufferBytes`, so that a thousand stalled writers stay cheap. A spool that compresses works in whole blocks.
 
 import type { Durability, WriteOptions } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
-import { CairnError } from '../../../base/errors.js';
-
+import { assert, CairnError } from '../../../base/errors.js';
+import { checkExpected } from '../../../base/expected-blob.js';
 import { limits } from '../../../base/limits.js';
 import type { Hasher } from '../../../lib/blake3/hash-engine.js';
 import { createHasher, digestBlob } from '../../../lib/blake3/hasher.js';
-import { BlockChecksums } from '../../../lib/log/block-checksums.js';
+import { blockCount } from '../../../lib/log/block-checksums.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
+import { takeTurn } from '../../../lib/zstd/take-turn.js';
+import { isCompressibleSize } from '../encoding/compress-blob.js';
+import { decodeFrame } from '../encoding/decode-frame.js';
+import { FrameTable } from '../encoding/frame-table.js';
 import { SyncAhead } from '../files/sync-ahead.js';
 import type { TemporaryFiles } from '../files/temporary-files.js';
 import type { UploadOutboard } from '../outboards/upload-outboard.js';
+import { roundStoredSize } from '../rows/table-slot.js';
+import { FileEncoder, type FileForm } from './file-encoder.js';
+import type { PackedBlob } from './packed-blob.js';
 
-export type Spooled =
-  | { readonly kind: 'packed'; readonly digest: Digest; readonly bytes: Uint8Array }
-  | { readonly kind: 'large'; readonly digest: Digest; readonly file: OpenFile; readonly checksums: Uint8Array };
+export type Spooled = (PackedBlob & { readonly kind: 'packed' }) | SpooledFile;
+
+interface SpooledFile extends FileForm {
+  readonly kind: 'large';
+  readonly digest: Digest;
+  readonly file: OpenFile;
+}
+
+export interface SpoolOptions extends Pick<WriteOptions, 'size'> {
+  /** Compresses a blob that spills to a file. */
+  readonly compresses?: boolean | undefined;
+}
 
 /** The state of a spool that has spilled to a file. */
 interface Spilled {
   readonly file: OpenFile;
   readonly hasher: Hasher;
-  readonly checksums: BlockChecksums;
+  readonly encoder: FileEncoder;
   /** Undefined in `memory` durability, which does not sync. */
   readonly ahead: SyncAhead | undefined;
   position: number;
 }
 
+const { blockBytes } = limits;
 const noBytes = new Uint8Array(0);
 /** The initial buffer size for a blob that may be large, whose pieces may all bypass the buffer. */
 const firstBufferBytes = 4096;
@@ -39,6 +56,7 @@ export class Spool {
   readonly #durability: Durability;
   /** The most bytes that the blob can have. */
   readonly #sizeMax: number;
+  readonly #compresses: boolean;
   readonly #announcedLarge: boolean;
   readonly #firstBufferBytes: number;
   /** Coalesces small pieces. It grows only as needed, since large pieces mostly bypass it. */
@@ -49,13 +67,14 @@ export class Spool {
 
   constructor(
     files: TemporaryFiles,
-    { size }: Pick<WriteOptions, 'size'>,
+    { size, compresses = false }: SpoolOptions,
     durability: Durability,
     private readonly outboard?: UploadOutboard,
   ) {
     this.#files = files;
     this.#durability = durability;
     this.#sizeMax = Math.min(size ?? limits.blobBytesMax, limits.blobBytesMax);
+    this.#compresses = compresses && (size === undefined || isCompressibleSize(size));
     this.#announcedLarge = (size ?? 0) > limits.packedBlobBytesMax;
     this.#firstBufferBytes = this.#announcedLarge ? firstBufferBytes : (size ?? firstBufferBytes);
   }
@@ -64,6 +83,7 @@ export class Spool {
   async take(piece: Uint8Array): Promise<void> {
     this.#size += piece.length;
     if (this.#size > this.#sizeMax) this.#refuseSize();
+    if (this.#compresses) return this.#takeBlocks(piece);
     if (piece.length >= limits.spoolBufferedBytesMax && this.#isLarge) {
       const buffered = this.#buffer.subarray(0, this.#buffered);
       this.#buffer = noBytes;
@@ -73,6 +93,25 @@ export class Spool {
     }
     if (this.#buffered + piece.length > limits.spoolBufferBytes) await this.#flush();
     this.#append(piece);
+  }
+
+  /** Spills the whole blocks, and buffers the rest. */
+  async #takeBlocks(piece: Uint8Array): Promise<void> {
+    let rest = piece;
+    const hasBlock = () => this.#isLarge && this.#buffered + rest.length >= blockBytes;
+    while (hasBlock()) {
+      const blocks: Uint8Array[] = [];
+      while (hasBlock() && blocks.length * blockBytes < limits.zstdTurnBytes) {
+        const part = rest.subarray(0, blockBytes - this.#buffered);
+        rest = rest.subarray(part.length);
+        if (this.#buffered > 0) this.#append(part);
+        blocks.push(this.#buffered > 0 ? this.#buffer.subarray(0, blockBytes) : part);
+        this.#buffered = 0;
+      }
+      await takeTurn(blocks.length * blockBytes);
+      await this.#spill(blocks);
+    }
+    this.#append(rest);
   }
 
   /** Whether the blob is too large to be packed, by its bytes so far or by its announced size. */
@@ -109,12 +148,13 @@ export class Spool {
   async #spill(pieces: readonly Uint8Array[]): Promise<void> {
     this.#files.refuseWhenFull();
     this.#spilled ??= await this.#beginFile();
-    const { file, hasher, checksums, ahead, position } = this.#spilled;
-    const written = file.write(pieces, position);
-    for (const piece of pieces) {
+    const { file, hasher, encoder, ahead, position } = this.#spilled;
+    const encoded = pieces.map((piece) => encoder.encode(piece));
+    const written = file.write(encoded, position);
+    for (const piece of pieces) hasher.update(piece);
+    for (const piece of encoded) {
       this.#spilled.position += piece.length;
-      hasher.update(piece);
-      checksums.update(piece);
+      encoder.checksum(piece);
     }
     await written;
     ahead?.wrote(this.#spilled.position - position);
@@ -125,7 +165,7 @@ export class Spool {
     const file = await this.#files.create();
     const ahead = this.#durability === 'memory' ? undefined : new SyncAhead(file);
     const hasher = this.outboard?.createHasher() ?? createHasher();
-    return { file, hasher, checksums: new BlockChecksums(), ahead, position: 0 };
+    return { file, hasher, encoder: new FileEncoder(this.#compresses), ahead, position: 0 };
   }
 
   /** Returns the whole blob, which the caller must commit, or drop with `dropSpooled`. */
@@ -135,10 +175,39 @@ export class Spool {
       return { kind: 'packed', digest: digestBlob(bytes), bytes };
     }
     await this.#flush();
-    const { file, hasher, checksums, ahead } = this.#spilled!;
+    const { file, hasher, encoder, ahead } = this.#spilled!;
     await ahead?.finish();
     this.#spilled = undefined;
-    return { kind: 'large', digest: hasher.digest(), file, checksums: checksums.finish() };
+    const spooled: SpooledFile = { kind: 'large', digest: hasher.digest(), file, ...encoder.finish() };
+    const { storedSize } = spooled;
+    const size = this.#size;
+    const fitsRow = storedSize === undefined || (isCompressibleSize(size) && roundStoredSize(size, storedSize) < size);
+    return fitsRow ? spooled : this.#expand(spooled);
+  }
+
+  /** Replaces the file by a plain one. This is rare: the headers of raw frames have outweighed all gains. */
+  async #expand({ digest, file, table }: SpooledFile): Promise<SpooledFile> {
+    const frames = new FrameTable(table);
+    const plain = new Spool(this.#files, digest, this.#durability);
+    let expanded: Spooled | undefined;
+    try {
+      try {
+        for (let block = 0; block < blockCount(digest.size); block++) {
+          const frame = new Uint8Array(frames.startOf(block + 1) - frames.startOf(block));
+          await file.read(frame, frames.startOf(block));
+          await plain.take(decodeFrame(digest, block, frame));
+        }
+      } finally {
+        await this.#files.remove(file);
+      }
+      expanded = await plain.finish();
+      assert(expanded.kind === 'large', 'an expanded blob is large');
+      checkExpected(digest, expanded.digest);
+      return { ...expanded, isIncompressible: true };
+    } catch (error) {
+      await (expanded === undefined ? plain.discard() : dropSpooled(this.#files, expanded));
+      throw error;
+    }
   }
 
   /** Ends an unfinished spool and removes what it wrote. Does nothing after `finish`. */
@@ -151,6 +220,11 @@ export class Spool {
     await spilled.ahead?.finish().catch(() => {});
     await this.#files.remove(spilled.file);
   }
+}
+
+/** The space that the blob takes once it is committed. */
+export function spooledSize(spooled: Spooled): number {
+  return spooled.kind === 'packed' ? spooled.bytes.length : (spooled.storedSize ?? spooled.digest.size);
 }
 
 /** Removes what a finished spool left in `temp/`, if anything. */

@@ -14,6 +14,8 @@ import { Spool, type Spooled } from './spool.js';
 
 export interface Committer {
   readonly durability: Durability;
+  /** Whether `commit` takes compressed files. */
+  readonly compresses?: boolean | undefined;
   /** Commits the spooled blob, and takes ownership of it. */
   commit(spooled: Spooled, options: WriteOptions): Promise<WriteResult>;
   /** Calls back when the blob is stored, immediately if it already is, and maybe again. Returns an unsubscriber. */
@@ -41,7 +43,12 @@ export async function writeSource(
   if (source instanceof Uint8Array && source.length <= limits.packedBlobBytesMax) {
     return committer.commit({ kind: 'packed', digest: digestBlob(source), bytes: source }, options);
   }
-  const spool = new Spool(temporary, declared, committer.durability, outboard);
+  const spool = new Spool(
+    temporary,
+    { size: declared.size, compresses: committer.compresses },
+    committer.durability,
+    outboard,
+  );
   try {
     if (source instanceof Uint8Array) await spool.take(source);
     else await receive(committer, source, spool, expect, signal);

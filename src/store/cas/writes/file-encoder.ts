@@ -1,0 +1,54 @@
+// Turns the bytes of an upload into those of its file, and makes the file's table. With compression, the first block
+// decides whether the file has frames. The rest of a plain file is only sampled, for the `incompressible` hint.
+
+import { limits } from '../../../base/limits.js';
+import { BlockChecksums } from '../../../lib/log/block-checksums.js';
+import { compress } from '../../../lib/zstd/zstd.js';
+import { uploadFrameOf, uploadShrinks } from '../encoding/compress-blob.js';
+import { FrameTable } from '../encoding/frame-table.js';
+
+export interface FileForm {
+  /** The checksum table or, if the file is compressed, its frame table. */
+  readonly table: Uint8Array;
+  /** The length of the file, if it is compressed. */
+  readonly storedSize?: number | undefined;
+  readonly isIncompressible?: boolean | undefined;
+}
+
+export class FileEncoder {
+  readonly #checksums = new BlockChecksums();
+  #frames: FrameTable | undefined;
+  #size = 0;
+  #sampledBytes = 0;
+  #savedBytes = 0;
+
+  constructor(private readonly compresses: boolean) {}
+
+  /** Returns the bytes to write. With compression, each piece must be one block. */
+  encode(piece: Uint8Array): Uint8Array {
+    const offset = this.#size;
+    this.#size += piece.length;
+    if (this.compresses && (offset === 0 || this.#frames !== undefined)) {
+      const frame = uploadFrameOf(piece);
+      if (uploadShrinks(frame.length, piece.length)) this.#frames ??= FrameTable.empty(1);
+      this.#frames?.append(frame);
+      if (this.#frames !== undefined) return frame;
+    } else if (this.compresses && offset % limits.compressionSampleSpacingBytes === limits.blockBytes) {
+      const sample = piece.subarray(0, limits.compressionSampleBytes);
+      this.#sampledBytes += sample.length;
+      this.#savedBytes += sample.length - compress(sample, limits.transientCompressionLevel).length;
+    }
+    return piece;
+  }
+
+  /** Must follow `encode`, with its result. It is a step of its own so that it can run during the write. */
+  checksum(encoded: Uint8Array): void {
+    if (this.#frames === undefined) this.#checksums.update(encoded);
+  }
+
+  finish(): FileForm {
+    if (this.#frames !== undefined) return { table: this.#frames.bytes, storedSize: this.#frames.storedSize };
+    const samplesShrink = this.#savedBytes > limits.compressionSampleGainFractionMin * this.#sampledBytes;
+    return { table: this.#checksums.finish(), isIncompressible: this.compresses && !samplesShrink };
+  }
+}

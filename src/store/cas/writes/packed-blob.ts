@@ -1,0 +1,52 @@
+// A blob on its way into the log, and its compression by a store that compresses during the write.
+
+import type { Collectable, NamedBlob } from '../../../base/blob-store.js';
+import { concatBytes } from '../../../base/bytes.js';
+import { limits } from '../../../base/limits.js';
+import type { NewRecord } from '../../../lib/log/record.js';
+import { isCompressibleSize, uploadFrameOf, uploadShrinks } from '../encoding/compress-blob.js';
+import { framesRecord, packedBlobRecord } from '../rows/blob-records.js';
+import { type BlobRow, roundStoredSize } from '../rows/table-slot.js';
+
+const { blockBytes } = limits;
+
+/** The digest is verified. */
+export interface PackedBlob extends NamedBlob {
+  /** Undefined until compression was tried. If it is a list, `bytes` are the blob's frames, and these their lengths. */
+  readonly form?: 'incompressible' | readonly number[] | undefined;
+}
+
+export function isPackable({ digest, bytes, form }: PackedBlob, packs: true | undefined): boolean {
+  return (form ? digest.size : bytes.length) <= (packs ? limits.packableBlobBytesMax : limits.packedBlobBytesMax);
+}
+
+/** Idempotent. */
+export function compressPacked(blob: PackedBlob): PackedBlob {
+  const { digest, bytes, form, frame } = blob;
+  if (form !== undefined || !isCompressibleSize(digest.size)) return blob;
+  // A frame that saves little may come from a client that has hardly tried.
+  if (frame !== undefined && frame.length <= limits.keptFrameFractionMax * digest.size) {
+    return { digest, bytes: frame, form: [frame.length] };
+  }
+  const frames: Uint8Array[] = [];
+  for (let at = 0; at < bytes.length; at += blockBytes) frames.push(uploadFrameOf(bytes.subarray(at, at + blockBytes)));
+  const lengths = frames.map(({ length }) => length);
+  const storedSize = lengths.reduce((sum, length) => sum + length);
+  if (!uploadShrinks(storedSize, digest.size)) return { digest, bytes, form: 'incompressible' };
+  return { digest, bytes: frames.length === 1 ? frames[0]! : concatBytes(frames), form: lengths };
+}
+
+export function packedRecordOf({ digest, bytes, form }: PackedBlob, collectable: Collectable | undefined): NewRecord {
+  return typeof form === 'object'
+    ? framesRecord(digest, bytes, form, collectable)
+    : packedBlobRecord(digest.hash, bytes, collectable);
+}
+
+/** The blob's row, without its size and location. */
+export function packedKindOf(
+  { digest, bytes, form }: PackedBlob,
+  collectable: Collectable | undefined,
+): Omit<BlobRow, 'size' | 'segment' | 'offset'> {
+  if (typeof form !== 'object') return { large: false, collectable, encoding: form };
+  return { large: false, collectable, encoding: 'compressed', storedSize: roundStoredSize(digest.size, bytes.length) };
+}
