@@ -119,7 +119,10 @@ export class RequestWorkers {
       shares: shared.shares,
       numbers: sharing.numbers,
     };
-    const thread = new Worker(script, { workerData, name: `request worker ${index + 1}` });
+    const resourceLimits = workerData.config.cache
+      ? { maxYoungGenerationSizeMb: limits.cacheWorkerYoungHeapMebibytes }
+      : {};
+    const thread = new Worker(script, { workerData, resourceLimits, name: `request worker ${index + 1}` });
     const channel: MainThreadChannel = new Channel(thread);
     shared.serve(channel);
     const start = deferred();

@@ -22,7 +22,6 @@ import { openStoreIn, withDirectory } from '../support/local-store.js';
 import { MemoryObjectStore } from '../support/memory-object-store.js';
 import { seededRandom } from '../support/random.js';
 import { serve } from '../support/served.js';
-import { textBytes } from '../support/text-bytes.js';
 
 const bytesMax = 8 * 2 ** 20;
 const blobBytes = 200_000;
@@ -142,7 +141,9 @@ describe.each([
     withCache(
       { ...backend(), cache: { bytesMax, keepSeconds: 1 }, chunking: { kind: 'fastcdc', averageBytes: 2 ** 17 } },
       async (cache) => {
-        const chunked = [(await cache.client.put(textBytes(seededRandom(2), 2_500_000))).digest];
+        // A cache cuts only a blob that shares chunks, as this one does with itself.
+        const half = seededRandom(2).bytes(1_250_000);
+        const chunked = [(await cache.client.put(Buffer.concat([half, half]))).digest];
         await cache.cairn('gc');
         expect((await cache.client.usage()).blobs).toBeGreaterThan(5);
         await cache.untilLeasesExpire();

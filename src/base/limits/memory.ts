@@ -24,6 +24,12 @@ export const memoryLimits = {
   uploadBatchBytesMin: 64 * kib,
   uploadBatchBytesMax: mib,
   uploadBatchBytesContendedMax: 256 * kib,
+  /** V8's young generation in a cache's worker. The default of 48 MiB or more saves a cache no CPU time. */
+  cacheWorkerYoungHeapMebibytes: 12,
+  /** How much a cache's heaps grow between full collections. Dead body buffers wait for those. */
+  cacheHeapGrowthPercent: 60,
+  /** The delay before that is set. At least that of `bin/cairn`, whose setting it replaces. */
+  cacheHeapGrowthDelayMilliseconds: 1000,
   /** Idle body buffers pooled per thread. */
   bufferPoolBytesMax: 4 * mib,
   /** A transfer is stalled if one piece is not consumed or sent for this long. Its buffers are then freed. */

@@ -26,8 +26,9 @@ export const savingsLimits = {
   compressionSampleGainFractionMin: 1 / 10,
   /** Entries of a frame table that an open blob keeps in memory. They cover 256 MiB, and take 48 KiB. */
   framePageBlocks: 4096,
-  /** Memory per thread for recently decompressed blocks. */
+  /** Memory per thread for recently decompressed blocks of larger blobs, and for blobs of one block. */
   decodedBlocksBytesMax: 16 * mib,
+  decodedBlobsBytesMax: 4 * mib,
   /** Cells that record when blobs were last used, 4 bytes each, and cells that count the readers of chunked blobs. */
   lastUseCellsCount: 2 ** 21,
   chunkedReaderCellsCount: 2 ** 14,
@@ -55,7 +56,7 @@ export const savingsLimits = {
   /** In a cache that evicts for every write, a conversion may always take this fraction of the size limit. */
   cacheWorkingFraction: 1 / 16,
   /** How long a split waits for a blob's chunks, and the largest blob whose conversion it waits for. */
-  splitMillisecondsMax: 10_000,
+  splitMillisecondsMax: 20_000,
   awaitedSplitBytesMax: 8 * mib,
   /** Conversions that splits have requested, of small and of large blobs each, and the small ones that run concurrently. */
   pendingSplitsCountMax: 64,

@@ -3,7 +3,9 @@
 
 import { MessageChannel } from 'node:worker_threads';
 import type { Command } from 'commander';
+import { systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
 import { commandName } from '../../base/node/command-name.js';
 import type { ServerConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/server.js';
@@ -51,6 +53,7 @@ async function run(config: ServerConfig): Promise<void> {
     // The exit code of `unavailable` means an unreachable server, which would mislead here.
     process.exit(error.code === 'unavailable' ? exitCodes.failed : exitCodeFor(error));
   }
+  if (config.cache !== undefined) await keepHeapsSmall();
   // Without TLS, SIGHUP keeps its default meaning and terminates the process.
   if (config.tls !== undefined) process.on('SIGHUP', () => void server.reloadCertificates());
   for (const { url } of server.listeners) process.stdout.write(`listening on ${url}\n`);
@@ -68,6 +71,13 @@ async function run(config: ServerConfig): Promise<void> {
     code = exitCodes.failed;
   }
   process.exit(code);
+}
+
+/** The flag applies to all threads. */
+async function keepHeapsSmall(): Promise<void> {
+  const { setFlagsFromString } = await import('node:v8');
+  const flag = `--heap-growing-percent=${limits.cacheHeapGrowthPercent}`;
+  systemClock.after(limits.cacheHeapGrowthDelayMilliseconds, () => setFlagsFromString(flag));
 }
 
 /** Resolves on the first signal. The second exits the process immediately. */

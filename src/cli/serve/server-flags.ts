@@ -152,7 +152,7 @@ export function addServerFlags(command: Command): void {
     'how files are split into chunks: fastcdc[:AVERAGE] or fixed[:SIZE] (default: fastcdc:512KiB)',
     parseChunking,
   );
-  command.option('--no-compression-at-rest', 'do not compress cold blobs');
+  command.option('--no-compression-at-rest', 'do not compress stored blobs');
   command.option('--no-chunk-sharing', 'do not store cold large blobs as shared chunks');
   option(
     '--cold-after <time>',

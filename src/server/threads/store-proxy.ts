@@ -31,9 +31,9 @@ export function storeService({ commitMany, writeKeyRecords, ...store }: CommonCa
     writePacked: (buffer, sizes) => writeKeyRecords(unpack(buffer, sizes)),
     async commitPacked(buffer, sizes, { forms, ...options }, signal) {
       const blobs = unpack(buffer, sizes).map(({ key, bytes }, at) => ({
-        digest: toDigest(key, forms?.[at]![1] ?? bytes.length),
+        digest: toDigest(key, forms?.[at]?.[1] ?? bytes.length),
         bytes,
-        form: forms?.[at]![0],
+        form: forms?.[at]?.[0],
       }));
       const results = await commitMany(blobs, { ...options, signal });
       // The caller knows the digests.

@@ -114,7 +114,7 @@ async function sentBlob(
   if (compressor === Compressor_Value.IDENTITY) return checkedBlob({ digest: named, bytes: data });
   if (compressor !== Compressor_Value.ZSTD)
     throw new CairnError('invalid_argument', 'unsupported compressor; use ZSTD or IDENTITY');
-  return checkedBlob({ digest: named, bytes: await decompressedWhole(data, named, held) });
+  return checkedBlob(await decompressedWhole([data], named, held));
 }
 
 /** Returns an operating error, and rethrows a programming error. */

@@ -2,11 +2,13 @@
 // one for each piece.
 
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
+import type { NamedBlob } from '../../../base/blob-store.js';
 import { concatBytes } from '../../../base/bytes.js';
 import { type Digest, toDigest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { decompressStream } from '../../../lib/zstd/decompress-stream.js';
+import { splitFrames } from '../../../lib/zstd/frame-format.js';
 import { type MemoryAccount, unaccounted } from '../../../lib/zstd/stream-input.js';
 
 /** The digest with an upper bound on the compressed size, which can exceed the original size. */
@@ -40,13 +42,26 @@ export async function* decompressedUpload(
   }
 }
 
-/** Like `decompressed`, for a blob in a batch. The caller must have charged its size. */
+/**
+ * Like `decompressed`, for a blob that fits in memory. The caller must have charged its size, unless it is one block.
+ * The result has the client's frame if that is a stored form of the blob.
+ */
 export async function decompressedWhole(
-  bytes: Uint8Array,
+  sent: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   digest: Digest,
   memory: MemoryAccount | undefined,
-): Promise<Uint8Array> {
+): Promise<NamedBlob> {
+  const copy = new Uint8Array(digest.size <= limits.blockBytes ? digest.size : 0);
+  let sentBytes = 0;
+  async function* copying() {
+    for await (const piece of sent) {
+      if (sentBytes + piece.length <= copy.length) copy.set(piece, sentBytes);
+      sentBytes += piece.length;
+      yield piece;
+    }
+  }
   const pieces: Uint8Array[] = [];
-  for await (const piece of decompressed([bytes], digest, memory)) pieces.push(piece);
-  return concatBytes(pieces);
+  for await (const piece of decompressed(copying(), digest, memory)) pieces.push(piece);
+  const [first] = sentBytes <= copy.length ? splitFrames(copy.subarray(0, sentBytes)) : [];
+  return { digest, bytes: concatBytes(pieces), frame: first?.bytes.length === sentBytes ? first.bytes : undefined };
 }

@@ -1,7 +1,8 @@
 // ByteStream.Write and QueryWriteStatus. An upload of an existing blob is acknowledged before its bytes arrive. A large
 // upload can be resumed (`open-uploads.ts`); any other restarts from the beginning.
 
-import type { BlobSource, WriteOptions } from '../../../base/blob-store.js';
+import type { BlobSource, NamedBlob, WriteOptions } from '../../../base/blob-store.js';
+import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { Principal } from '../../auth/principal.js';
 import { quotaOfCaller } from '../../auth/write-quota.js';
@@ -9,7 +10,7 @@ import type { BatchCall } from '../../rpc/blobs/batch-call.js';
 import type { ChunkSource } from '../../rpc/blobs/upload.js';
 import { type FedUpload, feedUpload, resumeUpload } from '../../uploads/open-uploads.js';
 import type { GatewayReading } from '../gateway-deps.js';
-import { decompressedUpload } from './compressed-blobs.js';
+import { decompressedUpload, decompressedWhole } from './compressed-blobs.js';
 import { orFinalRefusal } from './final-refusal.js';
 import { storeFor } from './remote-digest.js';
 import { type BlobResource, parseResourceName } from './resource-name.js';
@@ -34,6 +35,11 @@ function store(deps: GatewayReading, resource: BlobResource, bytes: BlobSource, 
   return orFinalRefusal(storeFor(deps, resource.digestFunction).write(bytes, { ...options, expect: resource.digest }));
 }
 
+async function storeWithFrame(deps: GatewayReading, { digestFunction }: BlobResource, blob: NamedBlob): Promise<void> {
+  const [result] = await storeFor(deps, digestFunction).writeMany([blob]);
+  if (result instanceof CairnError) throw result;
+}
+
 /** For an upload that arrived in one message. `bytes` must not change afterwards. */
 export async function writeWhole(deps: GatewayReading, resource: BlobResource, bytes: Uint8Array) {
   if (!(await isStored(deps, resource))) await store(deps, resource, bytes);
@@ -54,6 +60,10 @@ export async function writeResource(
   const quota = quotaOfCaller(principal);
   try {
     if (start > 0) return await resume(deps, sequence, blob);
+    if (resource.isCompressed && resource.digest.size <= limits.blockBytes) {
+      await orFinalRefusal(storeWithFrame(deps, resource, await decompressedWhole(data, resource.digest, held)));
+      return completed(resource);
+    }
     const write = (source: BlobSource, signal: AbortSignal) => store(deps, resource, source, { signal, quota });
     const isLarge = resource.digest.size >= limits.resumableBlobBytesMin;
     const feeding = isLarge ? deps.uploads.own.begin(name, write, (upload) => feed(upload, sequence, blob)) : undefined;

@@ -40,8 +40,9 @@ export class CompressedBlob {
         ? scratch.subarray(0, length)
         : new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);
     let at = 0;
-    // The blocks of longer reads would only flush the cache.
-    const isCached = length < blockBytes || this.digest.size <= blockBytes;
+    // The blocks of longer reads would only flush the cache, and so would the last piece of each download.
+    const isLastPiece = range.end === this.digest.size && range.start % blockBytes === 0;
+    const isCached = (length < blockBytes && !isLastPiece) || this.digest.size <= blockBytes;
     for (const { block, frame, from, to, isWhole } of blocks) {
       if (isCached) bytes.set(decodeFrameCached(this.digest, block, frame).subarray(from, to), at);
       else if (isWhole) decodeFrame(this.digest, block, frame, bytes.subarray(at));

@@ -10,7 +10,8 @@ import { decompress } from '../../../lib/zstd/zstd.js';
 
 const { blockBytes } = limits;
 
-const recent = boundedMap<string, Uint8Array>(limits.decodedBlocksBytesMax, (bytes) => Math.max(1, bytes.length));
+const cacheOf = (bytesMax: number) => boundedMap<string, Uint8Array>(bytesMax, (bytes) => Math.max(1, bytes.length));
+const [recentBlocks, recentBlobs] = [cacheOf(limits.decodedBlocksBytesMax), cacheOf(limits.decodedBlobsBytesMax)];
 
 /** Decompresses the frame of a block, into `target` if it is given. Throws `corrupt` if the frame is invalid. */
 export function decodeFrame({ hash, size }: Digest, block: number, frame: Uint8Array, target?: Uint8Array): Uint8Array {
@@ -23,6 +24,7 @@ export function decodeFrame({ hash, size }: Digest, block: number, frame: Uint8A
 
 /** Like `decodeFrame`, through the cache. The caller must not change the result. */
 export function decodeFrameCached(digest: Digest, block: number, frame: Uint8Array): Uint8Array {
+  const recent = digest.size > blockBytes ? recentBlocks : recentBlobs;
   const key = hashKey(digest.hash) + block;
   let bytes = recent.get(key);
   if (bytes === undefined) {

@@ -16,6 +16,7 @@ import type { ServerConfig } from '../../../../src/server/config/config.js';
 import { basic, password } from '../../../support/accounts.js';
 import { runCairn } from '../../../support/cairn-process.js';
 import { withDirectory } from '../../../support/local-store.js';
+import { lowerLimits } from '../../../support/lower-limits.js';
 import { seededRandom } from '../../../support/random.js';
 import { serve } from '../../../support/served.js';
 import { withInsertion } from '../../../support/text-bytes.js';
@@ -142,10 +143,26 @@ it('splices tiny chunks into a plain blob', () =>
     expect((await server.read([server.digestOf(small)])).equals(small)).toBe(true);
   }));
 
-it('without chunk sharing, copies the chunks for a writer, and lets a reader fall back to the whole blob', () =>
+it('without chunk sharing, lets the client fall back to the whole blob, and stores nothing', () =>
   withServer(SHA256, { chunkSharing: false }, async (server) => {
     await server.upload(blob);
-    expect((await server.read(await server.split(blob))).equals(blob)).toBe(true);
-    await server.addReader();
-    await expect(server.split(blob, 'reader')).rejects.toMatchObject({ code: Code.NotFound });
+    await expect(server.split(blob)).rejects.toMatchObject({ code: Code.NotFound });
+    expect(await server.storedBytes()).toBe(blob.length);
+  }));
+
+it('lets the client fall back from a blob with too many chunks', () =>
+  withServer(SHA256, {}, async (server) => {
+    lowerLimits({ remoteChunksCountMax: 2 });
+    await server.upload(blob);
+    await expect(server.split(blob)).rejects.toMatchObject({ code: Code.NotFound });
+  }));
+
+it('in a cache full of leased blobs, responds to a split and a splice so that Bazel continues', () =>
+  withServer(SHA256, { cache: { bytesMax: 2 ** 21, keepSeconds: 3600, whenFull: 'refuse' } }, async (server) => {
+    const [head, tail] = [blob, Buffer.from('tail')];
+    await server.upload(head, tail);
+    expect((await server.read([server.digestOf(blob)])).equals(blob)).toBe(true);
+    await expect(server.split(blob)).rejects.toMatchObject({ code: Code.NotFound });
+    const splicing = server.splice(Buffer.concat([head, tail]), [head, tail]);
+    await expect(splicing).rejects.toMatchObject({ code: Code.FailedPrecondition });
   }));

@@ -1,0 +1,50 @@
+// A split responds in bounded time, however long the conversion takes.
+
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { deferred } from '../../src/base/async/deferred.js';
+import { toDigest } from '../../src/base/digest.js';
+import { limits } from '../../src/base/limits.js';
+import { hashBytes } from '../../src/lib/blake3/hasher.js';
+import { Splits } from '../../src/savings/splits.js';
+import { TurnClock } from '../support/turn-clock.js';
+
+const digestOf = (number: number, size: number) => toDigest(hashBytes(Uint8Array.of(number)), size);
+const manifest = { root: digestOf(0, 1).hash, bytes: 1, chunkCount: 2 };
+const largeBytes = limits.awaitedSplitBytesMax + 1;
+
+function start() {
+  const clock = new TurnClock(20);
+  onTestFinished(() => clock.stop());
+  const gate = deferred();
+  let isConverted = false;
+  const convert = vi.fn(async () => {
+    await gate.promise;
+    isConverted = true;
+  });
+  const find = async () => (isConverted ? manifest : undefined);
+  return { clock, gate, convert, splits: new Splits({ clock, find, convert, onFailed: () => {} }) };
+}
+
+it.each([
+  { size: limits.awaitedSplitBytesMax, waits: true },
+  { size: largeBytes, waits: false },
+])('responds without a slow conversion of $size bytes, which continues once', async ({ size, waits }) => {
+  const { clock, gate, convert, splits } = start();
+  const split = () => splits.split(digestOf(1, size));
+  const began = clock.monotonic();
+  expect(await Promise.all([split(), split()])).toEqual([undefined, undefined]);
+  expect(clock.monotonic() - began >= limits.splitMillisecondsMax).toBe(waits);
+  gate.resolve();
+  await splits.settled();
+  expect(await split()).toBe(manifest);
+  expect(convert).toHaveBeenCalledOnce();
+});
+
+it('limits the pending conversions', async () => {
+  const { gate, convert, splits } = start();
+  for (let number = 0; number <= limits.pendingSplitsCountMax; number++)
+    await splits.split(digestOf(number, largeBytes));
+  gate.resolve();
+  await splits.settled();
+  expect(convert).toHaveBeenCalledTimes(limits.pendingSplitsCountMax);
+});
