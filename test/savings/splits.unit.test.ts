@@ -15,36 +15,36 @@ const largeBytes = limits.awaitedSplitBytesMax + 1;
 function start() {
   const clock = new TurnClock(20);
   onTestFinished(() => clock.stop());
-  const gate = deferred();
+  const conversion = deferred();
   let isConverted = false;
   const convert = vi.fn(async () => {
-    await gate.promise;
+    await conversion.promise;
     isConverted = true;
   });
   const find = async () => (isConverted ? manifest : undefined);
-  return { clock, gate, convert, splits: new Splits({ clock, find, convert, onFailed: () => {} }) };
+  return { clock, conversion, convert, splits: new Splits({ clock, find, convert, onFailed: () => {} }) };
 }
 
 it.each([
   { size: limits.awaitedSplitBytesMax, waits: true },
   { size: largeBytes, waits: false },
 ])('responds without a slow conversion of $size bytes, which continues once', async ({ size, waits }) => {
-  const { clock, gate, convert, splits } = start();
+  const { clock, conversion, convert, splits } = start();
   const split = () => splits.split(digestOf(1, size));
   const began = clock.monotonic();
   expect(await Promise.all([split(), split()])).toEqual([undefined, undefined]);
   expect(clock.monotonic() - began >= limits.splitMillisecondsMax).toBe(waits);
-  gate.resolve();
+  conversion.resolve();
   await splits.settled();
   expect(await split()).toBe(manifest);
   expect(convert).toHaveBeenCalledOnce();
 });
 
 it('limits the pending conversions', async () => {
-  const { gate, convert, splits } = start();
+  const { conversion, convert, splits } = start();
   for (let number = 0; number <= limits.pendingSplitsCountMax; number++)
     await splits.split(digestOf(number, largeBytes));
-  gate.resolve();
+  conversion.resolve();
   await splits.settled();
   expect(convert).toHaveBeenCalledTimes(limits.pendingSplitsCountMax);
 });
