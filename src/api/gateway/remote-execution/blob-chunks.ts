@@ -102,7 +102,8 @@ export async function spliceBlob(
   const quota = quotaOfCaller(principal);
   // A splice that shares its chunks writes none of their bytes, so it skips the store's admission step.
   const refusal = sizeRefusal(total, deps.blobBytesMax, quota);
-  if (refusal !== undefined && expandsTooMuch(distinctBytes(chunks), total)) await orFinalRefusal(Promise.reject(refusal));
+  if (refusal !== undefined && expandsTooMuch(distinctBytes(chunks), total))
+    await orFinalRefusal(Promise.reject(refusal));
   const pieces = async function* () {
     for (const chunk of chunks) {
       const handle = await open(store, chunk);
