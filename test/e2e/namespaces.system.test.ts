@@ -300,7 +300,9 @@ describe('a quota', () => {
       // Keys are ordered by their time in milliseconds.
       await new Promise((resolve) => setTimeout(resolve, 5));
     }
-    await expect.poll(present).toEqual([1, 2, 3]);
+    // A lookup would count as a use.
+    await expect.poll(async () => (await access.namespaces())[0]!.evicted?.keys).toBe(1);
+    expect(await present()).toEqual([1, 2, 3]);
     await root.http('PUT /cache/web/huge', random.bytes(20_000));
     await expect.poll(() => root.status('HEAD /cache/web/huge')).toBe(404);
     expect([await present(), await root.status('HEAD /cache/mobile/old')]).toEqual([[1, 2, 3], 200]);

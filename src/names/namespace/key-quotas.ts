@@ -1,12 +1,12 @@
-// Keeps the cache keys of each namespace within what its names leave of its quota, by deleting the oldest. It refuses
-// and delays no write. In a cache, the blobs of the newest keys are also reserved: eviction skips them, so that a
-// flood from one team cannot evict another's.
+// Keeps the cache keys of each namespace within what its names leave of its quota, by deleting the least recently used.
+// It refuses and delays no write. In a cache, the blobs of the other keys are also reserved: eviction skips them,
+// so that a flood from one team cannot evict another's.
 //
 // A pass scans all keys, because they are stored in hash order. Between passes, the keys that this server writes are
 // added to the totals. A pass starts when a total exceeds its quota, or when the totals are needed and are old.
 
 import type { Clock } from '../../base/clock.js';
-import type { Digest } from '../../base/digest.js';
+import type { BlobHash, Digest } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import {
   covers,
@@ -28,6 +28,8 @@ export interface KeyQuotasDeps {
   readonly keys: Pick<Namespaces, 'find' | 'blobsOf' | 'delete'>;
   readonly clock: Pick<Clock, 'now' | 'monotonic'>;
   readonly scan: Pick<KeyScan, 'add' | 'wake' | 'hurry'>;
+  /** The time since the blob's last use. */
+  idleSeconds(blob: BlobHash): number;
   /** Undefined unless the server is a cache. */
   readonly cacheBytesMax: number | undefined;
   /** Throws during maintenance. */
@@ -194,8 +196,7 @@ export class KeyQuotas {
       !quotas.some(({ namespace }) => namespace !== name && covers(namespace, name));
     const totalBytes = quotas.reduce((sum, each) => sum + (isOutermost(each.namespace) ? each.quotaBytes! : 0), 0);
     const reservedFraction = Math.min(1, (limits.quotaReservedFraction * cacheBytesMax) / totalBytes);
-    const found = await keys.find((key) => quotasOf(all, nameOfKey(key)).length > 0, forEachPage);
-    found.sort((a, b) => b.writtenAt - a.writtenAt);
+    const found = this.#byLastUse(await keys.find((key) => quotasOf(all, nameOfKey(key)).length > 0, forEachPage));
     const shares = new Map<string, Share>();
     const failures: unknown[] = [];
     const deleted = new Set<LiveCacheKey>();
@@ -227,6 +228,19 @@ export class KeyQuotas {
     if (failures.length > 0) throw failures[0];
   }
 
+  /** Sorts the most recently used keys first. A hit uses the key's value. */
+  #byLastUse(keys: readonly LiveCacheKey[]): LiveCacheKey[] {
+    const now = this.deps.clock.now();
+    return keys
+      .map((key) => ({ key, idle: this.#idleSeconds(key, now) }))
+      .sort((a, b) => a.idle - b.idle || b.key.writtenAt - a.key.writtenAt)
+      .map(({ key }) => key);
+  }
+
+  #idleSeconds({ blob, writtenAt }: LiveCacheKey, now: number): number {
+    return Math.max(0, Math.min(this.deps.idleSeconds(blob.hash), Math.ceil((now - writtenAt) / 1000)));
+  }
+
   /** Returns the keys if it has deleted them. */
   async #trim(namespace: string, keys: readonly LiveCacheKey[]): Promise<readonly LiveCacheKey[]> {
     if (keys.length === 0) return [];
@@ -237,8 +251,8 @@ export class KeyQuotas {
       return [];
     }
     await this.deps.keys.delete(keys);
-    // The keys are sorted by age.
-    const ageSeconds = Math.max(0, Math.round((this.deps.clock.now() - keys[keys.length >> 1]!.writtenAt) / 1000));
+    // The keys are sorted by their last use.
+    const ageSeconds = this.#idleSeconds(keys[keys.length >> 1]!, this.deps.clock.now());
     this.#evicted.set(namespace, { keys: keys.length + (this.#evicted.get(namespace)?.keys ?? 0), ageSeconds });
     this.deps.onTrimmed(namespace, keys.length);
     return keys;

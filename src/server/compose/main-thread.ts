@@ -172,7 +172,12 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   });
 
   // The store stack.
-  const keyQuotas = namespaces.openKeyQuotas({ keys: keyScanner(base), scan: backend.keyRecords.scan, refuseWrites });
+  const keyQuotas = namespaces.openKeyQuotas({
+    idleSeconds: (blob) => backend.savings?.store.uses.idleSeconds(blob) ?? Number.POSITIVE_INFINITY,
+    keys: keyScanner(base),
+    scan: backend.keyRecords.scan,
+    refuseWrites,
+  });
   monitor.add(quotaCheck(keyQuotas));
   closers.add(() => backend.keyRecords.stopScans());
   const trust = await composeTrust(base);

@@ -16,7 +16,7 @@ export interface NamespacesComposition {
   readonly rules: NameQuotas;
   onChange(listener: () => void): void;
   /** Starts the quotas of cache keys, which need the backend. */
-  openKeyQuotas(deps: Pick<KeyQuotasDeps, 'keys' | 'scan' | 'refuseWrites'>): KeyQuotas;
+  openKeyQuotas(deps: Pick<KeyQuotasDeps, 'keys' | 'scan' | 'idleSeconds' | 'refuseWrites'>): KeyQuotas;
 }
 
 export async function openNamespaces(
@@ -44,7 +44,8 @@ export async function openNamespaces(
         names: rules,
         clock,
         cacheBytesMax: config.cache?.bytesMax,
-        onTrimmed: (namespace, keys) => logger.info({ namespace, keys }, 'deleted the oldest cache keys over a quota'),
+        onTrimmed: (namespace, keys) =>
+          logger.info({ namespace, keys }, 'deleted the least recently used cache keys over a quota'),
       });
       rows.onChange(() => rows.isCurrent && quotas.onSettingsChanged());
       return quotas;

@@ -13,6 +13,7 @@ import type {
   DeleteOptions,
   ListOptions,
   NamedBlob,
+  OpenOptions,
   Prefetch,
   StatOptions,
   StoreUsage,
@@ -189,8 +190,8 @@ export class BucketStore implements BlobStore {
     return this.#call(({ store }) => store.stat(hashes, options));
   }
 
-  open(hash: BlobHash): Promise<BlobHandle | undefined> {
-    this.encodings.uses.touch(hash);
+  open(hash: BlobHash, options?: OpenOptions): Promise<BlobHandle | undefined> {
+    if (!options?.isBackground) this.encodings.uses.touch(hash);
     return this.#call(({ store }) => store.open(hash));
   }
 

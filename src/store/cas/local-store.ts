@@ -10,6 +10,7 @@ import type {
   DeleteOptions,
   ListOptions,
   NamedBlob,
+  OpenOptions,
   StatOptions,
   StoreUsage,
   WriteManyOptions,
@@ -162,8 +163,8 @@ export class LocalStore implements BlobStore {
     return stats;
   }
 
-  open(hash: BlobHash): Promise<BlobHandle | undefined> {
-    this.deps.uses.touch(hash);
+  open(hash: BlobHash, options?: OpenOptions): Promise<BlobHandle | undefined> {
+    if (!options?.isBackground) this.deps.uses.touch(hash);
     return openBlob(this.#locator, hash);
   }
 

@@ -6,6 +6,7 @@ import type {
   BlobHandle,
   BlobSource,
   BlobStat,
+  OpenOptions,
   StatOptions,
   WriteOptions,
   WriteResult,
@@ -126,8 +127,8 @@ export class SharedStore extends WorkerStore<SharedStoreDeps> {
     return stats;
   }
 
-  open(hash: BlobHash): Promise<BlobHandle | undefined> {
-    this.#uses.touch(hash);
+  open(hash: BlobHash, options?: OpenOptions): Promise<BlobHandle | undefined> {
+    if (!options?.isBackground) this.#uses.touch(hash);
     return openBlob(this.#locator, hash);
   }
 

@@ -16,6 +16,7 @@ import type {
   BlobStore,
   DeleteOptions,
   NamedBlob,
+  OpenOptions,
   StatOptions,
   StoreUsage,
   WriteManyOptions,
@@ -77,9 +78,9 @@ export class ReplicatedStore implements BlobStore {
     return isReliedOn ? findOnQuorum(this.#deps, hashes, options) : findAnywhere(this.#deps, hashes);
   }
 
-  async open(hash: BlobHash): Promise<BlobHandle | undefined> {
+  async open(hash: BlobHash, options?: OpenOptions): Promise<BlobHandle | undefined> {
     this.#refuseWhenClosed();
-    return openNearest(this.#deps, hash);
+    return openNearest(this.#deps, hash, options);
   }
 
   async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {

@@ -1,7 +1,7 @@
 // Opens the nearest replica of a blob. The returned handle fails over to the other replicas.
 
 import { unlessCanceled } from '../../../base/async/interruptible.js';
-import type { BlobHandle, BlobStore } from '../../../base/blob-store.js';
+import type { BlobHandle, BlobStore, OpenOptions } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
 import type { Hedges } from '../peers/hedges.js';
@@ -19,14 +19,18 @@ export interface OpenNearestDeps extends ReplicaSetDeps, Pick<HideDeletedDeps, '
   readonly clock: Clock;
 }
 
-export async function openNearest(deps: OpenNearestDeps, hash: BlobHash): Promise<BlobHandle | undefined> {
+export async function openNearest(
+  deps: OpenNearestDeps,
+  hash: BlobHash,
+  options?: OpenOptions,
+): Promise<BlobHandle | undefined> {
   const { map, nodes, staleMarks, hedges } = deps;
   const { index } = partitionAt(map, hash);
   const { nearest, others, away } = readingOrderOf(deps, index);
   const readers = [...nearest, ...others, ...away];
   // Read the stale marks first: a node may catch up while it is being queried.
   const stale = readers.filter((nodeId) => isStaleCopy(deps, { hash, nodeId }));
-  const search = new ReplicaSearch(deps, hash, readers);
+  const search = new ReplicaSearch(deps, hash, readers, options);
   await search.query(nearest, () => 'enough');
   await search.query(others);
   if (search.isOpen) await search.query(away);
@@ -61,6 +65,7 @@ class ReplicaSearch {
     private readonly deps: OpenNearestDeps,
     hash: BlobHash,
     readers: readonly string[],
+    private readonly options: OpenOptions | undefined,
   ) {
     this.#hash = hash;
     this.#unresponsive = new Set(readers);
@@ -89,7 +94,7 @@ class ReplicaSearch {
 
   async #openAt(nodeId: string, store: BlobStore): Promise<void> {
     try {
-      const handle = await store.open(this.#hash);
+      const handle = await store.open(this.#hash, this.options);
       this.#unresponsive.delete(nodeId);
       if (handle === undefined) return;
       // Another node was faster.
