@@ -46,6 +46,8 @@ export const diskLimits = {
   /** A disk is full when its free space is less than the reserve divided by this: usually 64 KiB. */
   fullDiskReserveDivisor: 512,
   reserveDiskDivisor: 8,
+  /** This share of the reserve is kept for deletions when a database needs space. */
+  deletionReserveDivisor: 4,
   /**
    * Writing the reserve must leave its size divided by `reserveMarginDivisor` free. If `reserveSoonFactor` times its
    * size is free at startup, writing it is deferred.

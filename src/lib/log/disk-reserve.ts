@@ -2,6 +2,7 @@
 // frees space, such as a deletion, and the writes that databases need to keep running. From then on no new data is
 // stored until the whole file fits again. A short file shows the next process that the disk was full.
 // A disk with next to no free space also counts as full, but the reserve stays until essential work needs it.
+// Whatever has filled the disk may also take the released space, so a database does not get the last part at first.
 
 import { join } from 'node:path';
 import { CairnError, errorCode } from '../../base/errors.js';
@@ -28,6 +29,8 @@ export class DiskReserve {
   #isFull = false;
   /** How many times the reserve has been released. */
   #releasesCount = 0;
+  /** Whether only the part for deletions is left. */
+  #holdsRest = false;
   #working: Promise<void> = Promise.resolve();
 
   private constructor(private readonly deps: DiskReserveDeps) {
@@ -86,13 +89,31 @@ export class DiskReserve {
 
   /** Releases the reserve. */
   lend(): Promise<void> {
+    return this.#inTurn(() => this.#release(0));
+  }
+
+  /** Releases all but a part for deletions. That follows only if the released space is still free, and was too little. */
+  lendToDatabase(): Promise<void> {
     return this.#inTurn(async () => {
-      const isLent = this.#isFull && this.#heldBytes === 0;
-      if (isLent || (await this.#space()).usualBytes === 0) return;
-      await this.#resize(0);
-      this.#releasesCount++;
-      this.#setFull(true);
+      const { usualBytes, freeBytes } = await this.#space();
+      const restBytes = Math.floor(usualBytes / limits.deletionReserveDivisor);
+      if (this.#heldBytes >= usualBytes) await this.#release(restBytes);
+      else if (!this.#holdsRest || freeBytes > 2 * restBytes) await this.#release(0);
     });
+  }
+
+  /** Releases what `lendToDatabase` has kept, for a deletion that frees space only after further writes. */
+  async lendRest(): Promise<void> {
+    if (this.#holdsRest) await this.lend();
+  }
+
+  async #release(keptBytes: number): Promise<void> {
+    const isLent = this.#isFull && this.#heldBytes === 0;
+    if (isLent || (await this.#space()).usualBytes === 0) return;
+    await this.#resize(keptBytes);
+    this.#holdsRest = keptBytes > 0;
+    this.#releasesCount++;
+    this.#setFull(true);
   }
 
   /** Restores the reserve if it fits with a margin. A complete reserve grows by `extraBytes` if those fit too. */
@@ -144,6 +165,7 @@ export class DiskReserve {
       if (bytes > before) await this.#grow(file, bytes);
       else await cut(file, bytes);
       this.#heldBytes = bytes;
+      this.#holdsRest = false;
     } catch (error) {
       await cut(file, Math.min(before, bytes));
       throw error;

@@ -83,6 +83,8 @@ export class BlobDeletions {
       throw error;
     }
     await closed;
+    // Its chunks are freed only after a write to the metadata.
+    if (row.encoding === 'chunked') await reserve.lendRest();
     if (row.large) await dropFile(this.deps, name);
     return true;
   }

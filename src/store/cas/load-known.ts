@@ -100,7 +100,7 @@ export async function loadKnown(deps: KnownDeps): Promise<Known> {
 }
 
 function openIndex({ index, reserve }: KnownDeps): Promise<IndexDb> {
-  return index.open(() => reserve.lend());
+  return index.open(() => reserve.lendToDatabase());
 }
 
 /** Whether the last shutdown was clean. Renames that checkpoint, so that it does not pass as clean after a crash. */

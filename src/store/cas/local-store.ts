@@ -345,7 +345,7 @@ export class LocalStore implements BlobStore {
 
   /** Releases the disk reserve for writes that cannot wait. */
   makeSpace(): Promise<void> {
-    return this.deps.reserve.lend();
+    return this.deps.reserve.lendToDatabase();
   }
 
   /** Increases whenever a blob is deleted or found damaged. While it is unchanged, no blob has disappeared. */

@@ -118,7 +118,11 @@ export class StoreTrust {
   /** Like `verify`, but also records the outcome. A long check awaits `pause` periodically. Calls must not overlap. */
   async check(pause: () => Promise<void>): Promise<void> {
     await this.#refuseUnreadable(pause);
-    await this.record();
+    // A full disk must not stop the GC that would free it. The earlier record stays, and a doubt stays in memory.
+    await this.record().catch(async (error: unknown) => {
+      if (errorCode(error) !== 'no_space') throw error;
+      await this.#compare();
+    });
     this.refuseDeletes();
   }
 

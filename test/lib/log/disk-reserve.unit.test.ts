@@ -65,6 +65,18 @@ describe('DiskReserve', () => {
     expect(fail).toHaveBeenCalledTimes(4);
   });
 
+  it('keeps a part for deletions, unless a database needs more than it got', async () => {
+    const reserve = await open();
+    await fill(0);
+    await reserve.lendToDatabase();
+    await fill(0);
+    await reserve.lendToDatabase();
+    expect(fs.freeBytes).toBe(0);
+    await fill(0.75 * usual);
+    await reserve.lendToDatabase();
+    expect(fs.freeBytes).toBe(usual);
+  });
+
   it('is restored only if that leaves a margin', async () => {
     const reserve = await open();
     await fill(0);
