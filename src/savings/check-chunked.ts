@@ -1,7 +1,7 @@
 // Checks one chunked blob of this store against its chunks and its claim, and repairs what does not match:
 //   - a blob that lacks a chunk is marked as damaged, so that clients store it again;
 //   - a damaged blob whose chunks are all back is verified, and loses the mark;
-//   - a cache evicts a blob whose manifest is lost, because that would stop all eviction;
+//   - a cache evicts a blob whose claimed manifest is lost, because that would stop all eviction;
 //   - a claim that the metadata has lost, as after a restore, is written again;
 //   - a record that the log has lost is written again from its claim.
 
@@ -41,7 +41,9 @@ export function checkChunked(deps: CheckChunkedDeps, hash: BlobHash, pause: Paus
     if (manifest === undefined || blob === undefined) return true;
     const claimed = await claims.of(hash);
     const isClaimed = claimed.some((claim) => claims.covers(claim, manifest.root));
-    const check = () => refuseMissing(deps, manifest, pause);
+    // The cluster may have collected unclaimed chunks while this node was offline. Its own copies then prove nothing.
+    const asksCluster = !isClaimed && backend.replicas() !== undefined && deps.trust.state === 'trusted';
+    const check = () => refuseMissing(deps, manifest, pause, asksCluster);
     try {
       if (blob.isDamaged) {
         await check();
@@ -53,7 +55,8 @@ export function checkChunked(deps: CheckChunkedDeps, hash: BlobHash, pause: Paus
     } catch (error) {
       if (errorCode(error) !== 'corrupt') throw error;
       await store.markChunksLost(hash, manifest.root, error);
-      if (error instanceof MissingNode && (await deps.evict?.(hash))) return true;
+      const isRoot = claimed.some((claim) => hashesEqual(claim.manifest.root, manifest.root));
+      if (error instanceof MissingNode && isRoot && (await deps.evict?.(hash))) return true;
     }
     // An old copy of a node's directory has records of blobs that were collected since, together with their chunks.
     const replicas = backend.replicas();
@@ -82,13 +85,20 @@ export function restoreChunked({ backend, claims }: CheckChunkedDeps, hash: Blob
 }
 
 /** Throws `corrupt` if a chunk or a manifest node is missing or known to be damaged. */
-async function refuseMissing({ backend, blobs }: CheckChunkedDeps, { root }: Manifest, pause: Pause): Promise<void> {
+async function refuseMissing(
+  { backend, blobs }: CheckChunkedDeps,
+  { root }: Manifest,
+  pause: Pause,
+  asksCluster: boolean,
+): Promise<void> {
   const missing = (hash: BlobHash) => `its chunk ${formatHash(hash)} is missing or damaged`;
   for await (const { hash, node } of manifestNodes(backend.chunks, root)) {
     if (node === undefined) throw new MissingNode('corrupt', missing(hash));
     await pause();
     const chunks = 'chunks' in node ? node.chunks.map(({ digest }) => digest.hash) : [];
-    const notHere = chunks.filter((chunk) => backend.store.findStored(chunk)?.isDamaged !== false);
+    const notHere = asksCluster
+      ? [hash, ...chunks]
+      : chunks.filter((chunk) => backend.store.findStored(chunk)?.isDamaged !== false);
     const absent = notHere.length === 0 ? -1 : (await blobs.stat(notHere)).indexOf(undefined);
     if (absent >= 0) throw damagedContent(missing(notHere[absent]!));
   }

@@ -4,6 +4,9 @@
 // claim before the record, and releases it only after the record is durably gone. Both happen under the blob's lock in
 // this process, and no other running process touches this writer's claims, so the protocol needs no agreement between
 // servers. The garbage collector then deletes the chunks that nothing else references.
+//
+// The exception is a writer that is offline when the cluster deletes the blob. The other replicas release its claim. When
+// it returns, it drops its record, or finds the chunks missing and gets a new copy (`check-chunked.ts`).
 
 import { NameLocks } from '../base/async/name-locks.js';
 import type { BlobStore } from '../base/blob-store.js';
@@ -72,19 +75,32 @@ export class ChunkClaims {
         const current = await store.manifestOf(blob);
         if (current !== undefined && hashesEqual(current.root, root)) continue;
         if (await store.needsChunks(blob, root, claim.writer)) isSettled = false;
-        else await this.#remove(claim);
+        else {
+          await this.#releaseOffline(blob, claims);
+          await this.#remove(claim);
+        }
       }
       return isSettled;
     });
   }
 
+  /** Only a replica that has given up its own record calls this: one that never had the blob has seen no delete. */
+  async #releaseOffline(blob: BlobHash, claims: readonly StoredClaim[]): Promise<void> {
+    const offline = claims.filter(({ writer }) => this.deps.backend.writerStatus(writer) === 'offline');
+    if (offline.length > 0 && (await this.#isGone(blob))) for (const claim of offline) await this.#remove(claim);
+  }
+
   /** A departed store may come back, so its claim stays until the blob is gone or a current store has the same claim. */
   async #isReplaced({ blob, manifest }: StoredClaim, claims: readonly StoredClaim[]): Promise<boolean> {
-    const { backend, blobs } = this.deps;
+    const { backend } = this.deps;
     const isSame = (other: StoredClaim) => hashesEqual(other.manifest.root, manifest.root);
     if (claims.some((other) => isSame(other) && backend.writerStatus(other.writer) !== 'departed')) return true;
+    return this.#isGone(blob);
+  }
+
+  async #isGone(blob: BlobHash): Promise<boolean> {
     try {
-      const handle = await blobs.open(blob);
+      const handle = await this.deps.blobs.open(blob, { isBackground: true });
       await handle?.close();
       return handle === undefined;
     } catch (error) {

@@ -76,12 +76,20 @@ export class ClaimTracker {
 
   start(): void {
     this.#releaseTask.start();
-    this.#unsubscribe = this.deps.backend.store.subscribe({
+    const { backend } = this.deps;
+    const checkSoon = () => this.#scheduleFullCheck(limits.firstClaimCheckMilliseconds);
+    // Other nodes may have released claims of this one while it was offline.
+    const unfollow = backend.onCaughtUp?.(() => backend.store.chunkedCount > 0 && checkSoon());
+    const unsubscribe = backend.store.subscribe({
       onUnchunked: (hash) => this.scheduleRelease(hash),
       onDamaged: () => this.scheduleCheck(),
-      onMissedChanges: () => this.#scheduleFullCheck(limits.firstClaimCheckMilliseconds),
+      onMissedChanges: checkSoon,
     });
-    this.#scheduleFullCheck(limits.firstClaimCheckMilliseconds);
+    this.#unsubscribe = () => {
+      unsubscribe();
+      unfollow?.();
+    };
+    checkSoon();
   }
 
   /** Call this when a blob's claim may no longer be needed. */

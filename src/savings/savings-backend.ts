@@ -11,6 +11,8 @@ export type WriterStatus =
   | 'peer'
   /** Another store of the cluster. */
   | 'replica'
+  /** Another store of the cluster, whose node is offline. */
+  | 'offline'
   /** A store that is no longer in the cluster. */
   | 'departed';
 
@@ -27,6 +29,8 @@ export interface SavingsBackend {
   readonly untilVerified?: (() => Promise<void>) | undefined;
   /** For a store that pays for each commit: how many blobs, of up to which size, a pass compresses for one. */
   readonly compressionBatch?: { readonly countMax: number; readonly blobBytesMax: number } | undefined;
+  /** For a replica: calls the listener when it has caught up with changes that it had missed. Returns its removal. */
+  readonly onCaughtUp?: ((listener: () => void) => () => void) | undefined;
   writerStatus(writer: string): WriterStatus;
   /** Whether this server does the background work. Of the servers that share a bucket, only one does. */
   worksInBackground(): boolean;

@@ -107,7 +107,8 @@ describe('in a cluster', () => {
     const dropped: unknown[] = [];
     const adaptBackend = (backend: SavingsBackend): SavingsBackend => ({
       ...backend,
-      writerStatus: (writer) => (writer === 'departed' || writer === 'replica' ? writer : 'own'),
+      writerStatus: (writer) =>
+        writer === 'departed' || writer === 'replica' || writer === 'offline' ? writer : 'own',
       replicas: () => ({ required: 1, others: [], holdersOf: () => ['a'], drop: async (it) => void dropped.push(it) }),
     });
     const server = await runServer({ adaptBackend });
@@ -137,6 +138,17 @@ describe('in a cluster', () => {
     await claimAs('replica');
     await check();
     expect(await writers()).toEqual(['replica']);
+  });
+
+  it.each([
+    { name: 'releases', isDeleted: true, want: [] },
+    { name: 'keeps', isDeleted: false, want: ['offline'] },
+  ])('$name the claim of an offline replica if the blob is deleted: $isDeleted', async ({ isDeleted, want }) => {
+    const { store, local, claimAs, check, writers } = await runNode();
+    await claimAs('offline');
+    await (isDeleted ? store.delete([hash]) : local.paths.keep(hash));
+    await check();
+    expect(await writers()).toEqual(want);
   });
 
   it('drops a replica that lacks a chunk only if nothing claims the chunks', async () => {

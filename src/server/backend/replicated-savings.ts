@@ -3,7 +3,7 @@
 
 import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
-import { hasStoreDeparted } from '../../store/replicated/placement/lost-store.js';
+import { hasStoreDeparted, isStoreOffline } from '../../store/replicated/placement/lost-store.js';
 import { currentReplicasMin } from '../../store/replicated/quorum/replica-set.js';
 import { localChunksFirst } from '../../store/replicated/read/local-chunks-first.js';
 import type { NodeView } from './follow-nodes.js';
@@ -26,7 +26,19 @@ export function replicatedSavings(
     chunks,
     writerStatus(writer) {
       if (writer === disk.encodings.writer) return 'own';
-      return rows.isCurrent && hasStoreDeparted(rows, map, writer) ? 'departed' : 'replica';
+      if (!rows.isCurrent) return 'replica';
+      if (hasStoreDeparted(rows, map, writer)) return 'departed';
+      return isStoreOffline(rows, map, writer) ? 'offline' : 'replica';
+    },
+    onCaughtUp(listener) {
+      const isStale = () =>
+        replication.isReplicated && map.placement.partitions.some((_, index) => map.isStale(map.self, index));
+      let wasStale = isStale();
+      return map.onChange(() => {
+        const before = wasStale;
+        wasStale = isStale();
+        if (before && !wasStale) listener();
+      });
     },
     replicas() {
       if (!replication.isReplicated) return undefined;

@@ -14,6 +14,11 @@ import { staleMarkKey, staleMarksPrefix, unclaimedMark } from './stale-marks.js'
 
 const storesPrefix = 'cluster/stores/';
 
+export function isStoreOffline(rows: Pick<FollowedRows, 'under'>, map: ClusterMap, storeId: string): boolean {
+  const row = [...rows.under(storesPrefix)].find(({ value }) => keyText(value) === storeId);
+  return row !== undefined && !map.isUp(keyText(row.key).slice(storesPrefix.length));
+}
+
 /** Whether a store was replaced, or belongs to a node that is offline or forgotten and whose blobs others have by now. */
 export function hasStoreDeparted(rows: Pick<FollowedRows, 'get' | 'under'>, map: ClusterMap, storeId: string): boolean {
   const row = [...rows.under(storesPrefix)].find(({ value }) => keyText(value) === storeId);
