@@ -116,12 +116,27 @@ it('clears a namespace for all workers, and sums their lookups', async () => {
 
 describe('a cluster that became a cache while all its servers were stopped', () => {
   const cluster = useCluster();
-  const cacheFlags = ['--max-size', '16MiB', '--gateway', 'bazel'];
+  const cacheFlags = ['--max-size', '16MiB', '--gateway', 'bazel,http'];
 
   beforeAll(async () => {
     const { group } = cluster();
     await group.stop();
     await Promise.all(group.names.map((name) => group.start(name, cacheFlags)));
+  });
+
+  it('leases an uploaded blob on its replicas, but no value', async () => {
+    const { urls } = cluster().group;
+    const send = (method: string, path: string, size: number) =>
+      expect
+        .poll(async () => (await fetch(urls[0] + path, { method, body: seededRandom(size).bytes(size) })).ok)
+        .toBe(true);
+    await send('POST', '/blobs', 1000);
+    for (const size of [20_000, 300_000, 3_000_000]) await send('PUT', `/cache/ccache/${size}`, size);
+    const leasedBytes = async (url: string) =>
+      Number(/^cairn_cache_leased_bytes (\S+)$/m.exec(await (await fetch(`${url}/metrics`)).text())?.[1]);
+    // A replica that has missed a write leases the copy that it gets later.
+    const remote = async () => Math.min(...(await Promise.all(urls.slice(1).map(leasedBytes))));
+    await expect.poll(remote).toSatisfy((bytes: number) => bytes > 0 && bytes < 3_000_000);
   });
 
   it('clears a namespace on all nodes, including one that was away', async () => {

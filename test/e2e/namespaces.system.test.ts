@@ -311,6 +311,20 @@ describe('a quota', () => {
     expect((await inner.namespaces()).map(({ evicted }) => evicted)).toEqual([undefined]);
   });
 
+  it.each([
+    { name: 'a store', settings: {} },
+    { name: 'a cache', settings: { cache: { bytesMax: 2 ** 26, keepSeconds: 3600 } } },
+  ])('keeps the oldest key of $name while that is being read', async ({ settings }) => {
+    const { root, access } = await start(settings);
+    for (const key of ['read', 'unread']) await root.http(`PUT /cache/web/${key}`, random.bytes(3000));
+    // Uses are ordered by the server's count of seconds. A timer of the same process cannot overtake it.
+    for (let second = 0; second < 3; second++) await new Promise((resolve) => setTimeout(resolve, 1000));
+    await root.http('GET /cache/web/read');
+    await access.setNamespace({ namespace: 'web', quotaBytes: 5000 });
+    await expect.poll(async () => (await access.namespaces())[0]!.evicted?.keys).toBe(1);
+    expect([await root.status('GET /cache/web/read'), await root.status('GET /cache/web/unread')]).toEqual([200, 404]);
+  });
+
   it('reserves its blobs in a cache that another team floods', async () => {
     const cache = { bytesMax: 8 * 2 ** 20, keepSeconds: 1, whenFull: 'evict' } as const;
     const { root, access } = await start({ cache });

@@ -1,6 +1,6 @@
 // Compression at rest and chunk sharing with real servers: alone, as a cluster, and next to release 0.2.0.
 
-import { open, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { appendFile, open, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
@@ -14,6 +14,7 @@ import { RaftProcesses } from '../support/raft-processes.js';
 import { seededRandom } from '../support/random.js';
 import { compileRelease, findRelease } from '../support/released-program.js';
 import { describeWith } from '../support/shared.js';
+import { makeSmallDisk, smallDisks } from '../support/small-disk.js';
 import { textBytes, withInsertion } from '../support/text-bytes.js';
 
 const chunking = ['--chunking', 'fastcdc:128KiB'];
@@ -65,6 +66,52 @@ async function withServer(data: string, flags: readonly string[], body: (url: st
   const server = await startCairnServer(['--data', data, ...chunking, ...flags]);
   await body(server.url).finally(() => server.stop());
 }
+
+describeWith('a full disk', 'root and unshare', smallDisks, () => {
+  it('gets back the chunks of a deleted blob, although another program has taken the released reserve', async () => {
+    const disk = await makeSmallDisk('48m');
+    const data = join(disk.directory, 'data');
+    const fill = () => appendFile(join(disk.directory, 'other'), Buffer.alloc(48 * 2 ** 20)).catch(() => {});
+    // Without compression the log has no garbage, for whose compaction the server would release the whole reserve.
+    await withServer(data, ['--workers', '0', '--no-compression-at-rest'], async (url) => {
+      await put(url, first, second);
+      await gc(url);
+      expect((await largeFiles(data)).length).toBeGreaterThan(2);
+      // The first write makes the metadata take the reserve, and the second leaves it unable to write.
+      for (const key of ['a', 'b']) {
+        await fill();
+        await runCairn(['meta', 'put', key, 'x'.repeat(10_000)], { server: url });
+      }
+      await ok(url, 'rm', nameOf(first), nameOf(second));
+      await expect.poll(() => largeFiles(data)).toEqual([]);
+    }).finally(() => disk.remove());
+  });
+});
+
+it('frees the chunks of deleted blobs while a node is down, and repairs that node when it returns', () =>
+  withDirectory(async (directory) => {
+    const flags = [...chunking, '--workers', '0', '--max-size', '1GiB'];
+    const group = await RaftProcesses.start(directory, 3, { flags });
+    try {
+      const url = group.urls[0]!;
+      const filesOf = (name: string) => largeFiles(join(directory, name));
+      await put(url, first, second);
+      const isChunked = async () => (await Promise.all(group.names.map(filesOf))).every(({ length }) => length > 2);
+      await expect.poll(async () => (await gc(url)).obstacles.length === 0 && isChunked()).toBe(true);
+      await group.kill('master-3', 'SIGTERM');
+      const run = (...args: string[]) => runCairn(args, { server: url });
+      await expect.poll(async () => (await run('cluster', 'nodes')).stdout).toMatch(/offline/);
+      await ok(url, 'rm', nameOf(first), nameOf(second));
+      await expect.poll(() => filesOf('master-1')).toEqual([]);
+      await put(url, second);
+      await group.start('master-3', flags);
+      await expect.poll(async () => (await filesOf('master-3')).length).toBe(1);
+      for (const each of group.urls) await expectWhole(each, [second]);
+      expect(await isPresent(group.urls[2]!, first)).toBe(false);
+    } finally {
+      await group.stop();
+    }
+  }));
 
 describe('one server', () => {
   it('converts on `cairn gc`, serves through workers, reports both sizes, and frees the chunks of deleted blobs', () =>

@@ -98,6 +98,17 @@ describe.each([
     }),
   },
 ])('on $name', ({ backend }) => {
+  it('evicts uploaded values for new ones, and keeps the leased blobs', () =>
+    withCache({ ...backend(), gateways: ['http'], cache: { bytesMax, keepSeconds: 3600 } }, async (cache) => {
+      const leased = await cache.store(2);
+      for (let key = 0; key < 12; key++) {
+        const body = seededRandom(100 + key).bytes(1_000_000);
+        expect((await fetch(`${cache.url}/cache/ccache/${key}`, { method: 'PUT', body })).status).toBe(200);
+      }
+      await expect.poll(() => cache.metric('evicted_blobs_total')).toBeGreaterThan(2);
+      expect(await cache.present(leased)).toEqual(leased);
+    }));
+
   it('evicts the oldest blobs down to 75 %, counts them, and stays healthy, whatever a backup has read', () =>
     withCache({ ...backend(), cache: { bytesMax, keepSeconds: 1 } }, async (cache) => {
       const oldest = await cache.store(12);

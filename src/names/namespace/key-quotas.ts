@@ -251,8 +251,8 @@ export class KeyQuotas {
       return [];
     }
     await this.deps.keys.delete(keys);
-    // The keys are sorted by their last use.
-    const ageSeconds = this.#idleSeconds(keys[keys.length >> 1]!, this.deps.clock.now());
+    const writtenAt = Float64Array.from(keys, (key) => key.writtenAt).sort()[keys.length >> 1]!;
+    const ageSeconds = Math.max(0, Math.round((this.deps.clock.now() - writtenAt) / 1000));
     this.#evicted.set(namespace, { keys: keys.length + (this.#evicted.get(namespace)?.keys ?? 0), ageSeconds });
     this.deps.onTrimmed(namespace, keys.length);
     return keys;

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { CairnError } from '../../../src/base/errors.js';
+import { diskIsFull } from '../../../src/lib/log/disk-reserve.js';
 import { textKey } from '../../../src/meta/keys.js';
 import type { KvStore } from '../../../src/meta/kv.js';
 import { knownMetadataObject } from '../../../src/store/trust/known-metadata.js';
@@ -98,4 +99,16 @@ it('needs one decision for a loss in the log, and another for the metadata', asy
   evidence.log.loss = 'another segment is missing';
   await trust.acceptMetadata();
   await expect(trust.verify()).rejects.toMatchObject(refused);
+});
+
+it('checks on a full disk, and still refuses rolled-back metadata there', async () => {
+  const { knownMetadata, log } = disk();
+  const fail = () => Promise.reject(diskIsFull());
+  const trust = start(await openMemoryKv(), {
+    log,
+    knownMetadata: { read: () => knownMetadata.read(), write: fail, advance: fail },
+  });
+  await trust.check(noPause);
+  await knownMetadata.write(newer);
+  await expect(trust.check(noPause)).rejects.toMatchObject(refused);
 });
