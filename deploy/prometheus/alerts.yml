@@ -60,7 +60,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The cache on {{ $labels.instance }} evicts blobs that were used within --keep"
-          description: Running builds may miss these blobs, above all builds that may only read. Raise --max-size.
+          description: Running builds may miss these blobs, above all builds that may only read. Raise --cache or --max-size.
 
       - alert: CairnCacheBreaksLeases
         expr: increase(cairn_cache_evicted_leased_blobs_total[10m]) > 0
@@ -68,7 +68,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The cache on {{ $labels.instance }} evicts leased blobs"
-          description: It is too small for --keep, so running builds may miss blobs that they rely on. Raise --max-size.
+          description: It is too small for --keep, so running builds may miss blobs that they rely on. Raise --cache or --max-size.
 
       - alert: CairnBusy
         expr: nodejs_eventloop_lag_p99_seconds{job="cairn"} > 0.5

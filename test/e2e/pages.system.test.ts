@@ -390,7 +390,7 @@ describeWith('the examples of the manual', 'curl', curl, () => {
   });
 
   it('run a cache, and show why it keeps a blob', async () => {
-    const serve = exampleWith('cairn serve --max-size', 'docs/operating/cache.md').trim();
+    const serve = exampleWith('cairn serve --cache', 'docs/operating/cache.md').trim();
     const cache = await start(`${serve} --listen 127.0.0.1:0 --data ${join(directory, 'small')}`);
     const commands = `printf hello | cairn put -\n${exampleWith('cairn why', 'docs/concepts/retention.md')}`;
     // The blob has a lease with an expiry date, and GC deletes nothing.
@@ -401,7 +401,7 @@ describeWith('the examples of the manual', 'curl', curl, () => {
   });
 
   it.each(['README.md', 'docs/guides/build-tools.md'])('start the build cache of %s', async (page) => {
-    const serve = exampleWith('cairn serve --gateway', page).trim().replace('bin/cairn', 'cairn');
+    const serve = exampleWith('cairn serve --cache', page).trim().replace('bin/cairn', 'cairn');
     const cache = await start(`${serve} --listen 127.0.0.1:0 --data ${await mkdtemp(join(directory, 'cache-'))}`);
     const address = `${cache.urls[0]}/cache/any/key`;
     await run('bash', strict, `curl -fsS -T README.md ${address}\ncurl -fsS ${address} | cmp - README.md`);
@@ -409,7 +409,7 @@ describeWith('the examples of the manual', 'curl', curl, () => {
   });
 
   it('start a cache for Bazel', async () => {
-    const serve = exampleWith('cairn serve --gateway', 'docs/guides/bazel.md').trim();
+    const serve = exampleWith('cairn serve --cache', 'docs/guides/bazel.md').trim();
     const cache = await start(`${serve} --listen 127.0.0.1:0 --data ${join(directory, 'bazel')}`);
     const method = `${cache.urls[0]}/build.bazel.remote.execution.v2.Capabilities/GetCapabilities`;
     const output = await run('bash', strict, `curl -fsS -H 'Content-Type: application/json' -d '{}' ${method}`);

@@ -38,7 +38,7 @@ export function openCache({ config, logger, clock, random, tasks }: CacheDeps): 
   if (cache === undefined) return undefined;
   const { keepSeconds, bytesMax, whenFull } = cache;
   if (bytesMax < limits.plausibleCacheBytesMin) {
-    logger.warn(`--max-size is only ${bytesMax} bytes: add a unit, as in 200GiB`);
+    logger.warn(`--cache or --max-size is only ${bytesMax} bytes: add a unit, as in 200GiB`);
   }
   // Readers can hold twice their budget: what they may lease immediately, and what they earn within one period.
   const budgetBytes = bytesMax / limits.readerLeasesDivisor / 2 / (isShared ? usualReplicasCount : 1);

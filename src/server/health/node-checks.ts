@@ -75,12 +75,12 @@ export function diskSpaceCheck(
 
 const cacheAdvice: Readonly<Record<Obstacle['cause'], string>> = {
   failure: 'fix the cause; eviction resumes automatically',
-  names: 'delete names (`cairn du` shows what they reference), or raise --max-size',
+  names: 'delete names (`cairn du` shows what they reference), or raise --cache or --max-size',
   compaction: 'see the task store-upkeep in `cairn status --tasks`, and check the free space of the disk',
   unclassified: unclassifiedRemedy,
   leases:
-    'restart with a larger --max-size, or with --when-full evict; a shorter --keep helps only after the existing leases have expired',
-  use: 'if this lasts, raise --max-size, or pass --when-full evict to every server',
+    'restart with a larger size, with --cache in place of --max-size, or with --when-full evict; a shorter --keep helps only after the existing leases have expired',
+  use: 'if this lasts, raise --cache or --max-size, or pass --when-full evict to every server',
 };
 
 /** A cache at its size limit is healthy, as long as it can evict. */
@@ -120,7 +120,7 @@ export function earlyEvictionCheck(evictor: Pick<Evictor, 'earlyEviction'>): Hea
       const kind = evictor.earlyEviction;
       if (kind === undefined) return [];
       const message = `${earlyEvictions[kind]}: running builds may miss them`;
-      const advice = 'clients use more data within one --keep period than the cache holds: raise --max-size';
+      const advice = 'clients use more data within one --keep period than the cache holds: raise --cache or --max-size';
       return [{ code: 'cache_evicts_early', state: 'degraded', message, advice }];
     },
   };
