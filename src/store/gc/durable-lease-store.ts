@@ -37,7 +37,7 @@ export class DurableLeaseStore extends ForwardingStore {
 
   async #statAndLease(hashes: readonly BlobHash[], options: ReplicaStatOptions): Promise<(BlobStat | undefined)[]> {
     const { leases } = this;
-    const skipped = leases.renew(hashes);
+    const { skipped, recorded } = leases.renew(hashes);
     const stats = await super.stat(hashes, options);
     const late = skipped.filter((index) => stats[index] !== undefined);
     const unleased = late.map((index) => hashes[index]!);
@@ -47,7 +47,8 @@ export class DurableLeaseStore extends ForwardingStore {
       // A blob may have been evicted before its lease was granted.
       for (const [at, stat] of (await super.stat(unleased, options)).entries()) stats[late[at]!] = stat;
     }
-    return leases.untilDurable(hashes.filter((_, index) => stats[index] !== undefined))?.then(() => stats) ?? stats;
+    const outdated = [...late, ...recorded].flatMap((index) => (stats[index] === undefined ? [] : [hashes[index]!]));
+    return leases.untilDurable(outdated)?.then(() => stats) ?? stats;
   }
 
   override async write(source: BlobSource, options?: WriteOptions): Promise<WriteResult> {

@@ -104,17 +104,22 @@ export class Leases {
     this.#raiseAll(hashes, field.lease);
   }
 
-  /** Like `grant`, for blobs that may be absent: it skips those without an entry, and returns their indexes. */
-  renew(hashes: readonly BlobHash[]): number[] {
-    const until = this.latestExpiry;
-    return this.table.consistently(() => {
-      const skipped: number[] = [];
-      for (let index = 0; index < hashes.length; index++) {
-        const entry = this.#find(hashes[index]!);
+  /**
+   * Like `grant`, for blobs that may be absent. Returns the indexes of those that it skips, because they have no entry,
+   * and of those that need `untilDurable`.
+   */
+  renew(hashes: readonly BlobHash[]): { readonly skipped: number[]; readonly recorded: number[] } {
+    const { table, breaksLeases, latestExpiry } = this;
+    return table.consistently(() => {
+      const [skipped, recorded]: [number[], number[]] = [[], []];
+      const entries = table.findAll(hashes);
+      for (let index = 0; index < entries.length; index++) {
+        const entry = entries[index]!;
         if (entry === 0) skipped.push(index);
-        else this.table.raise(entry, field.lease, until);
+        else table.raise(entry, field.lease, latestExpiry);
+        if (!breaksLeases && table.has(entry, flag.recorded)) recorded.push(index);
       }
-      return skipped;
+      return { skipped, recorded };
     });
   }
 

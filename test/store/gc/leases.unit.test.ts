@@ -5,6 +5,7 @@ import { shareHolds } from '../../../src/store/gc/holds.js';
 import { Leases, shareLeases } from '../../../src/store/gc/leases.js';
 import { LeasingStore } from '../../../src/store/gc/leasing-store.js';
 import { resetLeases } from '../../../src/store/gc/saved-leases.js';
+import { flag } from '../../../src/store/gc/use-table.js';
 import { MemoryStore } from '../../support/memory-store.js';
 import { seededRandom } from '../../support/random.js';
 
@@ -45,6 +46,8 @@ it('has exact times at the load of ten million blobs in the largest table', () =
     return [leases.latestExpiry, index % 2 ? leases.latestExpiry : 0];
   });
   expect(hashes.map((hash) => [leases.rankOf(hash), leases.expiryOf(hash)])).toEqual(want);
+  expect(leases.renew([blob, ...hashes.slice(5000)]).skipped).toEqual([0]);
+  expect(hashes.map((hash) => leases.isActive(hash))).toEqual(hashes.map((_, index) => index >= 5000));
 });
 
 it('keeps the leases for which the table is too small', () => {
@@ -84,4 +87,12 @@ it('withdraws only the lease of the write that stores a value', async () => {
     return leases.isActive(blob);
   };
   expect([await isLeasedAfter(true), await isLeasedAfter(), await isLeasedAfter(true)]).toEqual([false, true, true]);
+});
+
+it('reports an idle blob as present only after its removal from the durable record', async () => {
+  const leases = new Leases(shareLeases(10), () => Promise.reject(new Error('the disk has failed')));
+  const store = new LeasingStore({ store: new MemoryStore(), leases, holds: shareHolds(1) });
+  await store.write(Buffer.from('a blob'));
+  leases.table.mark(leases.table.last, flag.recorded);
+  await expect(store.stat([blob], { intent: 'keep' })).rejects.toThrow();
 });
