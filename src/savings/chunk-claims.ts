@@ -12,13 +12,14 @@ import { NameLocks } from '../base/async/name-locks.js';
 import type { BlobStore } from '../base/blob-store.js';
 import { type BlobHash, hashesEqual, hashKey } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
+import { limits } from '../base/limits.js';
 import type { Manifest } from '../format/chunk/manifest-builder.js';
 import { unchanged } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
 import { manifestsReferrer } from '../names/file/file-roots.js';
 import { type Retention, referrerOf } from '../store/gc/retaining-store.js';
 import { claimsOf, putClaim, type StoredClaim } from './claim-rows.js';
-import type { SavingsBackend } from './savings-backend.js';
+import type { SavingsBackend, WriterStatus } from './savings-backend.js';
 
 export interface ChunkClaimsDeps {
   readonly backend: Pick<SavingsBackend, 'store' | 'chunks' | 'writerStatus'>;
@@ -32,6 +33,8 @@ export class ChunkClaims {
   /** An estimate of all servers' claims: the last full count, with this server's changes since. */
   count = 0;
   readonly #locks = new NameLocks();
+  /** Blobs that the cluster has deleted, and that other nodes still claim, by `hashKey`. */
+  readonly #deleted = new Set<string>();
 
   constructor(private readonly deps: ChunkClaimsDeps) {}
 
@@ -76,18 +79,34 @@ export class ChunkClaims {
         if (current !== undefined && hashesEqual(current.root, root)) continue;
         if (await store.needsChunks(blob, root, claim.writer)) isSettled = false;
         else {
-          await this.#releaseOffline(blob, claims);
+          await this.#watchIfDeleted(blob, claims);
           await this.#remove(claim);
         }
       }
-      return isSettled;
+      return (await this.#releaseOffline(blob, claims)) && isSettled;
     });
   }
 
-  /** Only a replica that has given up its own record calls this: one that never had the blob has seen no delete. */
-  async #releaseOffline(blob: BlobHash, claims: readonly StoredClaim[]): Promise<void> {
-    const offline = claims.filter(({ writer }) => this.deps.backend.writerStatus(writer) === 'offline');
-    if (offline.length > 0 && (await this.#isGone(blob))) for (const claim of offline) await this.#remove(claim);
+  #withStatus(claims: readonly StoredClaim[], ...statuses: WriterStatus[]): StoredClaim[] {
+    return claims.filter(({ writer }) => statuses.includes(this.deps.backend.writerStatus(writer)));
+  }
+
+  /** Only a replica that gives up its own record calls this: one that never had the blob has seen no delete. */
+  async #watchIfDeleted(blob: BlobHash, claims: readonly StoredClaim[]): Promise<void> {
+    if (this.#deleted.size >= limits.pendingClaimsCountMax) return;
+    const isClaimed = this.#withStatus(claims, 'replica', 'offline').length > 0;
+    if (isClaimed && (await this.#isGone(blob))) this.#deleted.add(hashKey(blob));
+  }
+
+  /** Returns false while another node claims a deleted blob: it may have crashed, and count as offline only later. */
+  async #releaseOffline(blob: BlobHash, claims: readonly StoredClaim[]): Promise<boolean> {
+    if (!this.#deleted.has(hashKey(blob))) return true;
+    const [offline, online] = [this.#withStatus(claims, 'offline'), this.#withStatus(claims, 'replica')];
+    const isGone = offline.length > 0 ? await this.#isGone(blob) : this.deps.backend.store.findStored(blob) === undefined;
+    if (isGone) for (const claim of offline) await this.#remove(claim);
+    if (isGone && online.length > 0) return false;
+    this.#deleted.delete(hashKey(blob));
+    return true;
   }
 
   /** A departed store may come back, so its claim stays until the blob is gone or a current store has the same claim. */

@@ -151,6 +151,16 @@ describe('in a cluster', () => {
     expect(await writers()).toEqual(want);
   });
 
+  it('releases the claim of a replica that counts as offline only after the delete', async () => {
+    const { store, claimAs, pass, writers } = await runNode();
+    await claimAs('replica');
+    await store.delete([hash]);
+    await pass(10);
+    await claimAs('offline');
+    await pass(10);
+    expect(await writers()).toEqual(['replica']);
+  });
+
   it('drops a replica that lacks a chunk only if nothing claims the chunks', async () => {
     const node = await runNode();
     await node.local.delete([common.digest.hash]);
