@@ -102,7 +102,8 @@ export class ChunkClaims {
   async #releaseOffline(blob: BlobHash, claims: readonly StoredClaim[]): Promise<boolean> {
     if (!this.#deleted.has(hashKey(blob))) return true;
     const [offline, online] = [this.#withStatus(claims, 'offline'), this.#withStatus(claims, 'replica')];
-    const isGone = offline.length > 0 ? await this.#isGone(blob) : this.deps.backend.store.findStored(blob) === undefined;
+    const isGone =
+      offline.length > 0 ? await this.#isGone(blob) : this.deps.backend.store.findStored(blob) === undefined;
     if (isGone) for (const claim of offline) await this.#remove(claim);
     if (isGone && online.length > 0) return false;
     this.#deleted.delete(hashKey(blob));

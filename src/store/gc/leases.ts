@@ -112,9 +112,8 @@ export class Leases {
     const { table, breaksLeases, latestExpiry } = this;
     return table.consistently(() => {
       const [skipped, recorded]: [number[], number[]] = [[], []];
-      const entries = table.findAll(hashes);
-      for (let index = 0; index < entries.length; index++) {
-        const entry = entries[index]!;
+      for (let index = 0; index < hashes.length; index++) {
+        const entry = this.#find(hashes[index]!);
         if (entry === 0) skipped.push(index);
         else table.raise(entry, field.lease, latestExpiry);
         if (!breaksLeases && table.has(entry, flag.recorded)) recorded.push(index);

@@ -94,27 +94,6 @@ export class UseTable {
     return 0;
   }
 
-  /** Follows all chains in step, so that their cache misses overlap. It may miss an entry that is just being added. */
-  findAll(hashes: readonly BlobHash[]): number[] {
-    const { chains, entries } = this.shared;
-    const [lows, highs] = [hashes.map(lowKey), hashes.map(highKey)];
-    const found = lows.map((low) => chains[low & (chains.length - 1)]!);
-    const open = lows.map((_, index) => index);
-    for (let left = limits.useChainLengthMax; left > 0 && open.length > 0; left--) {
-      const seen = open.map((index) => entries[entryWords * found[index]! + field.low]!);
-      let count = 0;
-      for (let each = 0; each < seen.length; each++) {
-        const index = open[each]!;
-        const at = entryWords * found[index]!;
-        if (at === 0 || (seen[each] === lows[index] && entries[at + field.high] === highs[index])) continue;
-        found[index] = entries[at + field.next]!;
-        open[count++] = index;
-      }
-      open.length = count;
-    }
-    return found;
-  }
-
   /** A new entry starts with `lease`. Returns 0 if the table or the chain is full, or the mutex is stalled. */
   findOrAdd(low: number, high: number, lease: number): number {
     const found = this.find(low, high);
