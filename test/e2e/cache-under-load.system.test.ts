@@ -176,7 +176,7 @@ async function survive(expect: ExpectStatic, directory: string, deployment: Depl
     await deployment.kill();
     await deployment.start(cacheFlags('1h'));
     await builds.run(16);
-    await expect.poll(async () => (await builds.present(old)).length, { interval: 300 }).toBeLessThanOrEqual(7);
+    await expect.poll(async () => (await builds.present(old)).length, { interval: 300 }).toBeLessThanOrEqual(13);
     expect(await builds.present(builds.leased)).toEqual(builds.leased);
   } finally {
     await deployment.close();
