@@ -206,7 +206,6 @@ export class Leases {
     }
   }
 
-  /** When the blob's lease expires or expired, by the lease clock. */
   /** When the blob's lease expires or expired, by the lease clock. Exact on the main thread. */
   expiryOf(hash: BlobHash): number {
     return this.expiryAt(this.#find(hash), lowKey(hash));
