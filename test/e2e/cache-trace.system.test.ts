@@ -53,20 +53,36 @@ class Builds {
     });
     expect(this.client.refusals.slice(0, 5)).toEqual([]);
   }
+
+  /** Like `run`, until a server has also evicted a blob. How soon that is depends on how well the outputs compress. */
+  async runUntilEviction(urls: readonly string[], fraction: number): Promise<void> {
+    const evicted = async () =>
+      (await metric(urls, 'cairn_cache_evicted_blobs_total')).reduce((sum, each) => sum + each);
+    const before = await evicted();
+    await this.run(urls, fraction, async () => {
+      while (this.client.refusals.length === 0 && (await evicted()) === before) await delay(500);
+    });
+    expect(await evicted()).toBeGreaterThan(before);
+  }
+}
+
+async function metric(urls: readonly string[], name: string): Promise<number[]> {
+  const pages = await Promise.all(urls.map(async (url) => (await fetch(`${url}/metrics`)).text()));
+  return pages.map((page) => Number(new RegExp(`^${name} (\\S+)$`, 'm').exec(page)?.[1]));
 }
 
 async function backUpAndScrub(server: string, directory: string): Promise<void> {
-  for (const args of [['backup', join(directory, 'backup')], ['scrub']]) {
+  for (const args of [
+    ['backup', join(directory, 'backup')],
+    ['scrub', '--now'],
+  ]) {
     const { code, stdout, stderr } = await runCairn(args, { server, ownProcess: true });
     expect(code, stdout + stderr).toBe(0);
   }
 }
 
 async function expectFull(urls: readonly string[], { cacheBytes, client }: Builds): Promise<void> {
-  const pages = await Promise.all(urls.map(async (url) => (await fetch(`${url}/metrics`)).text()));
-  const values = (name: string) => pages.map((page) => Number(new RegExp(`^${name} (\\S+)$`, 'm').exec(page)?.[1]));
-  expect(Math.max(...values('cairn_cache_evicted_blobs_total'))).toBeGreaterThan(0);
-  for (const bytes of values('cairn_store_stored_bytes')) {
+  for (const bytes of await metric(urls, 'cairn_store_stored_bytes')) {
     expect(bytes).toBeLessThan(cacheBytes);
     expect(bytes).toBeGreaterThan(0.5 * cacheBytes);
   }
@@ -80,7 +96,7 @@ itChaos('one server refuses nothing, and serves no wrong byte', 10, (chaos) =>
     const installed = { ownProcess: true, program: join(projectRoot, 'bin/cairn'), node: process.execPath };
     let server = await startCairnServer(flags, installed);
     try {
-      await builds.run([server.url], 0.5);
+      await builds.runUntilEviction([server.url], 0.5);
       await builds.run([server.url], 0.35, () => backUpAndScrub(server.url, directory));
       await builds.run([server.url], 0, async () => {
         await delay(500);
@@ -89,7 +105,7 @@ itChaos('one server refuses nothing, and serves no wrong byte', 10, (chaos) =>
       });
       server = await startCairnServer(flags, installed);
       builds.isServerDown = false;
-      await builds.run([server.url], 0.15);
+      await builds.runUntilEviction([server.url], 0.15);
       await expectFull([server.url], builds);
     } finally {
       await server.stop('SIGKILL');
@@ -102,8 +118,16 @@ itChaos('three nodes do the same while one is stopped', 10, (chaos) =>
     const builds = new Builds(chaos);
     const group = await RaftProcesses.start(directory, 3, { flags: ['--cache', `${builds.cacheBytes}`] });
     try {
-      await builds.run(group.urls, 0.55);
-      await builds.run(group.urls.slice(0, 2), 0.15, () => group.kill(group.names[2]!));
+      // The clients do not retry, so they must meet neither an incomplete placement nor an election.
+      const write = { method: 'POST', body: 'ready', headers: { 'cairn-copies': '3' } };
+      for (const url of group.urls) await expect.poll(async () => (await fetch(`${url}/blobs`, write)).ok).toBe(true);
+      await builds.runUntilEviction(group.urls, 0.55);
+      let leader: string | undefined;
+      while (leader === undefined) leader = await delay(100).then(() => group.leader());
+      const follower = group.names.find((name) => name !== leader)!;
+      const survivors = group.urls.filter((url) => url !== group.urlOf(follower));
+      await builds.run(survivors, 0, () => group.kill(follower));
+      await builds.runUntilEviction(survivors, 0.15);
       await builds.run(group.urls, 0.3, () => backUpAndScrub(group.urls[0]!, directory));
       await expectFull(group.urls, builds);
     } finally {

@@ -28,18 +28,22 @@ interface Lease {
   until: number;
 }
 
-/** The total size of a directory. Tolerates files that are deleted during the scan. */
-async function bytesBelow(directory: string): Promise<number> {
-  const entries = await readdir(directory, { recursive: true }).catch(() => []);
-  const sizes = await Promise.all(
-    entries.map((name) =>
-      stat(join(directory, name)).then(
-        (it) => it.size,
-        () => 0,
-      ),
-    ),
-  );
-  return sizes.reduce((sum, size) => sum + size, 0);
+/**
+ * The size of the blob files that existed together at one moment. A file counts only if it is still there after all have
+ * been measured, since a slow scan would otherwise add evicted files to those that have replaced them.
+ */
+async function blobBytesIn(data: string): Promise<number> {
+  const paths: string[] = [];
+  for (const directory of [join(data, 'log'), join(data, 'large')]) {
+    for (const name of await readdir(directory, { recursive: true }).catch(() => [])) paths.push(join(directory, name));
+  }
+  const sizeOf = async (path: string) => {
+    const entry = await stat(path).catch(() => undefined);
+    return entry?.isFile() ? entry.size : 0;
+  };
+  const before = await Promise.all(paths.map(sizeOf));
+  const after = await Promise.all(paths.map(sizeOf));
+  return before.reduce((sum, size, index) => sum + Math.min(size, after[index]!), 0);
 }
 
 interface Servers {
@@ -223,9 +227,8 @@ async function useCache(start: (work: string) => Promise<Servers>, { seed, secon
           await read(...random.pick(known));
           await ask(Array.from({ length: 3 }, () => random.pick(known)));
           for (const data of servers.directories) {
-            const blobBytes = (await bytesBelow(join(data, 'log'))) + (await bytesBelow(join(data, 'large')));
             // Compaction copies a segment before removing it, and a segment is at least 1 MiB.
-            expect(blobBytes).toBeLessThan(bytesMax + mib);
+            expect(await blobBytesIn(data)).toBeLessThan(bytesMax + mib);
           }
         }
       }),

@@ -239,7 +239,7 @@ it('gc keeps every kind; why, rm and du know what it references', () =>
   }));
 
 it('a cache evicts the evictable kinds, and no others', () =>
-  withCopy('cache', ['--max-size', '2MiB', '--keep', '1s'], async (server) => {
+  withCopy('cache', ['--max-size', '1MiB', '--keep', '1s'], async (server) => {
     const evictable = kindsThat((kind) => kind.evictable).flatMap((kind) => stored.get(kind)!.blobs);
     await expect
       .poll(async () => (await blobsAt(server)).filter((blob) => evictable.includes(blob)), { interval: 500 })
@@ -362,7 +362,7 @@ it('chunks stay and go with their blob, and a backup and a move copy only those 
   await withServer('chunked source', flags, (source) =>
     withServer('chunked target', flags, (target) => source.ok('move', target.url).then(() => expectCopy(target))),
   );
-  await withServer('chunked', [...flags, '--max-size', '1100KiB', '--keep', '1s'], async (server) => {
+  await withServer('chunked', [...flags, '--max-size', '960KiB', '--keep', '1s'], async (server) => {
     const left = async () => (await blobsAt(server)).filter((blob) => blob === names[0] || chunks.includes(blob));
     await expect.poll(left, { interval: 500 }).toEqual([]);
     expect(await server.ok('file', 'get', 'shared')).toBe(shared);

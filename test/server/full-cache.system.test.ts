@@ -109,7 +109,7 @@ describe.each([
       expect(await cache.present(leased)).toEqual(leased);
     }));
 
-  it('evicts the oldest blobs down to 75 %, counts them, and stays healthy, whatever a backup has read', () =>
+  it('evicts the oldest blobs down to 95.5 %, counts them, and stays healthy, whatever a backup has read', () =>
     withCache({ ...backend(), cache: { bytesMax, keepSeconds: 1 } }, async (cache) => {
       const oldest = await cache.store(12);
       await cache.untilLeasesExpire();
@@ -117,12 +117,13 @@ describe.each([
       await cache.untilLeasesExpire();
       await cache.cairn('backup', join(cache.directory, 'backup'));
       expect(await cache.metric('leased_bytes')).toBe(0);
-      await cache.store(4);
-      await expect.poll(() => cache.metric('evicted_blobs_total')).toBe(5);
-      expect([(await cache.present(oldest)).length, await cache.present(newer)]).toEqual([7, newer]);
-      expect(await cache.metric('evicted_bytes_total')).toBe(5 * blobBytes);
-      expect(await cache.metric('evicted_idle_seconds_count')).toBe(5);
-      expect(await cache.metric('evicted_idle_seconds_sum')).toBeGreaterThanOrEqual(5 * 4);
+      // One write crosses the marks, so the result does not depend on when eviction starts. 8.7 MB shrink to 7.9 MB.
+      await cache.store(1, 2_300_000);
+      await expect.poll(() => cache.metric('evicted_blobs_total')).toBe(4);
+      expect([(await cache.present(oldest)).length, await cache.present(newer)]).toEqual([8, newer]);
+      expect(await cache.metric('evicted_bytes_total')).toBe(4 * blobBytes);
+      expect(await cache.metric('evicted_idle_seconds_count')).toBe(4);
+      expect(await cache.metric('evicted_idle_seconds_sum')).toBeGreaterThanOrEqual(4 * 4);
       expect(await cache.metric('evicted_recent_blobs_total')).toBe(0);
       expect(await cache.conditions()).toEqual([]);
     }));
@@ -130,7 +131,7 @@ describe.each([
   it('evicts leased blobs with --when-full evict, and counts them', () =>
     withCache({ ...backend(), cache: { bytesMax, keepSeconds: 3600, whenFull: 'evict' } }, async (cache) => {
       const all = await cache.store(60);
-      await expect.poll(async () => (await cache.present(all)).length * blobBytes).toBeLessThan(0.94 * bytesMax);
+      await expect.poll(async () => (await cache.present(all)).length * blobBytes).toBeLessThan(0.965 * bytesMax);
       const accounted = async () =>
         (await cache.metric('evicted_leased_blobs_total')) + (await cache.present(all)).length;
       await expect.poll(accounted).toBe(60);
@@ -256,7 +257,7 @@ it('says so if names fill the cache', () =>
   withCache({ cache: { bytesMax, keepSeconds: 1 } }, async (cache) => {
     const [pinned] = await cache.store(1, 7_000_000);
     await cache.cairn('pin', 'add', 'kept', formatHash(pinned!.hash));
-    await expect(cache.store(1, 1_000_000)).rejects.toThrow(/6\.7 MiB cannot be evicted/);
+    await expect(cache.store(1, 1_500_000)).rejects.toThrow(/6\.7 MiB cannot be evicted/);
     expect(await cache.conditions()).toMatchObject([
       { code: 'cache_full', advice: expect.stringContaining('cairn du') },
     ]);

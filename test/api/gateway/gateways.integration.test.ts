@@ -1,6 +1,6 @@
 // The HTTP gateways at the protocol level. `test/clients/build-tools` runs the tools themselves.
 
-import { createHash } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { connect as connectHttp2 } from 'node:http2';
 import { tmpdir } from 'node:os';
@@ -97,7 +97,7 @@ describe('http', () => {
     const { server, url } = await serve(undefined, { data: other, cache, gateways: ['http', 'turbo'] });
     const headers = { 'content-type': 'application/vnd.gradle.build-cache-artifact.v2', authorization: 'Basic eDp5' };
     const put = async (path: string) =>
-      (await fetch(url + path, { method: 'PUT', headers, body: path.at(-1)!.repeat(600_000) })).status;
+      (await fetch(url + path, { method: 'PUT', headers, body: randomBytes(600_000) })).status;
     expect([await put('/cache/nix/nar/a'), await put('/cache/gradle/b')]).toEqual([200, 413]);
     // Turborepo would retry after any other status.
     expect(await put('/v8/artifacts/c')).toBe(413);

@@ -54,7 +54,7 @@ describe.each([
 ])('on $name', ({ backend }) => {
   it('shows the keys, bytes and hit rate of each namespace, with the outputs of actions', () =>
     withDirectory((data) =>
-      withServer({ ...backend(new Map()), data }, async ({ url, ok, put, get, metrics }) => {
+      withServer({ ...backend(new Map()), data, compressionAtRest: false }, async ({ url, ok, put, get, metrics }) => {
         const output = 'o'.repeat(5000);
         const digest = { hash: sha256(output), sizeBytes: 5000 };
         const outputFiles = ['a', 'b'].map((path) => ({ path, digest: { ...digest, sizeBytes: 5000n } }));

@@ -68,7 +68,16 @@ it.each<[string, () => Promise<string>, string]>([
     'continuing without',
   ],
   ['has no gateway', () => startServer({ gateways: [] }), '--gateway http'],
-  ['is full', () => startServer({ cache: { bytesMax: 2 ** 20, keepSeconds: 600 } }), 'no longer uploading'],
+  [
+    'is full',
+    async () => {
+      const url = await startServer({ cache: { bytesMax: 2 ** 20, keepSeconds: 600 } });
+      // This blob has a lease. The program's values have none, and would only evict each other.
+      expect((await fetch(`${url}/blobs`, { method: 'POST', body: randomBytes(800_000) })).status).toBe(201);
+      return url;
+    },
+    'no longer uploading',
+  ],
 ])('warns once, and serves the directory, if the server %s', async (_, start, warning) => {
   const program = startProgram(await start());
   const actions = [...'abcdefgh'];

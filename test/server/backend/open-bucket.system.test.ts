@@ -130,7 +130,7 @@ it('evicts unused blobs as a cache, but no referenced ones', () =>
     const storedBytes = async () =>
       Number(/cairn_store_bytes (\d+)/.exec(await (await fetch(`${url}/metrics`)).text())?.[1]);
     // A cache evicts nothing below this share of its size. The last blobs may have arrived after the last eviction.
-    await expect.poll(storedBytes).toBeLessThanOrEqual(0.85 * bytesMax);
+    await expect.poll(storedBytes).toBeLessThanOrEqual(0.965 * bytesMax);
     expect(Buffer.compare(await files.download(fileId), film)).toBe(0);
     client.close();
     await server.close();

@@ -130,6 +130,7 @@ describe('while the upstream is reachable', () => {
   it('stays within its size limit, and evicts nothing upstream', async () => {
     const bytesMax = 4 * 2 ** 20;
     const { central, tier } = await startTiers({ tier: { cache: { bytesMax, keepSeconds: 1, whenFull: 'evict' } } });
+    // The tier compresses these to about half, so it holds at most 16 of the small ones, and never the large one.
     const values = [...Array.from({ length: 24 }, () => text(500_000)), text(2 * bytesMax)];
     for (const [index, value] of values.entries()) await tier.put(`${key}${index}`, value);
     for (const server of [tier, central]) {
@@ -138,16 +139,19 @@ describe('while the upstream is reachable', () => {
     // New blobs displace old ones.
     const fetchedBy = async () => {
       const before = await tier.metric('cairn_upstream_fetched_bytes_total');
-      await tier.get(`${key}10`);
+      await tier.get(`${key}0`);
       return (await tier.metric('cairn_upstream_fetched_bytes_total')) - before;
     };
     await expect.poll(fetchedBy).toBe(0);
-    const files = await readdir(tier.data, { recursive: true });
-    const sizes = files
-      .filter((name) => /\/(large|temp)\//.test(name))
-      .map((name) => stat(join(tier.data, name)).catch(() => undefined));
-    const bytes = (await Promise.all(sizes)).reduce((sum, file) => sum + (file?.isFile() ? file.size : 0), 0);
-    expect([bytes > 0, bytes <= bytesMax]).toEqual([true, true]);
+    const bytesOnDisk = async () => {
+      const files = await readdir(tier.data, { recursive: true });
+      const sizes = files
+        .filter((name) => /\/(large|temp)\//.test(name))
+        .map((name) => stat(join(tier.data, name)).catch(() => undefined));
+      return (await Promise.all(sizes)).reduce((sum, file) => sum + (file?.isFile() ? file.size : 0), 0);
+    };
+    // A copy in progress takes extra space.
+    await expect.poll(bytesOnDisk).toSatisfy((bytes: number) => bytes > 0 && bytes <= bytesMax);
   });
 
   it('reports an upstream that is full', async () => {
