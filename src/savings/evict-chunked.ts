@@ -28,16 +28,18 @@ interface ChunkedBlob {
 }
 
 export class ChunkEviction {
-  /** The last evicted blobs, if that has freed none of them. */
-  #unfreed: { readonly blobs: readonly ChunkedBlob[]; readonly until: number } | undefined;
+  /** The last evicted batches, if none of them has freed its chunks. */
+  #unfreed: (readonly ChunkedBlob[])[] = [];
+  /** In monotonic time: when to try those chunks again, and when to give up on them. */
+  #retryAt = 0;
+  #forgetAt = 0;
 
   constructor(private readonly deps: EvictChunkedDeps) {}
 
+  /** Why chunked blobs are not evicted now. One batch proves little, since a single download may hold it. */
   get obstacle(): string | undefined {
-    return (
-      this.#unfreed &&
-      'evicting chunked blobs frees nothing, because a backup, a download or another node holds their chunks'
-    );
+    if (this.#unfreed.length < 2) return undefined;
+    return 'evicting chunked blobs frees nothing, because a backup, a download or another node holds their chunks';
   }
 
   /** Calls `evict` with the candidates that are worth it. That returns those which it has deleted. */
@@ -51,10 +53,12 @@ export class ChunkEviction {
       const manifest = size > limits.packedBlobBytesMax ? await backend.store.manifestOf(hash) : undefined;
       if (manifest !== undefined) chunked.set(hashKey(hash), { hash, root: manifest.root });
     }
-    const unfreed = this.#unfreed;
-    if (unfreed && (clock.monotonic() >= unfreed.until || (await this.#free(unfreed.blobs)))) this.#unfreed = undefined;
+    if (this.obstacle !== undefined && clock.monotonic() >= this.#retryAt) {
+      if (clock.monotonic() >= this.#forgetAt || (await this.#free(this.#unfreed.flat()))) this.#unfreed = [];
+      this.#retryAt = clock.monotonic() + limits.evictionCheckMilliseconds;
+    }
     const evicted = await evict(
-      this.#unfreed ? candidates.filter(({ hash }) => !chunked.has(hashKey(hash))) : candidates,
+      this.obstacle ? candidates.filter(({ hash }) => !chunked.has(hashKey(hash))) : candidates,
     );
     const blobs = evicted.flatMap((hash) => chunked.get(hashKey(hash)) ?? []);
     if (blobs.length === 0) return;
@@ -62,8 +66,8 @@ export class ChunkEviction {
       this.deps,
       blobs.map(({ hash }) => hash),
     );
-    if (!(await this.#free(blobs)))
-      this.#unfreed = { blobs, until: clock.monotonic() + limits.unfreedChunksMilliseconds };
+    this.#unfreed = (await this.#free(blobs)) ? [] : [...this.#unfreed, blobs];
+    this.#forgetAt = clock.monotonic() + limits.unfreedChunksMilliseconds;
   }
 
   /** Returns whether any of the blobs has left nothing behind but what other content references. */

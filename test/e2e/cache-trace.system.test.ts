@@ -1,5 +1,5 @@
 // The benchmark's trace of builds against a full cache, while an operator works on it and servers fail. The cache grows
-// with the duration, to 1 GiB from ten minutes.
+// with the duration, to 1 GiB at half an hour.
 
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -14,7 +14,7 @@ import { projectRoot } from '../support/project-root.js';
 import { RaftProcesses } from '../support/raft-processes.js';
 
 const mib = 2 ** 20;
-const [clientsCount, lookupsPerSecond] = [16, 100];
+const [clientsCount, lookupsPerSecond] = [16, 60];
 
 class Builds {
   readonly cacheBytes: number;
@@ -24,17 +24,17 @@ class Builds {
   readonly #trace: BuildTrace;
 
   constructor(private readonly chaos: Chaos) {
-    this.cacheBytes = Math.min(1024, Math.max(8, Math.ceil(chaos.seconds ** 1.1))) * mib;
+    this.cacheBytes = Math.min(1024, Math.max(12, Math.ceil(0.6 * chaos.seconds))) * mib;
     this.#trace = new BuildTrace(this.cacheBytes, chaos.seed);
   }
 
-  /** Makes this fraction of the test's lookups, and more until `meanwhile` has ended. */
+  /** Makes lookups for this fraction of the test's time, and until `meanwhile` has ended. */
   async run(urls: readonly string[], fraction: number, meanwhile: () => Promise<unknown> = async () => {}) {
     const connections = await Promise.all([...urls, ...urls].map((url) => GrpcConnection.open(url)));
     const start = performance.now();
     let [count, isWorking] = [0, true];
     const lookUp = async () => {
-      while (isWorking || count < fraction * this.chaos.seconds * lookupsPerSecond) {
+      while (isWorking || performance.now() < start + 1000 * fraction * this.chaos.seconds) {
         const index = count++;
         await delay(Math.max(0, start + (1000 * index) / lookupsPerSecond - performance.now()));
         await this.client.lookUp(connections[index % connections.length]!, this.#trace.next());

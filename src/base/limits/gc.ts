@@ -68,6 +68,10 @@ export const gcLimits = {
   /** How often a cache checks its size, and the pause after a pass that found too little to evict. */
   evictionCheckMilliseconds: second,
   evictionPauseSeconds: 10,
+  /** In a large store, that pause is at least this multiple of the pass. */
+  evictionPauseFactor: 4,
+  /** Blobs that a server on a bucket lists when it hands its leases over. The leases of the others share cells. */
+  handedOverBlobsCountMax: 2 ** 19,
   /** Approximate LRU: the evictor lists this many blobs, and evicts the oldest fraction before it lists the next ones. */
   evictionRunBlobsCount: 16_000,
   evictionRunFraction: 1 / 8,

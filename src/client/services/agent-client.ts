@@ -103,8 +103,8 @@ export class AgentClient {
     return staying.map(toHash);
   }
 
-  async findHeld(parts: readonly BlobHash[]): Promise<BlobHash[]> {
-    const { held } = await this.#service.findHeldParts({ hashes: [...parts] });
+  async findHeld(parts: readonly BlobHash[], areStandalone = false): Promise<BlobHash[]> {
+    const { held } = await this.#service.findHeldParts({ hashes: [...parts], areStandalone });
     return held.map(toHash);
   }
 

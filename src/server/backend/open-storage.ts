@@ -47,7 +47,7 @@ export type OpenStorage = (deps: StorageDeps) => Promise<Storage>;
 export async function openStorage(deps: StorageDeps): Promise<Storage> {
   const { config, cache, numbers, voter } = deps;
   const { bucket } = config;
-  const findHeld = (blobs: readonly BlobHash[]) => voter.findHeld(blobs);
+  const findHeld = (blobs: readonly BlobHash[], areStandalone?: boolean) => voter.findHeld(blobs, areStandalone);
   if (bucket !== undefined) {
     const opened = await openBucket({ ...deps, bucket, findHeld, use: cache?.use });
     return { ...opened, hasLostRecords: false, openBackend: async () => bucketBackend(deps, opened) };
@@ -90,7 +90,7 @@ export class DeleteVoter {
   }
 
   /** Returns the blobs that must not be deleted, because a client or a write in flight on this server holds them. */
-  async findHeld(blobs: readonly BlobHash[]): Promise<BlobHash[]> {
-    return (await this.#stack?.findHeld(blobs)) ?? [];
+  async findHeld(blobs: readonly BlobHash[], areStandalone?: boolean): Promise<BlobHash[]> {
+    return (await this.#stack?.findHeld(blobs, areStandalone)) ?? [];
   }
 }

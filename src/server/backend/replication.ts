@@ -56,7 +56,7 @@ export interface ReplicationDeps extends MainRuntime {
   /** Called once, when this node switches from the unreplicated store to the replicated one. */
   readonly onReplicated: () => void;
   /** Returns the blobs that a client or a write in flight on this node holds. */
-  findHeld(blobs: readonly BlobHash[]): Promise<BlobHash[]>;
+  findHeld(blobs: readonly BlobHash[], areStandalone?: boolean): Promise<BlobHash[]>;
 }
 
 export interface Replication extends Pick<AgentDeps, 'fill' | 'writesSettled' | 'swept' | 'keyRecords' | 'take'> {
@@ -120,7 +120,7 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
   const participant: DeleteParticipant = {
     prepare: (...sweep) => local.prepare(...sweep),
     commit: (...sweep) => local.commit(...sweep),
-    findHeld: (blobs) => deps.findHeld(blobs),
+    findHeld: (blobs, areStandalone) => deps.findHeld(blobs, areStandalone),
   };
   const sweeps = new TwoPhaseDeletes({
     map,

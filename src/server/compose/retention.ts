@@ -58,7 +58,7 @@ export interface RetentionComposition {
   /** Undefined for a tier. */
   readonly savings: Savings | undefined;
   /** This server's vote in the two-phase deletes of other servers. */
-  findHeld(blobs: readonly BlobHash[]): Promise<BlobHash[]>;
+  findHeld(blobs: readonly BlobHash[], areStandalone?: boolean): Promise<BlobHash[]>;
   /** Call this before the node joins its cluster. */
   beforeJoin(): Promise<void>;
   /**
@@ -201,8 +201,10 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     holds,
     savings,
     startCollector,
-    findHeld: async (blobs) =>
-      trust.vetoesDeletes || (hasChunkedBlobs() && mayMissClaims()) ? [...blobs] : retaining.findHeld(blobs),
+    findHeld: async (blobs, areStandalone) =>
+      trust.vetoesDeletes || (hasChunkedBlobs() && mayMissClaims())
+        ? [...blobs]
+        : retaining.findHeld(blobs, areStandalone),
     async beforeJoin() {
       // With other metadata than before, this store's chunks have no claims, and other nodes would collect them.
       // After a loss in the log, the claims bring the chunked blobs back.

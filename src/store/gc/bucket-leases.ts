@@ -9,7 +9,7 @@ import type { BlobHash } from '../../base/digest.js';
 import { type BlobUse, type EndedSession, noUse } from '../bucket/delete/blob-use.js';
 import { Leases, type SharedLeases } from './leases.js';
 import { decodeLeases, encodeLeases } from './leases-file.js';
-import { copyLeases, mergeLeases, resetLeases } from './saved-leases.js';
+import { boundedCopy, copyLeases, mergeLeases, resetLeases } from './saved-leases.js';
 
 /** For the only server of a bucket, whose data directory has the leases of its earlier sessions. */
 export function soleServerUse(leases: Leases): BlobUse {
@@ -104,6 +104,6 @@ export class BucketLeases implements BlobUse {
   }
 
   leave(): Uint8Array | undefined {
-    return this.#hasUnknownLeases ? undefined : encodeLeases(copyLeases(this.#leases));
+    return this.#hasUnknownLeases ? undefined : encodeLeases(boundedCopy(copyLeases(this.#leases)));
   }
 }

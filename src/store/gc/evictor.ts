@@ -55,6 +55,7 @@ export class Evictor implements Quota {
   /** Taken at the end of the last round that fell short. */
   #survey: CacheSurvey | undefined;
   #failure: Error | undefined;
+  #failingSince = 0;
   /** The last refused blob, and the lease time until which it counts for the cache's health. */
   #refused: { readonly bytes: number; readonly until: number } | undefined;
   /** The lease times until which the cache reports that it has evicted a recently used blob, and a leased one. */
@@ -252,13 +253,16 @@ export class Evictor implements Quota {
     return continues;
   }
 
-  #fail(error: Error): false {
-    const isFirst = this.#failure === undefined;
+  async #fail(error: Error): Promise<false> {
+    const { leases } = this.deps;
+    if (this.#failure === undefined) this.#failingSince = leases.now;
     this.#failure = error;
     this.#rounds.fail(error);
-    this.#pausedUntil = this.deps.leases.now + 1;
-    // The request may have been in flight when the metadata's leader failed, so the waiting writes get another round.
-    if (!isFirst || errorCode(error) !== 'unavailable') this.#shortage = { bytes: 0, until: this.#pausedUntil };
+    this.#pausedUntil = leases.now + 1;
+    // The metadata may be electing a leader, so the writes keep waiting for a while.
+    const mayPass = errorCode(error) === 'unavailable' && leases.now < this.#failingSince + limits.evictionPauseSeconds;
+    if (mayPass) await this.#rounds.rest(0, limits.evictionCheckMilliseconds).catch(() => {});
+    else this.#shortage = { bytes: 0, until: this.#pausedUntil };
     return false;
   }
 
@@ -279,12 +283,15 @@ export class Evictor implements Quota {
     });
     [this.#failure, this.#shortage] = [undefined, undefined];
     // A long search for a few blobs is worth repeating only for a write that waits.
-    const pauseSeconds = Math.max(this.#pauseSeconds, scan.isSparse ? leases.now - begunAt : 0);
+    const pauseSeconds = Math.max(
+      this.#pauseSeconds,
+      scan.isSparse ? limits.evictionPauseFactor * (leases.now - begunAt) : 0,
+    );
     const rests = outcome === 'exhausted' || (outcome === 'unfinished' && scan.isSparse && this.hasSpace(0));
     this.#pausedUntil = rests ? leases.now + pauseSeconds : 0;
     if (outcome === 'unfinished') return !rests;
     if (reservations.waiting.size > 0) await this.#awaitSpace(store, outcome);
-    if (this.counts.blobs === evictedBefore) await this.#recordShortage(scan, served);
+    if (this.counts.blobs === evictedBefore) await this.#recordShortage(scan, served, pauseSeconds);
     return false;
   }
 
@@ -302,13 +309,15 @@ export class Evictor implements Quota {
   /** Waits for what else can free space: compaction, and the blobs in flight, which may be evictable once stored. */
   async #awaitSpace(store: EvictionStores['store'], outcome: EvictionOutcome): Promise<void> {
     this.#isExhausted = outcome === 'exhausted';
-    await this.#rounds.waitFor(Promise.all([store.compact(), this.#isExhausted && this.#reservations.untilSettled()]));
+    const freed = Promise.all([store.compact(), this.#isExhausted && this.#reservations.untilSettled()]);
+    const admitted = Promise.all([...this.#reservations.waiting].map(({ admission }) => admission.promise));
+    await this.#rounds.waitFor(Promise.race([freed, admitted]));
     this.#isExhausted = false;
     this.onSpaceFreed();
   }
 
   /** After a round that has evicted nothing. */
-  async #recordShortage(scan: EvictionScan, served: readonly WaitingWrite[]): Promise<void> {
+  async #recordShortage(scan: EvictionScan, served: readonly WaitingWrite[], pauseSeconds: number): Promise<void> {
     const waiting = served.filter(({ isAdmitted }) => !isAdmitted);
     if (waiting.length === 0 && this.#fits(0)) return;
     for (const write of served) {
@@ -321,6 +330,6 @@ export class Evictor implements Quota {
     const obstacle = this.#obstacleTo(bytes);
     const isPassing = obstacle.cause === 'use' || obstacle.cause === 'compaction';
     if (isPassing && waiting.some(({ failedTries }) => failedTries < limits.evictionTriesCountMax)) return;
-    this.#shortage = { bytes, until: this.deps.leases.now + Math.min(this.#pauseSeconds, secondsUntilRetry(obstacle)) };
+    this.#shortage = { bytes, until: this.deps.leases.now + Math.min(pauseSeconds, secondsUntilRetry(obstacle)) };
   }
 }

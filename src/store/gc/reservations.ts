@@ -1,5 +1,5 @@
 // The space that a cache has reserved for writes in flight, and the queue of writes that wait for space. Freed space
-// goes to the queue in order of arrival, so that later writes cannot starve a waiting one.
+// goes to the queue in order of arrival. Later writes may overtake one that does not fit yet, but cannot starve it.
 
 import { type Deferred, deferred } from '../../base/async/deferred.js';
 
@@ -10,6 +10,8 @@ export interface WaitingWrite {
   readonly admission: Deferred<void>;
   /** The rounds of eviction that fell short, and served neither this write nor one before it. */
   failedTries: number;
+  /** The size of the later writes that were admitted while this one was first in the queue. */
+  overtakenBytes: number;
 }
 
 export class Reservations {
@@ -64,7 +66,7 @@ export class Reservations {
     this.#settling = undefined;
   }
 
-  /** Resolves when writes have settled as many bytes as are reserved now. One call runs at a time. */
+  /** Resolves when writes have settled as many bytes as are reserved now. A later call abandons this one. */
   async untilSettled(): Promise<void> {
     if (this.#reservedBytes === 0) return;
     await new Promise<void>((resolve) => {
@@ -73,7 +75,7 @@ export class Reservations {
   }
 
   enqueue(bytes: number): WaitingWrite {
-    const write = { bytes, isAdmitted: false, admission: deferred(), failedTries: 0 };
+    const write = { bytes, isAdmitted: false, admission: deferred(), failedTries: 0, overtakenBytes: 0 };
     this.#wantedBytes = this.#addWanted(this.wantedBytes, bytes);
     this.#waiting.add(write);
     return write;
@@ -85,8 +87,14 @@ export class Reservations {
 
   /** Reserves space for the waiting writes that fit, earliest first. */
   admit(fits: (bytes: number) => boolean): void {
+    let first: WaitingWrite | undefined;
     for (const write of this.#waiting) {
-      if (!fits(write.bytes)) continue;
+      if (first !== undefined && first.overtakenBytes >= first.bytes) return;
+      if (!fits(write.bytes)) {
+        if (this.#addWanted(0, write.bytes) > 0) first ??= write;
+        continue;
+      }
+      if (first !== undefined) first.overtakenBytes += write.bytes;
       this.take(write.bytes);
       this.dequeue(write);
       write.isAdmitted = true;

@@ -250,9 +250,9 @@ export class RetainingStore extends ForwardingStore implements Retention {
    * This server's vote in a two-phase delete: returns the blobs that its clients or its writes in progress hold, and the
    * leased values of cache keys. Only an eviction proposes such a value, so leases never delay GC.
    */
-  async findHeld(blobs: readonly BlobHash[]): Promise<BlobHash[]> {
+  async findHeld(blobs: readonly BlobHash[], areStandalone?: boolean): Promise<BlobHash[]> {
     if (this.#barrier.veto(blobs)) return [...blobs];
-    const free = blobs.filter((collectable) => !this.#isHeldByClient(collectable));
+    const free = areStandalone ? blobs : blobs.filter((collectable) => !this.#isHeldByClient(collectable));
     const leased = this.#findLeased(free);
     const unheld = new Set((await withoutReferenced(free, this.#holds)).map(hashKey));
     // If the keys cannot be read, any leased blob may be a value.

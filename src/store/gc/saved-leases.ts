@@ -1,5 +1,6 @@
 // Copies leases and times of last use out of a process, and into another. Main thread only.
 
+import { limits } from '../../base/limits.js';
 import { type Leases, timeMax } from './leases.js';
 import { field, flag } from './use-table.js';
 
@@ -39,6 +40,20 @@ export function copyLeases(leases: Leases): SavedLeases {
   // After a census, the entries have the ranks, and only the active leases of the cells matter.
   const cells = shared.hasCells[0] === 0 ? new Int32Array(0) : cellsAbove(shared.cells, assumed || now);
   return { now, assumed, blobs: blobs.subarray(0, at), cells };
+}
+
+/** Bounds the size of a copy for `mergeLeases`. The blobs beyond the limit keep only their active leases, in cells. */
+export function boundedCopy(saved: SavedLeases): SavedLeases {
+  const { now, blobs } = saved;
+  const end = savedBlobWords * limits.handedOverBlobsCountMax;
+  if (blobs.length <= end) return saved;
+  const cells = new Int32Array(limits.leaseCellsCount);
+  for (let at = 0; at < saved.cells.length; at += 2) cells[saved.cells[at]!] = saved.cells[at + 1]!;
+  for (let at = end; at < blobs.length; at += savedBlobWords) {
+    const cell = blobs[at]! & (cells.length - 1);
+    cells[cell] = Math.max(cells[cell]!, blobs[at + 3]!);
+  }
+  return { ...saved, blobs: blobs.subarray(0, end), cells: cellsAbove(cells, now) };
 }
 
 /** Returns pairs of a cell and its expiry. */

@@ -139,7 +139,9 @@ export function agentService(deps: AgentDeps & HoldBlobsDeps): ServiceImpl<typeo
         unusedSeconds === undefined ? (ordered ? 'ordered' : 'unneeded') : { unusedSeconds: unusedSeconds | 0 };
       return { staying: await swept().prepare(sweep, checkedHashes(hashes), cause) };
     },
-    findHeldParts: async ({ hashes }) => ({ held: await swept().findHeld(checkedHashes(hashes)) }),
+    findHeldParts: async ({ hashes, areStandalone }) => ({
+      held: await swept().findHeld(checkedHashes(hashes), areStandalone),
+    }),
     async endSweep({ sweep, unneeded }) {
       const { deleted, aborted } = await swept().commit(sweep, checkedHashes(unneeded));
       return { deleted: [...deleted], spared: [...aborted] };

@@ -121,8 +121,11 @@ export class TwoPhaseDeletes {
     const { clientNodes, nodeOf } = this.deps;
     if (blobs.length === 0) return [];
     const nodeIds = await clientNodes();
-    const skip = (error: unknown) => (cause !== 'unneeded' && isUnreachable(error) ? [] : Promise.reject(error));
-    const responses = await Promise.all(nodeIds.map((nodeId) => nodeOf(nodeId).findHeld(blobs).catch(skip)));
+    const isEviction = cause !== 'unneeded';
+    const skip = (error: unknown) => (isEviction && isUnreachable(error) ? [] : Promise.reject(error));
+    const responses = await Promise.all(
+      nodeIds.map((nodeId) => nodeOf(nodeId).findHeld(blobs, isEviction).catch(skip)),
+    );
     const held = new Set(responses.flat().map(hashKey));
     return blobs.filter((blob) => !held.has(hashKey(blob)));
   }

@@ -6,8 +6,8 @@ import type { BlobHash } from '../../../base/digest.js';
 export interface DeleteParticipant {
   /** Hides the blobs from callers that would rely on them, until the commit. Returns the blobs that it refuses. */
   prepare(transaction: string, blobs: readonly BlobHash[], cause?: DeletionCause): Promise<BlobHash[]>;
-  /** The vote: returns the blobs that this node's clients or writes in progress hold. */
-  findHeld(blobs: readonly BlobHash[]): Promise<BlobHash[]>;
+  /** The vote: returns the blobs that this node's clients or writes in progress hold. Clients hold no standalone blob. */
+  findHeld(blobs: readonly BlobHash[], areStandalone?: boolean): Promise<BlobHash[]>;
   /** Deletes these blobs, and aborts the delete of the transaction's other blobs. */
   commit(transaction: string, unreachable: readonly BlobHash[]): Promise<CommitResult>;
 }
