@@ -168,6 +168,17 @@ it('an unfinished upload counts in its quota once, is listed, and can be aborted
   await created(web.http(`POST /api/v1/uploads/${await beginUpload(web, 'web/b', bytes)}/complete`));
 });
 
+it('an upload that starts over replaces the unfinished one, only if that makes it fit', async () => {
+  const { web, cairn } = await start({ web: 4 * mib });
+  const bytes = randomBytes(1000);
+  const listed = async () => (await cairn('file', 'uploads')).stdout.match(/^\S+/gm);
+  const first = await beginUpload(web, 'web/a', bytes, 3 * mib);
+  await expect(beginUpload(web, 'web/a', bytes, 5 * mib)).rejects.toThrow('quota');
+  expect(await listed()).toEqual([first]);
+  const second = await beginUpload(web, 'web/a', bytes, 3 * mib);
+  expect(await listed()).toEqual([second]);
+});
+
 describe('a quota', () => {
   it('charges a minimum for each row', async () => {
     const { web, access } = await start({});

@@ -48,7 +48,7 @@ export function addNamespaceCommand(program: Command): void {
     .option('--no-public', 'require credentials again')
     .option(
       '--quota <size>',
-      'limit the logical bytes, such as 200GiB; the oldest cache keys are deleted to fit',
+      'limit the logical bytes, such as 200GiB; the least recently used cache keys are deleted to fit',
       parseQuota,
     )
     .option('--no-quota', 'remove the quota')

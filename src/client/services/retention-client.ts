@@ -203,8 +203,13 @@ export class RetentionClient {
     let total = 0;
     const measured = streamed((options) => this.#service.measureNames({}, options), signal);
     for await (const { names, totalBytes } of measured) {
-      for (const { kind, name, blobBytes, aloneBytes } of names) {
-        yield { kind: nameKinds[kind], name, bytes: Number(blobBytes), aloneBytes: Number(aloneBytes) };
+      for (const { kind, isUpload, name, blobBytes, aloneBytes } of names) {
+        yield {
+          kind: isUpload ? 'upload' : nameKinds[kind],
+          name,
+          bytes: Number(blobBytes),
+          aloneBytes: Number(aloneBytes),
+        };
       }
       total = Number(totalBytes);
     }
@@ -325,7 +330,6 @@ const nameKinds: Readonly<Record<Kind, NameUsage['kind']>> = {
   [Kind.BLOCKS]: 'blocks',
   [Kind.STREAM]: 'stream',
   [Kind.LFS]: 'lfs',
-  [Kind.UPLOAD]: 'upload',
 };
 
 const kinds: Readonly<Record<PinnedKind, Pin['kind']>> = {

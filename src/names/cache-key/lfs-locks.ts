@@ -51,6 +51,9 @@ export class LfsLocks {
   /** Durably locks the path unless it is locked already. Returns the lock that the path has afterwards. */
   async lock(repository: string, path: string, owner: string): Promise<{ lock: LfsLock; isNew: boolean }> {
     const { kv, clock, random } = this.deps;
+    // A full quota must not hide the conflict.
+    const held = await this.ofPath(repository, path);
+    if (held !== undefined) return { lock: held, isNew: false };
     const key = keyOf(repository, hashOf(path));
     const id = hashOf(path) + uniqueName(random).slice(0, 8);
     const lock: LfsLock = { repository, path, id, owner, lockedAt: clock.now() };

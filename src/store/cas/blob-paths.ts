@@ -10,7 +10,7 @@ import { assert } from '../../base/errors.js';
 import { checkExpected } from '../../base/expected-blob.js';
 import { limits } from '../../base/limits.js';
 import { type BlobLocator, isSameRow, openBlob } from './files/open-blob.js';
-import { isPathKnown, isPlainFile } from './rows/table-slot.js';
+import { isPathKnown, isPlainFile, storedSizeOf } from './rows/table-slot.js';
 import type { BlobCommits, BlobCommitsDeps } from './writes/blob-commits.js';
 import { dropSpooled, Spool, type Spooled } from './writes/spool.js';
 
@@ -56,7 +56,7 @@ export class BlobPaths {
         // The handle may be that of a later copy.
         if (!isSameRow(catalog.find(hash), row)) continue;
         if (isPathKnown(row)) return handle.localPath;
-        await this.#expand(handle);
+        await this.#expand(handle, row.size - storedSizeOf(row));
       } finally {
         await handle?.close();
       }
@@ -81,11 +81,11 @@ export class BlobPaths {
   }
 
   /** Replaces a compressed or chunked copy by a plain file. */
-  async #expand(handle: BlobHandle): Promise<void> {
+  async #expand(handle: BlobHandle, addedBytes: number): Promise<void> {
     const { commits, files, quota, checkFreeSpace } = this.deps;
     const { digest } = handle;
     await checkFreeSpace(async () => {
-      await quota?.takeAfterEviction(digest.size);
+      await quota?.takeAfterEviction(addedBytes);
       const spool = new Spool(files.temporary, digest, 'disk');
       let spooled: Spooled | undefined;
       try {
@@ -100,7 +100,7 @@ export class BlobPaths {
         });
         if (isCommitted) spooled = undefined;
       } finally {
-        quota?.settle(digest.size);
+        quota?.settle(addedBytes);
         await spool.discard();
         if (spooled !== undefined) await dropSpooled(files.temporary, spooled);
       }

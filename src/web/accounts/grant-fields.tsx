@@ -6,7 +6,7 @@ import type { GrantInfo } from '../../client/services/account-client.js';
 import { useTexts } from '../state/preferences.js';
 import { useSession } from '../state/session.js';
 
-const operations = ['read', 'write', 'delete'] as const;
+const operations = ['read', 'write', 'delete', 'cache'] as const;
 
 export const newGrant: GrantInfo = { namespace: '', operations: ['read'] };
 

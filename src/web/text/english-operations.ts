@@ -73,7 +73,7 @@ export const englishOperations = {
     quotaOf: (size: string, namespace: string) => `${size} (${namespace})`,
     quotas: 'Quotas',
     quotasMeaning:
-      'Files and the keys of all build tools share a quota. Above it, the oldest keys are evicted. Evictions are this server’s, since it started.',
+      'Files and the keys of all build tools share a quota. Above it, the least recently used keys are evicted. Evictions are this server’s, since it started.',
     noQuotas: 'No quotas. A quota limits a namespace, and keeps other teams from evicting its keys.',
     aboutQuotas: 'About quotas',
     used: 'Used',

@@ -149,9 +149,15 @@ const kinds = {
   blocks: Kind.BLOCKS,
   stream: Kind.STREAM,
   lfs: Kind.LFS,
-  upload: Kind.UPLOAD,
+  upload: Kind.FILE,
 };
 
 function nameMessage({ kind, name, bytes, aloneBytes }: NameUsage) {
-  return { kind: kinds[kind], name, blobBytes: BigInt(bytes), aloneBytes: BigInt(aloneBytes) };
+  return {
+    kind: kinds[kind],
+    isUpload: kind === 'upload',
+    name,
+    blobBytes: BigInt(bytes),
+    aloneBytes: BigInt(aloneBytes),
+  };
 }

@@ -135,8 +135,30 @@ export class UploadSessions {
       tail: undefined,
     };
     const put: Operation = { kind: 'put', key: uploadKeys.session(uploadId), value: encodeUploadRow(row) };
-    await this.deps.rules.charge(name, rowCost(size), () => kv.txn({ success: [put] }));
+    await this.#charge(row, () => kv.txn({ success: [put] }));
     return this.#info(row);
+  }
+
+  /** A client that starts over leaves its session behind. The new one replaces it, if the quota cannot take both. */
+  async #charge({ name, size }: UploadRow, commit: () => Promise<unknown>): Promise<void> {
+    const { rules, kv } = this.deps;
+    try {
+      await rules.charge(name, rowCost(size), commit);
+    } catch (error) {
+      if (!(error instanceof CairnError && error.code === 'no_space' && error.subject?.kind === 'namespace'))
+        throw error;
+      const idle: UploadRow[] = [];
+      for await (const { value } of rowsIn(kv, prefixRange(uploadKeys.sessions()))) {
+        const row = decodeUploadRow(value);
+        if (row.name === name && !this.#leases.isHeld(row.uploadId)) idle.push(row);
+      }
+      if (idle.length === 0) throw error;
+      const addedBytes = idle.reduce((bytes, row) => bytes - rowCost(row.size), rowCost(size));
+      await rules.charge(name, Math.max(0, addedBytes), async () => {
+        for (const { uploadId } of idle) await this.abort(uploadId).catch(() => Promise.reject(error));
+        await commit();
+      });
+    }
   }
 
   /** Throws `not_found` if there is no such session, or it is complete. */
