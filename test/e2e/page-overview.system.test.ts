@@ -130,7 +130,7 @@ describeWith('the overview in Chromium', 'chromium', browserPath, (path) => {
     await second.getByLabel('Namespace').fill('web/pr');
     await second.getByLabel('read').uncheck();
     await second.locator('input:invalid').first().waitFor();
-    await second.getByLabel('write').check();
+    await second.getByLabel('write', { exact: true }).check();
     expect(await grantsOfNewToken('ci')).toEqual([
       { namespace: 'web/main', operations: ['read'] },
       { namespace: 'web/pr', operations: ['write'] },
