@@ -36,7 +36,7 @@ function actionsOf(count: number): Promise<BazelAction[]> {
 }
 
 async function openCaches(directory: string): Promise<Cache[]> {
-  const server = await spawnSecuredCairn(join(directory, 'cairn'), ['--gateway=bazel', '--max-size=100GiB']);
+  const server = await spawnSecuredCairn(join(directory, 'cairn'), ['--cache=100GiB']);
   const caches: Cache[] = [];
   for (const [name, mode] of [
     [baseline, 'zstd'],
