@@ -12,10 +12,17 @@ export interface BuildOutput extends Sha256Digest {
   readonly data: Uint8Array;
 }
 
-let executable: Buffer | undefined;
+let loaded: Buffer | undefined;
+
+/** Some builds of Node have their code in a library. */
+export function nodeExecutable(): Buffer {
+  const library = () => /\/.*\/libnode\.so.*/.exec(readFileSync('/proc/self/maps', 'utf8'))?.[0];
+  loaded ??= readFileSync((process.platform === 'linux' && library()) || process.execPath);
+  return loaded;
+}
 
 export function buildOutput(size: number): BuildOutput {
-  executable ??= readFileSync(process.execPath);
+  const executable = nodeExecutable();
   const data = Buffer.alloc(size, executable.subarray(randomInt(Math.max(1, executable.length - size))));
   data.set(randomBytes(Math.min(size, 16)));
   return { data, size, sha256: createHash('sha256').update(data).digest('hex') };

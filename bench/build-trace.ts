@@ -2,8 +2,8 @@
 // popular, and some lookups follow a change, which gives the target a new action and new outputs.
 
 import { createHash } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import { seededRandom } from '../test/support/random.js';
+import { nodeExecutable } from './build-outputs.js';
 import type { Sha256Digest } from './peers/remote-execution.js';
 
 const changedFraction = 0.15;
@@ -33,7 +33,7 @@ export const aboutTrace: string =
 
 export class BuildTrace {
   readonly #random: ReturnType<typeof seededRandom>;
-  readonly #executable = readFileSync(process.execPath);
+  readonly #executable = nodeExecutable();
   readonly #noise: Uint8Array;
   readonly #targetsCount: number;
   readonly #actions = new Map<number, TracedAction>();

@@ -10,6 +10,8 @@ import * as api from './peers/remote-execution.js';
 const notFound = 5;
 const envelopeBytes = 5;
 
+export type Caller = Pick<GrpcConnection, 'call'>;
+
 export class WrongBytes extends Error {}
 
 export class TraceClient {
@@ -24,7 +26,7 @@ export class TraceClient {
   readonly refusals: string[] = [];
 
   /** Throws if a download is wrong, if a read fails, or if the connection closes. */
-  async lookUp(connection: GrpcConnection, action: TracedAction): Promise<void> {
+  async lookUp(connection: Caller, action: TracedAction): Promise<void> {
     const isHit = await isFound(call(connection, api.getActionResult, api.getActionResultMessage(action.digest)));
     this.lookups++;
     if (!isHit) return this.#store(connection, action);
@@ -32,7 +34,7 @@ export class TraceClient {
     else this.lostHits++;
   }
 
-  async #store(connection: GrpcConnection, { digest, outputs }: TracedAction): Promise<void> {
+  async #store(connection: Caller, { digest, outputs }: TracedAction): Promise<void> {
     const start = performance.now();
     try {
       const response = await call(connection, api.findMissingBlobs, api.findMissingMessage(outputs));
@@ -48,7 +50,7 @@ export class TraceClient {
   }
 }
 
-async function download(connection: GrpcConnection, output: TracedOutput): Promise<void> {
+async function download(connection: Caller, output: TracedOutput): Promise<void> {
   let rest = await call(connection, api.byteStreamRead, api.readMessage(output));
   let expected = output.content();
   while (rest.length > 0) {
@@ -63,7 +65,7 @@ async function download(connection: GrpcConnection, output: TracedOutput): Promi
   if (expected.length > 0) throw new WrongBytes(`${output.sha256} lacks ${expected.length} bytes`);
 }
 
-async function call(connection: GrpcConnection, path: string, message: Uint8Array): Promise<Buffer> {
+async function call(connection: Caller, path: string, message: Uint8Array): Promise<Buffer> {
   const body: Buffer[] = [];
   await connection.call(grpcCall(path, [message]), body);
   return Buffer.concat(body);

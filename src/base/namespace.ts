@@ -56,6 +56,8 @@ export interface WriteRules {
   charge<T>(name: string, bytes: number, commit: () => Promise<T>, movedFrom?: string): Promise<T>;
   /** Returns an empty reservation, or undefined if the name has no quota. */
   reserve(name: string): QuotaReservation | undefined;
+  /** Throws `too_large` for a file or tree that would only displace a whole cache. Undefined without such a bound. */
+  readonly checkSize?: ((bytes: number) => void) | undefined;
 }
 
 export const noWriteRules: WriteRules = {

@@ -179,6 +179,16 @@ it('an upload that starts over replaces the unfinished one, only if that makes i
   expect(await listed()).toEqual([second]);
 });
 
+it('a file or a named tree above the size of the cache is refused before it evicts anything', async () => {
+  const { root } = await start({}, { cache: { ...cache, bytesMax: mib } });
+  const directory = await testDirectory();
+  for (const name of 'abc') await writeFile(join(directory, name), randomBytes(mib / 2));
+  const refusal = 'exceed the size of this cache';
+  await expect(beginUpload(root, 'a', randomBytes(1000), 2 * mib)).rejects.toThrow(refusal);
+  await expect(root.client.sync(directory, { name: 'site', cache: false })).rejects.toThrow(refusal);
+  expect((await root.client.usage()).blobs).toBe(0);
+});
+
 describe('a quota', () => {
   it('charges a minimum for each row', async () => {
     const { web, access } = await start({});

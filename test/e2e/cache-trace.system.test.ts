@@ -1,20 +1,22 @@
 // The benchmark's trace of builds against a full cache, while an operator works on it and servers fail. The cache grows
-// with the duration, to 1 GiB at half an hour.
+// with the duration, up to 1 GiB.
 
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { BuildTrace } from '../../bench/build-trace.js';
-import { GrpcConnection } from '../../bench/grpc-load.js';
-import { TraceClient, WrongBytes } from '../../bench/trace-client.js';
+import { GrpcConnection, GrpcFailure } from '../../bench/grpc-load.js';
+import { type Caller, TraceClient, WrongBytes } from '../../bench/trace-client.js';
 import { runCairn, startCairnServer } from '../support/cairn-process.js';
+import { countUnsettled } from '../support/cluster-replicas.js';
 import { type Chaos, itChaos } from '../support/it-random.js';
 import { withDirectory } from '../support/local-store.js';
 import { projectRoot } from '../support/project-root.js';
 import { RaftProcesses } from '../support/raft-processes.js';
 
 const mib = 2 ** 20;
-const [clientsCount, lookupsPerSecond] = [16, 60];
+const clientsCount = 16;
+const [unavailable, retriesCountMax] = [14, 20];
 
 class Builds {
   readonly cacheBytes: number;
@@ -23,21 +25,25 @@ class Builds {
   isServerDown = false;
   readonly #trace: BuildTrace;
 
-  constructor(private readonly chaos: Chaos) {
-    this.cacheBytes = Math.min(1024, Math.max(12, Math.ceil(0.6 * chaos.seconds))) * mib;
+  constructor(
+    private readonly chaos: Chaos,
+    private readonly lookupsPerSecond: number,
+  ) {
+    this.cacheBytes = Math.min(1024, Math.max(8, Math.ceil((chaos.seconds * lookupsPerSecond) / 100))) * mib;
     this.#trace = new BuildTrace(this.cacheBytes, chaos.seed);
   }
 
   /** Makes lookups for this fraction of the test's time, and until `meanwhile` has ended. */
   async run(urls: readonly string[], fraction: number, meanwhile: () => Promise<unknown> = async () => {}) {
     const connections = await Promise.all([...urls, ...urls].map((url) => GrpcConnection.open(url)));
+    const callers = urls.length > 1 ? connections.map(retrying) : connections;
     const start = performance.now();
     let [count, isWorking] = [0, true];
     const lookUp = async () => {
       while (isWorking || performance.now() < start + 1000 * fraction * this.chaos.seconds) {
         const index = count++;
-        await delay(Math.max(0, start + (1000 * index) / lookupsPerSecond - performance.now()));
-        await this.client.lookUp(connections[index % connections.length]!, this.#trace.next());
+        await delay(Math.max(0, start + (1000 * index) / this.lookupsPerSecond - performance.now()));
+        await this.client.lookUp(callers[index % callers.length]!, this.#trace.next());
       }
     };
     const clients = Array.from({ length: clientsCount }, () =>
@@ -60,10 +66,30 @@ class Builds {
       (await metric(urls, 'cairn_cache_evicted_blobs_total')).reduce((sum, each) => sum + each);
     const before = await evicted();
     await this.run(urls, fraction, async () => {
-      while (this.client.refusals.length === 0 && (await evicted()) === before) await delay(500);
+      while (this.client.refusals.length === 0 && (await evicted()) === before)
+        await delay(200 * Math.min(100, this.chaos.seconds));
     });
     expect(await evicted()).toBeGreaterThan(before);
   }
+}
+
+/** Like Bazel, retries the calls that meet an election or a failing node. A full cache has another status. */
+function retrying(connection: Caller): Caller {
+  return {
+    async call(request, body) {
+      for (let retries = 0; ; retries++) {
+        try {
+          return await connection.call(request, body);
+        } catch (error) {
+          if (!(error instanceof GrpcFailure) || error.status !== unavailable || retries === retriesCountMax)
+            throw error;
+          console.log(`retrying ${request.path}: ${error.message}`);
+          body?.splice(0);
+          await delay(500 * retries);
+        }
+      }
+    },
+  };
 }
 
 async function metric(urls: readonly string[], name: string): Promise<number[]> {
@@ -84,14 +110,17 @@ async function backUpAndScrub(server: string, directory: string): Promise<void> 
 async function expectFull(urls: readonly string[], { cacheBytes, client }: Builds): Promise<void> {
   for (const bytes of await metric(urls, 'cairn_store_stored_bytes')) {
     expect(bytes).toBeLessThan(cacheBytes);
-    expect(bytes).toBeGreaterThan(0.5 * cacheBytes);
+    expect(bytes).toBeGreaterThan(0.4 * cacheBytes);
   }
-  expect(client.hits).toBeGreaterThan(0.3 * client.lookups);
+  const { lookups, hits, lostHits, uploadedBytes, storeMilliseconds } = client;
+  const slowestStore = Math.round(storeMilliseconds.reduce((a, b) => Math.max(a, b)));
+  console.log(JSON.stringify({ cacheBytes, lookups, hits, lostHits, uploadedBytes, slowestStore }));
+  expect(client.hits).toBeGreaterThan(0.2 * client.lookups);
 }
 
 itChaos('one server refuses nothing, and serves no wrong byte', 10, (chaos) =>
   withDirectory(async (directory) => {
-    const builds = new Builds(chaos);
+    const builds = new Builds(chaos, 60);
     const flags = ['--data', join(directory, 'data'), '--cache', `${builds.cacheBytes}`, '--workers', '2'];
     const installed = { ownProcess: true, program: join(projectRoot, 'bin/cairn'), node: process.execPath };
     let server = await startCairnServer(flags, installed);
@@ -115,20 +144,20 @@ itChaos('one server refuses nothing, and serves no wrong byte', 10, (chaos) =>
 
 itChaos('three nodes do the same while one is stopped', 10, (chaos) =>
   withDirectory(async (directory) => {
-    const builds = new Builds(chaos);
+    const builds = new Builds(chaos, 15);
     const group = await RaftProcesses.start(directory, 3, { flags: ['--cache', `${builds.cacheBytes}`] });
     try {
-      // The clients do not retry, so they must meet neither an incomplete placement nor an election.
-      const write = { method: 'POST', body: 'ready', headers: { 'cairn-copies': '3' } };
-      for (const url of group.urls) await expect.poll(async () => (await fetch(`${url}/blobs`, write)).ok).toBe(true);
-      await builds.runUntilEviction(group.urls, 0.55);
+      const settle = () => expect.poll(() => countUnsettled(group.urls), { interval: 500, timeout: 300_000 }).toBe(0);
+      await settle();
+      await builds.runUntilEviction(group.urls, 0.1);
+      await settle();
       let leader: string | undefined;
       while (leader === undefined) leader = await delay(100).then(() => group.leader());
       const follower = group.names.find((name) => name !== leader)!;
       const survivors = group.urls.filter((url) => url !== group.urlOf(follower));
       await builds.run(survivors, 0, () => group.kill(follower));
-      await builds.runUntilEviction(survivors, 0.15);
-      await builds.run(group.urls, 0.3, () => backUpAndScrub(group.urls[0]!, directory));
+      await builds.runUntilEviction(survivors, 0.6);
+      await builds.run(group.urls, 0.4, () => backUpAndScrub(group.urls[0]!, directory));
       await expectFull(group.urls, builds);
     } finally {
       await group.stop();

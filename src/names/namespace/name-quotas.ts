@@ -14,6 +14,7 @@ export interface NameQuotasDeps {
   readonly clock: Pick<Clock, 'monotonic' | 'after'>;
   /** See `countNamedBytes`. */
   count(namespace: string): Promise<number>;
+  readonly checkSize?: WriteRules['checkSize'];
 }
 
 /** After any other error, a commit may still have happened. */
@@ -45,6 +46,10 @@ export class NameQuotas implements WriteRules {
   #tallies = new Map<string, Tally>();
 
   constructor(private readonly deps: NameQuotasDeps) {}
+
+  get checkSize(): WriteRules['checkSize'] {
+    return this.deps.checkSize;
+  }
 
   isWriteOnce(name: string): boolean {
     return this.deps.catalog.isWriteOnce(name);
@@ -82,7 +87,7 @@ export class NameQuotas implements WriteRules {
         // The next write retries a count that fails.
         else if (age > limits.quotaCountMilliseconds) this.#recount(quota.namespace, tally)?.catch(() => {});
       }
-      const index = quotas.findIndex(isOver);
+      const index = quotas.findLastIndex(isOver);
       if (index >= 0) {
         release();
         throw overQuota(quotas[index]!, usedOf(index), bytes);

@@ -85,17 +85,20 @@ export class TreeNames {
   }
 
   /**
-   * Throws `no_space` if a version of this size would exceed a quota, and returns whether the name has one. A tree with
+   * Throws `no_space` if a version of this size would exceed a quota, and returns whether its size matters. A tree with
    * the size of the latest version passes, since an unchanged tree adds no version.
    */
   async checkQuota(name: string, fileBytes: number | undefined): Promise<boolean> {
     checkTreeName(name);
-    const reservation = this.deps.rules.reserve(name);
-    if (reservation === undefined || fileBytes === undefined) return reservation !== undefined;
-    const found = await this.deps.kv.get(treeNameKeys.name(name));
-    if ((found && decodeTreeName(found.value).latest.fileBytes) !== fileBytes)
-      await reservation.growTo(rowCost(fileBytes));
-    reservation.release();
+    const { kv, rules } = this.deps;
+    const reservation = rules.reserve(name);
+    const isBounded = reservation !== undefined || rules.checkSize !== undefined;
+    if (!isBounded || fileBytes === undefined) return isBounded;
+    const found = await kv.get(treeNameKeys.name(name));
+    if ((found && decodeTreeName(found.value).latest.fileBytes) === fileBytes) return true;
+    await reservation?.growTo(rowCost(fileBytes));
+    reservation?.release();
+    rules.checkSize?.(fileBytes);
     return true;
   }
 

@@ -1,10 +1,12 @@
 // The space against which a server admits writes, in any of its threads.
 
 import type { BlobStore } from '../../base/blob-store.js';
+import { CairnError } from '../../base/errors.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
+import { formatBytes } from '../../base/quantities.js';
 import { AdmittingStore, type WriteSpace } from '../../store/cas/admitting-store.js';
 import { capacityOf } from '../../store/gc/evictor.js';
-import type { ServerConfig } from '../config/config.js';
+import { engineOf, type ServerConfig } from '../config/config.js';
 
 type SpaceConfig = Pick<ServerConfig, 'data' | 'cache'>;
 
@@ -20,4 +22,20 @@ export function writeSpace({ data, cache }: SpaceConfig, hasSoftLimit: boolean):
 export function admittingReplica(replica: BlobStore, config: SpaceConfig): BlobStore {
   const space = writeSpace(config, false);
   return new AdmittingStore(replica, () => space);
+}
+
+/**
+ * For `WriteRules.checkSize`. A file or tree above the size of a cache that breaks leases would evict everything, and then
+ * fail. A cluster spreads it over its nodes, and a bucket has a soft limit.
+ */
+export function contentSizeCheck(config: ServerConfig): ((bytes: number) => void) | undefined {
+  const { cache, bucket } = config;
+  if (cache?.whenFull !== 'evict' || bucket !== undefined || engineOf(config).isShared) return undefined;
+  return (bytes) => {
+    if (bytes <= cache.bytesMax) return;
+    throw new CairnError(
+      'too_large',
+      `${formatBytes(bytes)} exceed the size of this cache, ${formatBytes(cache.bytesMax)}`,
+    );
+  };
 }

@@ -7,6 +7,7 @@ import { KeyQuotas, type KeyQuotasDeps } from '../../names/namespace/key-quotas.
 import { NameQuotas } from '../../names/namespace/name-quotas.js';
 import { countNamedBytes } from '../../names/namespace/named-bytes.js';
 import { NamespaceCatalog, namespacesPrefix } from '../../names/namespace/namespace-catalog.js';
+import { contentSizeCheck } from '../backend/write-space.js';
 import type { ServerConfig } from '../config/config.js';
 import type { Runtime } from '../config/runtime.js';
 
@@ -31,7 +32,12 @@ export async function openNamespaces(
   });
   closers.add(() => rows.close());
   const catalog = new NamespaceCatalog({ kv, rows, clock, random });
-  const rules = new NameQuotas({ catalog, clock, count: (namespace) => countNamedBytes(kv, namespace) });
+  const rules = new NameQuotas({
+    checkSize: contentSizeCheck(config),
+    catalog,
+    clock,
+    count: (namespace) => countNamedBytes(kv, namespace),
+  });
   rows.onChange(() => rules.onSettingsChanged());
   return {
     catalog,

@@ -75,12 +75,12 @@ export function diskSpaceCheck(
 
 const cacheAdvice: Readonly<Record<Obstacle['cause'], string>> = {
   failure: 'fix the cause; eviction resumes automatically',
-  names: 'delete names (`cairn du` shows what they reference), or raise --cache or --max-size',
+  names: 'delete names or abort unfinished uploads (`cairn du` shows both), or raise --cache or --max-size',
   compaction: 'see the task store-upkeep in `cairn status --tasks`, and check the free space of the disk',
   unclassified: unclassifiedRemedy,
   leases:
     'restart with a larger size, with --cache in place of --max-size, or with --when-full evict; a shorter --keep helps only after the existing leases have expired',
-  use: 'if this lasts, raise --cache or --max-size, or pass --when-full evict to every server',
+  use: 'if this lasts, raise --cache or --max-size; in a cluster, pass --cache or --when-full evict to every server',
 };
 
 /** A cache at its size limit is healthy, as long as it can evict. */
@@ -108,9 +108,8 @@ export function cacheCheck(evictor: Pick<Evictor, 'trouble'>): HealthCheck {
 }
 
 const earlyEvictions = {
-  leased: 'the cache was full, and has evicted leased blobs because of --when-full evict',
-  recent:
-    'the cache was full, and has evicted blobs that were downloaded, or checked by read-only callers without a lease, within the last --keep period',
+  leased: 'the cache was full, and has evicted leased blobs, as --cache and --when-full evict allow',
+  recent: 'the cache was full, and has evicted blobs that were used within the last --keep period',
 };
 
 export function earlyEvictionCheck(evictor: Pick<Evictor, 'earlyEviction'>): HealthCheck {
@@ -120,7 +119,8 @@ export function earlyEvictionCheck(evictor: Pick<Evictor, 'earlyEviction'>): Hea
       const kind = evictor.earlyEviction;
       if (kind === undefined) return [];
       const message = `${earlyEvictions[kind]}: running builds may miss them`;
-      const advice = 'clients use more data within one --keep period than the cache holds: raise --cache or --max-size';
+      const advice =
+        'clients use more data within one --keep period than the cache holds: raise --cache or --max-size, on a disk that has the space';
       return [{ code: 'cache_evicts_early', state: 'degraded', message, advice }];
     },
   };

@@ -21,7 +21,7 @@ it.each([
   { flags: '--cache 1GiB --upstream http://127.0.0.1:1', want: '--max-size 1GiB --upstream http://127.0.0.1:1' },
   { flags: `--cache 1GiB ${bucket}`, want: `${expanded} ${bucket}` },
   { flags: '--cache 1GiB', file: { maxSize: 5 }, want: expanded },
-  { flags: '--max-size 1GiB', file: { cache: 5 }, want: expanded },
+  { flags: '--max-size 1GiB', file: { cache: 2 ** 20 }, want: expanded },
 ])('expands $flags, with $file in the file', ({ flags, file, want }) => {
   expect(configOf(parse(flags, file))).toEqual(configOf(parse(want)));
 });
@@ -30,4 +30,8 @@ it.each(['--max-size 2GiB', '--store s3://b/p'])('refuses --cache with only %s',
   expect(() => expandCacheFlag(parse(`--cache 1GiB ${flags}`))).toThrow(
     expect.objectContaining({ code: 'invalid_argument' }),
   );
+});
+
+it('refuses a size whose unit was forgotten', () => {
+  expect(() => expandCacheFlag(parse('--cache 50'))).toThrow('add a unit');
 });

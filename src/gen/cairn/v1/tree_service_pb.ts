@@ -747,7 +747,7 @@ export const CheckTreeQuotaRequestSchema: GenMessage<CheckTreeQuotaRequest> = /*
  */
 export type CheckTreeQuotaResponse = Message<"cairn.v1.CheckTreeQuotaResponse"> & {
   /**
-   * Whether a quota applies to the name.
+   * Whether a quota, or the size of a cache, bounds the tree.
    *
    * @generated from field: bool has_quota = 1;
    */

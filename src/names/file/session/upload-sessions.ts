@@ -135,6 +135,7 @@ export class UploadSessions {
       tail: undefined,
     };
     const put: Operation = { kind: 'put', key: uploadKeys.session(uploadId), value: encodeUploadRow(row) };
+    this.deps.rules.checkSize?.(size);
     await this.#charge(row, () => kv.txn({ success: [put] }));
     return this.#info(row);
   }
