@@ -29,7 +29,7 @@ interface Lease {
 }
 
 /**
- * The size of the blob files that existed together at one moment. A file counts only if it is still there after all have
+ * The size of the blob files that existed together at one time. A file counts only if it is still there after all have
  * been measured, since a slow scan would otherwise add evicted files to those that have replaced them.
  */
 async function blobBytesIn(data: string): Promise<number> {
