@@ -45,8 +45,8 @@ export const gcLimits = {
   useEntriesPerTurn: 8192,
   /** How long a thread waits for its mutex. */
   useTableLockMilliseconds: 2 * second,
-  /** The entries of deleted blobs are removed when the table has grown by this factor. */
-  leaseCensusGrowthFactor: 1.5,
+  /** The entries of deleted blobs are removed when the table has grown by this fraction. */
+  leaseCensusGrowthFraction: 0.5,
   /** A cache that may break leases saves its LRU order, at 16 bytes for each blob, at most this often and this fast. */
   useCheckpointSecondsMin: 10,
   useCheckpointBlobsPerSecond: 2000,

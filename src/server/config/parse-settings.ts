@@ -40,7 +40,7 @@ export function parseChunking(text: string): Chunking {
 
 /** Parses a number of bytes with an optional binary unit, such as `512MiB`. */
 export function parseBytes(text: string): number {
-  const [, count, unit] = /^(\d{1,9})(KiB|MiB|GiB|TiB)?$/.exec(text) ?? [];
+  const [, count, unit] = /^(\d{1,9}|\d{1,15}$)(KiB|MiB|GiB|TiB)?$/.exec(text) ?? [];
   if (count === undefined)
     throw invalidSetting(text, 'size: expected a number of bytes with an optional unit, such as 512MiB');
   return bytesOf(count, unit);

@@ -103,7 +103,7 @@ export class IdleLeases {
     } finally {
       const isRemovable = (entry: number) => isUnneeded(entry) && !table.has(entry, flag.recorded);
       await inSteps(table.last, (start, end) => table.remove(start, end, isRemovable));
-      this.#censusCount = Math.min(table.capacity, limits.leaseCensusGrowthFactor * table.count + 1);
+      this.#censusCount = Math.min(table.capacity, (1 + limits.leaseCensusGrowthFraction) * table.count + 1);
     }
   }
 

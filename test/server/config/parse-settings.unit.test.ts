@@ -90,11 +90,12 @@ describe('parseBytes', () => {
     ['64KiB', 65_536],
     ['512MiB', 2 ** 29],
     ['2GiB', 2 ** 31],
+    ['53687091200', 50 * 2 ** 30],
   ])('%s', (text, want) => {
     expect(parseBytes(text)).toBe(want);
   });
 
-  it.each(['', '-1', '1.5GiB', '1 GiB', '1GB', 'GiB', '12345678901'])('refuses %j', (text) => {
+  it.each(['', '-1', '1.5GiB', '1 GiB', '1GB', 'GiB', '12345678901KiB'])('refuses %j', (text) => {
     expect(() => parseBytes(text)).toThrow(expect.objectContaining({ code: 'invalid_argument' }));
   });
 });
