@@ -7,7 +7,8 @@ import { bundledCairn } from '../support/cairn-process.js';
 import { projectRoot } from '../support/project-root.js';
 import { quickNode } from '../support/v8-flags.js';
 
-it('runs every scenario to its end', async () => {
+// It starts the servers of all scenarios, while other test files run.
+it('runs every scenario to its end', { timeout: 30 * 60_000 }, async () => {
   const options = { cwd: projectRoot, env: { ...process.env, CAIRN_COMMAND: bundledCairn, UV_THREADPOOL_SIZE: '32' } };
   const run = (...[program, ...args]: string[]) => promisify(execFile)(program!, args, options);
   await run('node_modules/.bin/tsc', '-p', 'bench/tsconfig.json');

@@ -13,7 +13,7 @@ import { cellOf, raise, type SharedCells } from './shared-cells.js';
 
 /** Shared by all threads. */
 export interface SharedHolds {
-  /** The number of the most recent hold. */
+  /** The number of the most recent hold that needs the cells, or 0 while none is open. */
   readonly latest: Int32Array<SharedArrayBuffer>;
   readonly cells: SharedCells;
 }
@@ -27,13 +27,13 @@ export function shareHolds(cellsCount: number = limits.leaseCellsCount): SharedH
 /** Any thread may call this. It must do so before it looks the blobs up. */
 export function holdBlobs({ latest, cells }: SharedHolds, hashes: readonly BlobHash[]): void {
   const number = Atomics.load(latest, 0);
-  // No hold has ever been opened.
   if (number === 0) return;
   for (const hash of hashes) raise(cells, hash, number);
 }
 
 /** Opens and closes holds. Main thread only. */
 export class Holds {
+  #lastNumber = 0;
   /** The numbers of the open holds, oldest first. */
   readonly #open = new Set<number>();
   /** The open holds that pin every blob. */
@@ -49,13 +49,15 @@ export class Holds {
 
   /** Opens a hold, and returns a function that closes it. `ofAll` pins every blob, for a copy of the whole store. */
   begin(ofAll = false): () => void {
-    const number = Atomics.add(this.shared.latest, 0, 1) + 1;
+    const number = ++this.#lastNumber;
     this.#open.add(number);
     if (ofAll) this.#ofAll.add(number);
+    else Atomics.store(this.shared.latest, 0, number);
     return () => {
       const [oldest] = this.#open;
       this.#ofAll.delete(number);
       if (this.#open.delete(number) && (ofAll || number === oldest)) this.#releaseSkipped();
+      if (this.#open.size === this.#ofAll.size) Atomics.store(this.shared.latest, 0, 0);
     };
   }
 

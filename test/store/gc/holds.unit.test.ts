@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { type BlobHash, hashKey } from '../../../src/base/digest.js';
+import { type BlobHash, emptyDigest, hashKey } from '../../../src/base/digest.js';
 import { hashBytes } from '../../../src/lib/blake3/hasher.js';
 import { Holds, holdBlobs, shareHolds } from '../../../src/store/gc/holds.js';
 import { CallbackMarks } from '../../../src/store/gc/marks.js';
@@ -77,4 +77,18 @@ it('releases the skipped blobs to the collector when the oldest hold ends', asyn
   expect(await released()).toEqual([hashKey(a)]);
   holds.begin()();
   expect(await released()).toEqual([]);
+});
+
+it('uses no cells for a backup, or after the last hold', () => {
+  const shared = shareHolds(16);
+  const holds = new Holds(shared, () => {});
+  const { hash } = emptyDigest;
+  const endBackup = holds.begin(true);
+  holds.begin()();
+  holdBlobs(shared, [hash]);
+  expect([holds.isHeld(hash), Math.max(...shared.cells)]).toEqual([true, 0]);
+  holds.begin();
+  holdBlobs(shared, [hash]);
+  endBackup();
+  expect(holds.isHeld(hash)).toBe(true);
 });
