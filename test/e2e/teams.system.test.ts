@@ -49,7 +49,7 @@ async function followGuide(directory: string) {
   const server = await startCairnServer([...flags, '--workers', '1'], { ownProcess: true });
   onTestFinished(async () => void (await server.stop()));
   const { stdout } = await bash(later.join(''), server.url);
-  expect(stdout).toContain('web/pr/*\tfalls back to web/main');
+  expect(stdout).toContain('web/pr/*\tquota 10.0 GiB, falls back to web/main');
   const job = async (repository: string, event_name: string, ref: string) => {
     const CAIRN_TOKEN = await issuer.token('https://cairn.example.com', { repository, event_name, ref });
     return (await runCairn(['token', 'create'], { server: server.url, env: { CAIRN_TOKEN } })).stdout.trim();
