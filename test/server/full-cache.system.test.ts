@@ -235,7 +235,7 @@ it('lets a reader lease some blobs but not the whole cache, and reports which', 
       expect(await cache.present(leased)).toEqual(leased);
       const headers = { authorization: `Basic ${btoa(`root:${password}`)}` };
       const health = async () => (await fetch(`${cache.url}/api/v1/health`, { headers })).text();
-      await expect.poll(health).toMatch(/cache_evicts_early.*read-only callers/);
+      await expect.poll(health).toMatch(/cache_evicts_early.*used within the last --keep period/);
     });
   }));
 
