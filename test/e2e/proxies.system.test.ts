@@ -233,8 +233,8 @@ listen cairn
         );
         return table.split('\n').find((line) => line.startsWith('cairn,one,')) ?? '';
       };
-      await expect.poll(checked).toMatch(/,(UP|DOWN),.*,L7\w+,/);
-      expect(await checked()).toMatch(/,UP,.*,L7OK,200,/);
+      // The row shows a check's result only until the next check starts.
+      await expect.poll(checked).toMatch(/,UP,.*,L7OK,200,/);
     } finally {
       child.kill();
       await exited;
