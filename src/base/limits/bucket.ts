@@ -117,8 +117,17 @@ export const bucketLimits = {
   bucketDeleteBatchCountMax: 4096,
   /** Page size of the object cache on the local disk. */
   cachePageBytes: 64 * kib,
-  /** Read-around: a small blob is fetched with this much of its object, since its neighbors are often read next. */
-  cacheReadAroundBytes: mib,
+  /** The least that a miss fetches. A page has at most 16 sectors. */
+  cacheSectorBytes: 4 * kib,
+  cacheReadAround: {
+    /** A miss fetches up to `growth` times what the last misses have fetched within this distance, and at most this. */
+    windowBytesMax: mib,
+    growth: 4,
+    missesCountMax: 128,
+    /** The extra bytes that each byte read pays for, and how many can be saved up. */
+    creditPerByte: 2,
+    creditBytesMax: 32 * mib,
+  },
   /** The first read of a long record. A longer head takes a second read. */
   cacheRecordHeadBytes: kib,
   /** Bytes queued for writing to the cache. Beyond this, data is not cached. */

@@ -28,7 +28,7 @@ import {
 import { objectChecksum } from './format/log-object.js';
 import type { LogObject, ObjectRows } from './log/object-rows.js';
 import { type Locate, PrefetchWindow } from './read-cache/prefetch-window.js';
-import type { Extent, ReadCache } from './read-cache/read-cache.js';
+import { alignExtent, type Extent, type ReadCache } from './read-cache/read-cache.js';
 
 /** The part of `Placed` that a reader needs. */
 export interface RecordLocation {
@@ -52,7 +52,7 @@ interface OpenedBlob {
   readonly content: BlobContent;
   /** The name of its large object, if it has one. */
   readonly large?: string;
-  /** Absent for a blob that is within its record, which read-around fetches. */
+  /** Absent for a blob that is within its record, which the first miss fetches whole. */
   readonly prefetch?: (range: ByteRange) => Prefetch | undefined;
 }
 
@@ -97,7 +97,7 @@ export async function openAtRow(deps: OpenAtRowDeps, hash: BlobHash, placed: Rec
 function openLarge({ cache, clock }: OpenAtRowDeps, record: RecordReader): OpenedBlob {
   const large = decodeLargeObjectRecord(record);
   const { digest, name } = large;
-  const deps = { digest, record, file: cache.fileOf(name, largeObjectBytes(large), false), closeFile: async () => {} };
+  const deps = { digest, record, file: cache.fileOf(name, largeObjectBytes(large)), closeFile: async () => {} };
   const prefetch = (range: ByteRange) => new PrefetchWindow({ cache, clock }, range, locateLarge(cache, record));
   if (large.storedSize !== undefined) {
     return { digest, content: new CompressedBlob(digest, new FileFrames(deps)), large: name, prefetch };
@@ -115,10 +115,11 @@ export function locateLarge(cache: ReadCache, record: RecordReader): Locate {
   const frames =
     large.storedSize === undefined
       ? undefined
-      : new FileFrames({ record, file: cache.fileOf(name, objectBytes, false), closeFile: async () => {} });
+      : new FileFrames({ record, file: cache.fileOf(name, objectBytes), closeFile: async () => {} });
   return async (range, fetch) => {
     const { start, end } = frames === undefined ? range : await frames.locate(range);
-    fetch({ name, objectBytes, start, end });
+    // A read verifies whole blocks.
+    fetch(alignExtent({ name, objectBytes, start, end }, limits.blockBytes));
   };
 }
 
@@ -140,7 +141,7 @@ export function openRecord(cache: ReadCache, placed: RecordLocation): Promise<Re
   const { start, end } = firstExtentOf(placed);
   const source = {
     saltChecksum: objectChecksum(object.name),
-    file: cache.fileOf(object.name, object.bytes, true),
+    file: cache.fileOf(object.name, object.bytes, recordExtent(placed).end),
     end: object.bytes,
     acquire() {},
     release: async () => {},

@@ -1,5 +1,5 @@
 // A read cache of objects on the local disk, in pages of `cachePageBytes` in one file that does not survive a restart.
-// Objects are immutable, so entries never become stale. Concurrent readers of a page share one fetch. The cache
+// Objects are immutable, so entries never become stale. Concurrent readers of a sector share one fetch. The cache
 // verifies nothing: readers check their own checksums and call `forget` on a mismatch.
 //
 // Prefetched pages also stay in memory while they are pinned, so that prefetching works with a cache of any size.
@@ -7,12 +7,13 @@
 import { Semaphore } from '../../../base/async/semaphore.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
-import type { ByteRange } from '../../../base/range.js';
 import type { FileSystem, OpenFile } from '../../../lib/log/file-system.js';
 import type { GetOptions, ObjectStore } from '../../../lib/object-store/object-store.js';
 import { CacheSlots } from './cache-slots.js';
 import { PrefetchArena } from './prefetch-arena.js';
+import { ReadAround } from './read-around.js';
 import {
+  alignExtent,
   type CachedFile,
   cachedFile,
   type Extent,
@@ -23,7 +24,7 @@ import {
   type ReadCache,
 } from './read-cache.js';
 
-const { cachePageBytes: pageBytes } = limits;
+const { cachePageBytes: pageBytes, cacheSectorBytes: sectorBytes } = limits;
 
 export interface ObjectCacheDeps {
   readonly objects: Pick<ObjectStore, 'get'>;
@@ -48,14 +49,8 @@ interface Prefetching {
   readonly memory: Uint8Array | undefined;
 }
 
-interface PageRun {
-  readonly firstPage: number;
-  readonly endPage: number;
-}
-
-/** A run of pages fetched by one request. */
-interface Fetch extends PageRun {
-  readonly name: string;
+/** The sectors that one request fetches. */
+interface Fetch extends Extent {
   readonly bytes: Promise<Uint8Array>;
   /** Only a prefetch is pinned. */
   readonly prefetch: Prefetching | undefined;
@@ -80,8 +75,9 @@ export interface CacheReads {
 
 export class ObjectCache implements ReadCache, Lender {
   readonly #slots: CacheSlots;
-  /** Pages that are being fetched, pinned or not yet in the file, by object and page. */
-  readonly #fetches = new Map<string, Map<number, Fetch>>();
+  /** What is being fetched, pinned or not yet in the file, by object. */
+  readonly #fetches = new Map<string, Set<Fetch>>();
+  readonly #readAround = new ReadAround();
   readonly #writes = new Set<Promise<void>>();
   readonly #reads = { hits: 0, misses: 0 };
   readonly #prefetches = new Semaphore(limits.prefetchConcurrencyMax);
@@ -111,16 +107,18 @@ export class ObjectCache implements ReadCache, Lender {
     return { path: this.deps.path, prefetchedBytes: this.#prefetchedBytes };
   }
 
-  fileOf(name: string, objectBytes: number, isShared: boolean): CachedFile {
-    return cachedFile(this, name, objectBytes, isShared);
+  fileOf(name: string, objectBytes: number, recordEnd?: number): CachedFile {
+    return cachedFile(this, name, objectBytes, recordEnd);
   }
 
-  async lend(extent: Extent, isShared: boolean): Promise<Loan> {
-    const { name, objectBytes, start, end } = extent;
-    let isHit = !this.#fetchMissing(name, objectBytes, isShared, extent);
+  async lend(extent: Extent, recordEnd?: number): Promise<Loan> {
+    const { name, start, end } = extent;
+    if (recordEnd !== undefined) this.#readAround.onRead(extent);
+    let isHit = this.#missingRuns(extent).length === 0;
+    if (!isHit) this.#fetchMissing(extent, recordEnd);
     const parts: LentPiece[] = [];
     for (let at = start; at < end; at = parts.at(-1)!.end) {
-      const fetch = this.#fetches.get(name)?.get(Math.floor(at / pageBytes));
+      const fetch = this.#fetchAt(name, at);
       if (fetch?.prefetch && fetch.pinsCount > 0) isHit = false;
       parts.push(fetch ? this.#lendFetched(fetch, at, end) : this.#lendSlots(name, at, end));
     }
@@ -137,7 +135,7 @@ export class ObjectCache implements ReadCache, Lender {
   }
 
   #lendFetched(fetch: Fetch, start: number, endMax: number): LentPiece {
-    const [offset, end] = [fetch.firstPage * pageBytes, Math.min(endMax, fetch.endPage * pageBytes)];
+    const [offset, end] = [fetch.start, Math.min(endMax, fetch.end)];
     fetch.loansCount++;
     const release = () => {
       fetch.loansCount--;
@@ -148,34 +146,45 @@ export class ObjectCache implements ReadCache, Lender {
 
   /** Consecutive slots are one piece, since the cost per read exceeds that of the bytes. */
   #lendSlots(name: string, start: number, endMax: number): LentPiece {
-    const page = Math.floor(start / pageBytes);
-    const slot = this.#slots.find(name, page)!;
-    const count = this.#slots.countConsecutive(name, page, Math.ceil(endMax / pageBytes));
-    const end = Math.min(endMax, (page + count) * pageBytes);
-    const piece = { position: start + (slot - page) * pageBytes, length: end - start };
-    return { piece, end, release: this.#slots.hold(slot, count) };
+    const { position, end, release } = this.#slots.holdCached(name, { start, end: endMax });
+    return { piece: { position, length: end - start }, end, release };
   }
 
-  /** Starts fetching the pages that are neither cached nor in flight, one request per run. False if there are none. */
-  #fetchMissing(name: string, bytes: number, isShared: boolean, range: ByteRange): boolean {
-    if (this.#missingRuns(name, range).length === 0) return false;
-    const unit = isShared ? limits.cacheReadAroundBytes : pageBytes;
-    const start = Math.floor(range.start / unit) * unit;
-    const end = Math.min(bytes, Math.ceil(range.end / unit) * unit);
-    for (const run of this.#missingRuns(name, { start, end })) this.#fetch(name, bytes, run);
-    return true;
+  /** Sends one request for each missing run. Read-around only lengthens these requests, and adds none. */
+  #fetchMissing(extent: Extent, recordEnd: number | undefined): void {
+    if (recordEnd === undefined) {
+      for (const run of this.#missingRuns(alignExtent(extent, pageBytes))) this.#expect(run, this.#get(run));
+      return;
+    }
+    // The checksums of a huge blob make a longer record than any blob does.
+    const end = Math.max(extent.end, Math.min(recordEnd, extent.end + limits.sharedObjectBlobBytesMax));
+    const needed = alignExtent({ ...extent, end }, sectorBytes);
+    for (const run of this.#missingRuns(this.#readAround.windowOf(needed))) {
+      if (!overlaps(run, needed)) continue;
+      this.#readAround.onFetch(run, needed);
+      this.#expect(run, this.#get(run));
+    }
   }
 
-  #missingRuns(name: string, { start, end }: ByteRange): PageRun[] {
-    const isMissing = (page: number) =>
-      page * pageBytes < end && !this.#fetches.get(name)?.has(page) && this.#slots.find(name, page) === undefined;
-    const runs: PageRun[] = [];
-    for (let page = Math.floor(start / pageBytes); page * pageBytes < end; page++) {
-      const firstPage = page;
-      while (isMissing(page)) page++;
-      if (page > firstPage) runs.push({ firstPage, endPage: page });
+  /** The parts of the extent that are neither cached nor in flight. */
+  #missingRuns(extent: Extent): Extent[] {
+    const { name, objectBytes, end } = extent;
+    const runs: Extent[] = [];
+    for (let at = extent.start; at < end; ) {
+      const start = this.#slots.findFirst('missing', name, { start: at, end });
+      if (start === end) break;
+      const inFlight = this.#fetchAt(name, start);
+      at = inFlight?.end ?? this.#slots.findFirst('cached', name, { start, end });
+      if (inFlight !== undefined) continue;
+      for (const later of this.#fetches.get(name) ?? []) if (later.start > start) at = Math.min(at, later.start);
+      runs.push({ name, objectBytes, start, end: at });
     }
     return runs;
+  }
+
+  #fetchAt(name: string, at: number): Fetch | undefined {
+    for (const fetch of this.#fetches.get(name) ?? []) if (fetch.start <= at && at < fetch.end) return fetch;
+    return undefined;
   }
 
   get prefetchFreeBytes(): number {
@@ -183,23 +192,17 @@ export class ObjectCache implements ReadCache, Lender {
   }
 
   prefetch(extent: Extent): Pin[] {
-    const { name, objectBytes, start, end } = extent;
     if (this.#isClosed) return [];
-    for (const run of this.#missingRuns(name, extent)) {
+    for (const run of this.#missingRuns(alignExtent(extent, sectorBytes))) {
       if (bytesOf(run) > this.prefetchFreeBytes) break;
       Atomics.add(this.#prefetchedBytes, 0, bytesOf(run));
       const request = new AbortController();
-      const memory = this.#arena.take(Math.min(bytesOf(run), objectBytes - run.firstPage * pageBytes));
-      const get = () => this.#get(name, objectBytes, run, { signal: request.signal, into: memory });
-      this.#expect(name, run, this.#prefetches.run(get), { request, memory });
+      const memory = this.#arena.take(run.end - run.start);
+      const get = () => this.#get(run, { signal: request.signal, into: memory });
+      this.#expect(run, this.#prefetches.run(get), { request, memory });
     }
-    const pins: Pin[] = [];
-    for (let page = Math.floor(start / pageBytes); page * pageBytes < end; ) {
-      const fetch = this.#fetches.get(name)?.get(page);
-      if (fetch?.prefetch) pins.push(this.#pin(fetch));
-      page = fetch?.endPage ?? page + 1;
-    }
-    return pins;
+    const fetches = [...(this.#fetches.get(extent.name) ?? [])];
+    return fetches.filter((fetch) => fetch.prefetch && overlaps(fetch, extent)).map((fetch) => this.#pin(fetch));
   }
 
   #pin(fetch: Fetch): Pin {
@@ -216,35 +219,35 @@ export class ObjectCache implements ReadCache, Lender {
     return { settled: fetch.bytes.then(ignore, ignore), release };
   }
 
-  #fetch(name: string, objectBytes: number, run: PageRun): void {
-    this.#expect(name, run, this.#get(name, objectBytes, run));
-  }
-
-  #get(name: string, objectBytes: number, { firstPage, endPage }: PageRun, options?: GetOptions): Promise<Uint8Array> {
-    const range = { start: firstPage * pageBytes, end: Math.min(endPage * pageBytes, objectBytes) };
-    return this.deps.objects.get(name, range, options).then((found) => {
+  #get({ name, objectBytes, start, end }: Extent, options?: GetOptions): Promise<Uint8Array> {
+    return this.deps.objects.get(name, { start, end }, options).then((found) => {
       if (found === undefined) throw new CairnError('not_found', `the object ${name} is missing`);
-      if (found.length === range.end - range.start) return found;
+      if (found.length === end - start) return found;
       throw new CairnError('corrupt', `the object ${name} has fewer than ${objectBytes} bytes`);
     });
   }
 
   /** Caches an object that this node has just written. */
   keep(name: string, bytes: Uint8Array): void {
-    this.#expect(name, { firstPage: 0, endPage: Math.ceil(bytes.length / pageBytes) }, Promise.resolve(bytes));
+    this.#expect({ name, objectBytes: bytes.length, start: 0, end: bytes.length }, Promise.resolve(bytes));
   }
 
-  /** Serves these pages from `bytes` until they are in the file and unpinned, or the fetch has failed. */
-  #expect(name: string, { firstPage, endPage }: PageRun, bytes: Promise<Uint8Array>, prefetch?: Prefetching): void {
-    const fetch: Fetch = { name, firstPage, endPage, bytes, prefetch, pinsCount: 0, loansCount: 0, state: 'fetching' };
-    const pages = this.#fetches.get(name) ?? new Map<number, Fetch>();
-    this.#fetches.set(name, pages);
-    for (let page = firstPage; page < endPage; page++) pages.set(page, fetch);
-    // False after `forget`.
-    const isExpected = () => this.#fetches.get(name)?.get(firstPage) === fetch;
+  /** For bytes that are needed once: reads them from the cache if it has them all, or else fetches them past it. */
+  async readOnce(extent: Extent, options?: GetOptions): Promise<Uint8Array> {
+    if (this.#missingRuns(extent).length > 0) return this.#get(extent, options);
+    const bytes = new Uint8Array(extent.end - extent.start);
+    await this.fileOf(extent.name, extent.objectBytes).read(bytes, extent.start);
+    return bytes;
+  }
+
+  /** Serves the extent from `bytes` until it is in the file and unpinned, or the fetch has failed. */
+  #expect(extent: Extent, bytes: Promise<Uint8Array>, prefetch?: Prefetching): void {
+    const { name } = extent;
+    const fetch: Fetch = { ...extent, bytes, prefetch, pinsCount: 0, loansCount: 0, state: 'fetching' };
+    this.#fetches.set(name, (this.#fetches.get(name) ?? new Set<Fetch>()).add(fetch));
     const store = (found: Uint8Array) => {
       fetch.state = 'writing';
-      return this.#write(name, firstPage, endPage - firstPage, found, isExpected);
+      return this.#write(fetch, found);
     };
     const write = bytes
       .then(store, () => this.#unlist(fetch))
@@ -266,24 +269,27 @@ export class ObjectCache implements ReadCache, Lender {
 
   /** Hides the fetch from later reads. */
   #unlist(fetch: Fetch): void {
-    const pages = this.#fetches.get(fetch.name);
-    for (let page = fetch.firstPage; page < fetch.endPage; page++) if (pages?.get(page) === fetch) pages.delete(page);
-    if (pages?.size === 0) this.#fetches.delete(fetch.name);
+    const fetches = this.#fetches.get(fetch.name);
+    fetches?.delete(fetch);
+    if (fetches?.size === 0) this.#fetches.delete(fetch.name);
   }
 
-  async #write(name: string, firstPage: number, pageCount: number, bytes: Uint8Array, isExpected: () => boolean) {
+  async #write(fetch: Fetch, bytes: Uint8Array): Promise<void> {
+    const { name, start, end } = fetch;
     if (this.#isClosed || this.#writingBytes + bytes.length > limits.cacheWritesBytesMax) return;
-    const slot = this.#slots.take(pageCount);
-    if (slot === undefined) return;
-    this.#writingBytes += bytes.length;
-    let isWritten = false;
-    try {
-      await this.file.write([bytes], slot * pageBytes);
-      isWritten = true;
-    } finally {
-      this.#writingBytes -= bytes.length;
-      // If the write failed, as on a full disk, the slots stay empty.
-      this.#slots.settle(slot, pageCount, isWritten && isExpected() ? name : undefined, firstPage);
+    // After `forget`, the fetch is not listed, and the slots that it holds belong to no object.
+    for (let at = start; at < end && this.#fetches.get(name)?.has(fetch); ) {
+      const space = this.#slots.holdSpace(name, { start: at, end });
+      if (space === undefined) return;
+      this.#writingBytes += bytes.length;
+      try {
+        await this.file.write([bytes.subarray(at - start, space.end - start)], space.position);
+        this.#slots.markWritten(space);
+      } finally {
+        this.#writingBytes -= bytes.length;
+        space.release();
+      }
+      at = space.end;
     }
   }
 
@@ -300,6 +306,11 @@ export class ObjectCache implements ReadCache, Lender {
   }
 }
 
-function bytesOf({ firstPage, endPage }: PageRun): number {
-  return (endPage - firstPage) * pageBytes;
+/** The memory that a prefetch takes in the arena. */
+function bytesOf({ start, end }: Extent): number {
+  return Math.ceil((end - start) / pageBytes) * pageBytes;
+}
+
+function overlaps(a: Extent, b: Extent): boolean {
+  return a.start < b.end && b.start < a.end;
 }

@@ -12,6 +12,11 @@ export interface Extent extends ByteRange {
   readonly objectBytes: number;
 }
 
+/** Widens the extent to multiples of `unit`, within its object. */
+export function alignExtent({ name, objectBytes, start, end }: Extent, unit: number): Extent {
+  return { name, objectBytes, start: start - (start % unit), end: Math.min(objectBytes, Math.ceil(end / unit) * unit) };
+}
+
 /** Keeps prefetched pages in memory. */
 export interface Pin {
   /** Resolves when the request has ended, even if it failed. */
@@ -24,10 +29,10 @@ export type CachedFile = Pick<OpenFile, 'path' | 'fd' | 'read'>;
 
 export interface ReadCache {
   /**
-   * Presents the object as a file. Reads fail with `not_found` if it does not exist. Set `isShared` for an object with
-   * many blobs: a miss then also fetches neighboring pages.
+   * Presents the object as a file. Reads fail with `not_found` if it does not exist. Set `recordEnd` to read one
+   * record of a shared object: a miss then fetches the rest of the record, and may read around it.
    */
-  fileOf(name: string, objectBytes: number, isShared: boolean): CachedFile;
+  fileOf(name: string, objectBytes: number, recordEnd?: number): CachedFile;
   /** Starts fetching the extent's missing pages, as far as memory allows. Pins them, and those of other prefetches. */
   prefetch(extent: Extent): Pin[];
   /** The unused part of `prefetchBytesMax`. */
@@ -49,17 +54,17 @@ export type CacheFile = Pick<OpenFile, 'read' | 'readNow'>;
 
 export interface Lender extends Pick<ReadCache, 'forget'> {
   readonly file: CacheFile;
-  /** The extent must be within its object. See `ReadCache.fileOf` for errors and `isShared`. */
-  lend(extent: Extent, isShared: boolean): Promise<Loan>;
+  /** The extent must be within its object. See `ReadCache.fileOf` for errors and `recordEnd`. */
+  lend(extent: Extent, recordEnd?: number): Promise<Loan>;
 }
 
 /** Implements `ReadCache.fileOf`. If the cache file is unreadable, it fetches the bytes again. */
-export function cachedFile(lender: Lender, name: string, objectBytes: number, isShared: boolean): CachedFile {
+export function cachedFile(lender: Lender, name: string, objectBytes: number, recordEnd?: number): CachedFile {
   const read = async (target: Uint8Array, start: number) => {
     const end = Math.min(start + target.length, objectBytes);
     if (end <= start) return 0;
     for (;;) {
-      const { pieces, release } = await lender.lend({ name, objectBytes, start, end }, isShared);
+      const { pieces, release } = await lender.lend({ name, objectBytes, start, end }, recordEnd);
       if (await copyPieces(lender.file, pieces, target).finally(release)) return end - start;
       lender.forget(name);
     }

@@ -34,7 +34,7 @@ export interface BucketCalls extends Pick<BlobStore, 'stat'> {
   damaged(id: number, code: ErrorCode, message: string): Promise<never>;
   readonly findRecords: FindRecords;
   /** See `Lender`. */
-  lend(id: number, extent: Extent, isShared: boolean): Promise<readonly Piece[]>;
+  lend(id: number, extent: Extent, recordEnd?: number): Promise<readonly Piece[]>;
   /** See `ReadCache`. Resolves when the requests have ended. The worker may release the pins before that. */
   prefetch(id: number, extent: Extent): Promise<void>;
   forget(name: string): void;

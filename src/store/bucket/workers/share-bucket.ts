@@ -10,7 +10,7 @@ import type { DamageReporter } from '../../cas/files/blob-handles.js';
 import type { TemporaryFiles } from '../../cas/files/temporary-files.js';
 import type { CommonCalls } from '../../cas/main-thread-store.js';
 import { takeOver, untilStored } from '../../cas/serve-threads.js';
-import { firstExtentOf } from '../blob-reader.js';
+import { firstExtentOf, recordExtent } from '../blob-reader.js';
 import type { ObjectCache } from '../read-cache/object-cache.js';
 import type { SessionStore } from '../session-store.js';
 import type { BucketCalls, SharedBucket } from './bucket-calls.js';
@@ -80,8 +80,8 @@ function commonCalls({ store, keyRecords, fs, inSession }: ShareBucketDeps): Com
 }
 
 function bucketCalls({ store, keyRecords, uses, cache, inSession }: ShareBucketDeps, held: HeldResources): BucketCalls {
-  const lend: BucketCalls['lend'] = async (id, extent, isShared) => {
-    const loan = await cache.lend(extent, isShared);
+  const lend: BucketCalls['lend'] = async (id, extent, recordEnd) => {
+    const loan = await cache.lend(extent, recordEnd);
     held.add(id, loan);
     return loan.pieces;
   };
@@ -92,7 +92,7 @@ function bucketCalls({ store, keyRecords, uses, cache, inSession }: ShareBucketD
       return inSession((session) =>
         session.openWith(hash, undefined, isChunk ? undefined : 'read', async (record) => {
           const { object, row } = record.location;
-          const pieces = await lend(loanId, firstExtentOf(record.location), true);
+          const pieces = await lend(loanId, firstExtentOf(record.location), recordExtent(record.location).end);
           held.add(id, record);
           return { object: { name: object.name, bytes: object.bytes }, row, pieces };
         }),

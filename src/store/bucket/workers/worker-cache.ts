@@ -42,15 +42,15 @@ export class WorkerCache implements ReadCache, Lender {
     this.#early = early;
   }
 
-  fileOf(name: string, objectBytes: number, isShared: boolean): CachedFile {
-    return cachedFile(this, name, objectBytes, isShared);
+  fileOf(name: string, objectBytes: number, recordEnd?: number): CachedFile {
+    return cachedFile(this, name, objectBytes, recordEnd);
   }
 
-  async lend(extent: Extent, isShared: boolean): Promise<Loan> {
+  async lend(extent: Extent, recordEnd?: number): Promise<Loan> {
     const { bucket, nextId } = this.deps;
     const early = this.#takeEarlyLoan(extent);
     const id = early?.id ?? nextId();
-    return { pieces: early?.pieces ?? (await bucket.lend(id, extent, isShared)), release: () => bucket.release(id) };
+    return { pieces: early?.pieces ?? (await bucket.lend(id, extent, recordEnd)), release: () => bucket.release(id) };
   }
 
   #takeEarlyLoan({ name, start, end }: Extent): EarlyLoan | undefined {

@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { errorCode } from '../../../../src/base/errors.js';
 import { limits } from '../../../../src/base/limits.js';
@@ -28,7 +29,7 @@ async function open(objects: MemoryObjectStore, pages: number, fs = new FaultFil
 
 async function read(name: string, size: number, { start, end }: ByteRange, isShared = false): Promise<Uint8Array> {
   const target = new Uint8Array(end - start);
-  const length = await cache.fileOf(name, size, isShared).read(target, start);
+  const length = await cache.fileOf(name, size, isShared ? end : undefined).read(target, start);
   return target.subarray(0, length);
 }
 
@@ -51,12 +52,19 @@ describe('a cache of objects', () => {
     expect(await read('a', bytes.length, { start: 10 * page, end: 11 * page })).toEqual(bytes.subarray(10 * page));
   });
 
-  it('prefetches the neighbors of small blobs', async () => {
+  it('fetches only the sectors of a record, and collects those of a page in one slot', async () => {
     const objects = new CountedObjects();
-    await objects.put('a', [new Uint8Array(40 * page)]);
-    await open(objects, 100);
-    await read('a', 40 * page, { start: 17 * page, end: 17 * page + 10 }, true);
-    expect(objects.ranges).toEqual([{ start: 16 * page, end: 32 * page }]);
+    const bytes = seededRandom(1).bytes(3 * page);
+    await objects.put('a', [bytes]);
+    await open(objects, 1);
+    const sector = limits.cacheSectorBytes;
+    const starts = [page, page + 5 * sector, 2 * page - sector];
+    for (const start of [...starts, ...starts]) {
+      const found = await read('a', bytes.length, { start: start + 7, end: start + 99 }, true);
+      expect(found).toEqual(bytes.slice(start + 7, start + 99));
+      await setImmediate();
+    }
+    expect(objects.ranges).toEqual(starts.map((start) => ({ start, end: start + sector })));
   });
 
   it('needs no request for an object that this node just wrote', async () => {
@@ -103,8 +111,9 @@ describe('a cache of objects', () => {
         const reads = Array.from({ length: 6 }, async () => {
           const i = random.below(all.length);
           const start = random.below(all[i]!.length);
-          const end = random.between(start + 1, all[i]!.length);
-          const found = await read(`${i}`, all[i]!.length, { start, end }, random.chance(0.3));
+          const end = Math.min(all[i]!.length, start + random.between(1, random.chance(0.7) ? 9000 : 9 * page));
+          if (random.chance(0.05)) cache.forget(`${i}`);
+          const found = await read(`${i}`, all[i]!.length, { start, end }, random.chance(0.7));
           return Buffer.compare(found, all[i]!.subarray(start, end));
         });
         expect(await Promise.all(reads)).toEqual(reads.map(() => 0));
@@ -119,12 +128,12 @@ describe('a cache of objects', () => {
     const extent = (name: string) => ({ name, objectBytes: page, start: 0, end: page });
     const lendPrefetched = async (name: string) => {
       const [pin] = cache.prefetch(extent(name));
-      return cache.lend(extent(name), false).finally(pin!.release);
+      return cache.lend(extent(name)).finally(pin!.release);
     };
     const untilHeld = (pages: number) => expect.poll(() => cache.shared.prefetchedBytes[0]).toBe(pages * page);
     (await lendPrefetched('1')).release();
     await untilHeld(0);
-    expect((await cache.lend(extent('1'), false)).pieces).toEqual([{ position: 0, length: page }]);
+    expect((await cache.lend(extent('1'))).pieces).toEqual([{ position: 0, length: page }]);
     const [inMemory] = (await lendPrefetched('2')).pieces as Uint8Array[];
     (await lendPrefetched('3')).release();
     await untilHeld(1);

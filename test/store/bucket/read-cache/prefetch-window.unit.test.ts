@@ -48,7 +48,7 @@ async function begin(name: string): Promise<PrefetchWindow> {
   return window;
 }
 
-const readByte = (name: string, at = 0) => cache.fileOf(name, objectBytes, false).read(new Uint8Array(1), at);
+const readByte = (name: string, at = 0) => cache.fileOf(name, objectBytes).read(new Uint8Array(1), at);
 
 beforeEach(async () => {
   [requestedBytes, clock, windows] = [0, new ManualClock(), []];

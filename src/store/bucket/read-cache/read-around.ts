@@ -1,0 +1,45 @@
+// Decides how much of a shared object a cache miss fetches. An isolated miss fetches only its sectors. Blobs that were
+// written together are often read together, so the window grows with the bytes that recent misses have fetched nearby.
+// A token bucket, which reads fill, pays for the extra bytes. It bounds the waste under any access pattern.
+
+import { limits } from '../../../base/limits.js';
+import { alignExtent, type Extent } from './read-cache.js';
+
+const { cacheReadAround, cachePageBytes, cacheSectorBytes } = limits;
+
+export class ReadAround {
+  /** What the last misses have fetched. */
+  readonly #recent: Extent[] = [];
+  #creditBytes = 0;
+
+  /** Call for every read, also for a hit. */
+  onRead({ start, end }: Extent): void {
+    const earned = cacheReadAround.creditPerByte * Math.max(cacheSectorBytes, end - start);
+    this.#creditBytes = Math.min(cacheReadAround.creditBytesMax, this.#creditBytes + earned);
+  }
+
+  /** The most that a miss may fetch. It contains `needed`. */
+  windowOf(needed: Extent): Extent {
+    const { windowBytesMax, growth } = cacheReadAround;
+    let nearbyBytes = 0;
+    for (const { name, start, end } of this.#recent) {
+      const isNear = start < needed.end + windowBytesMax && end > needed.start - windowBytesMax;
+      if (isNear && name === needed.name) nearbyBytes += end - start;
+    }
+    for (let unit: number = windowBytesMax; unit >= cachePageBytes; unit /= 2) {
+      const window = alignExtent(needed, unit);
+      if (unit <= growth * nearbyBytes && bytesOutside(window, needed) <= this.#creditBytes) return window;
+    }
+    return needed;
+  }
+
+  onFetch(fetched: Extent, needed: Extent): void {
+    this.#creditBytes -= bytesOutside(fetched, needed);
+    if (this.#recent.push(fetched) > cacheReadAround.missesCountMax) this.#recent.shift();
+  }
+}
+
+/** The extents must overlap. */
+function bytesOutside({ start, end }: Extent, needed: Extent): number {
+  return Math.max(0, needed.start - start) + Math.max(0, end - needed.end);
+}
