@@ -75,6 +75,7 @@ export class BucketNodes {
       fs: nodeFileSystem,
       directory: join(this.#directory, nodeName),
       index: { open: async () => new MemoryIndex(), destroy: async () => {} },
+      keyBlocks: { open: async () => new MemoryRowDb(), destroy: async () => {} },
       cacheBytesMax: 64 << 20,
       indexMemoryBytes: 2 ** 24,
       maintenanceIntervalMilliseconds: 5000,

@@ -103,8 +103,10 @@ export const bucketLimits = {
   bucketScrubReadBytes: 8 * mib,
   /** For the rate limit of a scheduled scrub, each blob that it lists or checks counts as this many more bytes. */
   bucketScrubBlobBytes: kib,
-  /** Concurrent key record reads per call. Each may fetch a MiB. */
+  /** Concurrent reads per call of key records that the key index lacks. */
   bucketKeyRecordsConcurrencyMax: 32,
+  /** Copying key records to the local disk: objects at a time, requests for each, and their size, in whole blocks. */
+  keyIndex: { objectsConcurrencyMax: 8, readsConcurrencyMax: 4, readBytesMax: mib },
   /** A blob up to this size is compressed in memory, and shares an object if its frames are small enough. */
   bucketCompressedInMemoryBytesMax: 4 * mib,
   /** Such blobs that a pass compresses for one commit, and how many of them are read and compressed concurrently. */

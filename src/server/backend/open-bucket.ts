@@ -17,6 +17,7 @@ import { tracedObjects } from '../../lib/object-store/traced-objects.js';
 import type { BucketStore } from '../../store/bucket/bucket-store.js';
 import type { BlobUse } from '../../store/bucket/delete/blob-use.js';
 import { refuseNestedPrefix } from '../../store/bucket/format/nested-prefix.js';
+import { levelKeyBlocksHome } from '../../store/bucket/keys/key-blocks.js';
 import { openBucketStore } from '../../store/bucket/open-bucket-store.js';
 import { levelIndexHome } from '../../store/cas/rows/level-index.js';
 import { openStoreFile } from '../../store/cas/store-file.js';
@@ -98,6 +99,8 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
       fs: nodeFileSystem,
       nodeName: config.nodeId,
       index: levelIndexHome(join(directory, 'index')),
+      // A guest checks or rebuilds the bucket, and must not rely on copies.
+      keyBlocks: isGuest ? undefined : levelKeyBlocksHome(join(directory, 'keys')),
       // Leaves half of the free space to other users of the disk.
       cacheBytesMax: Math.min(bucket.cacheBytesMax, Math.floor(freeBytes / 2)),
       scrubIntervalSeconds: bucket.scrubIntervalSeconds,

@@ -43,6 +43,8 @@ import { logName } from './format/log-names.js';
 import { encodeLogObject } from './format/log-object.js';
 import { LazyCatalog } from './index/lazy-catalog.js';
 import type { RunSizes } from './index/partitions.js';
+import type { KeyBlocksHome } from './keys/key-blocks.js';
+import { KeyIndex } from './keys/key-index.js';
 import { ChunkedReads } from './log/chunked-reads.js';
 import { CommitLog } from './log/commit-log.js';
 import { CommitWriter } from './log/commit-writer.js';
@@ -71,6 +73,8 @@ export interface LiveSessionDeps {
   readonly cache: ObjectCache;
   readonly temporary: TemporaryFiles;
   readonly index: IndexHome;
+  /** Without it, key records are read like small blobs, which suits a process that reads them at most once. */
+  readonly keyBlocks?: KeyBlocksHome | undefined;
   readonly savedRows: SavedRows;
   /** As in `LocalStoreOptions`. */
   readonly indexMemoryBytes: number;
@@ -116,6 +120,7 @@ export class LiveSession {
   readonly fence: GenerationFence;
   readonly #id: string;
   readonly #index: IndexDb;
+  readonly #keyIndex: KeyIndex | undefined;
   readonly #rows: ObjectRows;
   readonly #commitLog: CommitLog;
   readonly #heartbeat: Heartbeat;
@@ -175,6 +180,8 @@ export class LiveSession {
     const events: RowEvents = {
       onStored,
       onKeyRecord,
+      onKeyPlaced: (number, entry) => this.#keyIndex?.onKeyPlaced(number, entry),
+      onRemoved: (number) => this.#keyIndex?.onRemoved(number),
       onBlobDeleted: deps.onBlobDeleted,
       onWritten(hash) {
         encodings.uses.touch(hash);
@@ -286,7 +293,11 @@ export class LiveSession {
       chunkedReads,
       reclaim: () => this.maintenance.reclaim(),
     });
+    const tasks = deps.tasks ?? new TaskRunner({ clock, report });
+    this.#keyIndex =
+      deps.keyBlocks && new KeyIndex({ home: deps.keyBlocks, rows: this.#rows, cache, clock, tasks, signal });
     this.keyRecords = new SessionKeyRecords({
+      keyIndex: this.#keyIndex,
       commitLog: this.#commitLog,
       rows: this.#rows,
       store: this.store,
@@ -329,7 +340,7 @@ export class LiveSession {
       store: this.store,
       encodings,
       runWriter: usesRuns ? runWriter : undefined,
-      tasks: deps.tasks ?? new TaskRunner({ clock, report }),
+      tasks,
       remarksMin: deps.remarksMin ?? limits.bucketRemarksCountMin,
       intervalMilliseconds: deps.maintenanceIntervalMilliseconds,
       scrubIntervalSeconds: deps.scrubIntervalSeconds,
@@ -391,9 +402,10 @@ export class LiveSession {
         "the metadata no longer has the bucket's store id: see `cairn rebuild`",
       );
     }
-    const session = new LiveSession(deps, id, begunAt, await startingRows(deps), onSessionLost);
+    const known = await startingRows(deps);
+    const session = new LiveSession(deps, id, begunAt, known, onSessionLost);
     try {
-      await session.#begin();
+      await session.#begin(known.revision);
       return session;
     } catch (error) {
       await session.close();
@@ -401,8 +413,9 @@ export class LiveSession {
     }
   }
 
-  async #begin(): Promise<void> {
+  async #begin(knownRevision: number): Promise<void> {
     this.#heartbeat.start();
+    if (this.#keyIndex) await this.#keyIndex.open(knownRevision);
     await this.#commitLog.load();
     this.#chunkedReads.begin(this.#commitLog.applied);
     const predecessor = await this.deps.use?.begin(this.#id, this.#commitLog.servers);
@@ -419,7 +432,7 @@ export class LiveSession {
     const { objects, clock } = this.deps;
     // Only now does this node vote on evictions.
     const marking = predecessor && markResumed({ objects, clock, signal: this.#stopping.signal }, predecessor);
-    const maintaining = this.maintenance.run(this.#indexLoad.complete());
+    const maintaining = this.maintenance.run(this.#indexLoad.complete().then(() => this.#keyIndex?.start()));
     this.#upkeep = Promise.all([maintaining, this.deps.isGuest || this.fence.run(), marking]);
   }
 
@@ -437,6 +450,7 @@ export class LiveSession {
     // Ends the session explicitly; if this fails, the other nodes wait for it to time out.
     await this.#changes.make({ success: endOfSession(this.#id) }).catch(() => {});
     await this.#index.close();
+    await this.#keyIndex?.close(isWhole ? this.#commitLog.applied : undefined);
   }
 
   async #saveRows(): Promise<void> {

@@ -1,10 +1,11 @@
 // The key records of a bucket during one session. Each is stored in a log object like a small blob. For each key, the
-// last write in commit order wins.
+// last write in commit order wins. Reads try memory, then the key index, and then the object.
 //
 // Stale records are dropped by the two-phase delete, with their keys as the hashes. A read or a write of a prepared key
 // withdraws it from the delete, and a write in flight vetoes it.
 
 import { allDone } from '../../base/async/all-done.js';
+import { concurrently } from '../../base/async/concurrently.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
 import { assert, errorCode } from '../../base/errors.js';
 import { type FoundKeyRecord, type KeyRecord, type KeyRecordStore, writeMissing } from '../../base/key-record-store.js';
@@ -13,10 +14,11 @@ import { RecentKeyRecords } from '../cas/key-records/recent-key-records.js';
 import { encodeKeyRecord } from '../cas/rows/blob-records.js';
 import type { CommitQueue } from '../cas/writes/commit-queue.js';
 import type { TwoPhaseDelete } from './delete/two-phase-delete.js';
+import type { KeyIndex } from './keys/key-index.js';
 import type { CommitLog } from './log/commit-log.js';
 import type { CommitWriter } from './log/commit-writer.js';
 import type { GenerationFence } from './log/generation-fence.js';
-import type { ObjectRows } from './log/object-rows.js';
+import type { ObjectRows, Placed } from './log/object-rows.js';
 import type { SessionStore } from './session-store.js';
 
 export interface SessionKeyRecordsDeps {
@@ -24,10 +26,16 @@ export interface SessionKeyRecordsDeps {
   readonly fence: Pick<GenerationFence, 'isTrusted'>;
   readonly twoPhaseDelete: Pick<TwoPhaseDelete, 'prepare' | 'untilReleased'>;
   readonly rows: ObjectRows;
+  readonly keyIndex: Pick<KeyIndex, 'read' | 'copy'> | undefined;
   readonly store: Pick<SessionStore, 'openKeyRecord' | 'catchUp'>;
   readonly writer: Pick<CommitWriter, 'append' | 'waitForSpace' | 'settle'>;
   /** Announces every applied key record, and serializes the writers of a key. */
   readonly commits: CommitQueue;
+}
+
+/** A key's index in its call, and its row. */
+interface Lookup extends Pick<Placed, 'row'> {
+  readonly at: number;
 }
 
 export class SessionKeyRecords implements KeyRecordStore {
@@ -54,20 +62,44 @@ export class SessionKeyRecords implements KeyRecordStore {
     };
     await rows.catalog.preload(keys);
     if (!keys.every(isPresent)) await store.catchUp();
-    const keyRecords: (Uint8Array | undefined)[] = [];
-    const countMax = limits.bucketKeyRecordsConcurrencyMax;
-    for (let at = 0; at < keys.length; at += countMax) {
-      const batch = keys.slice(at, at + countMax).map((key) => (isPresent(key) ? this.#readOne(key) : undefined));
-      keyRecords.push(...(await Promise.all(batch)));
+    const values = new Array<Uint8Array | undefined>(keys.length).fill(undefined);
+    const missed: Lookup[] = [];
+    for (let start = 0; start < keys.length; start += limits.keyRecordsPerTurnCountMax) {
+      const lookups: Lookup[] = [];
+      for (let at = start; at < Math.min(keys.length, start + limits.keyRecordsPerTurnCountMax); at++) {
+        if (!isPresent(keys[at]!)) continue;
+        const row = rows.catalog.find(keys[at]!)!;
+        values[at] = this.#recent.get(row);
+        if (values[at] === undefined) lookups.push({ at, row });
+      }
+      await this.#readCopies(lookups, values);
+      missed.push(...lookups.filter(({ at }) => values[at] === undefined));
     }
-    return keyRecords;
+    // In this order, neighbors share requests.
+    missed.sort((a, b) => a.row.segment - b.row.segment || a.row.offset - b.row.offset);
+    await concurrently(missed, limits.bucketKeyRecordsConcurrencyMax, undefined, async ({ at, row }) => {
+      values[at] = await this.#readObject(keys[at]!, row);
+    });
+    return values;
   }
 
-  async #readOne(key: BlobHash): Promise<Uint8Array | undefined> {
+  /** Fills in the values that the key index has. */
+  async #readCopies(lookups: readonly Lookup[], values: (Uint8Array | undefined)[]): Promise<void> {
+    const { keyIndex, rows } = this.deps;
+    const records = lookups.flatMap(({ at, row }) => {
+      const object = rows.object(row.segment);
+      return object ? [{ at, row, object }] : [];
+    });
+    if (keyIndex === undefined || records.length === 0) return;
+    for (const [i, value] of (await keyIndex.read(records)).entries()) {
+      const { at, row } = records[i]!;
+      values[at] = value;
+      if (value !== undefined) this.#recent.set(row, value);
+    }
+  }
+
+  async #readObject(key: BlobHash, row: Placed['row']): Promise<Uint8Array | undefined> {
     const { rows, store } = this.deps;
-    const row = rows.catalog.find(key)!;
-    const known = this.#recent.get(row);
-    if (known !== undefined) return known;
     try {
       const handle = await store.openKeyRecord(key);
       if (handle === undefined) return undefined;
@@ -117,12 +149,15 @@ export class SessionKeyRecords implements KeyRecordStore {
   }
 
   async list(after: BlobHash | undefined, limit: number): Promise<FoundKeyRecord[]> {
-    const { commitLog, rows } = this.deps;
+    const { commitLog, rows, keyIndex } = this.deps;
     await commitLog.catchUp();
     const listed = await rows.catalog.list({ after, limit, keyRecordsOnly: true });
+    const keys = listed.map(({ hash }) => hash);
+    // Hash order is random across objects, so a scan would otherwise send a request for each key.
+    await keyIndex?.copy(new Set((await rows.catalog.rows(keys)).flatMap((row) => (row ? [row.segment] : []))));
     // Take the versions first, so that a concurrent write cannot pass for the version that was read.
     const versions = listed.map(({ hash }) => this.#versionOf(hash) ?? '');
-    const bytes = await this.#read(listed.map(({ hash }) => hash));
+    const bytes = await this.#read(keys);
     return listed.map(({ hash }, at) => ({ key: hash, bytes: bytes[at], version: versions[at]! }));
   }
 

@@ -40,12 +40,12 @@ it('have their last written value on every server, even after packing', async ()
   }
 });
 
-it('are fetched from the bucket together', async () => {
+it('are fetched from the bucket together without a key index', async () => {
   const apart = await BucketNodes.open();
   const writer = await apart.start();
   for (const name of ['a', 'b']) await writer.keyRecords.write([keyRecord(name, name)]);
   const objects = new MemoryObjectStore(apart.objects);
-  const reader = await apart.start({ objects });
+  const reader = await apart.start({ objects, keyBlocks: undefined });
   const get = objects.get.bind(objects);
   let meet = () => {};
   const haveMet = new Promise<void>((resolve) => {

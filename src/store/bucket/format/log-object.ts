@@ -145,11 +145,15 @@ export function encodeLogObject(name: string, head: ObjectHead, items: readonly 
   const contentsBytes = recordBytes(metaBytes, payload.length);
 
   let end = contentsBytes;
-  const offsets = items.map(({ record }) => {
-    const offset = end;
-    if (record !== undefined) end += recordBytes(record.meta.length, record.payload.length);
-    return offset;
-  });
+  const offsets = new Uint32Array(items.length);
+  // Key records come first, so that one request fetches them without the blobs.
+  for (const isKey of [true, false]) {
+    for (const [i, { entry, record }] of items.entries()) {
+      if ((entry.kind === 'keyRecord') !== isKey) continue;
+      offsets[i] = end;
+      if (record !== undefined) end += recordBytes(record.meta.length, record.payload.length);
+    }
+  }
   for (const [i, { entry }] of items.entries()) {
     const at = entryBytes * i;
     payload.set(entry.hash, at);

@@ -10,13 +10,16 @@ import {
 } from '../../../lib/log/record.js';
 import { objectChecksum } from './log-object.js';
 
-/** The result is a view of `bytes`. Undefined if there is no intact record at the offset. */
-export function recordIn(bytes: Uint8Array, offset: number, object: string): NewRecord | undefined {
+/**
+ * `bytes` begins at `base` in the object, and the result is a view of it. Undefined if it has no intact record at
+ * `offset`.
+ */
+export function recordIn(bytes: Uint8Array, offset: number, object: string, base = 0): NewRecord | undefined {
   const header = decodeRecordHeader(bytes, offset);
   if (header === undefined) return undefined;
   const { type, version, metaBytes, payloadBytes } = header;
   const payloadAt = offset + recordHeadBytes(metaBytes, payloadBytes);
-  if (!headIsValid(bytes.subarray(offset, payloadAt), objectChecksum(object), offset)) return undefined;
+  if (!headIsValid(bytes.subarray(offset, payloadAt), objectChecksum(object), base + offset)) return undefined;
   const tableAt = offset + recordHeaderBytes + metaBytes;
   const payload = bytes.subarray(payloadAt, payloadAt + payloadBytes);
   try {

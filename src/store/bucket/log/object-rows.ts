@@ -45,6 +45,10 @@ export interface RowEvents {
   onStored(stored: Digest): void;
   /** A key record was written or loaded, with the key as the hash. */
   onKeyRecord(written: Digest): void;
+  /** A key's row now points to this entry of the object, also if a pack has only moved it. */
+  onKeyPlaced(number: number, entry: PlacedEntry): void;
+  /** The object is no longer registered. */
+  onRemoved(number: number): void;
   /** A client has stored a blob of any kind. This and the following events are not reported while loading. */
   onWritten(hash: BlobHash): void;
   /** A chunked record was deleted or replaced at this revision. This and the following events need a loaded row. */
@@ -163,6 +167,7 @@ export class ObjectRows {
 
   #applyKeyRecord(number: number, entry: PlacedEntry): void {
     this.catalog.place(entry.hash, rowOf(number, entry, undefined));
+    this.#events.onKeyPlaced(number, entry);
     this.#events.onKeyRecord(toDigest(entry.hash, entry.size));
   }
 
@@ -202,6 +207,7 @@ export class ObjectRows {
   /** The row may have got its hint after the pack was built. */
   #move(number: number, entry: PlacedEntry, { collectable, encoding }: BlobRow): void {
     this.catalog.place(entry.hash, rowOf(number, entry, collectable, entry.encoding ?? hintOf(encoding)));
+    if (entry.kind === 'keyRecord') this.#events.onKeyPlaced(number, entry);
   }
 
   /** Call before `load`, with the objects that are still registered. */
@@ -273,6 +279,7 @@ export class ObjectRows {
     if (object === undefined) return;
     this.#byName.delete(name);
     this.#byNumber.delete(object.number);
+    this.#events.onRemoved(object.number);
     if (this.catalog.isLoading) this.#removed.set(name, object);
     else this.catalog.usage.forget(object.number);
   }

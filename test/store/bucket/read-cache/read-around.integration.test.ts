@@ -48,6 +48,12 @@ describe.each(['the main thread', 'a worker'])('in %s', (thread) => {
     expect(bytes).toBeLessThan(1.1 * small.length * blobBytes);
   });
 
+  it('they also share requests if each batch is read in another order', async () => {
+    const batches = Array.from({ length: small.length / 200 }, (_, i) => small.slice(200 * i, 200 * (i + 1)));
+    const blobs = batches.flatMap((batch) => batch.sort((a, b) => Buffer.compare(a.hash, b.hash)));
+    expect((await readCold(blobs, 64, 64 << 20)).requests).toBeLessThan(small.length / 15);
+  });
+
   it('a long record takes one request', async () => {
     const { requests, bytes } = await readCold([long], 1, 64 << 20);
     expect(requests).toBe(1);
