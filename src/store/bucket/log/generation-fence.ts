@@ -187,9 +187,13 @@ export class GenerationFence {
   /** Whether the caller may delete the objects it has already chosen. If so, older metadata is now fenced off. */
   async confirmDeletion(): Promise<boolean> {
     if (!this.isTrusted || this.deps.isOff) return this.isTrusted;
-    const found = await this.#compare();
-    if (this.#isSuperseded) return false;
-    const name = findUnstored(found) ?? (await this.#generations.record(found));
+    let name: string | undefined;
+    // Each writing session starts generations at the same interval as the caller's, and may win the race every time.
+    for (let attempts = 0; name === undefined && attempts <= this.deps.commitLog.sessions.length; attempts++) {
+      const found = await this.#compare();
+      if (this.#isSuperseded) return false;
+      name = findUnstored(found) ?? (await this.#generations.record(found));
+    }
     if (name === undefined) return false;
     // A full bucket refuses the write until something is deleted; `run` stores the generation later.
     await this.#generations.store(name).catch(() => {});
