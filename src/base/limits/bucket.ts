@@ -11,6 +11,8 @@ export const bucketLimits = {
   bucketCommitBlobsCountMax: 4096,
   /** A commit that is not full waits for the previous one to end, but at most this long after that one started. */
   bucketCommitMilliseconds: 50,
+  /** The longest `--commit-window`. */
+  bucketCommitWindowMillisecondsMax: 5000,
   bucketCommitsConcurrencyMax: 8,
   /** Bytes queued for commit. Further writes wait (backpressure). */
   bucketQueueBytesMax: 64 * mib,
@@ -72,11 +74,18 @@ export const bucketLimits = {
   bucketPackObjectsCountMin: 16,
   bucketPackObjectsCountMax: 100,
   bucketPackBytesMax: 32 * mib,
-  /** Bytes read for one repack, including dead data. */
+  /** Every server applies a pack's entries in one step. */
+  bucketPackEntriesCountMax: 16_384,
+  bucketPacksConcurrencyMax: 4,
+  /** Above this fraction of dead bytes in all the objects that a server maintains, it repacks those that have as many. */
+  bucketDeadFractionMax: 0.2,
+  /** A repack that merges too few objects must free this much. */
+  bucketPackFreedBytesMin: 512 * kib,
+  /** Bytes read for one repack, including dead data. Concurrent repacks together read up to twice as much. */
   bucketPackReadBytesMax: 64 * mib,
   /** Objects that a repack reads concurrently. More than `bucketCommitsConcurrencyMax`, so that it outruns the writer. */
   bucketPackReadsConcurrencyMax: 32,
-  /** With more small objects than this left to merge, packing is behind. */
+  /** With more objects than this left to merge or repack, packing is behind. */
   bucketPackBacklogCountMax: 2000,
   /**
    * Accumulated records of deleted or relocated blobs that trigger a scan for obsolete ones. The scan reads the

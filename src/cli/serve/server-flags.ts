@@ -42,6 +42,7 @@ interface ServeFlags
   slowCalls?: number;
   indexMemory?: number;
   store?: string;
+  commitWindow?: number;
   cacheSize?: number;
   scrubInterval?: number;
   maxSize?: number;
@@ -136,6 +137,11 @@ export function addServerFlags(command: Command): void {
     '--cache-size <size>',
     'with --store, size of the local read cache (default: 10GiB, at most half of the free space)',
     parseBytes,
+  );
+  option(
+    '--commit-window <time>',
+    'with --store, batch small writes for up to this long, such as 500ms, to send fewer requests (default: none)',
+    parseCommitWindow,
   );
   option(
     '--scrub-interval <time>',
@@ -306,6 +312,16 @@ export function configOf(command: Command): ServerConfig {
   }
 }
 
+/** Returns milliseconds. */
+function parseCommitWindow(text: string): number {
+  const [, count, unit] = /^(\d+)(ms|s)$/.exec(text) ?? [];
+  const milliseconds = Number(count) * (unit === 's' ? 1000 : 1);
+  if (milliseconds <= limits.bucketCommitWindowMillisecondsMax) return milliseconds;
+  throw new InvalidArgumentError(
+    `expected a time such as 500ms, up to ${limits.bucketCommitWindowMillisecondsMax / 1000}s`,
+  );
+}
+
 function readFlags(flags: ServeFlags): ServerConfig {
   const { corsOrigin, allowHost, drainSeconds: seconds, slowCalls, indexMemory, gateway, allowRegistration } = flags;
   const { store, cacheSize, maxSize, keep, whenFull, coldAfter, tlsCert, tlsKey, tlsClientCa } = flags;
@@ -328,6 +344,9 @@ function readFlags(flags: ServeFlags): ServerConfig {
   }
   if ((flags.scrubInterval ?? Number.POSITIVE_INFINITY) < parseDuration('1h')) {
     throw new CairnError('invalid_argument', '--scrub-interval must be at least 1h');
+  }
+  if (flags.commitWindow !== undefined && store === undefined) {
+    throw new CairnError('invalid_argument', '--commit-window needs --store: it saves requests to a bucket');
   }
   if (cacheSize !== undefined && store === undefined) {
     throw new CairnError(
@@ -352,7 +371,12 @@ function readFlags(flags: ServeFlags): ServerConfig {
       cache: { bytesMax: maxSize, keepSeconds: keep ?? parseDuration(defaultKeep), whenFull },
     }),
     ...(store !== undefined && {
-      bucket: { url: store, cacheBytesMax: cacheSize ?? defaultCacheBytes, scrubIntervalSeconds: flags.scrubInterval },
+      bucket: {
+        url: store,
+        cacheBytesMax: cacheSize ?? defaultCacheBytes,
+        scrubIntervalSeconds: flags.scrubInterval,
+        commitWindowMilliseconds: flags.commitWindow,
+      },
     }),
     ...(coldAfter !== undefined && { coldAfterSeconds: coldAfter }),
     ...(indexMemory !== undefined && { indexMemoryBytes: indexMemory }),

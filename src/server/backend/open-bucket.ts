@@ -104,6 +104,7 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
       // Leaves half of the free space to other users of the disk.
       cacheBytesMax: Math.min(bucket.cacheBytesMax, Math.floor(freeBytes / 2)),
       scrubIntervalSeconds: bucket.scrubIntervalSeconds,
+      commitWindowMilliseconds: bucket.commitWindowMilliseconds,
       indexMemoryBytes: config.indexMemoryBytes,
       maintenanceIntervalMilliseconds: config.maintenanceIntervalMilliseconds,
       findHeld,

@@ -69,6 +69,8 @@ export interface BucketConfig {
   readonly cacheBytesMax: number;
   /** Undefined if the bucket is scrubbed only on request. */
   readonly scrubIntervalSeconds?: number | undefined;
+  /** The least time between two commits that are not full. */
+  readonly commitWindowMilliseconds?: number | undefined;
   /** Replaces the object store at `url`. The server closes it. */
   readonly objects?: ObjectStore | undefined;
 }

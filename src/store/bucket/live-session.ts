@@ -81,6 +81,8 @@ export interface LiveSessionDeps {
   readonly maintenanceIntervalMilliseconds: number;
   /** Undefined if the bucket is scrubbed only on request. */
   readonly scrubIntervalSeconds?: number | undefined;
+  /** See `CommitWriterDeps`. */
+  readonly commitWindowMilliseconds?: number | undefined;
   /** Overrides the default; see `PackerDeps`. */
   readonly remarksMin?: number | undefined;
   /** Overrides the default. */
@@ -181,7 +183,11 @@ export class LiveSession {
       onStored,
       onKeyRecord,
       onKeyPlaced: (number, entry) => this.#keyIndex?.onKeyPlaced(number, entry),
-      onRemoved: (number) => this.#keyIndex?.onRemoved(number),
+      onChanged: (number) => this.maintenance.packer.onChanged(number),
+      onRemoved: (number) => {
+        this.#keyIndex?.onRemoved(number);
+        this.maintenance.packer.onRemoved(number);
+      },
       onBlobDeleted: deps.onBlobDeleted,
       onWritten(hash) {
         encodings.uses.touch(hash);
@@ -243,6 +249,7 @@ export class LiveSession {
       changes,
       clock,
       session: id,
+      windowMilliseconds: deps.commitWindowMilliseconds,
     });
     const twoPhaseDelete = new TwoPhaseDelete({
       commitLog: this.#commitLog,
@@ -326,6 +333,8 @@ export class LiveSession {
       sizes,
       runWriter,
       onSessionLost: over,
+      announce: () =>
+        changes.make({ success: [{ kind: 'put', key: sessionKey(id), value: rowOf('ready', deps, false) }] }),
       onLoaded: () => {
         chunkedReads.begin(this.#commitLog.applied);
         encodings.onMissedChanges();
@@ -341,6 +350,7 @@ export class LiveSession {
       encodings,
       runWriter: usesRuns ? runWriter : undefined,
       tasks,
+      mergesFullCommits: usesRuns,
       remarksMin: deps.remarksMin ?? limits.bucketRemarksCountMin,
       intervalMilliseconds: deps.maintenanceIntervalMilliseconds,
       scrubIntervalSeconds: deps.scrubIntervalSeconds,
@@ -391,7 +401,7 @@ export class LiveSession {
     const { succeeded } = await kv.txn({
       compares: [present(storeIdKey)],
       success: [
-        { kind: 'put', key: sessionKey(id), value: rowOf('loading', deps) },
+        { kind: 'put', key: sessionKey(id), value: rowOf('loading', deps, true) },
         { kind: 'put', key: beatKey(id), value: encodeNumber(0) },
         { kind: 'put', key: lastChangeKey(id), value: encodeNumber(0) },
       ],
@@ -423,7 +433,7 @@ export class LiveSession {
     await this.fence.open();
     await this.#changes.make({
       success: [
-        { kind: 'put', key: sessionKey(this.#id), value: rowOf('ready', this.deps) },
+        { kind: 'put', key: sessionKey(this.#id), value: rowOf('ready', this.deps, this.#rows.catalog.isLoading) },
         { kind: 'put', key: rosterKey, value: textKey(this.#id) },
         { kind: 'put', key: headKey, value: textKey(this.#id) },
       ],
@@ -490,8 +500,12 @@ export class LiveSession {
   }
 }
 
-function rowOf(state: SessionState, { nodeName: node, isGuest = false }: LiveSessionDeps): Uint8Array {
-  return encodeSession({ state, node, isGuest });
+function rowOf(
+  state: SessionState,
+  { nodeName: node, isGuest = false }: LiveSessionDeps,
+  isIndexing: boolean,
+): Uint8Array {
+  return encodeSession({ state, node, isGuest, index: isIndexing ? 'indexing' : 'indexed' });
 }
 
 /** Loads the checkpoint if there is a usable one; otherwise starts with an empty index. */

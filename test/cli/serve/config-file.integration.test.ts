@@ -45,6 +45,7 @@ it('is equivalent to the flags, for every flag', async () => {
     'slow-calls': '5s',
     'scrub-interval': '30d',
     'cache-size': '1GiB',
+    'commit-window': '500ms',
     gateway: 'bazel,turbo',
     chunking: 'fixed:1MiB',
     advertise: '10.0.0.1:9000',

@@ -30,6 +30,8 @@ export const lastChangeKey = (session: string): Uint8Array => textKey(lastChange
 /** The objects that a pack has replaced, until they are deleted. */
 export const replacedPrefix = 'bucket/replaced/';
 export const replacedKey = (pack: string): Uint8Array => textKey(replacedPrefix + pack);
+/** The objects of unregistered sorted runs, while a server may still load its index from them. */
+export const retiredPrefix = 'bucket/retired/';
 /** The start of the last complete scrub, in Unix milliseconds. */
 export const checkedKey: Uint8Array = textKey(`${commitLogPrefix}checked`);
 /** Present while a scheduled scrub is unfinished; see `ScrubPass`. */
@@ -93,16 +95,19 @@ export interface Session {
   readonly isGuest: boolean;
   /** False for releases before 0.3.0, which cannot read compressed or chunked blobs. */
   readonly readsEncoded: boolean;
+  /** `indexing` while it may need the sorted runs that it began with. Undefined for releases before 0.4.0. */
+  readonly index: 'indexing' | 'indexed' | undefined;
 }
 
-export function encodeSession({ state, node, isGuest }: Omit<Session, 'readsEncoded'>): Uint8Array {
-  return textKey(`${state} ${node} ${isGuest ? 'guest' : 'server'} encoded`);
+export function encodeSession({ state, node, isGuest, index }: Omit<Session, 'readsEncoded'>): Uint8Array {
+  return textKey(`${state} ${node} ${isGuest ? 'guest' : 'server'} encoded ${index}`);
 }
 
 export function decodeSession(value: Uint8Array): Session {
   const [state, node, role, ...capabilities] = decoder.decode(value).split(' ');
   if ((state !== 'loading' && state !== 'ready') || node === undefined) throw damaged('session');
-  return { state, node, isGuest: role === 'guest', readsEncoded: capabilities.includes('encoded') };
+  const index = capabilities.find((word) => word === 'indexing' || word === 'indexed');
+  return { state, node, isGuest: role === 'guest', readsEncoded: capabilities.includes('encoded'), index };
 }
 
 /** Counts of objects on which the bucket and the metadata disagree. */

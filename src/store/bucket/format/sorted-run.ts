@@ -2,6 +2,7 @@
 // grouped into blocks by the first bits of their hashes. It is derived from immutable objects, so it is never stale:
 // a reader ignores the entries of objects that are no longer registered.
 
+import { forEachInTurns } from '../../../base/async/for-each-in-turns.js';
 import { CairnError } from '../../../base/errors.js';
 import { crc32 } from '../../../base/node/crc32.js';
 import { type Contents, entryBytes } from './log-object.js';
@@ -44,12 +45,14 @@ export function encodeCoverage(run: RunRow, objects: readonly CoveredObject[]): 
   return withChecksum(coverageName(run), Buffer.from(lines.join('\n')));
 }
 
-export function decodeCoverage(run: RunRow, bytes: Uint8Array | undefined): CoveredObject[] {
-  const lines = verified(coverageName(run), bytes).toString().split('\n');
-  return lines.map((line) => {
+export async function decodeCoverage(run: RunRow, bytes: Uint8Array | undefined): Promise<CoveredObject[]> {
+  const covered: CoveredObject[] = [];
+  const text = verified(coverageName(run), bytes).toString();
+  await forEachInTurns(text.matchAll(/.+/g), ([line]) => {
     const [name = '', count, remarksCount] = line.split(' ');
-    return { name, count: Number(count), remarksCount: Number(remarksCount) };
+    covered.push({ name, count: Number(count), remarksCount: Number(remarksCount) });
   });
+  return covered;
 }
 
 /** A file begins with the offsets of its blocks, and of its end. */

@@ -24,6 +24,8 @@ export interface CommitWriterDeps {
   readonly changes: SessionChanges;
   readonly clock: Clock;
   readonly session: string;
+  /** The least time between the starts of two commits, unless the second is full. Trades latency for fewer requests. */
+  readonly windowMilliseconds?: number | undefined;
 }
 
 interface Waiting {
@@ -35,11 +37,13 @@ interface Waiting {
 export class CommitWriter {
   #queue: Waiting[] = [];
   #queueBytes = 0;
+  /** Queued records of large blobs. Each has already cost a request, so the window would save little. */
+  #largeCount = 0;
   #inFlight = 0;
   #lastBegun = Number.NEGATIVE_INFINITY;
   #lastObject = 0;
   #isPlanned = false;
-  #hasAlarm = false;
+  #alarm: { readonly at: number; readonly cancel: () => void } | undefined;
   #waitingForSpace: (() => void)[] = [];
   /** Commits that have failed with an unknown outcome, and how many of them `settle` has covered. */
   #uncertainCount = 0;
@@ -58,6 +62,7 @@ export class CommitWriter {
     return new Promise((resolve, reject) => {
       this.#queue.push({ item, resolve, reject });
       this.#queueBytes += itemBytes(item);
+      if (item.entry.kind === 'large') this.#largeCount++;
       this.#plan();
     });
   }
@@ -95,11 +100,17 @@ export class CommitWriter {
   /**
    * Schedules a commit: immediately if a batch is full or none is in flight, otherwise when one ends or after
    * `bucketCommitMilliseconds`. This keeps a fast object store busy and limits the billed requests to a slow one.
+   * A window delays the batches that are not full further.
    */
   #plan(): void {
     if (this.#isPlanned || this.#queue.length === 0 || this.#inFlight >= limits.bucketCommitsConcurrencyMax) return;
-    const wait = this.#lastBegun + limits.bucketCommitMilliseconds - this.deps.clock.monotonic();
-    if (this.#isFull || this.#inFlight === 0 || wait <= 0) {
+    const { clock, windowMilliseconds = 0 } = this.deps;
+    const pause = this.#inFlight === 0 ? 0 : limits.bucketCommitMilliseconds;
+    const at = this.#lastBegun + Math.max(pause, this.#largeCount > 0 ? 0 : windowMilliseconds);
+    const wait = at - clock.monotonic();
+    if (this.#isFull || wait <= 0) {
+      this.#alarm?.cancel();
+      this.#alarm = undefined;
       this.#isPlanned = true;
       // Let appends from the same event loop turn join the batch.
       nextTurn(() => {
@@ -107,12 +118,13 @@ export class CommitWriter {
         void this.#commitSome();
         this.#plan();
       });
-    } else if (!this.#hasAlarm) {
-      this.#hasAlarm = true;
-      this.deps.clock.after(wait, () => {
-        this.#hasAlarm = false;
+    } else if (this.#alarm?.at !== at) {
+      const ring = () => {
+        this.#alarm = undefined;
         this.#plan();
-      });
+      };
+      this.#alarm?.cancel();
+      this.#alarm = { at, cancel: clock.after(wait, ring, true) };
     }
   }
 
@@ -140,7 +152,9 @@ export class CommitWriter {
       count < limits.bucketCommitBlobsCountMax &&
       bytes < limits.bucketCommitBytesMax
     ) {
-      bytes += itemBytes(this.#queue[count++]!.item);
+      const { item } = this.#queue[count++]!;
+      bytes += itemBytes(item);
+      if (item.entry.kind === 'large') this.#largeCount--;
     }
     this.#queueBytes -= bytes;
     if (this.#queueBytes < limits.bucketQueueBytesMax) {

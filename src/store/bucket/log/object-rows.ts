@@ -47,6 +47,8 @@ export interface RowEvents {
   onKeyRecord(written: Digest): void;
   /** A key's row now points to this entry of the object, also if a pack has only moved it. */
   onKeyPlaced(number: number, entry: PlacedEntry): void;
+  /** The object is new, or one of its records is about to die. */
+  onChanged(number: number): void;
   /** The object is no longer registered. */
   onRemoved(number: number): void;
   /** A client has stored a blob of any kind. This and the following events are not reported while loading. */
@@ -81,6 +83,7 @@ export class ObjectRows {
     this.catalog = catalog;
     this.#events = events;
     this.#knownTo = known.revision;
+    catalog.usage.onShrunk = (number) => void (this.#byNumber.has(number) && events.onChanged(number));
     for (const object of known.objects) {
       this.#byName.set(object.name, object);
       this.#byNumber.set(object.number, object);
@@ -91,6 +94,11 @@ export class ObjectRows {
   /** The registered objects, in no particular order. */
   objects(): Iterable<LogObject> {
     return this.#byName.values();
+  }
+
+  /** Objects are numbered consecutively as they are added. */
+  get lastNumber(): number {
+    return this.#lastNumber;
   }
 
   has(name: string): boolean {
@@ -295,6 +303,7 @@ export class ObjectRows {
     const object = { name, number, bytes, contentsBytes, entriesCount, remarksCount, position, isPack };
     this.#byName.set(name, object);
     this.#byNumber.set(object.number, object);
+    this.#events.onChanged(number);
     return object;
   }
 

@@ -5,6 +5,7 @@ import { type Clock, sleep } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
 import type { Random } from '../../../base/random.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
+import type { KvStore } from '../../../meta/kv.js';
 import type { StoreReport } from '../../cas/store-report.js';
 import type { ObjectRow } from '../format/commit-log-rows.js';
 import { entryBytes } from '../format/log-object.js';
@@ -15,9 +16,11 @@ import { RunReader } from '../index/run-reader.js';
 import type { CommitLog } from '../log/commit-log.js';
 import type { ObjectRows } from '../log/object-rows.js';
 import type { OpenReads } from '../log/open-reads.js';
+import { doAllRetireRuns } from './retired-runs.js';
 import type { RunWriter } from './run-writer.js';
 
 export interface IndexLoadDeps {
+  readonly kv: Pick<KvStore, 'range'>;
   readonly objects: Pick<ObjectStore, 'get'>;
   readonly commitLog: Pick<CommitLog, 'runs'>;
   readonly rows: ObjectRows;
@@ -31,6 +34,8 @@ export interface IndexLoadDeps {
   readonly onSessionLost: (reason: unknown) => void;
   /** Called at the end of a lazy load, during which some `RowEvents` were not reported. */
   readonly onLoaded: () => void;
+  /** Records in the session's row that it no longer needs its sorted runs. */
+  readonly announce: () => Promise<unknown>;
 }
 
 export class IndexLoad {
@@ -50,8 +55,7 @@ export class IndexLoad {
     const uncovered = registered.filter(({ name }) => loader.findCovered(name) === undefined);
     const uncoveredCount = uncovered.reduce((sum, { contentsBytes }) => sum + contentsBytes / entryBytes, 0);
     if (uncovered.length === registered.length || uncoveredCount > sizes.deferredEntriesMax / 2) return;
-    // The read watermark keeps the runs that a merge replaces meanwhile.
-    this.#releaseRuns = reads.begin();
+    if (!(await doAllRetireRuns(this.deps.kv))) this.#releaseRuns = reads.begin();
     rows.catalog.beginLazyLoad(loader);
   }
 
@@ -66,11 +70,16 @@ export class IndexLoad {
       const seconds = Math.round((clock.monotonic() - began) / 1000);
       report('info', 'loaded the blob index', { blobs: rows.catalog.usage.blobs, seconds });
     };
-    for (let failures = 0; rows.catalog.isLoading && !signal.aborted; failures++) {
-      await rows.catalog.loadAll(onLoaded).catch(async (err: unknown) => {
+    if (!rows.catalog.isLoading) return;
+    for (let failures = 0; !signal.aborted; failures++) {
+      try {
+        if (rows.catalog.isLoading) await rows.catalog.loadAll(onLoaded);
+        await this.deps.announce();
+        return;
+      } catch (err) {
         if (!signal.aborted) report('warn', 'loading the blob index failed; retrying', { err });
         await sleep(clock, backoff(failures, limits.bucketRetryMilliseconds, random), signal);
-      });
+      }
     }
   }
 }

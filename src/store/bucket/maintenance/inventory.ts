@@ -2,6 +2,7 @@
 // orphan of a crashed server, or a commit that the metadata lost in a restore. The change counts in object names
 // distinguish the two.
 
+import { forEachInTurns } from '../../../base/async/for-each-in-turns.js';
 import { CairnError } from '../../../base/errors.js';
 import type { ObjectStore, StoredObject } from '../../../lib/object-store/object-store.js';
 import { prefixRange, textKey } from '../../../meta/keys.js';
@@ -79,9 +80,11 @@ export async function takeInventory(deps: InventoryDeps): Promise<Inventory> {
   for await (const item of itemsBelow(kv, replacedPrefix)) for (const name of decodeReplaced(item)) replaced.add(name);
   const missing: LogObject[] = [];
   const inline: string[] = [];
-  for (const object of [...rows.objects()]) {
+  const unseen: LogObject[] = [];
+  await forEachInTurns(rows.objects(), (object) => void (seen.has(object.name) || unseen.push(object)));
+  for (const object of unseen) {
     const { name } = object;
-    const isMissing = !seen.has(name) && (await objects.get(name, { start: 0, end: 1 })) === undefined;
+    const isMissing = rows.has(name) && (await objects.get(name, { start: 0, end: 1 })) === undefined;
     if (!isMissing) continue;
     if ((await readInlineObject(kv, name)) !== undefined) inline.push(name);
     // Another node may have packed and deleted it just now.

@@ -2,6 +2,7 @@
 // not covered, it writes their entries as a new run, which absorbs the runs of similar size. Runs are only a shortcut
 // for new servers: losing one costs time, and never a blob.
 
+import { forEachInTurns } from '../../../base/async/for-each-in-turns.js';
 import { inBatches } from '../../../base/async/in-batches.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
@@ -9,8 +10,8 @@ import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import { present, textKey } from '../../../meta/keys.js';
 import type { KvStore, Operation } from '../../../meta/kv.js';
 import type { StoreReport } from '../../cas/store-report.js';
-import { type DeadObjects, encodeReplaced } from '../delete/dead-objects.js';
-import { headKey, objectKey, replacedKey } from '../format/commit-log-rows.js';
+import type { DeadObjects } from '../delete/dead-objects.js';
+import { headKey, objectKey } from '../format/commit-log-rows.js';
 import { sessionOf } from '../format/log-names.js';
 import { Contents } from '../format/log-object.js';
 import {
@@ -26,18 +27,19 @@ import {
   tagEntries,
 } from '../format/sorted-run.js';
 import { groupByPartition, partitionsFor, type RunSizes, rescale } from '../index/partitions.js';
-import { countEntries, coverageOf, RunReader } from '../index/run-reader.js';
+import { countEntries, RunReader } from '../index/run-reader.js';
 import type { CommitLog } from '../log/commit-log.js';
 import type { LogObject, ObjectRows } from '../log/object-rows.js';
 import type { SessionChanges } from '../log/session-changes.js';
 import { isSessionOver } from './inventory.js';
 import type { Pacing } from './object-scrubber.js';
+import { isRetired, releaseRetiredRuns, retireRun } from './retired-runs.js';
 
 export interface RunWriterDeps {
-  readonly kv: Pick<KvStore, 'get'>;
+  readonly kv: Pick<KvStore, 'get' | 'range'>;
   readonly objects: Pick<ObjectStore, 'get' | 'put' | 'list'>;
   readonly commitLog: Pick<CommitLog, 'runs' | 'catchUp' | 'applied'>;
-  readonly rows: Pick<ObjectRows, 'objects' | 'has'>;
+  readonly rows: Pick<ObjectRows, 'objects' | 'object' | 'lastNumber' | 'has'>;
   readonly changes: Pick<SessionChanges, 'make'>;
   readonly deadObjects: Pick<DeadObjects, 'add'>;
   readonly sizes: RunSizes;
@@ -63,20 +65,25 @@ export class RunWriter {
   /** Objects that no run can cover. New servers read them directly. */
   readonly #skipped = new WeakSet<LogObject>();
   #runs: readonly RunReader[] = [];
-  #coverage = coverageOf([]);
+  /** One run for each covered object. Two coordinators may briefly have covered the same objects. */
+  readonly #coverage = new Map<string, RunReader>();
+  /** Complete up to the object with the number `#seenNumber`. If that is undefined, all objects must be checked. */
+  readonly #uncovered = new Set<LogObject>();
+  #seenNumber: number | undefined;
   #count = 0;
 
   constructor(private readonly deps: RunWriterDeps) {}
 
   /** Writes one run if that is due. Returns whether it did any work. */
   async writeSome(onProgress: () => void): Promise<boolean> {
-    const { rows, sizes } = this.deps;
+    const { kv, changes, sizes } = this.deps;
+    await releaseRetiredRuns(kv, changes);
     await this.#refresh();
-    const uncovered = [...rows.objects()].filter((each) => !this.#coverage.has(each.name) && !this.#skipped.has(each));
+    const uncovered = await this.#findUncovered();
     const uncoveredCount = uncovered.reduce((sum, { entriesCount }) => sum + entriesCount, 0);
     if (uncoveredCount < sizes.uncoveredEntriesMax && uncovered.length < sizes.uncoveredObjectsMax) return false;
     const batch = await this.#readBatch(uncovered);
-    if (batch.covered.length > 0) await this.#write(batch, this.#chooseMerged(batch), onProgress);
+    if (batch.covered.length > 0) await this.#write(batch, await this.#chooseMerged(batch), onProgress);
     return true;
   }
 
@@ -102,7 +109,8 @@ export class RunWriter {
     // Apply everything that those sessions have registered.
     await commitLog.catchUp();
     for (const name of commitLog.runs.flatMap(objectNamesOf)) listed.delete(name);
-    const orphans = [...listed].filter((name) => ended.has(sessionOf(name)));
+    const orphans: string[] = [];
+    for (const name of listed) if (ended.has(sessionOf(name)) && !(await isRetired(kv, name))) orphans.push(name);
     deadObjects.add(orphans, commitLog.applied);
   }
 
@@ -122,8 +130,35 @@ export class RunWriter {
     const kept = this.#runs.filter(({ row }) => runs.includes(row));
     const added = runs.filter((run) => !kept.some(({ row }) => row === run));
     if (added.length === 0 && kept.length === this.#runs.length) return;
-    this.#runs = [...kept, ...(await RunReader.openAll({ ...this.deps, onDamaged: this.discard }, added))];
-    this.#coverage = coverageOf(this.#runs);
+    const opened = await RunReader.openAll({ ...this.deps, onDamaged: this.discard }, added);
+    const removed = this.#runs.filter((run) => !kept.includes(run));
+    this.#runs = [...kept, ...opened];
+    for (const run of opened) await forEachInTurns(run.covered, ({ name }) => void this.#coverage.set(name, run));
+    for (const run of removed) {
+      await forEachInTurns(run.covered, ({ name }) => {
+        if (this.#coverage.get(name) !== run) return;
+        this.#coverage.delete(name);
+        if (this.deps.rows.has(name)) this.#seenNumber = undefined;
+      });
+    }
+  }
+
+  async #findUncovered(): Promise<LogObject[]> {
+    const { rows } = this.deps;
+    const check = (object: LogObject | undefined) => {
+      if (object === undefined) return;
+      if (!rows.has(object.name) || this.#coverage.has(object.name) || this.#skipped.has(object))
+        this.#uncovered.delete(object);
+      else this.#uncovered.add(object);
+    };
+    const [seen, last] = [this.#seenNumber, rows.lastNumber];
+    this.#seenNumber = last;
+    function* addedAfter(number: number) {
+      for (let next = number + 1; next <= last; next++) yield rows.object(next);
+    }
+    await forEachInTurns(this.#uncovered, check);
+    await forEachInTurns(seen === undefined ? rows.objects() : addedAfter(seen), check);
+    return [...this.#uncovered];
   }
 
   async #readBatch(uncovered: readonly LogObject[]): Promise<Batch> {
@@ -156,12 +191,16 @@ export class RunWriter {
   }
 
   /** From the smallest up, a run joins if it is at most twice the size of the result so far, or if it is mostly dead. */
-  #chooseMerged({ covered }: Batch): LiveRun[] {
+  async #chooseMerged({ covered }: Batch): Promise<LiveRun[]> {
     const { rows, sizes } = this.deps;
-    const runs = this.#runs.map((run) => {
-      const live = run.covered.filter(({ name }) => rows.has(name) && this.#coverage.get(name)?.run === run);
-      return { run, live, liveCount: countEntries(live) };
-    });
+    const runs: LiveRun[] = [];
+    for (const run of this.#runs) {
+      const live: CoveredObject[] = [];
+      await forEachInTurns(run.covered, (object) => {
+        if (rows.has(object.name) && this.#coverage.get(object.name) === run) live.push(object);
+      });
+      runs.push({ run, live, liveCount: countEntries(live) });
+    }
     const merged: LiveRun[] = [];
     let [entriesCount, objectsCount] = [countEntries(covered), covered.length];
     for (const each of runs.sort((a, b) => a.liveCount - b.liveCount)) {
@@ -219,12 +258,12 @@ export class RunWriter {
     await objects.put(coverageName(row), encodeCoverage(row, covered), this.deps);
   }
 
-  /** False if one of the runs is no longer registered. Their objects are deleted like those that a pack has replaced. */
+  /** False if one of the runs is no longer registered. */
   #replace(runs: readonly RunRow[], registration: readonly Operation[]): Promise<boolean> {
     const { changes, session } = this.deps;
     const removals = runs.flatMap((run): Operation[] => [
       { kind: 'delete', range: { start: objectKey(run.name) } },
-      { kind: 'put', key: replacedKey(run.name), value: encodeReplaced(objectNamesOf(run)) },
+      retireRun(run),
     ]);
     return changes.make({
       compares: runs.map(({ name }) => present(objectKey(name))),

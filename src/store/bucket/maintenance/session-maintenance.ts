@@ -60,9 +60,10 @@ export interface CheckOptions extends ScrubOptions {
 export class SessionMaintenance {
   readonly lost: LostObjects;
   readonly #scrubber: ObjectScrubber;
-  readonly #packer: Packer;
+  readonly packer: Packer;
   readonly #orphans: Orphans;
   readonly #packing: Task;
+  readonly #remarkScan: Task;
   readonly #orphanScan: Task;
   readonly #lossCheck: Task;
   readonly #scheduledScrub: Task | undefined;
@@ -78,7 +79,10 @@ export class SessionMaintenance {
     });
     this.lost = new LostObjects({ ...deps, objects: scanned });
     this.#orphans = new Orphans({ ...deps, objects: scanned });
-    this.#packer = new Packer({ ...deps, objects: withProgress(deps.objects, () => this.#packing.progress()) });
+    const packed = withProgress(deps.objects, () => {
+      for (const task of [this.#packing, this.#remarkScan]) task.progress();
+    });
+    this.packer = new Packer({ ...deps, objects: packed });
     this.#scrubber = new ObjectScrubber({
       ...deps,
       damaged: (hash, row, error) => deps.store.damaged(hash, row, error),
@@ -88,11 +92,17 @@ export class SessionMaintenance {
       name: 'bucket-packing',
       intervalMilliseconds,
       isDue: () => fence.isTrusted,
-      backlog: () => this.#packer.backlog,
+      backlog: () => this.packer.backlog,
       backlogMax: limits.bucketPackBacklogCountMax,
       run: async (task) => {
-        if (await this.#packer.packSome()) task.wake();
+        if (await this.packer.packSome()) task.wake();
       },
+    });
+    this.#remarkScan = tasks.add({
+      name: 'bucket-tombstones',
+      intervalMilliseconds,
+      isDue: () => fence.isTrusted,
+      run: () => this.packer.dropRemarks(),
     });
     this.#lossCheck = tasks.add({
       name: 'bucket-losses',
@@ -155,7 +165,16 @@ export class SessionMaintenance {
         hasFailureCondition: true,
         run: (task) => this.#writeRuns(runWriter, task),
       });
-    const periodic = [indexing, this.#packing, this.#lossCheck, this.#orphanScan, deleting, uploading, writingRuns];
+    const periodic = [
+      indexing,
+      this.#packing,
+      this.#remarkScan,
+      this.#lossCheck,
+      this.#orphanScan,
+      deleting,
+      uploading,
+      writingRuns,
+    ];
     for (const task of periodic) task?.start();
     this.#orphanScan.wake(Math.max(intervalMilliseconds, limits.bucketFirstOrphanScanMilliseconds));
     const loading = loaded.then(() => this.#scheduledScrub?.start());
@@ -196,7 +215,8 @@ export class SessionMaintenance {
 
   /** Runs packing, orphan collection and the deletion of dead objects now, for a process that is about to exit. */
   async runOnce(): Promise<void> {
-    while (await this.#packer.packSome());
+    while (await this.packer.packSome());
+    await this.packer.dropRemarks();
     await this.#sweep();
     await this.#deleteDeadObjects();
   }
@@ -204,7 +224,7 @@ export class SessionMaintenance {
   /** See `EncodableStore.reclaim`. The periodic maintenance deletes the objects that other nodes may still read. */
   async reclaim(): Promise<void> {
     if (!this.deps.fence.isTrusted || this.deps.rows.catalog.isLoading) return;
-    await this.#packer.reclaim();
+    await this.packer.reclaim();
     await this.#deleteDeadObjects();
   }
 
@@ -219,7 +239,7 @@ export class SessionMaintenance {
     const { rows, clock } = this.deps;
     await rows.catalog.requireAll();
     await this.deps.commitLog.catchUp();
-    const left = await this.#packer.purge();
+    const left = await this.packer.purge();
     await this.#sweep();
     const [revision, end] = [
       this.deps.commitLog.applied,

@@ -16,6 +16,7 @@ import {
   alignExtent,
   type CachedFile,
   cachedFile,
+  copyPieces,
   type Extent,
   type Lender,
   type Loan,
@@ -112,17 +113,22 @@ export class ObjectCache implements ReadCache, Lender {
   }
 
   async lend(extent: Extent, recordEnd?: number): Promise<Loan> {
-    const { name, start, end } = extent;
     if (recordEnd !== undefined) this.#readAround.onRead(extent);
     let isHit = this.#missingRuns(extent).length === 0;
     if (!isHit) this.#fetchMissing(extent, recordEnd);
+    for (const fetch of this.#fetches.get(extent.name) ?? [])
+      if (fetch.pinsCount > 0 && overlaps(fetch, extent)) isHit = false;
+    this.#reads[isHit ? 'hits' : 'misses']++;
+    return this.#lendPresent(extent);
+  }
+
+  /** Every byte must be cached or in flight. */
+  async #lendPresent({ name, start, end }: Extent): Promise<Loan> {
     const parts: LentPiece[] = [];
     for (let at = start; at < end; at = parts.at(-1)!.end) {
       const fetch = this.#fetchAt(name, at);
-      if (fetch?.prefetch && fetch.pinsCount > 0) isHit = false;
       parts.push(fetch ? this.#lendFetched(fetch, at, end) : this.#lendSlots(name, at, end));
     }
-    this.#reads[isHit ? 'hits' : 'misses']++;
     const release = () => {
       for (const part of parts) part.release();
     };
@@ -225,6 +231,15 @@ export class ObjectCache implements ReadCache, Lender {
       if (found.length === end - start) return found;
       throw new CairnError('corrupt', `the object ${name} has fewer than ${objectBytes} bytes`);
     });
+  }
+
+  /** The whole object, unless that would take a request. Counts neither as a hit nor as a miss. */
+  async readIfCached(name: string, objectBytes: number): Promise<Uint8Array | undefined> {
+    const extent = { name, objectBytes, start: 0, end: objectBytes };
+    if (this.#missingRuns(extent).length > 0) return undefined;
+    const bytes = new Uint8Array(objectBytes);
+    const loan = await this.#lendPresent(extent).catch(() => undefined);
+    return loan && (await copyPieces(this.file, loan.pieces, bytes).finally(loan.release)) ? bytes : undefined;
   }
 
   /** Caches an object that this node has just written. */

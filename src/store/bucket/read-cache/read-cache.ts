@@ -73,7 +73,7 @@ export function cachedFile(lender: Lender, name: string, objectBytes: number, re
 }
 
 /** False if a read of the file has failed. */
-async function copyPieces(file: CacheFile, pieces: readonly Piece[], target: Uint8Array): Promise<boolean> {
+export async function copyPieces(file: CacheFile, pieces: readonly Piece[], target: Uint8Array): Promise<boolean> {
   const reads: Promise<boolean>[] = [];
   let at = 0;
   for (const piece of pieces) {

@@ -25,6 +25,8 @@ export class SegmentUsage {
   keyRecordBytes = 0;
   /** Rows of blobs that are known to be damaged. */
   damaged = 0;
+  /** Called when a row no longer points into the segment. */
+  onShrunk: ((segment: number) => void) | undefined;
   readonly #segments = new Map<number, Usage>();
 
   #of(segment: number): Usage {
@@ -56,6 +58,7 @@ export class SegmentUsage {
 
   removeBlob(row: BlobRow): void {
     this.#count(row, -1);
+    this.onShrunk?.(row.segment);
   }
 
   #count(row: BlobRow, by: 1 | -1): void {

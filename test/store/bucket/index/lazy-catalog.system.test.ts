@@ -5,12 +5,13 @@ import { deferred } from '../../../../src/base/async/deferred.js';
 import { sleep } from '../../../../src/base/clock.js';
 import { type Digest, toHash } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
+import { limits } from '../../../../src/base/limits.js';
 import type { ByteRange } from '../../../../src/base/range.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { prefixRange, textKey } from '../../../../src/meta/keys.js';
 import { indexLoadCheck, sortedRunsCheck } from '../../../../src/server/health/watched-bucket.js';
 import type { BucketStore } from '../../../../src/store/bucket/bucket-store.js';
-import { commitLogPrefix, nameAfter } from '../../../../src/store/bucket/format/commit-log-rows.js';
+import { commitLogPrefix, nameAfter, sessionKey } from '../../../../src/store/bucket/format/commit-log-rows.js';
 import {
   type BucketNodes,
   readWhole,
@@ -136,6 +137,38 @@ it('draws no conclusion from the rows that it has not loaded, and reports its st
     });
     expect(await indexLoadCheck(loaded).read(false)).toEqual([]);
   }));
+
+it.each([
+  { name: 'keeps only its sorted runs from being deleted', hasOlderServer: false },
+  { name: 'keeps all objects beside a server of an older release', hasOlderServer: true },
+])('during its load, $name', ({ hasOlderServer }) =>
+  withTurningNodes(async (nodes, clock) => {
+    const random = seededRandom(1);
+    const { writer, digests } = await fill(nodes, random);
+    const [runs, needed] = [await registeredRuns(nodes), runObjects(nodes)];
+    const older = { kind: 'put', key: sessionKey('older'), value: textKey('loading older server encoded') } as const;
+    if (hasOlderServer) await nodes.kv.txn({ success: [older] });
+    const loaded = await whileLoading(nodes, async () => {
+      await nodes.kv.txn({ success: [{ kind: 'delete', range: { start: older.key } }] });
+      await Promise.all(Array.from({ length: 200 }, () => writer.write(random.bytes(20))));
+      const { digest } = await writer.write(random.bytes(limits.sharedObjectBlobBytesMax + 1));
+      await writer.delete([digest.hash]);
+      await sleep(clock, 20_000);
+      expect(await registeredRuns(nodes)).not.toContain(runs[0]);
+      expect([...nodes.objects.keys()].some((name) => name.startsWith('large/'))).toBe(hasOlderServer);
+      // To an orphan scan, the run now belongs to an ended session.
+      await writer.close();
+      const next = await nodes.start(eager);
+      await sleep(clock, 10_000);
+      await next.runMaintenance();
+      await sleep(clock, 10_000);
+      expect(runObjects(nodes)).toEqual(expect.arrayContaining(needed));
+    });
+    await sleep(clock, 10_000);
+    expect(needed.filter((name) => nodes.objects.has(name))).toEqual([]);
+    for (const digest of digests) await readWhole(loaded, digest);
+  }),
+);
 
 it('fails a listing whose partitions do not arrive in time', () =>
   withTurningNodes(async (nodes) => {

@@ -1,42 +1,17 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { sleep } from '../../../../src/base/clock.js';
 import { type BlobHash, toHash } from '../../../../src/base/digest.js';
 import { limits } from '../../../../src/base/limits.js';
 import { Contents, type LogItem } from '../../../../src/store/bucket/format/log-object.js';
-import { choosePack } from '../../../../src/store/bucket/maintenance/packer.js';
+import { ObjectRows } from '../../../../src/store/bucket/log/object-rows.js';
+import { PackQueues } from '../../../../src/store/bucket/maintenance/pack-queues.js';
+import { ObjectCache } from '../../../../src/store/bucket/read-cache/object-cache.js';
 import { encodeKeyRecord } from '../../../../src/store/cas/rows/blob-records.js';
-import { BucketNodes } from '../../../support/bucket-nodes.js';
+import { BucketNodes, readWhole, smallRunSizes, withTurningNodes } from '../../../support/bucket-nodes.js';
 import { blobItem } from '../../../support/fill-bucket.js';
+import { lowerLimits } from '../../../support/lower-limits.js';
+import { MemoryObjectStore } from '../../../support/memory-object-store.js';
 import { seededRandom } from '../../../support/random.js';
-
-const kib = 1024;
-const objectsOf = (sizes: readonly number[], livePart = 1) =>
-  sizes.map((bytes) => ({ bytes, liveBytes: Math.floor(bytes * livePart) }));
-
-describe('choosePack', () => {
-  it('leaves a few small objects alone, and packs many', () => {
-    const few = limits.bucketPackObjectsCountMin - 1;
-    expect(choosePack(objectsOf(Array(few).fill(10 * kib)))).toEqual([]);
-    expect(choosePack(objectsOf(Array(few + 1).fill(10 * kib)))).toHaveLength(few + 1);
-    expect(choosePack(objectsOf(Array(1000).fill(10 * kib)))).toHaveLength(limits.bucketPackObjectsCountMax);
-  });
-
-  it('adds a large object only to a pack that already has as many bytes', () => {
-    const large = 8 * kib * kib;
-    const small = Array(limits.bucketPackObjectsCountMin).fill(100 * kib);
-    expect(choosePack(objectsOf([large, ...small]))).toHaveLength(small.length);
-    expect(choosePack(objectsOf([large, ...small, large / 2, large / 2]))).toHaveLength(small.length + 3);
-  });
-
-  it('takes an object that is mostly dead', () => {
-    const full = limits.bucketPackBytesMax;
-    expect(choosePack(objectsOf([full], 0.6))).toEqual([]);
-    expect(choosePack(objectsOf([full, full], 0.4))).toHaveLength(1);
-  });
-
-  it('reads no more than fits into memory', () => {
-    expect(choosePack(objectsOf(Array(100).fill(limits.bucketPackBytesMax), 0))).toHaveLength(1);
-  });
-});
 
 const deletion = (hash: BlobHash): LogItem => ({ entry: { kind: 'deleted', hash } });
 
@@ -79,6 +54,27 @@ describe('Packer', () => {
     expect(stats).toEqual([{ size: 10 }, undefined]);
   });
 
+  it.each([
+    { cache: 'intact', getsCount: 0 },
+    { cache: 'damaged', getsCount: limits.bucketPackObjectsCountMin },
+  ])('sends $getsCount GETs to pack its own commits if its cache is $cache', async ({ cache, getsCount }) => {
+    const objects = new MemoryObjectStore(nodes.objects);
+    const get = vi.spyOn(objects, 'get');
+    if (cache === 'damaged') {
+      const read = vi.spyOn(ObjectCache.prototype, 'readIfCached');
+      read.mockImplementation(async (name) => nodes.objects.get(name)!.slice().fill(0, -50));
+      onTestFinished(() => read.mockRestore());
+    }
+    const store = await nodes.start({ objects, maintenanceIntervalMilliseconds: 3_600_000 });
+    for (let i = 0; i < limits.bucketPackObjectsCountMin; i++) await store.write(random.bytes(100));
+    await store.runMaintenance();
+    const countGets = () => get.mock.calls.filter(([name]) => name.startsWith('log/')).length;
+    expect([...nodes.objects.keys()].filter((name) => /\/p\d/.test(name))).toHaveLength(1);
+    expect(countGets()).toBe(getsCount);
+    for (const digest of await store.list({ limit: 100 })) await readWhole(store, digest);
+    if (cache === 'intact') expect(countGets()).toBe(0);
+  });
+
   it('stores key records contiguously', async () => {
     const keyRecord = (key: BlobHash, bytes: Uint8Array): LogItem => ({
       entry: { kind: 'keyRecord', hash: key, size: bytes.length, collectable: undefined },
@@ -94,3 +90,33 @@ describe('Packer', () => {
     expect(kinds.lastIndexOf('keyRecord')).toBe(limits.bucketPackObjectsCountMin - 1);
   });
 });
+
+it('visits no object while idle, and only the changed ones after a delete', () =>
+  withTurningNodes(async (nodes, clock) => {
+    lowerLimits({ bucketPackBytesMax: 4096 });
+    const random = seededRandom(1);
+    const items = Array.from({ length: 50 }, () => blobItem(random.bytes(3000)));
+    await (await nodes.start()).close();
+    for (const [i, item] of items.entries()) await nodes.plant(`log/gone/${i}`, [item]);
+    const store = await nodes.start({ maintenanceIntervalMilliseconds: 100, runSizes: smallRunSizes });
+    await sleep(clock, 2000);
+    const [walk, measure] = [vi.spyOn(ObjectRows.prototype, 'objects'), vi.spyOn(PackQueues.prototype, 'set')];
+    onTestFinished(() => void vi.restoreAllMocks());
+    await sleep(clock, 2000);
+    await store.delete([items[0]!.entry.hash]);
+    await sleep(clock, 2000);
+    expect([walk.mock.calls.length, measure.mock.calls.length]).toEqual([0, 2]);
+  }));
+
+it('takes over the objects of a server that has stopped', () =>
+  withTurningNodes(async (nodes, clock) => {
+    const leaving = await nodes.start({ maintenanceIntervalMilliseconds: 3_600_000 });
+    await nodes.start({ maintenanceIntervalMilliseconds: 100 });
+    for (let i = 0; i < limits.bucketPackObjectsCountMin; i++) await leaving.write(Buffer.from(`blob ${i}`));
+    const hasPack = () => [...nodes.objects.keys()].some((name) => /^log.*\/p\d/.test(name));
+    await sleep(clock, 10_000);
+    expect(hasPack()).toBe(false);
+    await leaving.close();
+    await sleep(clock, 1000);
+    expect(hasPack()).toBe(true);
+  }));
