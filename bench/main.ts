@@ -12,9 +12,10 @@ import { type Corpus, fetchedCorpus, smallCorpus, withoutCorpus } from './less-d
 import { compare, formatRecorded, record } from './report.js';
 import { backups } from './scenarios/backups.js';
 import { blocksAndBlobs } from './scenarios/blocks.js';
+import { bucketIdle } from './scenarios/bucket-idle.js';
 import { bucketNodes } from './scenarios/bucket-nodes.js';
 import { bucketReads } from './scenarios/bucket-reads.js';
-import { bucketStart } from './scenarios/bucket-start.js';
+import { bucketSizing } from './scenarios/bucket-sizing.js';
 import { buckets } from './scenarios/buckets.js';
 import { cachedBuild } from './scenarios/cached-build.js';
 import { coldReads } from './scenarios/cold-reads.js';
@@ -59,7 +60,7 @@ process.env.AWS_EC2_METADATA_DISABLED = 'true';
 
 const text = { type: 'string' } as const;
 const { values: flags } = parseArgs({
-  options: { quick: { type: 'boolean' }, only: text, runs: text, files: text, kept: text },
+  options: { quick: { type: 'boolean' }, only: text, runs: text, files: text, blobs: text, kept: text },
 });
 const { quick = false, only, kept } = flags;
 const effort: Effort = quick ? { warmUps: 0, runs: 1 } : { warmUps: 1, runs: Number(flags.runs ?? 5) };
@@ -146,7 +147,10 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
   'scoped-token': (directory) => scopedToken(directory, quick ? 0.1 : 1, effort),
   buckets: (directory) => buckets(directory, quick ? aFewInBucket : manyInBucket, effort),
   'bucket-reads': (directory) => bucketReads(directory, quick ? 4 : 256, effort),
-  'bucket-start': (directory) => bucketStart(directory, quick ? [140_000] : [1e6, 1e7], effort),
+  'bucket-sizing': (directory) =>
+    bucketSizing(directory, { blobs: quick ? 2000 : Number(flags.blobs ?? 1e6), waitsForMaintenance: !quick }),
+  'bucket-idle': (directory) =>
+    bucketIdle(directory, { objects: quick ? 100 : 200_000, seconds: quick ? 0.1 : 60, waitsForScan: !quick }),
   'bucket-nodes': (directory) => bucketNodes(directory, quick ? 0.02 : 1, effort),
   hashing: (directory) => compare(hashing(directory, quick ? 4 : 512), effort),
   'sync-cold': (directory) => compare(syncs(directory, quick ? 200 : 50_000, false), effort),

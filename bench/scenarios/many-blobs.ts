@@ -3,10 +3,9 @@
 // Rates are per second of the server's CPU time.
 
 import { randomBytes } from 'node:crypto';
-import { readFile, rm } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 import { Level } from 'level';
 import { type BlobHash, type Digest, toDigest, toHash } from '../../src/base/digest.js';
 import { systemRandom } from '../../src/base/random.js';
@@ -29,7 +28,8 @@ import { LevelIndex } from '../../src/store/cas/rows/level-index.js';
 import { saveTable } from '../../src/store/cas/rows/table-file.js';
 import { exchange, grpcHeaders, openSession } from '../http2-client.js';
 import { openBenchStore } from '../local-store.js';
-import { processorSeconds, residentMib, type ServerProcess, spawnCairn } from '../processes.js';
+import { longestTurn, spawnMetered } from '../longest-turn.js';
+import { processorSeconds, residentMib, type ServerProcess } from '../processes.js';
 import { formatBudget, formatNumber } from '../report.js';
 import { openCairn } from '../servers.js';
 
@@ -37,7 +37,6 @@ const method = '/zako.v1.cas.ContentAddressableStorage/NegotiateBlobs';
 const digestsPerMessage = 8192;
 const blobBytes = 64;
 const rowsPerBatch = 50_000;
-const turnMeter = fileURLToPath(new URL('../turn-meter.js', import.meta.url));
 
 export interface ManyBlobsOptions {
   readonly blobs: number;
@@ -184,16 +183,9 @@ async function startMetered(
   flags: readonly string[] = [],
 ): Promise<{ server: ServerProcess; seconds: string; elapsed: number }> {
   const start = performance.now();
-  const server = await spawnCairn(data, flags, {
-    nodeFlags: ['--import', turnMeter],
-    env: { UV_THREADPOOL_SIZE: '32', CAIRN_BENCH_TURNS: turnsPath(data) },
-  });
+  const server = await spawnMetered(data, flags, { env: { UV_THREADPOOL_SIZE: '32' } });
   const elapsed = (performance.now() - start) / 1000;
   return { server, elapsed, seconds: `${elapsed.toFixed(1)} (${(await processorSeconds(server)).toFixed(1)})` };
-}
-
-function turnsPath(data: string): string {
-  return `${data}.turns`;
 }
 
 function makeRequest(present: readonly BlobHash[], count: number): Uint8Array {
@@ -236,17 +228,4 @@ async function write(server: ServerProcess, count: number): Promise<void> {
   }
   await client.putMany(blobs());
   client.close();
-}
-
-async function longestTurn(server: ServerProcess, data: string, work: () => Promise<void>): Promise<number> {
-  await rm(turnsPath(data), { force: true });
-  process.kill(server.pid, 'SIGUSR2');
-  await sleep(100);
-  await work();
-  process.kill(server.pid, 'SIGUSR2');
-  for (;;) {
-    const written = await readFile(turnsPath(data), 'utf8').catch(() => undefined);
-    if (written !== undefined) return Number(written);
-    await sleep(20);
-  }
 }

@@ -1,10 +1,9 @@
-// Fills the bucket of stopped servers with numbered blobs, much faster than uploads would.
+// Adds log objects to a bucket directly, without a server.
 
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import type { ObjectStore } from '../../src/lib/object-store/object-store.js';
 import type { KvStore } from '../../src/meta/kv.js';
 import { encodeObjectRow, objectKey } from '../../src/store/bucket/format/commit-log-rows.js';
-import { logName } from '../../src/store/bucket/format/log-names.js';
 import { encodeLogObject, type LogItem } from '../../src/store/bucket/format/log-object.js';
 import { packedBlobRecord } from '../../src/store/cas/rows/blob-records.js';
 
@@ -12,8 +11,6 @@ export interface Engines {
   readonly objects: Pick<ObjectStore, 'put'>;
   readonly kv: Pick<KvStore, 'txn'>;
 }
-
-export const numberedBlob = (number: number): Uint8Array => Buffer.from(`blob ${number}`);
 
 /** A log object item that holds a small blob. */
 export function blobItem(bytes: Uint8Array): LogItem {
@@ -27,12 +24,4 @@ export async function plantObject({ objects, kv }: Engines, name: string, items:
   await objects.put(name, [bytes]);
   const row = { bytes: bytes.length, contentsBytes: contents.length, contents: undefined, packedAt: undefined };
   await kv.txn({ success: [{ kind: 'put', key: objectKey(name), value: encodeObjectRow(row) }] });
-}
-
-export async function fillBucket(engines: Engines, start: number, end: number, blobsPerObject: number): Promise<void> {
-  for (let first = start; first < end; first += blobsPerObject) {
-    const length = Math.min(blobsPerObject, end - first);
-    const items = Array.from({ length }, (_, i) => blobItem(numberedBlob(first + i)));
-    await plantObject(engines, logName('filler', String(first), 0), items);
-  }
 }
