@@ -1,6 +1,6 @@
 // This node's cluster membership. The node registers itself, sends heartbeats to the coordinator, and stands for
 // election. While it is the coordinator it runs the failure detector, and records in the metadata which nodes are
-// online.
+// online. A stateless node is registered only for as long as it has a session on the bucket.
 
 import { type Clock, sleep } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
@@ -17,6 +17,8 @@ export interface ClusterMemberDeps extends CoordinatorElectionDeps {
   /** Returns a client for the node at this URL. Its calls must time out within seconds. */
   readonly callOf: (url: string) => CoordinatorCalls;
   readonly stats: () => Promise<NodeStats>;
+  /** Set if the nodes are stateless. False only if the node is known to have no session. */
+  readonly mayHaveSession?: ((nodeId: string) => boolean) | undefined;
   /** Called with the error when heartbeats start to fail, and with undefined when they recover. */
   readonly onTrouble: (error: unknown) => void;
 }
@@ -79,7 +81,7 @@ export class ClusterMember implements CoordinatorCalls {
   }
 
   /**
-   * Marks this node offline, so that its peers need not wait for missed heartbeats. Gives up after
+   * Marks this node offline, or unregisters it, so that its peers need not wait. Gives up after
    * `leaveMillisecondsMax`, because the metadata may have no quorum. Call this as soon as the node stops listening: a
    * coordinator that receives no heartbeats would declare all its peers offline. Idempotent; never rejects.
    */
@@ -98,10 +100,10 @@ export class ClusterMember implements CoordinatorCalls {
   /** Never rejects. */
   async #leave(): Promise<void> {
     await this.#running;
-    const { nodes, nodeId, isAlone, onTrouble } = this.deps;
+    const { nodes, nodeId, isAlone, mayHaveSession, onTrouble } = this.deps;
     if (!this.#hasJoined || isAlone) return;
     await this.#election.resign().catch(onTrouble);
-    await nodes.setOnline(nodeId, false).catch(onTrouble);
+    await (mayHaveSession ? nodes.unregister(nodeId) : nodes.setOnline(nodeId, false)).catch(onTrouble);
   }
 
   /** Lists all nodes. If the coordinator is unreachable, uses its last reports. */
@@ -209,7 +211,7 @@ export class ClusterMember implements CoordinatorCalls {
     const { nodes, nodeId, stats: measure } = this.deps;
     const stats = await measure();
     const registered = nodes.find(nodeId);
-    if (registered === undefined && this.#hasJoined) {
+    if (registered === undefined && this.#hasJoined && this.deps.mayHaveSession === undefined) {
       throw new CairnError('failed_precondition', 'this node was removed from the cluster; restart it to join again');
     }
     if (registered?.url !== self.url || !this.#hasJoined) {
@@ -236,6 +238,7 @@ export class ClusterMember implements CoordinatorCalls {
     heartbeats.expect(nodes.list().map(({ nodeId }) => nodeId));
     await this.#resignIfIsolated(term, heartbeats);
     for (const { nodeId, isOnline, capacityBytes } of nodes.list()) {
+      if (!isOnline && this.deps.mayHaveSession?.(nodeId) === false) await nodes.unregister(nodeId, [this.compare()]);
       if (!isOnline) continue;
       if (heartbeats.isSilent(nodeId)) {
         await nodes.setOnline(nodeId, false, [this.compare()]);

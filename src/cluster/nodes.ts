@@ -88,6 +88,15 @@ export class Nodes {
     await this.#until(() => this.find(nodeId) === undefined);
   }
 
+  /** Drops a stateless node from the list. It may register again. Best effort, like `setOnline`. */
+  async unregister(nodeId: string, compares: readonly Compare[] = []): Promise<void> {
+    const key = textKey(nodesPrefix + nodeId);
+    await this.deps.kv.txn({
+      compares: [...compares, unchanged(key, this.#row(nodeId))],
+      success: [{ kind: 'delete', range: { start: key } }],
+    });
+  }
+
   /** A node in maintenance accepts no new blobs. `not_found` for an unknown node. */
   async setMaintenance(nodeId: string, isWanted: boolean): Promise<ClusterNode> {
     this.#found(nodeId);

@@ -34,7 +34,7 @@ export interface RunningServer {
   close(): Promise<void>;
   /** Reloads the TLS certificates, if there are any. Never rejects: failures are logged. */
   reloadCertificates(): Promise<void>;
-  /** Resolves when the server should be terminated, because all its workers have died and no new one starts. */
+  /** Resolves when the server needs a restart: no worker starts any more, or its database has lost commits. */
   readonly failed: Promise<Error>;
 }
 
@@ -86,6 +86,10 @@ export async function startServer(config: ServerConfig, open: OpenStorage = open
   });
   const started: Started = { composition, listeners, clock, tracing, acceptors: [] };
   const { promise: failed, resolve: fail } = deferred<Error>();
+  void composition.failed?.then((error) => {
+    logger.fatal({ err: error }, 'the server must be started again');
+    fail(error);
+  });
 
   let tls: OpenedTls | undefined;
   try {

@@ -5,6 +5,7 @@ import { Code } from '@connectrpc/connect';
 import { type Command, Help, type Option } from 'commander';
 import type { Call } from '../../src/api/common/call-log.js';
 import { asConnectError, httpStatus } from '../../src/api/common/error-map.js';
+import { EngineTallies } from '../../src/api/metrics/counters.js';
 import { createMetrics, type MetricsDeps } from '../../src/api/metrics/metrics.js';
 import {
   CairnError,
@@ -120,7 +121,11 @@ export async function commandsPage(): Promise<string> {
 /** Enables every optional metric and records one sample of each, since labels appear only on samples. */
 async function renderAllMetrics(): Promise<string> {
   const condition = { part: 'server', code: 'code', state: 'failing', message: '', advice: '' } as const;
+  const engines = new EngineTallies();
+  for (const engine of ['bucket', 'database'] as const)
+    engines.observe({ engine, operation: 'get', outcome: 'ok', milliseconds: 0, bytesIn: 0, bytesOut: 0 });
   const once: Required<NonNullable<MetricsDeps['once']>> = {
+    engines,
     usage: async () => ({ blobs: 0, bytes: 0 }),
     isUsageUnknown: () => false,
     scrub: () => ({ damaged: 0, unreadable: 0, checkedSince: 0 }) as ScrubState,

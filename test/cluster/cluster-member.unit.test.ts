@@ -163,3 +163,21 @@ describe('a coordinator', () => {
     expect(cluster.coordinators).toEqual(['a']);
   });
 });
+
+it('lists a stateless node until it stops or its session ends, and again when it returns', async () => {
+  cluster = await SimulatedCluster.start();
+  const sessions = new Set(['a', 'b', 'c']);
+  cluster.mayHaveSession = (nodeId) => sessions.has(nodeId);
+  const [a, b, c] = [await cluster.add('a'), await cluster.add('b'), await cluster.add('c')];
+  c.isFrozen = true;
+  await cluster.pass(30_000);
+  await b.close();
+  await cluster.pass(2000);
+  expect(statesSeenBy(a)).toEqual(['a online', 'c offline']);
+  sessions.delete('c');
+  await cluster.pass(4000);
+  expect(statesSeenBy(a)).toEqual(['a online']);
+  c.isFrozen = false;
+  await cluster.pass(4000);
+  expect(statesSeenBy(a)).toEqual(['a online', 'c online']);
+});

@@ -112,7 +112,9 @@ describe.each([0, 1])('with %i workers', (workers) => {
   });
 
   it.each(namedOperations)('$rule needs $operation', async ({ rule, operation, create, attempt }) => {
-    const needsCredentials = rule.endsWith('/CreateLink') || rulesThat((each) => each === 'read:report').includes(rule);
+    const needsCredentials =
+      rule.endsWith('/CreateLink') ||
+      rulesThat((each) => each === 'read:report' || each === 'read:metrics').includes(rule);
     const [outcomes, expected]: [string[], string[]] = [[], []];
     for (const [start, owner] of Object.entries(owners)) {
       // Trees and pins refuse such names.

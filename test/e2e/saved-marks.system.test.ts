@@ -4,7 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { parseHash } from '../../src/base/digest.js';
+import { hashHex, parseHash } from '../../src/base/digest.js';
 import { limits } from '../../src/base/limits.js';
 import { connect } from '../../src/client/client.js';
 import { FileClient } from '../../src/client/files/file-client.js';
@@ -41,7 +41,7 @@ async function restartWith(flags: readonly string[], env: Readonly<Record<string
     }
   };
   await serve('SIGTERM', async (client, url) => {
-    const root = parseHash(await uploadTree(client, tree));
+    const root = parseHash(await uploadTree(client, tree, { asParts: flags.includes('--store') }));
     const names = await client.namedTrees();
     for (let i = 0; i < namesCount; i++) await names.set(`tree-${i}`, root);
     expect(await runCairn(['gc'], { server: url })).toMatchObject({ code: 0 });
@@ -55,8 +55,12 @@ async function restartWith(flags: readonly string[], env: Readonly<Record<string
   await serve('SIGTERM', async (client, url) => {
     expect(await runCairn(['gc'], { server: url })).toMatchObject({ code: 0 });
     await expect(client.delete([hashBytes(late)])).rejects.toMatchObject({ code: 'failed_precondition' });
+    const isLeafStored = async () =>
+      (await fetch(`${url}/blobs/${hashHex(hashBytes(Buffer.from('content 0')))}`, { method: 'HEAD' })).ok;
+    expect(await isLeafStored()).toBe(true);
     const fromScratch = await runCairn(['gc', '--trust-metadata'], { server: url });
-    expect(fromScratch.stderr).toContain('not fully readable');
+    if (flags.includes('--store')) expect(await isLeafStored()).toBe(false);
+    else expect(fromScratch.stderr).toContain('not fully readable');
   });
 }
 

@@ -51,7 +51,17 @@ export function httpSamples({ fileId, manifest }: Fixtures): readonly Sample[] {
   const save = Buffer.from(`path=/blobs/${hex}&token=none&name=a`);
   const blobRoutes = ['/lfs/{repository...}/objects/{oid}', '/cache/{namespace}/{key...}', '/v1/cache/{hash}'];
   return [
-    ...['/', '/ui/{name}', '/docs/{name}', '/healthz', '/livez', '/metrics', '/api/v1/health', '/api/v1/openapi.json'],
+    ...[
+      '/',
+      '/ui/{name}',
+      '/docs/{name}',
+      '/healthz',
+      '/readyz',
+      '/livez',
+      '/metrics',
+      '/api/v1/health',
+      '/api/v1/openapi.json',
+    ],
     ...[
       '/docs/{section}/{name}',
       '/metrics/history?minutes=60',

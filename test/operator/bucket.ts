@@ -118,10 +118,10 @@ async function snapshotOfDatabase(operator: Operator<Bucket>): Promise<string> {
   return snapshot;
 }
 
-/** Runs the `cairn rebuild` that status advises, with the flags of a server. */
-async function rebuild(operator: Operator<Bucket>, codes: readonly string[]): Promise<void> {
+/** Runs `cairn rebuild` with the flags of a server. With `codes`, status must advise it. */
+async function rebuild(operator: Operator<Bucket>, codes: readonly string[] | undefined): Promise<void> {
   const [server] = operator.setup.servers;
-  const command = await operator.advice(codes, /^rebuild/);
+  const command = codes === undefined ? ['rebuild'] : await operator.advice(codes, /^rebuild/);
   const flags = [...operator.setup.flagsOf(server!), '--data', operator.newPath('rebuild')];
   await operator.run([...command, ...flags], { env: server!.env, ownProcess: true });
 }
@@ -138,7 +138,6 @@ export const bucketActions: Actions<Bucket> = {
     await server.snapshot(snapshot);
     await operator.traffic({ deletes: 5 });
     await operator.stop([server]);
-    await operator.expectUnwell(`${server.name} is down`);
     await server.putBack(snapshot);
     await operator.start(server);
     await operator.untilHealthy();
@@ -217,16 +216,15 @@ export const bucketActions: Actions<Bucket> = {
       else if (!isNamed && item.state === 'deleted') item.state = 'either';
     }
     await operator.start(...stopped);
-    if (stopped.length === 0 && operator.setup.engine === 'postgres') {
-      await operator.until('status notices', async () =>
-        (await operator.problems()).some(({ code }) => code === 'metadata_replaced'),
-      );
-      await operator.stop(servers, 'SIGTERM');
+    const seeTheLoss = stopped.length === 0 && operator.setup.engine === 'postgres';
+    if (seeTheLoss) {
+      await operator.until('the servers exit', async () => operator.serving.length === 0);
       await operator.start(...servers);
     }
     if (stopped.length > 0) await operator.expectUnwell('the metadata is older than the bucket');
     await operator.attempt(['gc']);
-    await rebuild(operator, ['forgotten_objects']);
+    // Such servers rebuild by themselves, and a command beside them must do no harm.
+    await rebuild(operator, seeTheLoss ? undefined : ['forgotten_objects']);
     await operator.until('the servers take writes again', async () => {
       const codes = (await operator.problems()).map(({ code }) => code);
       // A deleted blob may reappear without its collected chunks if a pack has dropped its tombstone.

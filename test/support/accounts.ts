@@ -40,12 +40,24 @@ export interface TestAccounts {
 
 /** Opens one server's view of the accounts. Pass the same `kv` again to simulate a second server. */
 export async function testAccounts(
-  given: { readonly kv?: KvStore; readonly clock?: HeldClock; readonly registrationRole?: Role } = {},
+  given: {
+    readonly kv?: KvStore;
+    readonly clock?: HeldClock;
+    readonly registrationRole?: Role;
+    readonly outageGraceMilliseconds?: number;
+  } = {},
 ): Promise<TestAccounts> {
   const kv = given.kv ?? (await memoryKv());
   const clock = given.clock ?? new HeldClock();
   const logger = { error: () => {}, warn: () => {} };
-  const accounts = await openAccounts({ kv, clock, random: systemRandom, logger, passwordCost: cheapCost });
+  const accounts = await openAccounts({
+    kv,
+    clock,
+    random: systemRandom,
+    logger,
+    passwordCost: cheapCost,
+    outageGraceMilliseconds: given.outageGraceMilliseconds,
+  });
   const signIn = new SignIn({ accounts, clock, registrationRole: given.registrationRole });
   return {
     accounts,

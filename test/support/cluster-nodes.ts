@@ -52,6 +52,8 @@ export class SimulatedCluster {
   /** Every node that was started, including closed ones. */
   readonly started: SimulatedNode[] = [];
   readonly errors: unknown[] = [];
+  /** Makes the nodes that are added from now on stateless. */
+  mayHaveSession: ((nodeId: string) => boolean) | undefined;
 
   private constructor(readonly kv: KvStore) {}
 
@@ -63,7 +65,7 @@ export class SimulatedCluster {
   }
 
   async add(nodeId: string, url = `http://${nodeId}:9000`): Promise<SimulatedNode> {
-    const { kv } = this;
+    const { kv, mayHaveSession } = this;
     const report = (error: unknown) => void (error === undefined || this.errors.push(error));
     const random = seededRandom(1);
     const clock = new ManualClock();
@@ -74,7 +76,18 @@ export class SimulatedCluster {
     const node = new SimulatedNode(nodeId, url, clock, rows, nodes, (self) => {
       const stats = async () => self.stats;
       const callOf = (to: string) => this.#callOf(to);
-      return new ClusterMember({ kv, rows, nodes, clock, nodeId, isAlone: false, callOf, stats, onTrouble: report });
+      return new ClusterMember({
+        kv,
+        rows,
+        nodes,
+        clock,
+        nodeId,
+        isAlone: false,
+        callOf,
+        stats,
+        mayHaveSession,
+        onTrouble: report,
+      });
     });
     void node.member.start({ url, roles: ['master', 'datanode'], zone: '', capabilities: [] });
     this.started.push(node);

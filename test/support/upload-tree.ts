@@ -37,19 +37,26 @@ export function makeItem(path: string, entry: TestEntry): Made {
   return { item: { kind: 'file', path, digest: digestBlob(bytes), executable, readonly, modifiedAt }, bytes };
 }
 
-async function put(client: CairnClient, blobs: readonly { digest: Digest; bytes: Uint8Array }[]): Promise<void> {
-  await client.putMany(blobs.map(({ digest, bytes }) => ({ digest, open: () => bytes })));
+async function put(
+  client: CairnClient,
+  blobs: readonly { digest: Digest; bytes: Uint8Array }[],
+  asParts = false,
+): Promise<void> {
+  await client.putMany(
+    blobs.map(({ digest, bytes }) => ({ digest, open: () => bytes })),
+    { asParts },
+  );
 }
 
 /** Stores a tree with all its files. Returns the digest of its root as 64 hex digits. */
-export async function uploadTree(client: CairnClient, tree: TestTree): Promise<string> {
+export async function uploadTree(client: CairnClient, tree: TestTree, { asParts = false } = {}): Promise<string> {
   const made = Object.entries(tree).map(([path, entry]) => makeItem(path, entry));
   const blobs = made.flatMap(({ item, bytes }) =>
     item.kind === 'file' ? [{ digest: item.digest, bytes: bytes! }] : [],
   );
   const items = made.map(({ item }) => item).sort((a, b) => comparePaths(a.path, b.path));
   const root = await buildTree(items, (digest, bytes) => void blobs.push({ digest, bytes }));
-  await put(client, blobs);
+  await put(client, blobs, asParts);
   return hashHex(root.digest.hash);
 }
 

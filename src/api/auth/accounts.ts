@@ -36,6 +36,7 @@ export interface AccountsDeps {
   readonly issuers?: readonly IssuerSettings[] | undefined;
   /** See `AuthenticatorDeps`. */
   readonly namespaces?: (() => readonly NamespaceSettings[]) | undefined;
+  readonly outageGraceMilliseconds?: number | undefined;
   readonly audit?: RecordAudit | undefined;
   /** Called once, when this server first learns that an account exists. */
   readonly onExist?: (() => void) | undefined;
@@ -103,6 +104,7 @@ export async function openAccounts(deps: AccountsDeps): Promise<Accounts> {
     clock,
     random,
     onInvalidate,
+    outageGraceMilliseconds: deps.outageGraceMilliseconds,
   });
   observeAccounts(!(await accountStore.isEmpty()));
 

@@ -1,8 +1,10 @@
 // Resolves a caller's credentials to a principal. Checking a password takes a large fraction of a second, and checking
 // a token takes a metadata read, so valid credentials are cached for a while under a keyed hash. Any change to an
-// account invalidates its entries. Nothing is cached while the watch on the accounts is down.
+// account invalidates its entries. Nothing is cached while the watch on the accounts is down. For a grace period, the
+// entries from before such an outage still admit the reads that need no metadata.
 
 import { createHash, createHmac } from 'node:crypto';
+import { resultWithin } from '../../base/async/result-within.js';
 import { SingleFlight } from '../../base/async/single-flight.js';
 import { boundedMap } from '../../base/bounded-map.js';
 import type { Clock } from '../../base/clock.js';
@@ -22,6 +24,7 @@ import {
   isAnonymous,
   noCredentials,
   operationsOf,
+  type Permission,
   type Principal,
   type Session,
 } from './principal.js';
@@ -36,7 +39,9 @@ export interface AuthenticatorDeps {
   /** The settings of all namespaces. Call `forgetAll` when they change. */
   namespaces(): readonly NamespaceSettings[];
   readonly audit?: RecordAudit | undefined;
-  readonly clock: Pick<Clock, 'now'>;
+  /** The grace period. Undefined unless the accounts are in an external database. */
+  readonly outageGraceMilliseconds?: number | undefined;
+  readonly clock: Clock;
   readonly random: Random;
   /** Called synchronously whenever cache entries are invalidated, so that workers drop their copies. */
   readonly onInvalidate?: (() => void) | undefined;
@@ -54,6 +59,8 @@ export class Authenticator {
   readonly #known = boundedMap<string, CacheEntry>(limits.credentialCacheCountMax);
   readonly #inFlight = new SingleFlight<Principal>();
   #isFollowing = false;
+  /** Set when the watch is lost. `graceUntil` is a monotonic time, and `verified` has the cache's principals by credential hash. */
+  #outage: { readonly graceUntil: number; readonly verified: Map<string, Principal> } | undefined;
   /** Counts invalidations, so that a lookup that overlaps one is not cached. */
   #changes = 0;
 
@@ -62,13 +69,35 @@ export class Authenticator {
   }
 
   /** Synchronous on a cache hit. Throws `unauthenticated` for missing or invalid credentials. */
-  authenticate(caller: Caller): Principal | Promise<Principal> {
+  authenticate(caller: Caller, permission?: Permission): Principal | Promise<Principal> {
     const presented = presentedBy(caller);
     if (presented === undefined) return this.#publicReader();
     const key = createHmac('sha256', this.#secret).update(presented).digest('base64');
     const known = this.#known.peek(key);
     if (known !== undefined && known.until > this.deps.clock.now()) return known.principal;
-    return this.#inFlight.run(key, () => this.#find(key, caller));
+    const verified = this.#outage?.verified.get(key);
+    if (verified !== undefined && this.#isInGrace(verified, permission)) return verified;
+    const found = this.#inFlight.run(key, () => this.#find(key, caller));
+    return this.#outage !== undefined && this.deps.outageGraceMilliseconds !== undefined
+      ? this.#promptly(found)
+      : found;
+  }
+
+  /** Whether the watch on the accounts is down, and the grace period is over. */
+  get isCutOff(): boolean {
+    return this.#outage !== undefined && this.deps.clock.monotonic() >= this.#outage.graceUntil;
+  }
+
+  #isInGrace({ expiresAt = Number.POSITIVE_INFINITY }: Principal, permission: Permission | undefined): boolean {
+    const needsNoMetadata = permission === 'read:blob' || permission === 'read:metrics';
+    return needsNoMetadata && !this.isCutOff && this.deps.clock.now() < expiresAt;
+  }
+
+  /** The database may be back already, so the lookup is tried, but the caller does not wait for its retries. */
+  async #promptly(lookup: Promise<Principal>): Promise<Principal> {
+    const principal = await resultWithin(this.deps.clock, limits.accountWatchRetryMilliseconds, lookup);
+    if (principal !== undefined || this.#isFollowing) return lookup;
+    throw new CairnError('unavailable', 'the metadata database is unavailable');
   }
 
   #publicReader(): Principal {
@@ -83,14 +112,38 @@ export class Authenticator {
     this.#changes++;
     this.deps.onInvalidate?.();
     for (const [key, { principal }] of [...this.#known.entries()]) if (principal.name === name) this.#known.delete(key);
+    for (const [key, principal] of this.#outage?.verified ?? [])
+      if (principal.name === name) this.#outage?.verified.delete(key);
     // Later callers must not share a lookup that started before the change.
     this.#inFlight.forgetAll();
   }
 
   /** Enables caching. Set only while `forget` is called for every change, including those of other servers. */
   setFollowing(isFollowing: boolean): void {
+    if (isFollowing) this.#outage = undefined;
+    else if (this.#isFollowing) this.#beginOutage();
     this.#isFollowing = isFollowing;
     this.forgetAll();
+  }
+
+  #beginOutage(): void {
+    const { clock, outageGraceMilliseconds: grace = 0 } = this.deps;
+    const verified = new Map<string, Principal>();
+    for (const [key, { principal, until }] of this.#known.entries()) {
+      // Workers must not cache the principal, because they would use it for any permission.
+      const { cachedUntil: _, ...uncached } = principal;
+      // An entry that is in use may have run out before the outage was noticed.
+      if (until + limits.credentialCacheMilliseconds > clock.now()) verified.set(key, uncached);
+    }
+    this.#outage = { graceUntil: clock.monotonic() + grace, verified };
+  }
+
+  /** Makes every caller be looked up again, but keeps the entries for a grace period that is about to begin. */
+  expireAll(): void {
+    const entries = [...this.#known.entries()];
+    this.forgetAll();
+    const now = this.deps.clock.now();
+    for (const [key, { principal, until }] of entries) this.#known.set(key, { principal, until: Math.min(until, now) });
   }
 
   forgetAll(): void {
@@ -168,8 +221,11 @@ export class Authenticator {
    * Returns an earlier principal with its current permissions. Throws `unauthenticated` if its account, password, login
    * or token is gone. An expired access token is accepted as long as its login is valid.
    */
-  async reauthenticate(principal: Principal): Promise<Principal> {
+  async reauthenticate(principal: Principal, permission?: Permission): Promise<Principal> {
     if (isAnonymous(principal)) return this.#publicReader();
+    for (const verified of this.#outage?.verified.values() ?? []) {
+      if (hasSameCredentials(verified, principal) && this.#isInGrace(verified, permission)) return verified;
+    }
     const current = principal.issuerStamp ? this.#confirmOidc(principal) : await this.#lookUpAgain(principal);
     return withNamespaces(current, this.deps.namespaces());
   }
@@ -191,6 +247,11 @@ export class Authenticator {
 
 function ended(): CairnError {
   return new CairnError('unauthenticated', 'the token was revoked or has expired');
+}
+
+/** False for OIDC callers, whose confirmation needs no metadata. */
+function hasSameCredentials(a: Principal, b: Principal): boolean {
+  return !a.issuerStamp && a.name === b.name && a.session?.id === b.session?.id && a.accountStamp === b.accountStamp;
 }
 
 function creationStamp({ createdAt }: Account): string {

@@ -39,7 +39,7 @@ export interface AuthorizerDeps {
 export function createAuthorizer({ authenticator, clock, isClosed }: AuthorizerDeps): Authorizer {
   const readmit: Readmit = async (principal, permission) => {
     if (!isClosed()) return;
-    const current = await authenticator.reauthenticate(principal);
+    const current = await authenticator.reauthenticate(principal, permission);
     authorize(current, permission);
     if (!permission.endsWith(':name') && !permission.endsWith(':report')) return;
     // The call may be using any name that the caller had, so it ends if the caller has lost one.
@@ -58,7 +58,7 @@ export function createAuthorizer({ authenticator, clock, isClosed }: AuthorizerD
     admit(caller, permission) {
       if (!isClosed()) return unrestrictedPrincipal;
       if (permission === 'public') return anonymousPrincipal;
-      const principal = authenticator.authenticate(caller);
+      const principal = authenticator.authenticate(caller, permission);
       if (!(principal instanceof Promise)) return admitted(principal, permission);
       return principal.then((found) => admitted(found, permission));
     },

@@ -34,12 +34,13 @@ const operationsOfRole: Readonly<Record<Role, readonly Operation[]>> = {
  * - `:blob` reaches blobs only by their full digests.
  * - `:name` reaches names. Its handler must call `authorizeName` for each, or list only what `namespacesOf` allows.
  * - `:report` is like `:name`, but is expensive or open-ended, so it needs credentials even for a public namespace.
+ * - `:metrics` is like `:report`, but needs no metadata.
  */
 export type Permission =
   | Operation
   | `${DataOperation}:name`
   | `${'read' | 'write'}:blob`
-  | 'read:report'
+  | `read:${'report' | 'metrics'}`
   | 'account'
   | 'public';
 
@@ -97,6 +98,7 @@ const operationsOfPermissions = {
   'read:blob': 'read',
   'read:name': 'read',
   'read:report': 'read',
+  'read:metrics': 'read',
   'write:blob': 'write',
   'write:name': 'write',
   'delete:name': 'delete',
@@ -118,7 +120,7 @@ export function isAnonymous({ name, operations: granted }: Principal): boolean {
 export function authorize(principal: Principal, permission: Permission): void {
   const operation = operationOf(permission);
   if (operation === 'public' || (operation !== 'account' && principal.operations.has(operation))) return;
-  const needsCredentials = permission === 'account' || permission === 'read:report';
+  const needsCredentials = permission === 'account' || permission === 'read:report' || permission === 'read:metrics';
   if (needsCredentials && isAnonymous(principal)) throw noCredentials();
   if (operation === 'account') return;
   const isGranted = allowsAnywhere(principal, operation === 'write' ? 'cache' : (operation as DataOperation));

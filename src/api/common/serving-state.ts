@@ -10,6 +10,8 @@ export class ServingState {
   #isDraining = false;
   /** The codes of the conditions that refuse writes, by their source. */
   readonly #reasons = new Map<string, string>();
+  /** The same for reads. */
+  readonly #readObstacles = new Map<string, string>();
   #changed = forMany();
 
   get status(): ServingStatus {
@@ -20,6 +22,17 @@ export class ServingState {
   /** Why the server is read-only; the oldest reason if there are several. */
   get reason(): string | undefined {
     return this.#reasons.values().next().value;
+  }
+
+  /** Why the server serves no reads either. */
+  get readObstacle(): string | undefined {
+    return this.#readObstacles.values().next().value;
+  }
+
+  /** Like `setReadOnly`, for a component that refuses all reads. */
+  setReadObstacle(component: string, reason: string | undefined): void {
+    if (reason === undefined) this.#readObstacles.delete(component);
+    else this.#readObstacles.set(component, reason);
   }
 
   /** Aborts at the next change. */

@@ -13,10 +13,11 @@ import { deleteBlob, postBlob, putBlob, type WriteBlobDeps } from './write-blob.
 
 export interface RoutesDeps extends ReadSliceDeps, ServeTreeDeps, WriteBlobDeps {
   readonly metrics: Metrics;
-  /** Reported by /healthz. */
+  /** Reported by the probes. */
   readonly serving: {
     readonly status: ServingStatus;
     readonly reason?: string | undefined;
+    readonly readObstacle?: string | undefined;
     readonly awaited?: readonly string[];
   };
 }
@@ -71,7 +72,21 @@ export function routes(deps: RoutesDeps): Route[] {
       },
     },
     {
-      // A restart does not help a server that waits for its peers or has a full disk, so liveness depends on nothing.
+      path: '/readyz',
+      methods: {
+        GET: {
+          need: 'public',
+          handle() {
+            const { status, readObstacle: reason } = serving;
+            const isReady = status !== 'draining' && reason === undefined;
+            const body = isReady || status === 'draining' ? { status } : { status: 'unavailable', reason };
+            return jsonResponse(isReady ? 200 : 503, body, { 'cache-control': 'no-store' });
+          },
+        },
+      },
+    },
+    {
+      // A server that needs a restart exits, so liveness depends on nothing.
       path: '/livez',
       methods: {
         GET: { need: 'public', handle: () => jsonResponse(200, { status: 'alive' }, { 'cache-control': 'no-store' }) },
@@ -82,7 +97,7 @@ export function routes(deps: RoutesDeps): Route[] {
       methods: {
         // Metrics reveal storage use and call rates, so they are not public.
         GET: {
-          need: 'read:report',
+          need: 'read:metrics',
           async handle({ principal }) {
             const headers = { 'content-type': metrics.contentType, 'cache-control': 'no-store' };
             const text = metricsWithin(await metrics.render(), namespacesOf(principal, 'read'));

@@ -6,7 +6,7 @@ import { durationBounds, type Value } from './counters.js';
 
 /** Probes, scrapes, heartbeats and an open dashboard must not make an idle server look busy. */
 const monitoringMethods =
-  /^(grpc\.health\.|cairn\.v1\.(ClusterService\/|ScrubService\/GetScrubState)|(GET|HEAD) \/($|metrics|healthz|livez|ui\/|api\/v1\/(health|tasks|\w+\/status)$))/;
+  /^(grpc\.health\.|cairn\.v1\.(ClusterService\/|ScrubService\/GetScrubState)|(GET|HEAD) \/($|metrics|healthz|readyz|livez|ui\/|api\/v1\/(health|tasks|\w+\/status)$))/;
 
 export function activityIn(metrics: readonly MetricObject[]): Partial<Activity> {
   const valuesOf = (name: string) =>

@@ -2,6 +2,7 @@
 // update, which costs more than reading a small blob. These tallies defer that work to the scrape.
 
 import type { MetricObject } from 'prom-client';
+import type { EngineRequest } from '../../base/engine-request.js';
 import type { StoreOperation } from '../../store/cas/metered-store.js';
 import type { Call } from '../common/call-log.js';
 
@@ -96,21 +97,21 @@ interface CallTally {
   readonly durations: Durations;
 }
 
+const newCallTally = (): CallTally => ({ codes: new Map(), bytesIn: 0, bytesOut: 0, durations: new Durations() });
+
+function addCall(tally: CallTally, code: string, { bytesIn, bytesOut, milliseconds }: Call | EngineRequest): void {
+  tally.codes.set(code, (tally.codes.get(code) ?? 0) + 1);
+  tally.bytesIn += bytesIn;
+  tally.bytesOut += bytesOut;
+  tally.durations.add(milliseconds);
+}
+
 export class CallTallies {
   /** By protocol and method. */
-  readonly #calls = new ByLabels<CallTally>(() => ({
-    codes: new Map(),
-    bytesIn: 0,
-    bytesOut: 0,
-    durations: new Durations(),
-  }));
+  readonly #calls = new ByLabels(newCallTally);
 
-  observe({ protocol, method, code, bytesIn, bytesOut, milliseconds }: Call): void {
-    const tally = this.#calls.get(protocol, method);
-    tally.codes.set(code, (tally.codes.get(code) ?? 0) + 1);
-    tally.bytesIn += bytesIn;
-    tally.bytesOut += bytesOut;
-    tally.durations.add(milliseconds);
+  observe(call: Call): void {
+    addCall(this.#calls.get(call.protocol, call.method), call.code, call);
   }
 
   metrics(): MetricObject[] {
@@ -140,6 +141,50 @@ export class CallTallies {
         this.#calls.values(({ durations }, protocol, method) => durations.values(seconds, { protocol, method })),
       ),
     ];
+  }
+}
+
+export class EngineTallies {
+  /** By engine and operation. */
+  readonly #requests = new ByLabels(newCallTally);
+
+  observe(request: EngineRequest): void {
+    addCall(this.#requests.get(request.engine, request.operation), request.outcome, request);
+  }
+
+  metrics(): MetricObject[] {
+    return ['bucket', 'database'].flatMap((engine) => {
+      const values = (of: (tally: CallTally, operation: string) => Value[]) =>
+        this.#requests.values((tally, each, operation) => (each === engine ? of(tally, operation) : []));
+      const counts = values(({ codes }, operation) =>
+        [...codes].map(([outcome, value]) => ({ labels: { operation, outcome }, value })),
+      );
+      if (counts.length === 0) return [];
+      const seconds = `cairn_${engine}_request_duration_seconds`;
+      return [
+        metric(
+          'counter',
+          `cairn_${engine}_requests_total`,
+          `Requests to the ${engine}, retries included, by operation and outcome.`,
+          counts,
+        ),
+        metric(
+          'counter',
+          `cairn_${engine}_bytes_total`,
+          `Bytes received from the ${engine} (direction in) and sent to it (direction out), by operation.`,
+          values(({ bytesIn, bytesOut }, operation) => [
+            { labels: { operation, direction: 'in' }, value: bytesIn },
+            { labels: { operation, direction: 'out' }, value: bytesOut },
+          ]),
+        ),
+        metric(
+          'histogram',
+          seconds,
+          `Latency of requests to the ${engine} in seconds, by operation.`,
+          values(({ durations }, operation) => durations.values(seconds, { operation })),
+        ),
+      ];
+    });
   }
 }
 

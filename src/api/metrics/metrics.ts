@@ -20,7 +20,7 @@ import type { ScrubState } from '../../store/cas/scrub/scrubber.js';
 import type { Call } from '../common/call-log.js';
 import { activityIn } from './activity.js';
 import { cacheMetrics, type MeteredCache } from './cache-metrics.js';
-import { CallTallies, OperationTallies } from './counters.js';
+import { CallTallies, type EngineTallies, OperationTallies } from './counters.js';
 import { type Lookups, LookupTallies, lookupsIn, namespaceMetrics } from './namespace-metrics.js';
 import { taskMetrics } from './task-metrics.js';
 import { addUpstreamMetrics, type UpstreamCounts } from './upstream-metrics.js';
@@ -36,6 +36,8 @@ export interface MetricsDeps {
     readonly difference?: (() => { readonly forgotten: number; readonly missing: number }) | undefined;
     /** The hits and misses of the bucket's local read cache. Undefined without a bucket. */
     readonly cacheReads?: (() => { readonly hits: number; readonly misses: number }) | undefined;
+    /** The requests to the bucket and the database. */
+    readonly engines?: Pick<EngineTallies, 'metrics'> | undefined;
     /** Undefined unless the server is a tier. */
     readonly upstream?: (() => UpstreamCounts) | undefined;
     /** Undefined unless the server is a cache. */
@@ -192,6 +194,7 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
     lookups.metric(),
     ...(once?.cache === undefined ? [] : await cacheMetrics(once.cache, !once.isUsageUnknown?.())),
     ...(once === undefined ? [] : taskMetrics(once.tasks())),
+    ...(once?.engines?.metrics() ?? []),
     ...(await registry.getMetricsAsJSON()),
   ];
 

@@ -124,6 +124,8 @@ export const bucketLimits = {
   /** How long a node waits for the others to report that they no longer read a chunked blob, and how often it checks. */
   bucketChunkedReadsWaitMilliseconds: 2500,
   bucketChunkedReadsPollMilliseconds: 100,
+  /** Broken names that a rebuild lists. */
+  brokenNamesCountMax: 10_000,
   /** Blobs per delete batch. */
   bucketDeleteBatchCountMax: 4096,
   /** Page size of the object cache on the local disk. */

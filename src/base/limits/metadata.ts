@@ -44,9 +44,11 @@ export const metadataLimits = {
   /** Timeout of one PostgreSQL request, and the time after which a call makes no further attempt. */
   postgresAttemptMillisecondsMax: 8000,
   postgresCallMillisecondsMax: 20_000,
+  /** How long a migration of the schema waits for a lock. All requests queue behind it meanwhile. */
+  postgresMigrationLockMillisecondsMax: 500,
   /** Interval between polls for other servers' changes: right after a change, and when the metadata is quiet. */
   postgresPollMilliseconds: { first: 10, most: 100 },
-  /** A server whose poll has had no response for this long stops relying on its watches. */
+  /** A server whose poll has had no response for this long stops relying on its watches, and fails new calls. */
   postgresCutOffMilliseconds: 5000,
   /** Delay between a failed commit and the empty one that checks for recovery. */
   postgresProbeMilliseconds: 5000,

@@ -28,6 +28,8 @@ export const objectStoreLimits = {
   objectPartsConcurrencyMax: 4,
   /** Objects per delete request. */
   objectDeleteBatchCountMax: 1000,
+  /** Single deletes in flight, on a server without batch deletes. */
+  objectDeletesConcurrencyMax: 16,
   /** The client compensates for clock skew above this. Object stores reject requests that are 15 minutes off. */
   objectClockSkewMilliseconds: 60_000,
   /** Temporary credentials are renewed this long before they expire. A failed renewal is retried at this interval. */

@@ -86,6 +86,7 @@ export async function reportDrain(context: CommandContext, nodeId: string, wait:
 export async function forgetNode(context: CommandContext, nodeId: string): Promise<void> {
   await withPlacement(context, async (view) => {
     const { deps, nodes } = view;
+    if (await hasLeft(context, view, nodeId)) return;
     refuseOnline(nodes, nodeId);
     const isKnown = (name: string) => nodes.find(name) !== undefined;
     const lostWithout = lostPartitions(deps, (name) => name !== nodeId && isKnown(name));
@@ -98,6 +99,14 @@ export async function forgetNode(context: CommandContext, nodeId: string): Promi
     await (await context.client.cluster()).forget(nodeId);
     warnOfFewerReplicas(context, view, nodeId);
   });
+}
+
+/** A stateless server leaves the list by itself, which must not fail a script that removes it. */
+async function hasLeft({ log }: CommandContext, { kv, deps, nodes }: PlacementView, nodeId: string): Promise<boolean> {
+  if (nodes.find(nodeId) !== undefined || deps.map.placementRevision > 0) return false;
+  if (!['etcd', 'postgres'].includes((await kv.status()).engine)) return false;
+  log(`${nodeId} is not in the list: a stateless server leaves it when it stops`, { nodeId });
+  return true;
 }
 
 function refuseOnline(nodes: Nodes, nodeId: string): void {
@@ -125,6 +134,7 @@ function warnOfFewerReplicas(
 export async function replaceNode(context: CommandContext, nodeId: string): Promise<void> {
   await withPlacement(context, async (view) => {
     const { kv, deps, nodes } = view;
+    if (await hasLeft(context, view, nodeId)) return;
     refuseOnline(nodes, nodeId);
     const members = await context.client.members();
     await untilCommitted(deps, async () => {

@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander';
 import { CairnError } from '../../base/errors.js';
+import { escapeControls } from '../../base/escape-controls.js';
 import type { ServerConfig } from '../../server/config/config.js';
 import type { RebuiltBucket } from '../../server/offline/rebuild.js';
 import { addCommand } from '../command/help.js';
@@ -68,12 +69,15 @@ async function run(
   }
 }
 
-function describe({ blobs, bytes, found, foundBytes, lost, isTrusted }: RebuiltBucket): string {
+function describe({ blobs, bytes, found, foundBytes, lost, broken, isTrusted }: RebuiltBucket): string {
   const lines = [
     `${count(blobs, 'blob', 'blobs')}, ${formatBytes(bytes)}`,
     `${found} of them, ${formatBytes(foundBytes)}, were not known to the metadata`,
   ];
   if (lost > 0) lines.push(`${count(lost, 'blob', 'blobs')} listed in the metadata no longer in the bucket`);
+  if (broken.length > 0)
+    lines.push('these names have lost data; restore them from a backup, store them again, or delete them:');
+  for (const name of broken) lines.push(`  ${escapeControls(name)}`);
   if (!isTrusted) {
     lines.push('garbage collection is paused: check that no names are missing, then run "cairn gc --trust-metadata"');
   }

@@ -5,7 +5,15 @@ import { isatty } from 'node:tty';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { defaultWorkers, type RaftConfig, type ServerConfig, serverConfig } from '../../server/config/config.js';
+import {
+  defaultWorkers,
+  engineOf,
+  isStateless,
+  type RaftConfig,
+  type ServerConfig,
+  serverConfig,
+  statelessNodeId,
+} from '../../server/config/config.js';
 import {
   parseBytes,
   parseChunking,
@@ -30,7 +38,9 @@ import { parseUpstream, type UpstreamFlags, upstreamSettings } from './upstream-
 interface ServeFlags
   extends RaftFlags,
     UpstreamFlags,
-    Partial<Pick<ServerConfig, 'meta' | 'postgres' | 'postgresSchema'>> {
+    Partial<Pick<ServerConfig, 'meta' | 'nodeId' | 'postgres' | 'postgresSchema' | 'postgresPasswordFile'>> {
+  outageGrace?: number;
+  keepDeleted?: number;
   allowRegistration?: NonNullable<ServerConfig['registrationRole']>;
   oidc?: string;
   tlsCert?: string;
@@ -149,6 +159,11 @@ export function addServerFlags(command: Command): void {
     parseDuration,
   );
   option(
+    '--keep-deleted <time>',
+    'with --store, keep replaced and deleted objects for this long, so that backups of the database stay readable (default: 0)',
+    durationOrZero,
+  );
+  option(
     '--index-memory <size>',
     'memory for the blob index, at 64 bytes per blob; beyond it, lookups go to disk (default: 1GiB)',
     parseBytes,
@@ -192,6 +207,11 @@ export function addServerFlags(command: Command): void {
       .choices(['reader', 'writer'])
       .preset('reader'),
   );
+  option(
+    '--outage-grace <time>',
+    'while etcd or PostgreSQL is unreachable, how long verified credentials keep reading blobs and metrics (default: 2m)',
+    durationOrZero,
+  );
   command.option('--oidc <file>', 'accept the OIDC tokens of CI jobs, with the issuers and rules in this TOML file');
   command.option(
     '--audit-log <file>',
@@ -222,13 +242,18 @@ export function addServerFlags(command: Command): void {
   ]);
   command.option(
     '--postgres <url>',
-    'postgres://USER@HOST:PORT/DATABASE; PGPASSWORD and the other PG* variables supply what it omits',
+    'postgres://USER@HOST:PORT/DATABASE, or with several HOST:PORT separated by commas; PG* variables supply what it omits',
   );
+  command.option('--postgres-password-file <file>', 'password for PostgreSQL; read again for each connection');
   command.option(
     '--postgres-schema <name>',
     `schema of this cluster's tables in PostgreSQL (default: ${defaults.postgresSchema})`,
   );
-  option('--node-id <name>', `unique name of this node (default: ${defaults.nodeId})`, parseNodeName);
+  option(
+    '--node-id <name>',
+    `unique name of this node (default: ${defaults.nodeId}; with --store and etcd or PostgreSQL, derived from the host name)`,
+    parseNodeName,
+  );
   choice('--role <role>', `a master votes in Raft, a data node stores replicas (default: ${defaults.role})`, [
     'master',
     'data',
@@ -330,8 +355,20 @@ function readFlags(flags: ServeFlags): ServerConfig {
   if ((tlsCert === undefined) !== (tlsKey === undefined) || (tlsClientCa !== undefined && tlsCert === undefined)) {
     throw new CairnError('invalid_argument', 'TLS needs both --tls-cert and --tls-key');
   }
-  if ((flags.postgres ?? flags.postgresSchema) !== undefined && flags.meta !== 'postgres') {
-    throw new CairnError('invalid_argument', '--postgres and --postgres-schema need --meta postgres');
+  if (
+    (flags.postgres ?? flags.postgresSchema ?? flags.postgresPasswordFile) !== undefined &&
+    flags.meta !== 'postgres'
+  ) {
+    throw new CairnError(
+      'invalid_argument',
+      '--postgres, --postgres-schema and --postgres-password-file need --meta postgres',
+    );
+  }
+  if (flags.outageGrace !== undefined && !engineOf({ meta: flags.meta ?? 'level' }).isExternal) {
+    throw new CairnError('invalid_argument', '--outage-grace needs --meta etcd or --meta postgres');
+  }
+  if (flags.keepDeleted !== undefined && store === undefined) {
+    throw new CairnError('invalid_argument', '--keep-deleted needs --store');
   }
   if (keep !== undefined && maxSize === undefined) {
     throw new CairnError('invalid_argument', '--keep needs --max-size: without it, blobs stay until they are deleted');
@@ -354,7 +391,7 @@ function readFlags(flags: ServeFlags): ServerConfig {
       '--cache-size needs --store: without it, all blobs are on the local disk (for a build cache, use --cache)',
     );
   }
-  return serverConfig({
+  const config = serverConfig({
     workers: defaultWorkers(),
     openTelemetry: openTelemetryIn(process.env),
     // On a terminal, `serve` prints its own startup lines, so the log needs to show only problems.
@@ -376,14 +413,17 @@ function readFlags(flags: ServeFlags): ServerConfig {
         cacheBytesMax: cacheSize ?? defaultCacheBytes,
         scrubIntervalSeconds: flags.scrubInterval,
         commitWindowMilliseconds: flags.commitWindow,
+        keepDeletedSeconds: flags.keepDeleted,
       },
     }),
     ...(coldAfter !== undefined && { coldAfterSeconds: coldAfter }),
     ...(indexMemory !== undefined && { indexMemoryBytes: indexMemory }),
     ...(seconds !== undefined && { drainMilliseconds: seconds * 1000 }),
     ...(slowCalls !== undefined && { slowCallMilliseconds: slowCalls * 1000 }),
+    ...(flags.outageGrace !== undefined && { outageGraceSeconds: flags.outageGrace }),
     ...ofTier,
   });
+  return flags.nodeId === undefined && isStateless(config) ? { ...config, nodeId: statelessNodeId(config) } : config;
 }
 
 /** Selects the flags that are named after a setting. */
@@ -433,6 +473,10 @@ function refusing(read: (value: string) => unknown): (value: string) => unknown 
 function nonEmpty(text: string): string {
   if (text === '') throw new CairnError('invalid_argument', 'it must not be empty');
   return text;
+}
+
+function durationOrZero(text: string): number {
+  return /^0+[smhd]?$/.test(text) ? 0 : parseDuration(text);
 }
 
 function drainSeconds(text: string): number {

@@ -1,10 +1,11 @@
 // Opens an object store by its URL. The S3 client and the AWS SDK are loaded only then.
 
+import type { EngineObserver } from '../../base/engine-request.js';
 import type { ObjectStore } from './object-store.js';
 import type { AttemptDeps } from './s3/attempts.js';
 import type { Surroundings } from './s3/aws-settings.js';
 
-export interface ObjectStoreDeps extends AttemptDeps, Surroundings {}
+export interface ObjectStoreDeps extends AttemptDeps, Surroundings, EngineObserver {}
 
 /**
  * Takes `s3://BUCKET/FOLDER`; see `bucketAddress`. Fails with `invalid_argument` if the URL is invalid or there are no

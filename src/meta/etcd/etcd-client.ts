@@ -6,10 +6,11 @@
 
 import { setMaxListeners } from 'node:events';
 import type { SecureContext } from 'node:tls';
-import { type CallOptions, type Client, Code, ConnectError, createClient } from '@connectrpc/connect';
+import { type CallOptions, type Client, Code, ConnectError, createClient, type Interceptor } from '@connectrpc/connect';
 import { createGrpcTransport } from '@connectrpc/connect-node';
 import { backoff } from '../../base/async/backoff.js';
 import { type Clock, sleep } from '../../base/clock.js';
+import type { EngineObserver, EngineRequest } from '../../base/engine-request.js';
 import { CairnError, type ErrorCode } from '../../base/errors.js';
 import { failedToConnect } from '../../base/failed-to-connect.js';
 import { limits } from '../../base/limits.js';
@@ -28,7 +29,7 @@ export interface EtcdConnection {
   close(): void;
 }
 
-export interface EtcdAccess {
+export interface EtcdAccess extends EngineObserver {
   /** The CA and the client certificate for https endpoints. Default: Node's CAs, and no certificate. */
   readonly secureContext?: SecureContext | undefined;
   /** The password is read for each login, so that it can be rotated. */
@@ -72,7 +73,7 @@ export class EtcdClient {
 
   connectionTo(url: string): EtcdConnection {
     this.refuseWhenClosed();
-    const connection = this.#connections.get(url) ?? connect(url, this.#access);
+    const connection = this.#connections.get(url) ?? connect(url, this.#access, this.#clock);
     this.#connections.set(url, connection);
     return connection;
   }
@@ -178,7 +179,24 @@ function isUnreachable({ code }: CairnError): boolean {
   return code === 'unavailable' || code === 'timeout';
 }
 
-function connect(url: string, { secureContext }: EtcdAccess): EtcdConnection {
+/** An interceptor sees only decoded messages, so it counts no bytes. */
+function observing(onRequest: (request: EngineRequest) => void, clock: Clock): Interceptor {
+  return (next) => async (request) => {
+    const startedAt = clock.monotonic();
+    let outcome: EngineRequest['outcome'] = 'error';
+    try {
+      const response = await next(request);
+      outcome = 'ok';
+      return response;
+    } finally {
+      const milliseconds = clock.monotonic() - startedAt;
+      onRequest({ engine: 'database', operation: request.method.name, outcome, milliseconds, bytesIn: 0, bytesOut: 0 });
+    }
+  };
+}
+
+function connect(url: string, { secureContext, onEngineRequest }: EtcdAccess, clock: Clock): EtcdConnection {
+  const interceptors = onEngineRequest ? [observing(onEngineRequest, clock)] : [];
   const sessionManager = new SessionManager(
     url,
     {
@@ -187,7 +205,8 @@ function connect(url: string, { secureContext }: EtcdAccess): EtcdConnection {
     },
     secureContext && { secureContext },
   );
-  const transport = (readMaxBytes: number) => createGrpcTransport({ baseUrl: url, sessionManager, readMaxBytes });
+  const transport = (readMaxBytes: number) =>
+    createGrpcTransport({ baseUrl: url, sessionManager, readMaxBytes, interceptors });
   const any = transport(limits.etcdResponseBytesMax);
   return {
     url,

@@ -1,15 +1,16 @@
-// Calls the engine's stored functions over a pool of connections. All of them are idempotent, so the client retries after
-// any lost connection. Each request names the newest commit that this client has seen. Once the database turns out to
-// lack it, every call fails until the process restarts, because all that the server derived from the metadata is void.
+// Calls the engine's stored functions on whichever host is the primary. All of them are idempotent, so the client retries
+// after any lost connection. Each request names the newest commit that this client has seen. Once the database turns out to
+// lack it, every call fails, because all that the server derived from the metadata is void.
 
 import { setMaxListeners } from 'node:events';
-import { Socket } from 'node:net';
-import { DatabaseError, Pool } from 'pg';
 import { backoff } from '../../base/async/backoff.js';
+import { deferred } from '../../base/async/deferred.js';
 import { Listeners } from '../../base/async/listeners.js';
 import { type Clock, sleep } from '../../base/clock.js';
-import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
+import type { EngineObserver } from '../../base/engine-request.js';
+import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { PostgresHost } from './postgres-host.js';
 import type { Functions, State } from './postgres-messages.js';
 import { ensureSchema, raised, schemaFormat } from './postgres-schema.js';
 import type { PostgresSettings } from './postgres-settings.js';
@@ -17,54 +18,49 @@ import type { PostgresSettings } from './postgres-settings.js';
 type Request<Name extends keyof Functions> = Parameters<Functions[Name]>[0];
 type Response<Name extends keyof Functions> = { readonly state: State; readonly result: ReturnType<Functions[Name]> };
 
+interface PostgresClientDeps extends EngineObserver {
+  readonly schema: string;
+  readonly clock: Clock;
+}
+
 export class PostgresClient {
   /** Emits when `state` has changed. */
   readonly onState = new Listeners();
   readonly #closing = new AbortController();
-  readonly #sockets = new Set<Socket>();
-  readonly #pool: Pool;
+  readonly #rolledBack = deferred<CairnError>();
+  /** The host that has responded last comes first. */
+  #hosts: readonly PostgresHost[];
   #state: State | undefined;
   #rollback: CairnError | undefined;
-  /** When a query first failed after the last one that succeeded, on the monotonic clock. */
-  #failingSince: number | undefined;
 
   private constructor(
-    private readonly settings: PostgresSettings,
-    private readonly schema: string,
-    private readonly clock: Clock,
+    settings: readonly PostgresSettings[],
+    private readonly deps: PostgresClientDeps,
   ) {
-    this.#pool = new Pool({
-      ...settings.client,
-      max: limits.postgresConnectionsCountMax,
-      query_timeout: limits.postgresAttemptMillisecondsMax,
-      stream: () => this.#newSocket(),
-    });
-    // The pool discards an idle connection that fails, and opens another when it needs one.
-    this.#pool.on('error', () => {});
+    this.#hosts = settings.map((each) => new PostgresHost(each));
     setMaxListeners(0, this.closing);
   }
 
   /** Creates the schema if it is missing. Retries only errors that a database gives while it is starting. */
-  static async open(settings: PostgresSettings, schema: string, clock: Clock): Promise<PostgresClient> {
+  static async open(settings: readonly PostgresSettings[], deps: PostgresClientDeps): Promise<PostgresClient> {
+    const { schema } = deps;
     if (!/^[a-z_][a-z0-9_]{0,62}$/.test(schema)) {
       const message = 'a PostgreSQL schema has 1 to 63 lowercase letters, digits and underscores, and no digit first';
       throw new CairnError('invalid_argument', message);
     }
-    const client = new PostgresClient(settings, schema, clock);
+    const client = new PostgresClient(settings, deps);
     try {
       await client.#retry(() => client.#query(ensureSchema(schema)), isStarting);
       await client.#retry(() => client.attempt('read_pages', { spans: [] }), isStarting);
       return client;
     } catch (error) {
       await client.close();
-      if (!settings.isTlsOptional || !/does not support SSL/.test((error as Error).message)) throw error;
-      return PostgresClient.open({ client: { ...settings.client, ssl: false }, isTlsOptional: false }, schema, clock);
+      throw error;
     }
   }
 
   get address(): string {
-    const { host, port } = this.settings.client;
-    return `${host.includes(':') ? `[${host}]` : host}:${port}`;
+    return this.#hosts[0]!.address;
   }
 
   /** The newest state that a response has shown. */
@@ -75,6 +71,11 @@ export class PostgresClient {
   /** Set once the database has lost commits. */
   get rollback(): CairnError | undefined {
     return this.#rollback;
+  }
+
+  /** Resolves with `rollback`. */
+  get rolledBack(): Promise<CairnError> {
+    return this.#rolledBack.promise;
   }
 
   get closing(): AbortSignal {
@@ -92,32 +93,69 @@ export class PostgresClient {
   }
 
   async attempt<Name extends keyof Functions>(name: Name, request: Request<Name>): Promise<Response<Name>> {
-    const values = [JSON.stringify(this.#state ?? {}), JSON.stringify(request)];
-    const [row] = await this.#query(`select "${this.schema}".${name}($1, $2) as response`, values);
-    const { response } = row as { response: Response<Name> };
-    this.#observe(response.state);
-    return response;
+    this.refuseWhenClosed();
+    if (this.#rollback !== undefined) throw this.#rollback;
+    try {
+      const response = await this.#invoke(name, request, this.#state);
+      this.#observe(response.state);
+      return response;
+    } catch (error) {
+      if (isRollback(error as CairnError)) {
+        this.#rollback ??= error as CairnError;
+        this.#rolledBack.resolve(this.#rollback);
+      }
+      throw error;
+    }
+  }
+
+  /** Whether the database confirms that it has the commit of this state. Works after a rollback too. */
+  hasCommit(state: State): Promise<boolean> {
+    return this.#retry(
+      () => this.#invoke('read_pages', { spans: [] }, state),
+      (error) => !isRollback(error),
+    ).then(
+      () => true,
+      () => false,
+    );
   }
 
   /** Interrupts the calls in flight. */
   async close(): Promise<void> {
     if (this.closing.aborted) return;
     this.#closing.abort();
-    const ended = this.#pool.end();
-    // A database that hangs would never close its side.
-    for (const socket of this.#sockets) socket.destroy();
-    await ended;
+    await Promise.all(this.#hosts.map((host) => host.close()));
   }
 
-  #newSocket(): Socket {
-    const socket = new Socket();
-    this.#sockets.add(socket);
-    return socket.once('close', () => this.#sockets.delete(socket));
+  async #invoke<Name extends keyof Functions>(
+    name: Name,
+    request: Request<Name>,
+    seen: State | undefined,
+  ): Promise<Response<Name>> {
+    const { schema, clock, onEngineRequest } = this.deps;
+    const [startedAt, body] = [clock.monotonic(), JSON.stringify(request)];
+    let response = '';
+    try {
+      const row = await this.#query(`select "${schema}".${name}($1, $2)::text as response`, [
+        JSON.stringify(seen ?? {}),
+        body,
+      ]);
+      ({ response } = row as { response: string });
+      return JSON.parse(response);
+    } finally {
+      onEngineRequest?.({
+        engine: 'database',
+        operation: name,
+        outcome: response === '' ? 'error' : 'ok',
+        milliseconds: clock.monotonic() - startedAt,
+        bytesIn: response.length,
+        bytesOut: body.length,
+      });
+    }
   }
 
   #observe(state: State): void {
     if (state.format !== schemaFormat) {
-      const message = `the PostgreSQL schema ${this.schema} has format ${state.format}, which needs a later version of Cairn`;
+      const message = `the PostgreSQL schema ${this.deps.schema} has format ${state.format}, which needs a later version of Cairn`;
       throw new CairnError('failed_precondition', message);
     }
     // Responses on different connections may arrive in any order.
@@ -127,27 +165,34 @@ export class PostgresClient {
     this.onState.emit();
   }
 
-  /** The pool closes a connection whose query fails, so a retry after a failover resolves the host's name again. */
-  async #query(text: string, values?: string[]): Promise<unknown[]> {
-    this.refuseWhenClosed();
-    if (this.#rollback !== undefined) throw this.#rollback;
-    try {
-      const { rows } = await this.#pool.query(text, values);
-      this.#failingSince = undefined;
-      return rows;
-    } catch (error) {
-      this.refuseWhenClosed();
-      this.#failingSince ??= this.clock.monotonic();
-      const failure = postgresError(error, this.address);
-      if (error instanceof DatabaseError && error.code === raised.rolledBack) this.#rollback = failure;
-      throw failure;
+  /** Tries the hosts in turn, until one responds as the primary. */
+  async #query(text: string, values?: string[]): Promise<unknown> {
+    const failures: CairnError[] = [];
+    for (const host of this.#hosts) {
+      try {
+        const row = await host.query(text, values);
+        if (failures.length > 0) this.#prefer(host);
+        return row;
+      } catch (error) {
+        this.refuseWhenClosed();
+        const isAboutHost = ['unavailable', 'failed_precondition'].includes(errorCode(error));
+        if (!isAboutHost && failures.length === 0) throw error;
+        failures.push(error as CairnError);
+        // A host that has failed may still have committed, so no later error is final. The retry begins with this host.
+        if (!isAboutHost) this.#prefer(host);
+      }
     }
+    throw failures.find(isRollback) ?? combined(failures);
+  }
+
+  #prefer(host: PostgresHost): void {
+    this.#hosts = [host, ...this.#hosts.filter((other) => other !== host)];
   }
 
   async #retry<T>(
     attempt: () => Promise<T>,
     mayRepeat: (error: CairnError) => boolean,
-    since = this.clock.monotonic(),
+    since = this.deps.clock.monotonic(),
   ): Promise<T> {
     let failure = new CairnError('unavailable', `PostgreSQL at ${this.address} is not responding to earlier requests`);
     for (let failures = 0; !this.#isOverdue(since); failures++) {
@@ -158,36 +203,24 @@ export class PostgresClient {
         // An earlier attempt may have committed, so the error must stay `unavailable`.
         if (failures > 0 && errorCode(error) === 'no_space') break;
         failure = error as CairnError;
-        // In a long outage each call gets one attempt, or the steps of a shutdown would each wait for their deadline.
-        if (!mayRepeat(failure) || this.#isOverdue(this.#failingSince ?? since)) break;
+        if (!mayRepeat(failure)) break;
       }
-      await sleep(this.clock, backoff(failures, limits.kvRetryMilliseconds), this.closing);
+      await sleep(this.deps.clock, backoff(failures, limits.kvRetryMilliseconds), this.closing);
     }
     throw failure;
   }
 
   #isOverdue(since: number): boolean {
-    return this.clock.monotonic() - since >= limits.postgresCallMillisecondsMax;
+    return this.deps.clock.monotonic() - since >= limits.postgresCallMillisecondsMax;
   }
 }
 
-/** By SQLSTATE. Any other failure, even a wrong password, makes the metadata `unavailable` to this server's clients. */
-const codes: Readonly<Record<string, ErrorCode>> = {
-  [raised.outOfRange]: 'out_of_range',
-  [raised.refused]: 'failed_precondition',
-  '53100': 'no_space',
-  XX001: 'corrupt',
-  XX002: 'corrupt',
-};
+const isRollback = ({ cause }: CairnError) => cause === raised.rolledBack;
 
-/** Keeps only the driver's code as the cause: its other details may quote rows, and accounts have secrets. */
-function postgresError(error: unknown, address: string): CairnError {
-  if (error instanceof CairnError) return error;
-  const { message, code = '' } = error as NodeJS.ErrnoException;
-  const known = codes[code] ?? 'unavailable';
-  if (known === 'out_of_range') return new CairnError(known, message);
-  const publicMessage = known === 'no_space' ? 'the metadata database is full' : 'the metadata database is unavailable';
-  return new CairnError(known, `PostgreSQL at ${address}: ${message || code}`, { cause: code, publicMessage });
+/** One error with the messages of all hosts. */
+function combined(failures: readonly CairnError[]): CairnError {
+  const { code, cause, publicMessage } = failures.find(isStarting) ?? failures[0]!;
+  return new CairnError(code, failures.map(({ message }) => message).join('; '), { cause, publicMessage });
 }
 
 /** A network error, a server that is starting or has no free connection, or a concurrent creation of the schema. */

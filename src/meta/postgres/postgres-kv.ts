@@ -5,6 +5,7 @@
 import { Batcher } from '../../base/async/batcher.js';
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { Clock } from '../../base/clock.js';
+import type { EngineObserver } from '../../base/engine-request.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { type Random, uniqueName } from '../../base/random.js';
@@ -35,15 +36,20 @@ import type {
   WatchOptions,
 } from '../kv.js';
 import { type QueuedWrite, WriteQueue } from '../write-queue.js';
+import { LastChanges } from './last-changes.js';
 import { PostgresClient } from './postgres-client.js';
 import { decodeBytes, decodeItem, encodeSpan, encodeTxn, type Outcome, type Span } from './postgres-messages.js';
 import { postgresSettings, type Variables } from './postgres-settings.js';
 import { PostgresWatches } from './postgres-watches.js';
 
-export interface PostgresKvOptions {
+export interface PostgresKvOptions extends EngineObserver {
   /** `postgres://USER:PASSWORD@HOST:PORT/DATABASE`. The PG* entries of `variables` supply what it omits. */
   readonly url: string;
   readonly variables: Variables;
+  /** Called for each connection. */
+  readonly readPassword?: (() => string) | undefined;
+  /** Sorts the keys into a few kinds, for `mayHaveLost`. */
+  readonly kindOf?: (key: Uint8Array) => string;
   /** The schema of Cairn's tables. Nothing outside it is read or changed. */
   readonly schema: string;
   readonly clock: Clock;
@@ -74,6 +80,7 @@ export class PostgresKv implements KvStore {
   /** Leaves connections for commits, gets and watches. */
   readonly #scans = new Semaphore(limits.postgresConnectionsCountMax / 2);
   readonly #watches: PostgresWatches;
+  readonly #lastChanges: LastChanges;
   #polling: Promise<void> | undefined;
   #commitError: CairnError | undefined;
   #cancelProbe = () => {};
@@ -81,14 +88,23 @@ export class PostgresKv implements KvStore {
   private constructor(
     private readonly client: PostgresClient,
     private readonly options: PostgresKvOptions,
+    /** The hosts, the database and the schema. A copy of the metadata differs in one of them. */
+    readonly location: string,
   ) {
-    this.#watches = new PostgresWatches(client, options.clock);
+    this.#lastChanges = new LastChanges(client, options.kindOf ?? (() => ''));
+    this.#watches = new PostgresWatches(client, options.clock, (key) => this.#lastChanges.record(key));
   }
 
   /** Throws `invalid_argument` for a setting, `failed_precondition` for an unsuitable database, or `unavailable`. */
   static async open(options: PostgresKvOptions): Promise<PostgresKv> {
-    const { url, variables, schema, clock } = options;
-    const kv = new PostgresKv(await PostgresClient.open(postgresSettings(url, variables), schema, clock), options);
+    const { url, variables, readPassword } = options;
+    const settings = postgresSettings(url, variables, readPassword);
+    const places = settings.map(({ client: { host, port, database, user } }) => `${host}:${port}/${database ?? user}`);
+    const kv = new PostgresKv(
+      await PostgresClient.open(settings, options),
+      options,
+      `${places.sort()}/${options.schema}`,
+    );
     kv.#polling = kv.#watches.poll();
     return kv;
   }
@@ -99,10 +115,20 @@ export class PostgresKv implements KvStore {
     return this.#commitError && { kind: 'refusesWrites', error: this.#commitError };
   }
 
+  /** Resolves when the database turns out to have lost commits. All calls fail from then on. */
+  get rolledBack(): Promise<CairnError> {
+    return this.client.rolledBack;
+  }
+
+  /** False if the database still has every change to this kind of key that this server has seen. */
+  mayHaveLost(kind: string): Promise<boolean> {
+    return this.#lastChanges.mayHaveLost(kind);
+  }
+
   async get(key: Uint8Array, options: ReadOptions = {}): Promise<KeyValue | undefined> {
     checkKey(key);
     if (options.revision !== undefined) return (await this.range({ start: key }, options)).items[0];
-    return this.#gets.add({ span: encodeSpan({ start: key }), since: this.options.clock.monotonic() });
+    return this.#gets.add({ span: encodeSpan({ start: key }), since: this.#begin() });
   }
 
   async range(range: KeyRange, options: RangeOptions = {}): Promise<RangePage> {
@@ -134,13 +160,12 @@ export class PostgresKv implements KvStore {
       const { pages, revision } = await this.#scan((since) => this.#read(spansOf(success), undefined, since));
       return { succeeded: true, revision, results: resultsOf(success, pages, []) };
     }
-    const { succeeded, before, counts } = await this.#writes.add(
-      { txn, since: this.options.clock.monotonic() },
-      txnBytes(txn),
-    );
+    const { succeeded, before, counts } = await this.#writes.add({ txn, since: this.#begin() }, txnBytes(txn));
     if (counts === null)
       throw new CairnError('too_large', `a delete may remove at most ${limits.kvDeletedCountMax} keys`);
     const branch = succeeded ? success : failure;
+    for (const each of branch)
+      if (each.kind !== 'range') this.#lastChanges.record(each.kind === 'put' ? each.key : each.range.start);
     const pages = await this.#readAfterCommit(spansOf(branch), before);
     const revision = counts.some((count) => count > 0) ? before + 1 : before;
     return { succeeded, revision, results: resultsOf(branch, pages, counts) };
@@ -154,12 +179,13 @@ export class PostgresKv implements KvStore {
   /** Also deletes the compacted rows, unless another server is doing that. */
   async compact(revision: number): Promise<void> {
     checkRevision(revision);
-    await this.client.call('compact', { revision });
+    await this.client.call('compact', { revision }, this.#begin());
     for (let more = true; more; ) more = (await this.client.call('sweep', null)).result;
   }
 
   async status(): Promise<KvStatus> {
-    const { revision, commit_number: index } = (await this.client.call('read_pages', { spans: [] })).state;
+    const { revision, commit_number: index } = (await this.client.call('read_pages', { spans: [] }, this.#begin()))
+      .state;
     const nodeId = this.client.address;
     return {
       engine: 'postgres',
@@ -211,14 +237,20 @@ export class PostgresKv implements KvStore {
   async #readAfterCommit(spans: readonly Span[], revision: number): Promise<Page[]> {
     if (spans.length === 0) return [];
     try {
-      return (await this.#scan((since) => this.#read(spans, revision, since))).pages;
+      return (await this.#scan((since) => this.#read(spans, revision, since), this.options.clock.monotonic())).pages;
     } catch (cause) {
       throw new CairnError('unavailable', 'the transaction has committed, but its reads failed', { cause });
     }
   }
 
-  #scan<T>(work: (since: number) => Promise<T>): Promise<T> {
-    const since = this.options.clock.monotonic();
+  /** Returns the time. Throws during an outage, whose end the poll detects. */
+  #begin(): number {
+    const { cutOff } = this.#watches;
+    if (cutOff !== undefined) throw cutOff;
+    return this.options.clock.monotonic();
+  }
+
+  #scan<T>(work: (since: number) => Promise<T>, since = this.#begin()): Promise<T> {
     return this.#scans.run(() => work(since));
   }
 

@@ -7,7 +7,7 @@ import type { KeyRange, KeyValue, KvEvent, Operation, PageOptions, Txn, WatchBat
 /** Bytes in PostgreSQL's hex format. */
 type Bytea = string;
 
-/** The row of the table `state`, which every response includes. */
+/** The state of the database, which every response includes. */
 export interface State {
   readonly format: number;
   readonly revision: number;

@@ -1,9 +1,13 @@
 // The tables and stored functions of the PostgreSQL engine. Every request is one call of one function, so no lock is held
 // across a network round trip, and a connection has no state that a pooler could lose. `postgres-messages.ts` has the
-// types of the requests and responses. A change to this SQL needs a new `schemaFormat` and a migration.
+// types of the requests and responses. A change to this SQL needs a migration in `ensureSchema`.
+//
+// While a snapshot such as `pg_dump`'s is open, PostgreSQL keeps every version of a row, and a lookup by its key visits them
+// all. So a commit updates no shared row, and a key that has just changed is found through the history.
 
 import { limits } from '../../base/limits.js';
 
+/** The version of the functions' requests and responses. A server refuses any other. */
 export const schemaFormat = 1;
 
 /** The SQLSTATE codes that the functions raise. */
@@ -11,7 +15,11 @@ export const raised = { rolledBack: 'CA001', outOfRange: 'CA002', refused: 'CA00
 
 /** A B-tree entry has at most 2,704 bytes, so the indexes have only the beginning of a long key. */
 const prefixOf = (key: string) => `substring(${key} for 2000)`;
-const isKey = (key: string) => `prefix = ${prefixOf(key)} and key = ${key}`;
+/** The recorded place is only a hint: a restore or a rewrite of the table moves the rows. */
+const isKey = (key: string) => `ctid = coalesce(
+  (select ctid from keys where key = ${key} and ctid = (
+    select place from changes where prefix = ${prefixOf(key)} and old_revision is not null order by revision desc limit 1)),
+  (select ctid from keys where prefix = ${prefixOf(key)} and key = ${key}))`;
 const isBetween = (low: string, high: string) =>
   `prefix between ${prefixOf(low)} and ${prefixOf(high)} and key >= ${low} and key < ${high}`;
 
@@ -27,6 +35,8 @@ create table keys (
 create table changes (
   revision bigint, create_revision bigint not null, version bigint, old_revision bigint, old_version bigint,
   prefix bytea, hash bytea, key bytea not null, value bytea, old_value bytea,
+  -- Where the new version is in the table keys.
+  place tid,
   primary key (revision, prefix, hash)
 );
 create index replaced_versions on changes (prefix, revision) where old_revision is not null;
@@ -36,7 +46,8 @@ create table commits (
   number bigint primary key, id text not null unique, outcomes json not null, committed_at timestamptz not null
 );
 
--- One row. Its lock orders the commits, so revisions become visible in order and without gaps.
+-- One row. Its lock orders the commits, so revisions become visible in order and without gaps. Only a compaction
+-- updates it: checked_state takes the revision and the commit from the other tables.
 create table state (
   format integer primary key, revision bigint not null, compacted bigint not null,
   commit_number bigint not null, commit_id text not null
@@ -55,7 +66,7 @@ const respond = (result: string) => `return json_build_object('state', head, 're
 
 const checks = `
 -- Returns the state, unless this database lacks the newest commit that the caller has seen.
-create function checked_state(seen jsonb) returns state language plpgsql stable as $$
+create or replace function checked_state(seen jsonb) returns state language plpgsql stable as $$
 declare
   head state;
   seen_number bigint := seen->>'commit_number';
@@ -63,7 +74,8 @@ begin
   if pg_is_in_recovery() then
     raise 'this is a standby, and Cairn needs the primary' using errcode = '${raised.unavailable}';
   end if;
-  select * into strict head from state;
+  select format, greatest(revision, compacted, (select revision from changes order by revision desc limit 1)), compacted, number, id
+  into strict head from state, (select number, id from commits order by number desc limit 1) as newest;
   if seen_number > head.commit_number
     or exists (select from commits where number = seen_number and id <> seen->>'commit_id') then
     raise 'the database has lost commits that this server has seen: it was restored, replaced, or failed over to a lagging standby'
@@ -72,7 +84,7 @@ begin
   return head;
 end $$;
 
-create function checked_revision(head state, wanted bigint) returns bigint language plpgsql immutable as $$
+create or replace function checked_revision(head state, wanted bigint) returns bigint language plpgsql immutable as $$
 begin
   if wanted > head.revision then
     raise 'revision % is in the future', wanted using errcode = '${raised.outOfRange}';
@@ -86,7 +98,7 @@ end $$;
 // A stable function sees one snapshot of the database in all its statements.
 const reads = `
 -- The first keys of a span at a revision: those unchanged since then, merged with the versions replaced since then.
-create function keys_at(low bytea, high bytea, as_of bigint, is_past boolean, most integer)
+create or replace function keys_at(low bytea, high bytea, as_of bigint, is_past boolean, most integer)
 returns setof keys language sql stable as $$
   with unchanged as (
     select * from keys where ${isBetween('low', 'high')} and revision <= as_of order by prefix, key limit most
@@ -99,7 +111,7 @@ returns setof keys language sql stable as $$
   select * from unchanged union all select * from replaced order by key limit most
 $$;
 
-create function read_pages${entryPoint} stable as $$
+create or replace function read_pages${entryPoint} stable as $$
 declare
   head state := checked_state(seen);
   as_of bigint := checked_revision(head, (request->>'revision')::bigint);
@@ -136,7 +148,7 @@ begin
   ${respond('pages')};
 end $$;
 
-create function count_keys${entryPoint} stable as $$
+create or replace function count_keys${entryPoint} stable as $$
 declare
   head state := checked_state(seen);
   as_of bigint := checked_revision(head, (request->>'revision')::bigint);
@@ -151,7 +163,7 @@ begin
 end $$;
 
 -- Whole revisions after the given one, until they fill a page.
-create function read_changes${entryPoint} stable as $$
+create or replace function read_changes${entryPoint} stable as $$
 declare
   head state := checked_state(seen);
   through bigint := checked_revision(head, (request->>'after')::bigint);
@@ -172,8 +184,10 @@ begin
 end $$;
 `;
 
+const written = 'ctid as place, create_revision, version, prefix, hash';
+
 const writes = `
-create function holds_all(compares jsonb) returns boolean language plpgsql as $$
+create or replace function holds_all(compares jsonb) returns boolean language plpgsql as $$
 declare
   compare record;
   item keys;
@@ -197,11 +211,11 @@ begin
 end $$;
 
 -- Returns how many keys each write has changed, or null, with nothing changed, if a delete has too many.
-create function apply_writes(writes jsonb, taken bigint) returns integer[] language plpgsql as $$
+create or replace function apply_writes(writes jsonb, taken bigint) returns integer[] language plpgsql as $$
 declare
   op record;
-  before keys;
-  item keys;
+  before record;
+  item record;
   changed integer;
   counts integer[] := '{}';
 begin
@@ -214,17 +228,17 @@ begin
       with deleted as (delete from keys where ${isBetween('op.low', 'op.high')} returning *)
       insert into changes select taken, create_revision, null, revision, version, prefix, hash, key, null, value from deleted;
     else
-      select * into before from keys where ${isKey('op.key')};
+      select ctid as place, * into before from keys where ${isKey('op.key')};
       if found then
         update keys set revision = taken, version = version + 1, value = op.value
-        where prefix = before.prefix and hash = before.hash returning * into item;
+        where ctid = before.place returning ${written} into strict item;
       else
         insert into keys values (taken, taken, 1, ${prefixOf('op.key')},
           case when op.key = ${prefixOf('op.key')} then '' else sha256(op.key) end, op.key, op.value)
-        returning * into item;
+        returning ${written} into item;
       end if;
       insert into changes values (taken, item.create_revision, item.version, before.revision, before.version,
-        item.prefix, item.hash, op.key, op.value, before.value);
+        item.prefix, item.hash, op.key, op.value, before.value, item.place);
     end if;
     get diagnostics changed = row_count;
     counts := counts || changed;
@@ -232,9 +246,9 @@ begin
   return counts;
 end $$;
 
-create function commit_txns${entryPoint} as $$
+create or replace function commit_txns${entryPoint} as $$
 declare
-  head state := checked_state(seen);
+  head state;
   txn jsonb;
   succeeded boolean;
   counts integer[];
@@ -242,7 +256,8 @@ declare
   recorded json;
 begin
   if current_setting('synchronous_commit') = 'off' then set local synchronous_commit = on; end if;
-  select * into strict head from state for update;
+  if not pg_is_in_recovery() then perform from state for update; end if;
+  head := checked_state(seen);
   select outcomes into recorded from commits where id = request->>'id';
   if found then ${respond('recorded')}; end if;
   -- An earlier attempt would have come after this commit, so its record would still exist too.
@@ -255,23 +270,24 @@ begin
     results := results || json_build_object('succeeded', succeeded, 'before', head.revision, 'counts', counts);
     if 0 < any (counts) then head.revision := head.revision + 1; end if;
   end loop;
-  update state set revision = head.revision, commit_number = commit_number + 1, commit_id = request->>'id'
-  returning * into head;
+  head.commit_number := head.commit_number + 1;
+  head.commit_id := request->>'id';
   insert into commits values (head.commit_number, head.commit_id, to_json(results), clock_timestamp());
   ${respond('results')};
 end $$;
 
-create function compact${entryPoint} as $$
+create or replace function compact${entryPoint} as $$
 declare
   head state := checked_state(seen);
   wanted bigint := checked_revision(head, greatest(head.compacted, (request->>'revision')::bigint));
 begin
-  update state set compacted = greatest(compacted, wanted) returning * into head;
+  update state set compacted = greatest(compacted, wanted);
+  head := checked_state(seen);
   ${respond('null')};
 end $$;
 
 -- Deletes some compacted changes and old commits, oldest first, without blocking commits. Returns whether it found any.
-create function sweep${entryPoint} as $$
+create or replace function sweep${entryPoint} as $$
 declare
   head state := checked_state(seen);
   has_deleted boolean;
@@ -291,22 +307,42 @@ begin
 end $$;
 `;
 
-/** One statement that checks the server, and creates the schema unless it exists. `schema` must need no escaping. */
+/**
+ * One statement that checks the server, and creates the schema unless it exists. `schema` must need no escaping.
+ *
+ * It replaces the functions of 0.3.0, which give the same results more slowly. If it cannot, as during a dump, it leaves
+ * that to the next start. A commit that still runs the old function reuses a commit's number, fails, and is retried.
+ */
 export function ensureSchema(schema: string): string {
   const refuse = (message: string) => `raise '${message}' using errcode = '${raised.refused}'`;
-  return `do $ensure$ begin
+  return `do $ensure$
+  declare
+    tables text := $objects$ ${tables} $objects$;
+    functions text := $objects$ ${checks} ${reads} ${writes} $objects$;
+  begin
     if current_setting('server_version_num')::integer < 130000 then ${refuse('Cairn needs version 13 or later')}; end if;
     if pg_is_in_recovery() then ${refuse('this is a standby, and Cairn needs the primary')}; end if;
     if current_setting('fsync') = 'off' then ${refuse('fsync is off, so a power failure could destroy the metadata')}; end if;
     perform pg_advisory_xact_lock(hashtext('cairn ${schema}'));
+    set local search_path = "${schema}", pg_temp;
     if exists (select from pg_proc join pg_namespace n on n.oid = pronamespace
-      where nspname = '${schema}' and proname = 'commit_txns') then return; end if;
+      where nspname = '${schema}' and proname = 'commit_txns') then
+      if exists (select from pg_attribute where attrelid = 'changes'::regclass and attname = 'place')
+        or not exists (select from state where format = ${schemaFormat}) then return; end if;
+      begin
+        set local lock_timeout = ${limits.postgresMigrationLockMillisecondsMax};
+        perform from state for update;
+        alter table changes add column place tid;
+        execute functions;
+      exception when lock_not_available or insufficient_privilege or read_only_sql_transaction then null;
+      end;
+      return;
+    end if;
     if exists (select from pg_tables where schemaname = '${schema}') then
       ${refuse(`the schema ${schema} has tables, but not the functions of Cairn: choose another --postgres-schema, or restore the whole schema`)};
     end if;
     -- "if not exists" would need the right to create schemas even if this one exists.
     if not exists (select from pg_namespace where nspname = '${schema}') then create schema "${schema}"; end if;
-    set local search_path = "${schema}", pg_temp;
-    execute $objects$ ${tables} ${checks} ${reads} ${writes} $objects$;
+    execute tables || functions;
   end $ensure$`;
 }

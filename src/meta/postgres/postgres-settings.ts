@@ -9,16 +9,18 @@ import { limits } from '../../base/limits.js';
 
 export type Variables = Readonly<Record<string, string | undefined>>;
 
+/** The settings for one host. */
 export interface PostgresSettings {
   readonly client: ClientConfig & { readonly host: string; readonly port: number };
   /** Whether to connect without TLS to a server that does not offer it. */
   readonly isTlsOptional: boolean;
+  readonly requiresChannelBinding: boolean;
 }
 
 /** The supported parameters of a URL, the variable with the default of each, and its supported values. */
 const parameters: Readonly<Record<string, { readonly variable: string; readonly values?: RegExp }>> = {
-  host: { variable: 'PGHOST', values: /^[^,]*$/ },
-  port: { variable: 'PGPORT', values: /^\d{1,5}$/ },
+  host: { variable: 'PGHOST', values: /^[^,]+(,[^,]+)*$/ },
+  port: { variable: 'PGPORT', values: /^\d{0,5}(,\d{0,5})*$/ },
   dbname: { variable: 'PGDATABASE' },
   user: { variable: 'PGUSER' },
   password: { variable: 'PGPASSWORD' },
@@ -29,7 +31,7 @@ const parameters: Readonly<Record<string, { readonly variable: string; readonly 
   sslrootcert: { variable: 'PGSSLROOTCERT' },
   sslcert: { variable: 'PGSSLCERT' },
   sslkey: { variable: 'PGSSLKEY' },
-  channel_binding: { variable: 'PGCHANNELBINDING', values: /^(disable|prefer)$/ },
+  channel_binding: { variable: 'PGCHANNELBINDING', values: /^(disable|prefer|require)$/ },
   gssencmode: { variable: 'PGGSSENCMODE', values: /^(disable|prefer)$/ },
   target_session_attrs: { variable: 'PGTARGETSESSIONATTRS', values: /^(any|primary|read-write)$/ },
 };
@@ -40,27 +42,32 @@ const unsupportedVariables =
 
 const invalid = (message: string) => new CairnError('invalid_argument', `PostgreSQL: ${message}`);
 
-/** Reads the certificate files. Throws `invalid_argument`. */
-export function postgresSettings(url: string, variables: Variables): PostgresSettings {
+/** Reads the certificate files. `readPassword` takes precedence, and is called for each connection. Throws `invalid_argument`. */
+export function postgresSettings(url: string, variables: Variables, readPassword?: () => string): PostgresSettings[] {
   const given = readParameters(url, variables);
-  const { host = 'localhost', port = 5432, dbname: database, user, password, options } = given;
+  const { host: hostList = 'localhost', port: portList = '', dbname: database, user, password, options } = given;
+  const [hosts, ports] = [hostList.split(','), portList.split(',')];
+  if (ports.length > 1 && ports.length !== hosts.length) throw invalid('give one port, or one for each host');
   const sslmode = given.sslmode ?? (given.sslrootcert === 'system' ? 'verify-full' : 'prefer');
-  return {
+  const noPassword = () =>
+    Promise.reject(invalid('the server requires a password: pass --postgres-password-file, or set PGPASSWORD'));
+  return hosts.map((host, index) => ({
     isTlsOptional: sslmode === 'prefer',
+    requiresChannelBinding: given.channel_binding === 'require',
     client: {
       host,
-      port: Number(port),
+      port: Number((ports[index] ?? portList) || 5432),
       database,
       user,
       options,
-      password: password ?? (() => Promise.reject(invalid('the server requires a password: set PGPASSWORD'))),
+      password: readPassword ?? password ?? noPassword,
       application_name: given.application_name ?? 'cairn',
       connectionTimeoutMillis: 1000 * Number(given.connect_timeout) || limits.postgresAttemptMillisecondsMax,
       enableChannelBinding: given.channel_binding !== 'disable',
       // Without `host`, Node would check the certificate of an IP address against the name "localhost".
       ssl: sslmode === 'disable' || host.startsWith('/') ? false : { host, ...tlsOptions(sslmode, given) },
     },
-  };
+  }));
 }
 
 function readParameters(url: string, variables: Variables): Variables {
@@ -79,14 +86,20 @@ function readParameters(url: string, variables: Variables): Variables {
 
 function parseUrl(url: string): Variables {
   // An @ in the database's name, or a #, is more likely part of a password that was not encoded.
-  const match = /^(postgres(?:ql)?:\/\/[^/?#]*(?:\/[^?#@]*)?)(?:\?((?:\w+=[^&#]*(?:&|$))*))?$/.exec(url);
+  const match = /^(postgres(?:ql)?:\/\/(?:[^/?#]*@)?)([^/?#@]*)(\/[^?#@]*)?(?:\?((?:\w+=[^&#]*(?:&|$))*))?$/.exec(url);
   try {
-    const [, address, query = ''] = match!;
-    const { host, port, database, user, password } = parse(address!);
+    const [, start, hosts, path = '', query = ''] = match!;
+    const addresses = hosts!.split(',').map((host) => parse(start + host + path));
+    const { database, user, password } = addresses[0]!;
+    const list = (part: 'host' | 'port') =>
+      addresses
+        .map((each) => each[part])
+        .join()
+        .replace(/^,*$/, '');
     const inQuery = Object.fromEntries(new URLSearchParams(query.replaceAll('+', '%2B')));
-    return { host: host ?? '', port: port ?? '', dbname: database ?? '', user, password, ...inQuery };
+    return { host: list('host'), port: list('port'), dbname: database ?? '', user, password, ...inQuery };
   } catch {
-    throw invalid('expected postgres://USER:PASSWORD@HOST:PORT/DATABASE, with one host and a percent-encoded password');
+    throw invalid('expected postgres://USER:PASSWORD@HOST:PORT/DATABASE, with a percent-encoded password');
   }
 }
 

@@ -9,12 +9,14 @@ import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { isInSpan, spanOf } from '../keys.js';
-import type { KeyRange, WatchBatch, WatchOptions } from '../kv.js';
+import type { KeyRange, KvEvent, WatchBatch, WatchOptions } from '../kv.js';
 import type { PostgresClient } from './postgres-client.js';
 import { decodeChanges } from './postgres-messages.js';
 
 /** The changes of consecutive revisions, at least one. */
 type HistoryPage = readonly WatchBatch[];
+
+const keyOf = (event: KvEvent) => (event.kind === 'put' ? event.item.key : event.key);
 
 export class PostgresWatches {
   readonly #wakers = new Listeners();
@@ -26,6 +28,7 @@ export class PostgresWatches {
   constructor(
     private readonly client: PostgresClient,
     private readonly clock: Clock,
+    private readonly onChanged: (key: Uint8Array) => void,
   ) {}
 
   /** Why no poll has succeeded for several seconds; undefined while the watches are current. */
@@ -103,7 +106,7 @@ export class PostgresWatches {
           if (batch.revision < next) continue;
           throwIfEnded();
           next = batch.revision + 1;
-          const events = batch.events.filter((each) => isInSpan(each.kind === 'put' ? each.item.key : each.key, span));
+          const events = batch.events.filter((each) => isInSpan(keyOf(each), span));
           if (events.length > 0 || (tellsProgress && batch === page?.at(-1)))
             yield { revision: batch.revision, events };
         }
@@ -122,6 +125,7 @@ export class PostgresWatches {
 
   async #read(from: number): Promise<HistoryPage> {
     const page = decodeChanges((await this.client.call('read_changes', { after: from - 1 })).result);
+    for (const { events } of page) for (const event of events) this.onChanged(keyOf(event));
     if (page.at(-1)?.revision !== from + page.length - 1) {
       throw new CairnError('corrupt', `the history in PostgreSQL has a gap after revision ${from - 1}`);
     }

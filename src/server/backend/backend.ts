@@ -59,6 +59,8 @@ export interface Backend {
   label(): History['backend'];
   /** Whether other servers serve the same blobs. It turns true when a single node becomes a cluster. */
   hasPeers(): boolean;
+  /** See `ClusterMemberDeps`. */
+  readonly mayHaveSession?: ((nodeId: string) => boolean) | undefined;
   /** While this is true, `usage` would wait, or count only some of the blobs. */
   isUsageUnknown?(): boolean;
   /** The free space for blobs. */
@@ -90,6 +92,8 @@ export interface BackendGc {
   /** What the evictor deletes from, if the server runs as a cache. */
   readonly evictable: EvictableStore;
   readonly evidence: Evidence;
+  /** See `ReachabilityDeps`. */
+  readonly areSomeDeleted?: ((nodes: readonly BlobHash[]) => boolean) | undefined;
 }
 
 export interface Scrubbing {

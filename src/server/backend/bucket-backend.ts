@@ -7,7 +7,7 @@ import { dropStaleLocally } from '../../names/cache-key/stale-key-records.js';
 import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { BucketStore } from '../../store/bucket/bucket-store.js';
 import type { EvictableStore } from '../../store/gc/eviction-scan.js';
-import { engineOf } from '../config/config.js';
+import { engineOf, isStateless } from '../config/config.js';
 import { diskSpaceCheck } from '../health/node-checks.js';
 import { bucketInventoryCheck, indexLoadCheck, sortedRunsCheck } from '../health/watched-bucket.js';
 import { type Backend, type BackendDeps, keyRecordsOf, type Scrubbing } from './backend.js';
@@ -35,6 +35,7 @@ export function bucketBackend(deps: BackendDeps, { store, knownMetadata }: Opene
       listCandidates: (options) => store.list(options),
       evictable: evictableBucket(store),
       evidence: { knownMetadata, bucket: store },
+      areSomeDeleted: (nodes) => store.areSomeDeleted(nodes),
     },
     healthChecks: [
       diskSpaceCheck(serving, config.data, undefined),
@@ -50,6 +51,7 @@ export function bucketBackend(deps: BackendDeps, { store, knownMetadata }: Opene
     isUsageUnknown: () => !store.hasWholeIndex,
     label: () => 'bucket',
     hasPeers: () => engineOf(config).isShared,
+    mayHaveSession: isStateless(config) ? (nodeId) => store.mayHaveSession(nodeId) : undefined,
     freeBytes: async () => limits.bucketCapacityBytes,
     outboards: { directory: bucketDirectory(config.data), local: undefined },
     openScrubber: async () => ({ scrubber: onDemandScrubber(store), damaged: store }),

@@ -5,9 +5,11 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { refuseBackups } from '../../backup/saved-metadata.js';
 import { closingOnFailure } from '../../base/async/closers.js';
+import { resultWithin } from '../../base/async/result-within.js';
 import { decodeText } from '../../base/decode-text.js';
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import { systemCode } from '../../base/node/system-error.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
@@ -23,13 +25,14 @@ import { levelIndexHome } from '../../store/cas/rows/level-index.js';
 import { openStoreFile } from '../../store/cas/store-file.js';
 import { areBlobsOnNodes } from '../../store/replicated/placement/lost-store.js';
 import { type AccountsMark, accountsMarkObject } from '../../store/trust/accounts-mark.js';
-import { type KnownMetadataStorage, knownMetadataObject } from '../../store/trust/known-metadata.js';
+import { distrustMetadata, type KnownMetadataStorage, knownMetadataObject } from '../../store/trust/known-metadata.js';
 import type { BucketConfig } from '../config/config.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
 import { watchBucket } from '../health/watched-bucket.js';
 import { bucketDirectory } from './data-directory.js';
 import { type OpenedMetadata, openMetadata } from './open-metadata.js';
 import type { OpenStoresDeps } from './open-stores.js';
+import type { Rollback } from './rollback.js';
 
 export interface OpenBucketDeps extends Omit<OpenStoresDeps, 'quota'> {
   readonly bucket: BucketConfig;
@@ -76,6 +79,7 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
       tracer,
       tasks: deps.tasks,
       onWaiting: deps.onWaiting,
+      onEngineRequest: deps.onEngineRequest,
       setReadOnly: (...why) => setReadOnly('metadata', ...why),
     });
     closers.add(() => metadata.close());
@@ -91,6 +95,7 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
     const { freeBytes } = await diskSpaceOf(directory);
     const store = await openBucketStore({
       kv: metadata.kv,
+      metadataLocation: metadata.location,
       objects,
       clock,
       random,
@@ -105,6 +110,7 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
       cacheBytesMax: Math.min(bucket.cacheBytesMax, Math.floor(freeBytes / 2)),
       scrubIntervalSeconds: bucket.scrubIntervalSeconds,
       commitWindowMilliseconds: bucket.commitWindowMilliseconds,
+      keepDeletedSeconds: bucket.keepDeletedSeconds,
       indexMemoryBytes: config.indexMemoryBytes,
       maintenanceIntervalMilliseconds: config.maintenanceIntervalMilliseconds,
       findHeld,
@@ -116,22 +122,41 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
     });
     closers.add(() => store.close());
     deps.monitor?.add(check);
+    const knownMetadata = knownMetadataObject(objects, clock);
+    const rolledBack = metadata.rolledBack?.then(async (rollback) => {
+      await resultWithin(clock, limits.bucketTimeoutMilliseconds, recordRollback(rollback, store, knownMetadata)).catch(
+        (err: unknown) => logger.warn({ err }, 'recording the loss in the bucket failed'),
+      );
+      return rollback;
+    });
     return {
       store,
-      metadata: { ...metadata, close: () => closers.close() },
-      knownMetadata: knownMetadataObject(objects, clock),
+      metadata: { ...metadata, rolledBack, close: () => closers.close() },
+      knownMetadata,
       accountsMark: accountsMarkObject(objects, () => store.untilCurrent()),
     };
   });
 }
 
+/** Leaves what this server has seen in the bucket, for the servers that start next. A copy of the metadata must leave nothing. */
+async function recordRollback(
+  { lost }: Rollback,
+  { latestFence: fence }: BucketStore,
+  knownMetadata: KnownMetadataStorage,
+): Promise<void> {
+  if (lost === 'liveness' || fence.isSuperseded) return;
+  if (lost === 'data') await distrustMetadata(knownMetadata);
+  if (fence.isCurrent) await fence.requestRecovery();
+}
+
 /** Opens the objects below an `s3://` URL, with the settings of this process. */
 export async function openObjects(
   url: string,
-  { clock, random }: Pick<OpenBucketDeps, 'clock' | 'random'>,
+  { clock, random, onEngineRequest }: Pick<OpenBucketDeps, 'clock' | 'random' | 'onEngineRequest'>,
   isWritable: boolean,
 ): Promise<ObjectStore> {
-  const open = (location: string) => openObjectStore(location, { clock, random, ...objectStoreEnvironment });
+  const open = (location: string) =>
+    openObjectStore(location, { clock, random, onEngineRequest, ...objectStoreEnvironment });
   if (isWritable) await refuseNestedPrefix(url, open);
   return open(url);
 }

@@ -21,6 +21,8 @@ export interface Cache {
   start(stores: EvictionStores): Promise<void>;
   /** For a bucket: the blobs that this server's clients have used. */
   readonly use: BlobUse;
+  /** See `BucketLeases`. */
+  pauseSeconds(): number;
   close(): Promise<void>;
 }
 
@@ -83,6 +85,7 @@ export function openCache({ config, logger, clock, random, tasks }: CacheDeps): 
     shared,
     unrecord,
     use: onSharedBucket ?? soleServerUse(leases),
+    pauseSeconds: () => onSharedBucket?.pauseSeconds ?? 0,
     async start(stores) {
       if (isAlone) await restore();
       idle.start(stores.store);

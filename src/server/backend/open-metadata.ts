@@ -3,6 +3,7 @@
 import { join } from 'node:path';
 import type { ServingState } from '../../api/common/serving-state.js';
 import type { Clock } from '../../base/clock.js';
+import type { EngineObserver } from '../../base/engine-request.js';
 import { CairnError, type ErrorCode } from '../../base/errors.js';
 import { type Random, systemRandom } from '../../base/random.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
@@ -26,19 +27,29 @@ import { checkEtcdPrefix } from '../config/check-etcd-prefix.js';
 import type { ServerConfig } from '../config/config.js';
 import { type EtcdAccessConfig, etcdAccess } from '../config/etcd-access.js';
 import type { createLogger } from '../config/logger.js';
-import { readPem } from '../config/read-pem.js';
+import { readPasswordFile, readPem } from '../config/read-pem.js';
 import { newTaskRunner } from '../config/runtime.js';
 import type { HealthCheck } from '../health/health-monitor.js';
 import { etcdCheck, postgresCheck, quorumCheck } from '../health/metadata-checks.js';
 import { type RaftThreadDeps, startRaftThread } from '../threads/raft-thread.js';
+import { type Rollback, rollbackOf, rowKindOf } from './rollback.js';
 
 type Logger = ReturnType<typeof createLogger>;
 
-export interface MetadataDeps {
+export interface MetadataDeps extends EngineObserver {
   readonly config: EtcdAccessConfig &
     Pick<
       ServerConfig,
-      'data' | 'nodeId' | 'role' | 'meta' | 'raft' | 'etcd' | 'etcdPrefix' | 'postgres' | 'postgresSchema'
+      | 'data'
+      | 'nodeId'
+      | 'role'
+      | 'meta'
+      | 'raft'
+      | 'etcd'
+      | 'etcdPrefix'
+      | 'postgres'
+      | 'postgresSchema'
+      | 'postgresPasswordFile'
     >;
   readonly logger: Logger;
   readonly clock: Clock;
@@ -57,6 +68,10 @@ export interface OpenedMetadata {
   readonly kv: KvStore;
   /** The members of the Raft group; undefined for other engines. */
   readonly members: Members | undefined;
+  /** Resolves when the database has lost commits, and `kv` is unusable. Only PostgreSQL detects that. */
+  readonly rolledBack?: Promise<Rollback> | undefined;
+  /** Set together with `rolledBack`: where the metadata is. */
+  readonly location?: string | undefined;
   /** Returns the LevelDB directories that hold metadata on this machine. */
   directories(): Promise<string[]>;
   healthChecks(deps: EngineCheckDeps): Promise<HealthCheck[]>;
@@ -103,8 +118,13 @@ export async function openMetadata(deps: MetadataDeps): Promise<OpenedMetadata> 
 
 /** Cairn does not compact etcd's history: other programs may use it, so that is left to its operators. */
 async function openEtcd(deps: MetadataDeps): Promise<OpenedMetadata> {
-  const { config, clock, tracer } = deps;
-  const etcd = new EtcdKv({ endpoints: config.etcd, prefix: config.etcdPrefix, clock, access: etcdAccess(config) });
+  const { config, clock, tracer, onEngineRequest } = deps;
+  const etcd = new EtcdKv({
+    endpoints: config.etcd,
+    prefix: config.etcdPrefix,
+    clock,
+    access: { ...etcdAccess(config), onEngineRequest },
+  });
   try {
     await checkEtcdPrefix(etcd, deps);
     await refuseEmptyEngine(config, etcd);
@@ -124,11 +144,23 @@ async function openEtcd(deps: MetadataDeps): Promise<OpenedMetadata> {
   };
 }
 
-async function openPostgres({ config, clock }: MetadataDeps): Promise<OpenedEngine> {
+async function openPostgres({ config, clock, onEngineRequest }: MetadataDeps): Promise<OpenedEngine> {
   // Other deployments need not load the driver.
   const { PostgresKv } = await import('../../meta/postgres/postgres-kv.js');
-  const { postgres: url, postgresSchema: schema } = config;
-  const kv = await PostgresKv.open({ url, schema, variables: process.env, clock, random: systemRandom });
+  const { postgres: url, postgresSchema: schema, postgresPasswordFile: file } = config;
+  const readPassword = file === undefined ? undefined : () => readPasswordFile(file);
+  // A database that asks for no password today must not hide a wrong path.
+  readPassword?.();
+  const kv = await PostgresKv.open({
+    url,
+    schema,
+    variables: process.env,
+    readPassword,
+    kindOf: rowKindOf,
+    clock,
+    random: systemRandom,
+    onEngineRequest,
+  });
   try {
     await refuseEmptyEngine(config, kv);
   } catch (error) {
@@ -138,6 +170,8 @@ async function openPostgres({ config, clock }: MetadataDeps): Promise<OpenedEngi
   return {
     kv,
     members: undefined,
+    location: kv.location,
+    rolledBack: kv.rolledBack.then((error) => rollbackOf(error, kv)),
     directories: async () => [],
     healthChecks: async ({ rows }) => [postgresCheck(kv, rows)],
   };

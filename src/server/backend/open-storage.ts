@@ -21,7 +21,9 @@ import { openReplication } from './replication.js';
 import type { ThisNode } from './this-node.js';
 import { tierBackend } from './tier-backend.js';
 
-export interface StorageDeps extends BackendDeps, Pick<OpenStoresDeps, 'setReadOnly' | 'onWaiting'> {
+export interface StorageDeps
+  extends BackendDeps,
+    Pick<OpenStoresDeps, 'setReadOnly' | 'onWaiting' | 'onEngineRequest'> {
   readonly tracer: Tracer | undefined;
   readonly monitor: Pick<HealthMonitor, 'add'>;
   readonly cache: Cache | undefined;

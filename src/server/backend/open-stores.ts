@@ -31,6 +31,7 @@ export interface OpenStoresDeps extends Pick<DataDirectoryDeps, 'logger' | 'cloc
   /** Called with a reason when a component refuses writes, and without one when it accepts them again. */
   setReadOnly(source: string, reason: ErrorCode | undefined, message?: string): void;
   readonly onWaiting?: MetadataDeps['onWaiting'];
+  readonly onEngineRequest?: MetadataDeps['onEngineRequest'];
 }
 
 export interface OpenedStores {

@@ -4,6 +4,7 @@ import { type Accounts, openAccounts } from '../../api/auth/accounts.js';
 import { passwordCost } from '../../api/auth/password-hasher.js';
 import { type AccountsMark, areAccountsLost } from '../../store/trust/accounts-mark.js';
 import { accountsLost } from '../backend/open-stores.js';
+import { engineOf } from '../config/config.js';
 import type { MainRuntime } from '../config/runtime.js';
 import type { Foundation } from './foundation.js';
 
@@ -24,6 +25,7 @@ export async function composeAccounts(deps: AccountsDeps, mark: AccountsMark): P
     audit,
     areRequired,
     issuers: config.issuers,
+    outageGraceMilliseconds: engineOf(config).isExternal ? 1000 * config.outageGraceSeconds : undefined,
     namespaces: () => namespaces.catalog.all,
     onExist() {
       closeWorkers();
@@ -37,7 +39,8 @@ export async function composeAccounts(deps: AccountsDeps, mark: AccountsMark): P
     void marking.close();
     return accounts.close();
   });
-  namespaces.onChange(() => accounts.authenticator.forgetAll());
+  const { authenticator } = accounts;
+  namespaces.onChange((isCurrent) => (isCurrent ? authenticator.forgetAll() : authenticator.expireAll()));
   // Another server may create the first account, and set the mark, at any time.
   const areLost = (await areAccountsLost(mark, kv, accounts.exist())) && (await accounts.accountStore.isEmpty());
   if (areLost && !config.requireAccounts) throw accountsLost(config);

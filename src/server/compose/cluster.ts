@@ -57,6 +57,7 @@ export async function composeCluster(deps: ClusterComposeDeps): Promise<ClusterC
     clock,
     nodeId,
     stats,
+    mayHaveSession: deps.backend.mayHaveSession,
     isAlone: !engineOf(config).isShared,
     callOf: (url) => coordinatorCalls(new ClusterClient(transportOver(peers.transportTo(url)))),
     onTrouble(err) {

@@ -15,6 +15,7 @@ import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { idleSecondsBounds } from '../../store/gc/eviction-counts.js';
 import type { Scrubbing } from '../backend/backend.js';
 import type { Cache } from '../backend/open-cache.js';
+import { isStateless } from '../config/config.js';
 import { ClusterHealth } from '../health/cluster-health.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
 import { diverged } from '../health/metadata-checks.js';
@@ -38,7 +39,8 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
   monitor.add(serverCheck(deps));
   monitor.add(taskCheck(deps.tasks));
   for (const check of backend.healthChecks) monitor.add(check);
-  if (cache !== undefined) monitor.add(cacheCheck(cache.evictor));
+  const isOverfull = () => (backend.savings?.store.space.storedBytes ?? 0) > config.cache!.bytesMax;
+  if (cache !== undefined) monitor.add(cacheCheck(cache.evictor, () => (isOverfull() ? cache.pauseSeconds() : 0)));
   if (cache !== undefined && !backend.hasOnlyCopies) monitor.add(earlyEvictionCheck(cache.evictor));
   monitor.add(
     scrubCheck({
@@ -58,6 +60,7 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
     nodes,
     members,
     isOnBucket,
+    areStateless: isStateless(config),
     map: () => (replication?.isReplicated ? replication.map : undefined),
     healthAt: (url, signal) => new ClusterClient(transportOver(peers.transportTo(url))).nodeHealth(signal),
   });

@@ -4,6 +4,7 @@
 
 import type { Accounts } from '../../api/auth/accounts.js';
 import { ServingState } from '../../api/common/serving-state.js';
+import { EngineTallies } from '../../api/metrics/counters.js';
 import { connectionsIn, createMetrics, type Snapshot } from '../../api/metrics/metrics.js';
 import { TransportTokens } from '../../api/rpc/call/transport-tokens.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
@@ -16,7 +17,7 @@ import { openThisNode } from '../backend/this-node.js';
 import { accessWarnings } from '../config/access-warnings.js';
 import type { ServerConfig } from '../config/config.js';
 import { newTaskRunner, type Runtime } from '../config/runtime.js';
-import { accessCheck } from '../health/access-check.js';
+import { accessCheck, credentialsCheck } from '../health/access-check.js';
 import { HealthMonitor } from '../health/health-monitor.js';
 import { quotaCheck } from '../health/quota-check.js';
 import { newSharedNumbers } from '../threads/shared-numbers.js';
@@ -56,6 +57,8 @@ export interface Composition extends Pick<Handlers, 'http' | 'shutdown' | 'liste
   /** Joins the cluster. Call it once the node is reachable at `url`. */
   join(url: string): Promise<void>;
   readonly serving: ServingState;
+  /** Resolves when only a restart can help. Undefined if that never happens. */
+  readonly failed: Promise<Error> | undefined;
   /** Closes the store and everything that is built on it. */
   close(): Promise<void>;
 }
@@ -82,6 +85,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
 
   // The blobs and the metadata.
   const voter = new DeleteVoter();
+  const engines = new EngineTallies();
   const storage = await deps.openStorage({
     ...common,
     monitor,
@@ -89,6 +93,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     numbers,
     voter,
     upstream: tier?.upstream,
+    onEngineRequest: (request) => engines.observe(request),
     setReadOnly: diskReporter(monitor),
     onWaiting(peers) {
       serving.awaited = peers;
@@ -151,12 +156,14 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const scrub = await backend.openScrubber();
   closers.add(() => scrub.scrubber.close());
   monitor.add(accessCheck(ownAccounts.issuers, auditLog));
+  monitor.add(credentialsCheck(ownAccounts));
   const health = await composeHealth({ ...base, cache, scrub, lastWorkerDeathAt });
   const tokens = new TransportTokens({ clock, random, nodeId: Buffer.from(random.bytes(2)).readUInt16BE() });
   const metrics = createMetrics({
     connections,
     once: {
       ...backend.metrics,
+      engines,
       usage: () => backend.nodeStore.usage(),
       scrub: () => scrub.scrubber.state,
       cache: cache?.evictor,
@@ -252,6 +259,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   return {
     accounts,
     serving,
+    failed: metadata.rolledBack?.then(({ error }) => error),
     http,
     shutdown,
     listenersFor,

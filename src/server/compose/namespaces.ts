@@ -15,7 +15,8 @@ export interface NamespacesComposition {
   readonly catalog: NamespaceCatalog;
   /** The rules for writes to names. */
   readonly rules: NameQuotas;
-  onChange(listener: () => void): void;
+  /** `isCurrent` is false if the watch of the settings is down. */
+  onChange(listener: (isCurrent: boolean) => void): void;
   /** Starts the quotas of cache keys, which need the backend. */
   openKeyQuotas(deps: Pick<KeyQuotasDeps, 'keys' | 'scan' | 'idleSeconds' | 'refuseWrites'>): KeyQuotas;
 }
@@ -42,7 +43,7 @@ export async function openNamespaces(
   return {
     catalog,
     rules,
-    onChange: (listener) => void rows.onChange(listener),
+    onChange: (listener) => void rows.onChange(() => listener(rows.isCurrent)),
     openKeyQuotas(deps) {
       const quotas = new KeyQuotas({
         ...deps,

@@ -116,7 +116,7 @@ export function tracedListeners<Listeners extends RequestListeners>(
 /** Calls between nodes, probes and metrics scrapes are traced only if they carry a trace context. */
 function isRoutine(headers: IncomingHttpHeaders, path: string | undefined): boolean {
   if (headers.traceparent !== undefined) return false;
-  return isForNodes(headers, path) || /^\/(healthz|livez|metrics|grpc\.health\.v1\.Health\/)/.test(path ?? '');
+  return isForNodes(headers, path) || /^\/(healthz|readyz|livez|metrics|grpc\.health\.v1\.Health\/)/.test(path ?? '');
 }
 
 /** Throws `failed_precondition` if the file cannot be written, so that a server never runs unaudited from its start. */

@@ -239,7 +239,7 @@ function composeMarks(
     verifyMetadata: () => trust.verify(),
     onIgnored: (reason) => logger.info({ reason }, 'ignoring the saved GC marks'),
   });
-  const reachability = new Reachability({ kv, clock, kinds, file });
+  const reachability = new Reachability({ kv, clock, kinds, file, areSomeDeleted: deps.backend.gc.areSomeDeleted });
   return {
     reachability,
     keepMarks(retaining, closers) {

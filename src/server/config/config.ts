@@ -1,7 +1,9 @@
 // The server's configuration and all its defaults. Lower layers have no defaults of their own. `parse-settings.ts`
 // parses settings from text.
 
-import { availableParallelism } from 'node:os';
+import { createHash } from 'node:crypto';
+import { availableParallelism, hostname } from 'node:os';
+import { resolve } from 'node:path';
 import type { IssuerSettings } from '../../api/auth/oidc/issuer-settings.js';
 import type { Role } from '../../api/auth/principal.js';
 import type { GatewayName } from '../../api/gateway/gateway-deps.js';
@@ -71,6 +73,8 @@ export interface BucketConfig {
   readonly scrubIntervalSeconds?: number | undefined;
   /** The least time between two commits that are not full. */
   readonly commitWindowMilliseconds?: number | undefined;
+  /** How long replaced and deleted objects stay in the bucket. Default: 0. */
+  readonly keepDeletedSeconds?: number | undefined;
   /** Replaces the object store at `url`. The server closes it. */
   readonly objects?: ObjectStore | undefined;
 }
@@ -112,6 +116,10 @@ export interface ServerConfig {
   readonly postgres: string;
   /** The schema of this cluster's tables. */
   readonly postgresSchema: string;
+  /** The path of the password, which is read for each connection. */
+  readonly postgresPasswordFile?: string | undefined;
+  /** While etcd or PostgreSQL is unreachable, how long verified credentials keep reading blobs and metrics. */
+  readonly outageGraceSeconds: number;
   readonly raft: RaftConfig;
   readonly etcd: readonly string[];
   readonly etcdUser?: string | undefined;
@@ -204,6 +212,8 @@ export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig
     meta: 'level',
     postgres: 'postgres://',
     postgresSchema: 'cairn',
+    postgresPasswordFile: undefined,
+    outageGraceSeconds: 120,
     etcd: ['http://127.0.0.1:2379'],
     etcdUser: undefined,
     etcdPasswordFile: undefined,
@@ -274,4 +284,15 @@ const engines: Readonly<Record<ServerConfig['meta'], Engine>> = {
 
 export function engineOf({ meta }: Pick<ServerConfig, 'meta'>): Engine {
   return engines[meta];
+}
+
+/** Whether all of the server's data is in a bucket and a database, so that any other server can take its place. */
+export function isStateless(config: Pick<ServerConfig, 'meta' | 'bucket'>): boolean {
+  return config.bucket !== undefined && engineOf(config).isExternal;
+}
+
+/** The default name of a stateless server. It differs between the servers of a machine, and survives a restart. */
+export function statelessNodeId({ data, listen, advertise }: ServerConfig): string {
+  const place = createHash('sha256').update(JSON.stringify([resolve(data), listen, advertise]));
+  return `${hostname().replace(/[^\w.-]/g, '-')}-${place.digest('hex').slice(0, 6)}`;
 }

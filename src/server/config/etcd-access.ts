@@ -5,7 +5,7 @@ import { createSecureContext } from 'node:tls';
 import { CairnError } from '../../base/errors.js';
 import type { EtcdAccess } from '../../meta/etcd/etcd-client.js';
 import type { ServerConfig } from './config.js';
-import { readPem } from './read-pem.js';
+import { readPasswordFile, readPem } from './read-pem.js';
 
 export type EtcdAccessConfig = Pick<
   ServerConfig,
@@ -18,8 +18,7 @@ export function etcdAccess(config: EtcdAccessConfig): EtcdAccess {
 }
 
 function userOf({ etcd, etcdUser: name, etcdPasswordFile: file }: EtcdAccessConfig): EtcdAccess['user'] {
-  if (name !== undefined && file !== undefined)
-    return { name, readPassword: () => readPem(file).replace(/\r?\n$/, '') };
+  if (name !== undefined && file !== undefined) return { name, readPassword: () => readPasswordFile(file) };
   if (name !== undefined || file !== undefined) {
     throw new CairnError('invalid_argument', 'a login to etcd needs both --etcd-user and --etcd-password-file');
   }

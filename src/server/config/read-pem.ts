@@ -12,3 +12,8 @@ export function readPem(path: string): string {
     throw new CairnError('invalid_argument', `${path} cannot be read: ${(cause as Error).message}`, { cause });
   }
 }
+
+/** Like `readPem`, without the line break that ends the file. */
+export function readPasswordFile(path: string): string {
+  return readPem(path).replace(/\r?\n$/, '');
+}

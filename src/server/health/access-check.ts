@@ -1,7 +1,9 @@
-// The health check of what access control needs outside the store: the OIDC issuers, and the file of the audit log.
+// The health checks of what access control needs: the accounts, the OIDC issuers, and the file of the audit log.
 
 import type { AuditLog } from '../../api/audit/audit-log.js';
+import type { Accounts } from '../../api/auth/accounts.js';
 import type { Issuers } from '../../api/auth/oidc/issuers.js';
+import { limits } from '../../base/limits.js';
 import type { Finding, HealthCheck } from './health-monitor.js';
 
 export function accessCheck(
@@ -24,6 +26,19 @@ export function accessCheck(
         found.push({ code: 'audit_log_fails', state: 'degraded', message: 'the audit log is losing lines', advice });
       }
       return found;
+    },
+  };
+}
+
+/** Reports a server that admits no caller, because it cannot read the accounts. */
+export function credentialsCheck(accounts: Pick<Accounts, 'exist' | 'authenticator'>): HealthCheck {
+  return {
+    part: 'metadata',
+    everyMilliseconds: limits.healthCheckMilliseconds,
+    read() {
+      if (!accounts.exist() || !accounts.authenticator.isCutOff) return [];
+      const message = 'the metadata is unavailable, and the server cannot authenticate callers without it';
+      return [{ code: 'no_metadata', state: 'failing', message, advice: 'restore the metadata', refusesReads: true }];
     },
   };
 }

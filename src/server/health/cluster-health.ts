@@ -24,6 +24,7 @@ export interface ClusterHealthDeps {
   readonly nodes: Pick<Nodes, 'list' | 'find'>;
   readonly members: Pick<Members, 'list'> | undefined;
   readonly isOnBucket: boolean;
+  readonly areStateless?: ClusterView['areStateless'];
   /** Undefined unless blobs are replicated over the nodes' disks. */
   map(): ClusterView['map'];
   /** Fetches the conditions and the current time of the node at `url`. Rejects if the node does not respond. */
@@ -103,6 +104,7 @@ export class ClusterHealth implements ClusterHealthSource {
     return {
       nodes: nodes.list(),
       map: this.deps.map(),
+      areStateless: this.deps.areStateless,
       replicationFactor: hasAlwaysBeenAlone ? 1 : (settingsIn(rows)?.replicas ?? 1),
       responds: (name) => responses.has(name),
       acceptsWrites: (name) =>

@@ -8,7 +8,10 @@ import type { Condition, HealthPart } from '../../base/health.js';
 import { limits } from '../../base/limits.js';
 
 /** A condition as its check reports it. The monitor adds the component (`part`) and the node. */
-export type Finding = Omit<Condition, 'part'>;
+export interface Finding extends Omit<Condition, 'part'> {
+  /** The node refuses all reads, and /readyz gives `code` as the reason. */
+  readonly refusesReads?: boolean | undefined;
+}
 
 export interface HealthCheck {
   readonly part: HealthPart;
@@ -22,7 +25,7 @@ export interface HealthCheck {
 
 export interface HealthMonitorDeps {
   readonly nodeId: string;
-  readonly serving: Pick<ServingState, 'setReadOnly'>;
+  readonly serving: Pick<ServingState, 'setReadOnly' | 'setReadObstacle'>;
   readonly clock: Clock;
 }
 
@@ -71,7 +74,11 @@ export class HealthMonitor {
     return this.#sources.flatMap(({ check: { part, isShared }, findings, running }) => {
       const isStale = running !== undefined && clock.monotonic() - running.since > limits.healthStaleMilliseconds;
       const current = isStale && findings.length === 0 ? [unknown(part, 'timed out')] : findings;
-      return current.map((finding) => ({ part, ...(!isShared && { node: nodeId }), ...finding }));
+      return current.map(({ refusesReads: _, ...finding }) => ({
+        part,
+        ...(!isShared && { node: nodeId }),
+        ...finding,
+      }));
     });
   }
 
@@ -104,8 +111,10 @@ export class HealthMonitor {
 
   #record(source: Source, findings: readonly Finding[]): void {
     source.findings = findings;
-    const reason = findings.find(({ refusesWrites }) => refusesWrites)?.code;
-    this.deps.serving.setReadOnly(`check ${this.#sources.indexOf(source)}`, reason);
+    const { serving } = this.deps;
+    const component = `check ${this.#sources.indexOf(source)}`;
+    serving.setReadOnly(component, findings.find(({ refusesWrites }) => refusesWrites)?.code);
+    serving.setReadObstacle(component, findings.find(({ refusesReads }) => refusesReads)?.code);
   }
 }
 

@@ -102,7 +102,7 @@ const postgresFindings: Record<PostgresFailure['kind'], Pick<Finding, 'code' | '
   },
   rolledBack: {
     code: 'metadata_replaced',
-    advice: 'stop all servers, and then start them again: see docs/operating/postgres.md#restore-the-database',
+    advice: 'the server exits; start it again: see docs/operating/postgres.md#restore-the-database',
   },
 };
 

@@ -84,10 +84,17 @@ const cacheAdvice: Readonly<Record<Obstacle['cause'], string>> = {
 };
 
 /** A cache at its size limit is healthy, as long as it can evict. */
-export function cacheCheck(evictor: Pick<Evictor, 'trouble'>): HealthCheck {
+/** `pauseSeconds` returns how much longer this server vetoes the evictions that the cache needs. */
+export function cacheCheck(evictor: Pick<Evictor, 'trouble'>, pauseSeconds = () => 0): HealthCheck {
   return {
     part: 'cache',
     read(): Finding[] {
+      const seconds = pauseSeconds();
+      if (seconds > 0) {
+        const message = `the cache is above its size limit, and eviction is paused for ${seconds} s more, because a server has stopped without handing over its leases`;
+        const advice = 'wait: eviction resumes automatically; with --when-full evict it never pauses';
+        return [{ code: 'eviction_paused', state: 'degraded', message, advice }];
+      }
       const { trouble } = evictor;
       if (trouble === undefined) return [];
       const { obstacle } = trouble;

@@ -18,6 +18,8 @@ export interface ClusterView {
     | undefined;
   /** The replication factor; 1 for a server that has never had peers. */
   readonly replicationFactor: number;
+  /** Whether a node that has stopped leaves the list by itself. */
+  readonly areStateless?: boolean | undefined;
   responds(nodeId: string): boolean;
   /** Whether the node responds, has a writable disk, and is not in maintenance. */
   acceptsWrites(nodeId: string): boolean;
@@ -40,7 +42,9 @@ export function nodeConditions(view: ClusterView): Condition[] {
         ...about,
         code: isOnline ? 'node_unreachable' : 'node_offline',
         message: isOnline ? `the node does not respond at ${url}` : 'the node is offline',
-        advice: `start it; if the node or its disk is permanently lost, run \`cairn cluster replace ${name}\``,
+        advice: view.areStateless
+          ? 'if it has stopped, wait: it leaves the list within a minute; otherwise check its --advertise and the network'
+          : `start it; if the node or its disk is permanently lost, run \`cairn cluster replace ${name}\``,
       });
     }
     if (state === 'maintenance') {

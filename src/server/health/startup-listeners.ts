@@ -72,7 +72,7 @@ export class StartupListeners {
     const awaited = isTrusted ? this.awaited : [];
     const path = url?.split('?')[0];
     if (path === '/livez') return [200, { status: 'alive' }];
-    if (path === '/healthz') return [503, { status: 'starting', waiting_for: awaited }];
+    if (path === '/healthz' || path === '/readyz') return [503, { status: 'starting', waiting_for: awaited }];
     const waiting = awaited.length > 0 ? `, and waits for ${awaited.join(', ')}` : '';
     return [503, { code: 'unavailable', message: `the server is starting${waiting}` }];
   }

@@ -25,7 +25,9 @@ export function upstreamCheck(
       const { message } = failure;
       if (failure instanceof UpstreamUnusable) {
         const advice = 'fix the cause; until then this tier refuses all requests';
-        return [{ code: 'upstream_unusable', state: 'failing', message, advice, refusesWrites: true }];
+        return [
+          { code: 'upstream_unusable', state: 'failing', message, advice, refusesWrites: true, refusesReads: true },
+        ];
       }
       const advice =
         'check the upstream and the network; until it returns, this tier serves its copies and refuses writes';

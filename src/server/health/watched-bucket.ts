@@ -23,6 +23,8 @@ export function watchBucket(objects: ObjectStore, clock: Clock): WatchedBucket {
   const failures = new Map<Access, CairnError>();
   let writtenAt = clock.monotonic();
   let probeBytes = 1;
+  /** An object of the last delete that failed. The probe's own object alone would test neither a batch nor that folder. */
+  let undeleted: readonly string[] = [];
   let probing: Promise<void> | undefined;
 
   async function watched<T>(access: Access, request: Promise<T>): Promise<T> {
@@ -56,7 +58,7 @@ export function watchBucket(objects: ObjectStore, clock: Clock): WatchedBucket {
     await attempt('writes', written(probeBytes, objects.put(name, [new Uint8Array(probeBytes)])));
     await Promise.all([
       attempt('reads', objects.get(name, { start: 0, end: 1 })),
-      attempt('deletes', objects.delete([name])),
+      attempt('deletes', objects.delete([name, ...undeleted.map(siblingOf)])),
     ]);
     if (!failures.has('writes')) probeBytes = 1;
   }
@@ -70,7 +72,11 @@ export function watchBucket(objects: ObjectStore, clock: Clock): WatchedBucket {
         ),
       putLarge: (name, sizeBytes, ...rest) => written(sizeBytes, objects.putLarge(name, sizeBytes, ...rest)),
       get: (...request) => watched('reads', objects.get(...request)),
-      delete: (names) => watched('deletes', objects.delete(names)),
+      delete: (names) =>
+        watched('deletes', objects.delete(names)).catch((error: unknown) => {
+          undeleted = names.slice(0, 1);
+          throw error;
+        }),
       list: (prefix) => objects.list(prefix),
       deleteUnfinished: (...request) => objects.deleteUnfinished(...request),
       close: () => objects.close(),
@@ -96,6 +102,9 @@ export function watchBucket(objects: ObjectStore, clock: Clock): WatchedBucket {
   };
 }
 
+/** A name in the same folder that no object has. */
+const siblingOf = (name: string) => `${name}.absent`;
+
 function accessFinding(access: Access, error: CairnError): Finding {
   return {
     code: `bucket_${access}_fail`,
@@ -119,7 +128,9 @@ export function indexLoadCheck(store: Pick<BucketStore, 'loadedFraction' | 'isRe
       const advice = 'wait until the load has finished';
       if (store.isReloading) {
         const message = 'the load of the blob index was interrupted and starts over: requests for blobs wait meanwhile';
-        return [{ code: 'index_reloading', state: 'failing', message, advice, refusesWrites: true }];
+        return [
+          { code: 'index_reloading', state: 'failing', message, advice, refusesWrites: true, refusesReads: true },
+        ];
       }
       if (loadedFraction === undefined) return [];
       const message =
@@ -145,7 +156,9 @@ export function sortedRunsCheck(store: Pick<BucketStore, 'runFailure'>): HealthC
 }
 
 /** Reports the differences between the bucket and the metadata that the last inventory found. */
-export function bucketInventoryCheck(store: Pick<BucketStore, 'difference' | 'isSuperseded'>): HealthCheck {
+export function bucketInventoryCheck(
+  store: Pick<BucketStore, 'difference' | 'isSuperseded' | 'isRecovering'>,
+): HealthCheck {
   const advice = "run `cairn rebuild` with a server's flags, and a --data that no server uses";
   return {
     part: 'bucket',
@@ -153,6 +166,12 @@ export function bucketInventoryCheck(store: Pick<BucketStore, 'difference' | 'is
     everyMilliseconds: limits.healthCheckMilliseconds,
     read() {
       const { forgotten, missing } = store.difference;
+      if (store.isRecovering) {
+        const message =
+          'the database has lost commits, and a server restores the blob index from the bucket: writes are refused';
+        const wait = 'wait: the servers resume automatically';
+        return [{ code: 'index_recovering', state: 'failing', message, advice: wait, refusesWrites: true }];
+      }
       const found: Finding[] = [];
       if (store.isSuperseded) {
         found.push({

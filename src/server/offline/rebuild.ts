@@ -11,6 +11,7 @@ import { distrustMetadata } from '../../store/trust/known-metadata.js';
 import { openDataDirectory, refuseBucket } from '../backend/data-directory.js';
 import { type ServerConfig, serverConfig } from '../config/config.js';
 import { createLogger } from '../config/logger.js';
+import { findBrokenNames } from './broken-names.js';
 import { withBucket } from './with-bucket.js';
 
 /**
@@ -39,6 +40,8 @@ export interface RebuiltBucket extends StoreUsage {
   readonly foundBytes: number;
   /** The number of listed blobs that are no longer in the bucket. */
   readonly lost: number;
+  /** Descriptions of the names that reference a missing blob. Searched only if something was lost. */
+  readonly broken: readonly string[];
   /** If false, the metadata may have lost names too, and GC is suspended until an operator trusts it again. */
   readonly isTrusted: boolean;
 }
@@ -48,7 +51,8 @@ export interface RebuiltBucket extends StoreUsage {
  * `purge` also erases the bytes of deleted blobs.
  */
 export function rebuildBucket(config: ServerConfig, { purge = false } = {}): Promise<RebuiltBucket> {
-  return withBucket(config, { adoptsBucket: true }, async ({ store, knownMetadata }) => {
+  return withBucket(config, { adoptsBucket: true }, async ({ store, metadata, knownMetadata }) => {
+    const isWhole = store.difference.missing === 0;
     let isTrusted = true;
     const onMetadataIncomplete = async () => {
       isTrusted = false;
@@ -56,7 +60,8 @@ export function rebuildBucket(config: ServerConfig, { purge = false } = {}): Pro
     };
     const { blobs: found, bytes: foundBytes, lost } = await store.rebuild({ onMetadataIncomplete });
     if (purge) await store.purge();
-    return { ...(await store.usage()), found, foundBytes, lost, isTrusted };
+    const broken = isWhole && isTrusted && lost === 0 ? [] : await findBrokenNames(store, metadata.kv);
+    return { ...(await store.usage()), found, foundBytes, lost, broken, isTrusted };
   });
 }
 

@@ -300,6 +300,25 @@ export class BucketStore implements BlobStore {
     return this.#current?.fence.isCurrent === true;
   }
 
+  /** The fence of the current session, or else of the previous one. */
+  get latestFence(): Pick<LiveSession['fence'], 'isCurrent' | 'isSuperseded' | 'requestRecovery'> {
+    return this.#latest!.fence;
+  }
+
+  get isRecovering(): boolean {
+    return this.#current?.fence.isRecovering === true;
+  }
+
+  /** False only if this node's view has no session of the server with this name. */
+  mayHaveSession(node: string): boolean {
+    return this.#current?.hasSessionOf(node) !== false;
+  }
+
+  /** See `LiveSession.areSomeDeleted`. */
+  areSomeDeleted(hashes: readonly BlobHash[]): boolean {
+    return this.#current?.areSomeDeleted(hashes) === true;
+  }
+
   /** See `GenerationFence.untilCurrent`. */
   untilCurrent(): Promise<void> {
     return this.#call(({ fence }) => fence.untilCurrent());

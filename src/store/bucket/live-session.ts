@@ -87,6 +87,10 @@ export interface LiveSessionDeps {
   readonly remarksMin?: number | undefined;
   /** Overrides the default. */
   readonly runSizes?: RunSizes | undefined;
+  /** See `DeadObjects`. Default: 0. */
+  readonly keepDeletedSeconds?: number | undefined;
+  /** See `GenerationsDeps`. */
+  readonly metadataLocation?: string | undefined;
   /** The node's display name. */
   readonly nodeName: string;
   /** See `TwoPhaseDeleteDeps`. */
@@ -237,6 +241,8 @@ export class LiveSession {
       signal: this.#stopping.signal,
       commitsCount: () => this.#writer.count,
       compareObjects: () => this.maintenance.lost.check(),
+      metadataLocation: deps.metadataLocation,
+      recover: () => this.#recover(),
       isOff: deps.isMetadataInBucket === true,
     });
     this.fence = fence;
@@ -261,7 +267,15 @@ export class LiveSession {
       whenConverted: (hashes) => commits.whenConverted(hashes),
       findUsed: (blobs, seconds) => (deps.use === undefined ? blobs : deps.use.findUsed(blobs, seconds)),
     });
-    const deadObjects = new DeadObjects({ kv, objects, commitLog: this.#commitLog, fence });
+    const deadObjects = new DeadObjects({
+      kv,
+      objects,
+      commitLog: this.#commitLog,
+      fence,
+      keepSeconds: deps.keepDeletedSeconds ?? 0,
+      clock,
+      random,
+    });
     this.deletions = new Deletions({
       commitLog: this.#commitLog,
       rows: this.#rows,
@@ -287,6 +301,7 @@ export class LiveSession {
       chunks: encodings.chunks,
       report,
       clock,
+      isGuest: deps.isGuest === true,
       onLost: () => this.maintenance.onLost(),
     });
     this.encodings = new SessionEncodings({
@@ -376,6 +391,17 @@ export class LiveSession {
     return isEmptyBlob(hash) || !this.#rows.catalog.isLoaded(hash) || this.#rows.catalog.has(hash);
   }
 
+  /** See `ReachabilityDeps`. While the bucket lacks an object, an operator may still bring its blobs back. */
+  areSomeDeleted(hashes: readonly BlobHash[]): boolean {
+    if (!this.#commitLog.isWhole || !this.fence.isTrusted || this.difference.missing > 0) return false;
+    const present = hashes.filter((hash) => this.has(hash));
+    return present.length < hashes.length && present.every((hash) => isEmptyBlob(hash) || this.hasIntact(hash));
+  }
+
+  hasSessionOf(node: string): boolean {
+    return this.#commitLog.hasSessionOf(node);
+  }
+
   /** See `CommitLog.isCoordinator`. False until the index is loaded. */
   get isCoordinator(): boolean {
     return this.encodings.isCoordinator;
@@ -444,6 +470,13 @@ export class LiveSession {
     const marking = predecessor && markResumed({ objects, clock, signal: this.#stopping.signal }, predecessor);
     const maintaining = this.maintenance.run(this.#indexLoad.complete().then(() => this.#keyIndex?.start()));
     this.#upkeep = Promise.all([maintaining, this.deps.isGuest || this.fence.run(), marking]);
+  }
+
+  async #recover(): Promise<void> {
+    const rebuilt = await this.rebuilder.recover(this.#stopping.signal);
+    if (rebuilt === undefined) return;
+    this.deps.report('warn', 'restored the blob index from the bucket', { ...rebuilt });
+    this.deps.encodings.onMissedChanges();
   }
 
   /** All calls must have ended. */

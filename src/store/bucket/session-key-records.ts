@@ -27,7 +27,7 @@ export interface SessionKeyRecordsDeps {
   readonly twoPhaseDelete: Pick<TwoPhaseDelete, 'prepare' | 'untilReleased'>;
   readonly rows: ObjectRows;
   readonly keyIndex: Pick<KeyIndex, 'read' | 'copy'> | undefined;
-  readonly store: Pick<SessionStore, 'openKeyRecord' | 'catchUp'>;
+  readonly store: Pick<SessionStore, 'openKeyRecord' | 'catchUp' | 'refuseOutdatedMiss'>;
   readonly writer: Pick<CommitWriter, 'append' | 'waitForSpace' | 'settle'>;
   /** Announces every applied key record, and serializes the writers of a key. */
   readonly commits: CommitQueue;
@@ -51,7 +51,9 @@ export class SessionKeyRecords implements KeyRecordStore {
 
   async read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
     await this.deps.twoPhaseDelete.untilReleased(keys, 'rely');
-    return this.#read(keys);
+    const values = await this.#read(keys);
+    if (values.includes(undefined)) this.deps.store.refuseOutdatedMiss();
+    return values;
   }
 
   async #read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {

@@ -70,6 +70,7 @@ export interface SessionStoreDeps {
   readonly commits: SessionCommits;
   readonly queue: Pick<CommitQueue, 'whenStored'>;
   readonly fence: Pick<GenerationFence, 'isSuperseded' | 'refuseSuperseded' | 'refuseSupersededNow'>;
+  readonly isGuest: boolean;
   /** Called when an object is found missing. Never rejects. */
   readonly onLost: () => Promise<void>;
   readonly clock: Clock;
@@ -120,6 +121,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
       const stats = await rows.catalog.stat(hashes, options);
       for (let i = 0; i < stats.length; i++) if (!stats[i] && isEmptyBlob(hashes[i]!)) stats[i] = { size: 0 };
       if (isCaughtUp || !stats.includes(undefined)) {
+        if (isCaughtUp && stats.includes(undefined)) this.refuseOutdatedMiss();
         // Like `open`, a plain read reports known blobs even while the metadata is unreachable.
         if (heartbeat.isValid || access === 'read' || (isCaughtUp && heartbeat.isMetadataFull)) return stats;
       }
@@ -135,6 +137,11 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
       throw new CairnError('unavailable', 'this node cannot reach the metadata');
     }
     await commitLog.catchUp();
+  }
+
+  /** The index of superseded metadata may lack any blob. A guest's commands report on that index itself. */
+  refuseOutdatedMiss(): void {
+    if (!this.deps.isGuest) this.deps.fence.refuseSuperseded();
   }
 
   open(hash: BlobHash): Promise<BlobHandle | undefined> {
@@ -181,6 +188,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
       }
       const row = rows.catalog.find(hash);
       if (row === undefined || row.keyRecord !== keyRecord) {
+        if (isCaughtUp && access !== undefined) this.refuseOutdatedMiss();
         if (isCaughtUp) return undefined;
         await this.catchUp();
         isCaughtUp = true;
@@ -328,7 +336,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
 
   async list(options: ListOptions): Promise<Digest[]> {
     assert(options.limit > 0, 'the limit is positive');
-    await this.deps.commitLog.catchUp();
+    await this.catchUp();
     return this.deps.rows.catalog.list(options);
   }
 

@@ -1,5 +1,6 @@
 // The leases of a cache server that is backed by a bucket, including those that it inherits from servers that have
-// stopped. Together, the running servers know every lease, or one of them vetoes all evictions.
+// stopped. Together, the running servers know every lease, or one of them vetoes all evictions. A hand-over includes
+// the deadline of that pause, so it ends one lease period after the crash, however many servers are replaced meanwhile.
 //
 // A server that restarts after a crash recovers the leases that it has granted, but not those that it has inherited. So a
 // server that joined less than one lease period ago also needs one of the servers that it found running, because only
@@ -50,14 +51,19 @@ export class BucketLeases implements BlobUse {
   }
 
   findUsed(blobs: readonly BlobHash[], seconds: number): readonly BlobHash[] {
-    if (this.#hasUnknownLeases && !this.shared.breaksLeases) return blobs;
+    if (this.pauseSeconds > 0) return blobs;
     return blobs.filter((blob) => this.#leases.retains(blob, seconds));
   }
 
-  get #hasUnknownLeases(): boolean {
-    const { now } = this.#leases;
-    const lacksEarlier = this.#hasLostElder && this.#elders.size === 0 && now < this.#earlierUntil;
-    return lacksEarlier || this.#unknown.some(({ until }) => now < until);
+  /** For how much longer this server vetoes all evictions. */
+  get pauseSeconds(): number {
+    return this.shared.breaksLeases ? 0 : Math.max(0, this.#unknownUntil - this.#leases.now);
+  }
+
+  /** The time until which leases may last that this server cannot account for. */
+  get #unknownUntil(): number {
+    const lacksEarlier = this.#hasLostElder && this.#elders.size === 0;
+    return Math.max(lacksEarlier ? this.#earlierUntil : 0, ...this.#unknown.map(({ until }) => until));
   }
 
   async begin(session: string, others: readonly string[]): Promise<string | undefined> {
@@ -67,7 +73,7 @@ export class BucketLeases implements BlobUse {
     // Other servers may have come and gone since the earlier session.
     if (predecessor !== undefined && others.length === 0) this.#addUnknown();
     // A gap in this server's knowledge outlasts its session.
-    if (this.#hasUnknownLeases) this.#addUnknown();
+    this.#addUnknown(this.#unknownUntil - this.#leases.now);
     this.session = session;
     this.#elders = new Set(others);
     this.#earlierUntil = this.#leases.latestExpiry;
@@ -86,6 +92,8 @@ export class BucketLeases implements BlobUse {
       inherit: (handOver) => {
         const leases = decodeLeases(handOver);
         if (leases === undefined) return;
+        // The clocks of two servers tick up to a second apart.
+        if (leases.assumed > leases.now) this.#addUnknown(leases.assumed - leases.now + 1);
         mergeLeases(this.#leases, leases);
         forget();
       },
@@ -96,14 +104,15 @@ export class BucketLeases implements BlobUse {
     };
   }
 
-  #addUnknown(): { readonly until: number } {
+  #addUnknown(seconds = this.shared.seconds): { readonly until: number } {
     const { now } = this.#leases;
-    const added = { until: now + this.shared.seconds };
+    const added = { until: now + seconds };
     this.#unknown = [...this.#unknown.filter(({ until }) => now < until), added];
     return added;
   }
 
-  leave(): Uint8Array | undefined {
-    return this.#hasUnknownLeases ? undefined : encodeLeases(boundedCopy(copyLeases(this.#leases)));
+  leave(): Uint8Array {
+    const copy = boundedCopy(copyLeases(this.#leases));
+    return encodeLeases({ ...copy, assumed: Math.max(copy.assumed, this.#unknownUntil) });
   }
 }

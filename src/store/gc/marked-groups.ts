@@ -1,6 +1,6 @@
 // The GC marks: which root groups reference each blob.
 
-import type { BlobHash } from '../../base/digest.js';
+import { type BlobHash, toHash } from '../../base/digest.js';
 import type { NextFrame } from '../../lib/log/frame-file.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
 import { HashGroups } from './hash-groups.js';
@@ -13,7 +13,10 @@ export class MarkedGroups extends RootGroups {
   readonly #blobs = new HashGroups({ keptWords: 2, isInUse: this.#isInUse });
   /** Tracked separately from plain blobs, because a file's content may have the same bytes as a tree node. */
   readonly #nodes = new HashGroups({ keptWords: 4, isInUse: this.#isInUse });
-  /** By group, a root with an unreadable tree node, which may therefore reference any blob. Only the group is saved. */
+  /**
+   * The groups with an unreadable tree node, each with a root that may therefore reference any blob, unless the nodes are
+   * gone. Only the groups are saved.
+   */
   readonly unreadable = new Map<number, Root | undefined>();
 
   /** Includes marks of dropped groups whose slots have not been reclaimed. */
@@ -50,19 +53,28 @@ export class MarkedGroups extends RootGroups {
     return this.#blobs.groupsOf(blob);
   }
 
-  /** Marks the blobs that are reachable from the root, and calls `onMark` with each. */
-  async mark(group: number, root: Root, onMark: (blob: BlobHash) => void = () => {}): Promise<void> {
+  /** Marks the blobs that are reachable from the root, and calls `onMark` with each. See `ReachabilityDeps`. */
+  async mark(
+    group: number,
+    root: Root,
+    onMark: (blob: BlobHash) => void = () => {},
+    areSomeDeleted?: (nodes: readonly BlobHash[]) => boolean,
+  ): Promise<void> {
     this.countRoot(group);
+    const nodes: BlobHash[] = [];
     const add = (blob: BlobHash) => {
       this.#blobs.add(blob, group);
       onMark(blob);
     };
     const enter = (node: BlobHash) => {
       add(node);
-      return this.#nodes.add(node, group);
+      const isNew = this.#nodes.add(node, group);
+      if (isNew && areSomeDeleted !== undefined) nodes.push(toHash(Uint8Array.from(node)));
+      return isNew;
     };
     if (await root.mark({ enter, add })) return;
     // If another root has failed meanwhile, the group is dropped, and the one that it was to replace remains.
-    if (this.has(group) && !this.unreadable.has(group)) this.unreadable.set(group, root);
+    if (!this.has(group) || this.unreadable.get(group) !== undefined) return;
+    this.unreadable.set(group, areSomeDeleted?.(nodes) ? undefined : root);
   }
 }

@@ -37,6 +37,11 @@ export interface ReachabilityDeps {
   readonly kinds: readonly RootKind[];
   /** Without it, each process marks all roots. */
   readonly file?: MarksStorage | undefined;
+  /**
+   * Whether the store knows that some of these tree nodes were deleted, and that all others are intact. Only a client brings
+   * such a node back, so its root protects only the blobs that are still reachable.
+   */
+  readonly areSomeDeleted?: ((nodes: readonly BlobHash[]) => boolean) | undefined;
 }
 
 /** Awaited periodically during a long scan of the roots. */
@@ -84,7 +89,7 @@ export class Reachability {
     return search.reachable;
   }
 
-  /** Fails with `failed_precondition` while any root is unreadable, since that root may reference any blob. */
+  /** Fails with `failed_precondition` while a root has a damaged node, since that root may reference any blob. */
   async findUnreachable(blobs: readonly BlobHash[], pause?: Pause): Promise<BlobHash[]> {
     const revision = await this.#bringUpToDate(pause);
     for (const group of [...this.#marked.unreadable.keys()]) await this.#markAgain(group, revision, { pause });
@@ -95,7 +100,7 @@ export class Reachability {
       if (isStale && !(await this.#isStillMarked(blob, groups, revision, pause))) unreachable.push(blob);
     }
     // Each of these groups was marked by this query, so its root is known.
-    for (const root of this.#marked.unreadable.values()) throw await unreadableRootError(root!);
+    for (const root of this.#marked.unreadable.values()) if (root !== undefined) throw await unreadableRootError(root);
     return unreachable;
   }
 
@@ -297,7 +302,11 @@ export class Reachability {
         // One group's prefix may begin with another's.
         const roots = items.filter(({ key }) => kind.groupOf(keyText(key)) === prefix).map((item) => kind.root(item));
         isEmpty &&= roots.length === 0;
-        await Promise.all(roots.map((root) => this.#marked.mark(group, root, (blob) => search?.record(blob, root))));
+        await Promise.all(
+          roots.map((root) =>
+            this.#marked.mark(group, root, (blob) => search?.record(blob, root), this.deps.areSomeDeleted),
+          ),
+        );
       }
     } catch (error) {
       this.#marked.drop(group);

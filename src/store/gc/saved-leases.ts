@@ -91,14 +91,10 @@ export function restoreLeases(leases: Leases, saved: SavedLeases, onLoaded?: (en
   }
 }
 
-/** Merges in the leases of another server. */
-export function mergeLeases(leases: Leases, { now, assumed, blobs, cells }: SavedLeases): void {
+/** Merges in the leases of another server, except the assumed one. */
+export function mergeLeases(leases: Leases, { now, blobs, cells }: SavedLeases): void {
   const shift = leases.now - now + 1;
   const shifted = (time: number) => (time === 0 ? 0 : Math.min(time + shift, timeMax));
-  // The cells also cover the entries that other threads are adding.
-  if (assumed > now) {
-    for (let cell = 0; cell < leases.shared.cells.length; cell++) leases.raiseCell(cell, shifted(assumed));
-  }
   for (let at = 0; at < cells.length; at += 2) leases.raiseCell(cells[at]!, shifted(cells[at + 1]!));
   for (let at = 0; at < blobs.length; at += savedBlobWords) {
     leases.raise(blobs[at]!, blobs[at + 1]!, field.use, shifted(blobs[at + 2]!));

@@ -1,14 +1,15 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { signingKeyKey } from '../../../src/api/auth/account-records.js';
 import type { Caller } from '../../../src/api/auth/credentials.js';
-import type { Operation } from '../../../src/api/auth/principal.js';
+import type { Operation, Permission } from '../../../src/api/auth/principal.js';
+import { CairnError } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
 import { basic, HeldClock, memoryKv, password, type TestAccounts, testAccounts } from '../../support/accounts.js';
 
 let test: TestAccounts;
 let other: TestAccounts;
 beforeEach(async () => {
-  const shared = { kv: await memoryKv(), clock: new HeldClock() };
+  const shared = { kv: await memoryKv(), clock: new HeldClock(), outageGraceMilliseconds: 60_000 };
   test = await testAccounts(shared);
   // Another node over the same metadata.
   other = await testAccounts(shared);
@@ -230,5 +231,68 @@ describe('without accounts', () => {
     expect(await here.accounts.authorizer.admit(caller(undefined), 'public')).toMatchObject({ name: '', roles: [] });
     await here.accounts.close();
     await there.accounts.close();
+  });
+});
+
+describe('while the database is away', () => {
+  const admit = async (text: string, permission: Permission) =>
+    test.accounts.authorizer.admit(caller(text), permission);
+  const admits = (text: string, permission: Permission = 'read:blob') =>
+    admit(text, permission).then(
+      () => 'ok',
+      ({ code }) => code,
+    );
+
+  const newToken = (expiresAt?: number) => lasting('ann', ['read', 'write'], expiresAt);
+
+  /** Returns once the tokens are cached, and the watch has delivered their creation. */
+  async function use(...texts: string[]): Promise<void> {
+    const { authenticator } = test.accounts;
+    const forgotten = vi.spyOn(authenticator, 'forget');
+    await other.add('marker', 'reader');
+    await expect.poll(() => forgotten).toHaveBeenCalledWith('marker');
+    for (const text of texts) await admit(text, 'read');
+  }
+
+  function cutOff(get: () => Promise<never> = () => Promise.reject(new CairnError('unavailable', 'away'))): void {
+    test.kv.get = get;
+    test.accounts.authenticator.expireAll();
+    test.accounts.authenticator.setFollowing(false);
+  }
+
+  it('admits verified credentials to blobs and metrics only, until the grace period ends', async () => {
+    const [known, unknown] = [await newToken(), await newToken()];
+    await use(known.text);
+    cutOff();
+    const principal = await admit(known.text, 'read:blob');
+    expect(principal.cachedUntil).toBeUndefined();
+    expect([await admits(known.text, 'read:metrics'), await admits(unknown.text)]).toEqual(['ok', 'unavailable']);
+    for (const permission of ['read', 'read:name', 'read:report', 'write:blob'] as const) {
+      expect(await admits(known.text, permission)).toBe('unavailable');
+    }
+    test.clock.pass(59_999);
+    // A failed attempt to watch again does not extend the period.
+    cutOff();
+    await test.accounts.authorizer.readmit(principal, 'read:blob');
+    test.clock.pass(1);
+    expect([await admits(known.text), test.accounts.authenticator.isCutOff]).toEqual(['unavailable', true]);
+    await expect(test.accounts.authorizer.readmit(principal, 'read:blob')).rejects.toThrow();
+  });
+
+  it('admits no token that has expired', async () => {
+    const { text } = await newToken(test.clock.now() + 10_000);
+    await use(text);
+    cutOff();
+    expect(await admits(text)).toBe('ok');
+    test.clock.pass(10_000);
+    expect(await admits(text)).not.toBe('ok');
+  });
+
+  it('admits no token of an account that has changed, and does not wait for the database', async () => {
+    const { text } = await newToken();
+    await use(text);
+    test.accounts.authenticator.forget('ann');
+    cutOff(() => new Promise(() => {}));
+    expect(await admits(text)).toBe('unavailable');
   });
 });

@@ -47,8 +47,20 @@ describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) 
     expect(refused).toMatch(/password authentication failed/);
     expect(refused).not.toContain('hunter2');
     expect(await outcome('dbname=absent')).toMatch(/"absent" does not exist/);
+    expect(await outcome('channel_binding=require')).toMatch(/channel_binding=require needs TLS/);
     expect(await outcome('sslmode=require')).toMatch(/does not support SSL/);
     await expect(postgres.open({ url: postgres.url.replace(/:\w+@/, '@') })).rejects.toThrow(/PGPASSWORD/);
+  });
+
+  it('skips a host that is down, and reads the password for each connection', async () => {
+    await postgres.sql("create role rotated superuser login password 'first'");
+    let password = 'first';
+    const url = `postgres://rotated@127.0.0.1:${(await freePorts(1))[0]},${new URL(postgres.url).host}/postgres`;
+    const kv = await postgres.open({ url, schema: 'rotated', readPassword: () => password });
+    password = 'second';
+    await postgres.sql("alter role rotated password 'second'");
+    await postgres.sql("select pg_terminate_backend(pid, 60000) from pg_stat_activity where usename = 'rotated'");
+    expect(await putOne(kv, textKey('key'))).toBe(2);
   });
 
   it('refuses a standby, and a server without fsync', async () => {
@@ -93,6 +105,7 @@ describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) 
     await place('pg_hba.conf', 'hostssl template1 all all cert\nhostssl all all all scram-sha-256\n');
     await restart("ssl = on\nssl_ca_file = 'ca.crt'");
     expect(await outcome('')).toBe('opened');
+    expect(await outcome('channel_binding=require')).toBe('opened');
     expect(await outcome('sslmode=disable')).toMatch(/pg_hba/);
     expect(await outcome('sslmode=verify-full', { PGSSLROOTCERT: authority.ca })).toBe('opened');
     expect(await outcome('', { PGSSLMODE: 'verify-full' })).toMatch(/certificate/);
@@ -100,5 +113,8 @@ describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) 
     expect(await outcome('dbname=template1')).toMatch(/client certificate/);
     const { cert, key } = authority.issue('cairn');
     expect(await outcome('dbname=template1', { PGSSLCERT: cert, PGSSLKEY: key })).toBe('opened');
+    expect(await outcome('dbname=template1&channel_binding=require', { PGSSLCERT: cert, PGSSLKEY: key })).toMatch(
+      /scram-sha-256/,
+    );
   });
 });

@@ -3,23 +3,33 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { Client } from 'pg';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
+import type { Clock } from '../../../src/base/clock.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { limits } from '../../../src/base/limits.js';
-import { absent, compareKeys, everyKey, textKey } from '../../../src/meta/keys.js';
+import { systemRandom } from '../../../src/base/random.js';
+import { absent, compareKeys, everyKey, keyText, textKey } from '../../../src/meta/keys.js';
 import type { KvStore } from '../../../src/meta/kv.js';
+import { encodeSpan, encodeTxn } from '../../../src/meta/postgres/postgres-messages.js';
 import { del, expectCode, iterate, put, putOne, take, textAt } from '../../conformance/kv-kit.js';
 import { type HistoryOperation, isLinearizable, type RegisterOperation } from '../../sim/linearizability.js';
 import { startCuttingProxy } from '../../support/cutting-proxy.js';
 import { itRandom } from '../../support/it-random.js';
 import { type Postgres, postgresPrograms, startPostgres } from '../../support/postgres.js';
 import { seededRandom } from '../../support/random.js';
+import { compileRelease, findRelease } from '../../support/released-program.js';
 import { describeWith } from '../../support/shared.js';
 
 const key = textKey('key');
 
 /** Calls never reach their deadline, however long a restart takes. */
-const clock = { ...systemClock, monotonic: () => 0 };
+const clock: Clock = {
+  ...systemClock,
+  monotonic: () => 0,
+  after: (milliseconds, ...rest) =>
+    milliseconds === limits.postgresCutOffMilliseconds ? () => {} : systemClock.after(milliseconds, ...rest),
+};
 
 describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) => {
   let postgres: Postgres;
@@ -39,7 +49,10 @@ describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) 
 
   async function openThroughProxy() {
     const proxy = await startCuttingProxy(postgres.url);
-    return { proxy, kv: await postgres.open({ url: `${postgres.url}?port=${new URL(proxy.url).port}`, clock }) };
+    return {
+      proxy,
+      kv: await postgres.open({ url: `${postgres.url}?port=${new URL(proxy.url).port}`, clock, kindOf: keyText }),
+    };
   }
 
   it('creates the schema once when servers start together, and keeps schemas apart', async () => {
@@ -61,6 +74,88 @@ describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) 
   it('needs only a role that owns the schema', async () => {
     await postgres.sql("create role plain login password 'p'; create schema cairn authorization plain");
     expect(await putOne(await postgres.open({ url: `${postgres.url}?user=plain&password=p` }), key)).toBe(2);
+  });
+
+  it('commits without a conflict if the default isolation level is serializable', async () => {
+    const outcomes = new Set<string>();
+    const variables = { PGOPTIONS: '-c default_transaction_isolation=serializable' };
+    const write = async () => {
+      const kv = await postgres.open({ variables, clock, onEngineRequest: ({ outcome }) => outcomes.add(outcome) });
+      for (let i = 0; i < 50; i++) await putOne(kv, key);
+    };
+    await Promise.all([write(), write(), write()]);
+    expect([...outcomes]).toEqual(['ok']);
+  });
+
+  /** Like `pg_dump`, holds a snapshot and a lock on the tables. */
+  async function besideDump(work: () => Promise<void>): Promise<void> {
+    const dump = new Client(postgres.url);
+    await dump.connect();
+    await dump.query('begin isolation level repeatable read; select from cairn.state, cairn.changes');
+    await work().finally(() => dump.end());
+  }
+
+  it('reads about as few pages after many commits beside a dump', async () => {
+    await (await postgres.open()).close();
+    const client = new Client(postgres.url);
+    await client.connect();
+    const txns = [encodeTxn({ compares: [absent(key)], success: [put(key)], failure: [put(key, 'x'.repeat(100))] })];
+    const commit = `cairn.commit_txns('{}', '${JSON.stringify({ after: 0, txns })}' || jsonb_build_object('id', random()))`;
+    const read = `cairn.read_pages('{}', '${JSON.stringify({ spans: [encodeSpan({ start: key })] })}')`;
+    const pagesAfter = async (commitsCount: number) => {
+      const pages: number[] = [];
+      for (let i = 0; i < commitsCount; i++) {
+        const { rows } = await client.query(`explain (analyze, buffers, format json) select ${commit}, ${read}`);
+        pages.push(rows[0]['QUERY PLAN'][0].Plan['Shared Hit Blocks']);
+      }
+      return pages.slice(-100).reduce((sum, count) => sum + count) / 100;
+    };
+    await besideDump(async () => {
+      // By then the indexes have their second level.
+      const before = await pagesAfter(600);
+      expect(await pagesAfter(2000)).toBeLessThan(1.2 * before);
+    }).finally(() => client.end());
+  });
+
+  describeWith('and a server of 0.3.0', 'the git history', findRelease('0.3.0'), (release) => {
+    it('replaces the functions under it, but does not wait for a dump', async () => {
+      const { PostgresKv } = await import(
+        join(await compileRelease(release), '../../dist/meta/postgres/postgres-kv.js')
+      );
+      const openOld = (): Promise<KvStore> =>
+        PostgresKv.open({ url: postgres.url, schema: 'cairn', variables: {}, clock, random: systemRandom });
+      const isMigrated = () =>
+        postgres.sql('select place from cairn.changes').then(
+          () => true,
+          () => false,
+        );
+      const old = await openOld();
+      await besideDump(async () => void (await putOne(await postgres.open(), key)));
+      expect(await isMigrated()).toBe(false);
+      let [count, isOver] = [1, false];
+      const writing = (async () => {
+        for (; !isOver; count++) await putOne(old, key);
+      })();
+      await expect.poll(() => postgres.open().then(isMigrated)).toBe(true);
+      const kv = await postgres.open();
+      for (let i = 0; i < 20; i++, count++) await putOne(kv, key);
+      isOver = true;
+      await writing.finally(() => old.close());
+      const restarted = await openOld();
+      expect(await restarted.get(key).finally(() => restarted.close())).toMatchObject({
+        version: count,
+        revision: count + 1,
+      });
+    });
+  });
+
+  it('finds a key after its table was rewritten', async () => {
+    const kv = await postgres.open();
+    const names = ['a', 'b', 'c', 'd'];
+    for (const name of names) for (const value of ['old', name]) await putOne(kv, textKey(name), value);
+    await postgres.sql('vacuum full cairn.keys');
+    await putOne(kv, textKey('a'), 'new');
+    expect(await Promise.all(names.map((name) => textAt(kv, textKey(name))))).toEqual(['new', 'b', 'c', 'd']);
   });
 
   it('orders keys that differ only beyond the indexed prefix, also in the past', async () => {
@@ -112,7 +207,7 @@ describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) 
   });
 
   it('fails a watch that relies on silence while the database hangs, and resumes the others', async () => {
-    const kv = await postgres.open({ clock });
+    const kv = await postgres.open();
     const waiting = take(iterate(kv.watch(everyKey, { from: 1 })), 1);
     postgres.server.freeze();
     try {
@@ -126,12 +221,11 @@ describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) 
     await expect.poll(() => kv.failure).toBeUndefined();
   });
 
-  it('stops retrying in a long outage, and recovers after it', async () => {
-    let now = 0;
-    const kv = await postgres.open({ clock: { ...systemClock, monotonic: () => now } });
+  it('fails new calls without a retry in an outage, and recovers after it', async () => {
+    const kv = await postgres.open({ clock: { ...systemClock, monotonic: () => 0 } });
     await postgres.server.kill();
     await expect.poll(() => kv.failure?.kind).toBe('unreachable');
-    now += limits.postgresCallMillisecondsMax;
+    await expectCode(kv.get(key), 'unavailable');
     await expectCode(putOne(kv, key), 'unavailable');
     await postgres.server.start();
     await expect.poll(() => kv.failure).toBeUndefined();
@@ -153,9 +247,10 @@ describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) 
   it.each([0, 5])('stops using a database that was restored, and has had %i commits since', async (count) => {
     const { proxy, kv } = await openThroughProxy();
     await putOne(kv, key, 'old');
+    await putOne(kv, textKey('kept'));
     const input = execFileSync(join(programs, 'pg_dump'), ['--schema=cairn', '--clean', postgres.url]);
     await putOne(kv, key, 'lost');
-    const watched = expectCode(iterate(kv.watch(everyKey, { from: 4 })).next(), 'unavailable');
+    const watched = expectCode(iterate(kv.watch(everyKey, { from: 5 })).next(), 'unavailable');
     proxy.refuses = true;
     proxy.cutAll();
     execFileSync(join(programs, 'psql'), ['--quiet', postgres.url], { input });
@@ -165,6 +260,8 @@ describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) 
     await expectCode(putOne(kv, key, 'new'), 'unavailable');
     await watched;
     expect([kv.failure?.kind, await textAt(restarted, key)]).toEqual(['rolledBack', 'old']);
+    await kv.rolledBack;
+    expect([await kv.mayHaveLost('key'), await kv.mayHaveLost('kept')]).toEqual([true, false]);
     await proxy.close();
   });
 

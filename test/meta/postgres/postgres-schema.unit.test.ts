@@ -2,22 +2,18 @@
 
 import { hash } from 'node:crypto';
 import { expect, it } from 'vitest';
-import { ensureSchema, schemaFormat } from '../../../src/meta/postgres/postgres-schema.js';
+import { ensureSchema } from '../../../src/meta/postgres/postgres-schema.js';
 
-/** Never change an entry: existing databases have that SQL. */
-const sha256ByFormat: Record<number, string> = {
-  1: 'cef476f7ce402c32f400c851f553532ac34e5f831230c6a43f322c6f69ca1e33',
-};
+const [, tables, , functions] = ensureSchema('cairn').split('$objects$');
+const storedSql = tables! + functions;
 
-const storedSql = ensureSchema('cairn').split('$objects$')[1]!;
-
-it('creates the same tables and functions as every other build with its format', () => {
-  const advice = 'the stored SQL has changed, which needs a new schemaFormat and a migration';
-  expect(hash('sha256', storedSql), advice).toBe(sha256ByFormat[schemaFormat]);
+it('creates the same tables and functions as the build that has last migrated a database', () => {
+  const advice = 'the stored SQL has changed, which needs a migration in ensureSchema';
+  expect(hash('sha256', storedSql), advice).toBe('1c5e232025b72c3ad09ccbba0e152ee5ca9a75be35a6951d2be375c43ea73423');
 });
 
 it('locks the state row before a commit reads earlier commits or keys', () => {
-  const commit = storedSql.slice(storedSql.indexOf('create function commit_txns'));
-  const beforeReads = commit.slice(0, commit.search(/from commits|holds_all|apply_writes/));
+  const commit = storedSql.slice(storedSql.indexOf('function commit_txns'));
+  const beforeReads = commit.slice(0, commit.search(/checked_state|from commits|holds_all|apply_writes/));
   expect(beforeReads).toContain('from state for update');
 });

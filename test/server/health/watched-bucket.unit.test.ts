@@ -17,7 +17,7 @@ let bucket: WatchedBucket;
 let stored: Set<string>;
 let putsCount: number;
 /** The largest object that the bucket accepts, and whether it allows deletes. */
-let rules: { bytesMax: number; deletes: boolean };
+let rules: { bytesMax: number; deletes: boolean; lockedFolder?: string };
 
 beforeEach(() => {
   clock = new ManualClock();
@@ -33,7 +33,7 @@ beforeEach(() => {
     },
     get: async (name) => (stored.has(name) ? new Uint8Array(1) : undefined),
     async delete(names) {
-      if (!rules.deletes) throw denied;
+      if (!rules.deletes || names.some((name) => name.split('/')[0] === rules.lockedFolder)) throw denied;
       for (const name of names) stored.delete(name);
     },
   };
@@ -63,6 +63,15 @@ it('probes an idle bucket only for an operator', async () => {
   expect(await codes(true)).toEqual(['bucket_deletes_fail']);
 });
 
+it('reports failed deletes until one succeeds in their folder', async () => {
+  rules.lockedFolder = 'log';
+  stored.add('log/a');
+  await expect(bucket.objects.delete(['log/a'])).rejects.toBe(denied);
+  expect(await codes(true)).toEqual(['bucket_deletes_fail']);
+  rules.lockedFolder = 'other';
+  expect([await codes(true), [...stored]]).toEqual([[], ['log/a']]);
+});
+
 it('does not blame the bucket for a canceled write', async () => {
   await expect(put(1, AbortSignal.abort())).rejects.toMatchObject({ code: 'canceled' });
   expect(await codes()).toEqual([]);
@@ -76,7 +85,11 @@ it('names the bucket to a client, but not its address', () => {
 it.each([false, true])(
   'refuses writes for unlisted objects only if the metadata is superseded: %s',
   async (isSuperseded) => {
-    const found = await bucketInventoryCheck({ difference: { forgotten: 1, missing: 0 }, isSuperseded }).read(false);
+    const found = await bucketInventoryCheck({
+      difference: { forgotten: 1, missing: 0 },
+      isSuperseded,
+      isRecovering: false,
+    }).read(false);
     expect(found.map(({ code, refusesWrites = false }) => [code, refusesWrites])).toEqual([
       ['forgotten_objects', isSuperseded],
     ]);

@@ -31,8 +31,7 @@ it('honors the leases of a server that stopped, and evicts nothing after one tha
 
   const { inherit } = second.use.onNodeGone('first');
   expect(second.findUsed()).toEqual(blobs);
-  expect(second.use.leave()).toBeUndefined();
-  inherit(first.use.leave()!);
+  inherit(first.use.leave());
   expect(second.findUsed()).toEqual([wanted]);
   second.passSeconds(keepSeconds + 2);
   expect(second.findUsed()).toEqual([]);
@@ -70,7 +69,24 @@ it('evicts nothing after joining if every server that knew the earlier leases ha
   use.onNodeGone('first').onResumed();
   expect(findUsed()).toEqual([]);
   use.onNodeGone('second').onResumed();
-  expect([findUsed(), use.leave()]).toEqual([blobs, undefined]);
+  expect(findUsed()).toEqual(blobs);
   passSeconds(keepSeconds + 1);
   expect(findUsed()).toEqual([]);
+});
+
+it('pauses eviction once after a crash, however often servers are replaced meanwhile', async () => {
+  let server = openUse();
+  await server.use.begin('0', ['crashed']);
+  server.use.onNodeGone('crashed');
+  const pauses: number[] = [];
+  for (let turn = 1; turn <= 4; turn++) {
+    const next = openUse();
+    server.passSeconds(keepSeconds / 3);
+    await next.use.begin(`${turn}`, [`${turn - 1}`]);
+    next.use.onNodeGone(`${turn - 1}`).inherit(server.use.leave());
+    server = next;
+    pauses.push(server.use.pauseSeconds);
+    expect(server.findUsed()).toEqual(turn < 4 ? blobs : []);
+  }
+  expect(pauses).toEqual([41, 22, 3, 0]);
 });

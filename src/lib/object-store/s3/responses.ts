@@ -38,9 +38,9 @@ export function bytesOfRange({ status, headers, body }: S3Response, { start, end
   return body;
 }
 
-/** A batch delete lists its failures inside a successful response. */
+/** A batch delete lists its failures inside a successful response. Garage also lists the objects that were absent. */
 export function requireAllDeleted(response: S3Response): void {
-  const [error] = childrenNamed(readXml(response), 'Error');
+  const error = childrenNamed(readXml(response), 'Error').find((each) => textOf(each, 'Code') !== 'NoSuchKey');
   if (error !== undefined)
     throw new FailedAttempt(`deleting ${textOf(error, 'Key')} failed: ${textOf(error, 'Message')}`);
 }

@@ -4,6 +4,7 @@
 import aws4 from 'aws4';
 import { throwIfCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
 import { formatTime, parseTime } from '../../../base/clock.js';
+import type { EngineObserver, EngineRequest } from '../../../base/engine-request.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { AccessKeys, RenewedKeys } from './access-keys.js';
@@ -13,11 +14,11 @@ import { ConnectionPool } from './connection-pool.js';
 import { exchange, type HttpBody, type S3Response, sizeOf } from './exchange.js';
 import { type IntegrityHeaders, integrityHeaders } from './integrity-headers.js';
 import type { Network } from './network.js';
-import { RefusedCall, refusalError, refusalIn } from './refusal.js';
+import { type Refusal, RefusedCall, refusalError, refusalIn } from './refusal.js';
 import { openRoute, type Route } from './route.js';
 import type { Checksum } from './upload-options.js';
 
-export interface S3Deps extends AttemptDeps {
+export interface S3Deps extends AttemptDeps, EngineObserver {
   readonly address: BucketAddress;
   readonly network: Network;
   readonly keys: RenewedKeys;
@@ -120,8 +121,23 @@ export class S3Calls {
       throw new FailedAttempt(cause.message, { cause, silentMilliseconds: this.deps.clock.monotonic() - startedAt });
     });
     const pool = request.isPart ? this.#partPool : this.#pool;
-    const response = await pool.run(() => this.#send(call, signers, idleTimeoutMilliseconds), signal);
+    const observe = (outcome: EngineRequest['outcome'], bytesIn: number) =>
+      this.deps.onEngineRequest?.({
+        engine: 'bucket',
+        operation: operationOf(request),
+        outcome,
+        milliseconds: this.deps.clock.monotonic() - startedAt,
+        bytesIn,
+        bytesOut: sizeOf(request.body ?? []),
+      });
+    const response = await pool
+      .run(() => this.#send(call, signers, idleTimeoutMilliseconds), signal)
+      .catch((error: unknown) => {
+        observe(signal.aborted ? 'canceled' : 'error', 0);
+        throw error;
+      });
     const refusal = refusalIn(response, readsObject(request));
+    observe(outcomeOf(refusal), response.body.length);
     if (refusal === undefined) return response;
     const error = refusalError(refusal, response);
     const retry = () => new FailedAttempt(error.message, { skipsBackoff: true });
@@ -211,6 +227,20 @@ function graceFor(bytes: number): number {
 
 function readsObject({ method, query }: S3Request): boolean {
   return method === 'GET' && query === undefined;
+}
+
+/** The classes by which providers charge. The requests of a multipart upload count as `put`. */
+function operationOf({ method, query }: S3Request): string {
+  if (method === 'DELETE' || query?.delete !== undefined) return 'delete';
+  if (method === 'PUT' || method === 'POST') return 'put';
+  return query === undefined ? 'get' : 'list';
+}
+
+function outcomeOf(refusal: Refusal | undefined): EngineRequest['outcome'] {
+  if (refusal === undefined || refusal.reason === 'NoSuchKey' || refusal.status === 416) return 'ok';
+  return refusal.status === 429 || /^(SlowDown|Throttling|TooManyRequests)/.test(refusal.reason)
+    ? 'throttled'
+    : 'error';
 }
 
 function pathOf(folder: string, { name, query }: S3Request): string {

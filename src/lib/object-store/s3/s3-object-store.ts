@@ -66,7 +66,14 @@ export class S3ObjectStore implements ObjectStore {
     for (let start = 0; start < names.length; start += limits.objectDeleteBatchCountMax) {
       const batch = names.slice(start, start + limits.objectDeleteBatchCountMax);
       if (batch.length > 1 && !this.#deletesSingly) await this.#deleteTogether(batch);
-      else for (const name of batch) await this.#deleteOne(name);
+      else await this.#deleteEach(batch);
+    }
+  }
+
+  async #deleteEach(names: readonly string[]): Promise<void> {
+    const step = limits.objectDeletesConcurrencyMax;
+    for (let start = 0; start < names.length; start += step) {
+      await Promise.all(names.slice(start, start + step).map((name) => this.#deleteOne(name)));
     }
   }
 
@@ -88,9 +95,10 @@ export class S3ObjectStore implements ObjectStore {
       const request = { method: 'POST', query: { delete: '' }, headers, checksum, body: [body] } as const;
       await this.#calls.call(request, requireAllDeleted);
     } catch (error) {
-      if (!(error instanceof RefusedCall && [405, 501].includes(error.refusal.status))) throw error;
+      // Servers without batch deletes differ in their status and error code, so the single deletes decide.
+      if (!(error instanceof RefusedCall && [400, 405, 501].includes(error.refusal.status))) throw error;
+      await this.#deleteEach(names);
       this.#deletesSingly = true;
-      await this.delete(names);
     }
   }
 

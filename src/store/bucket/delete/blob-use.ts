@@ -21,7 +21,7 @@ export interface BlobUse {
   begin(session: string, others: readonly string[]): Promise<string | undefined>;
   /** Another session has ended. */
   onNodeGone(session: string): EndedSession;
-  /** Encodes the leases to hand over at shutdown. Undefined if this node does not know all of them. */
+  /** Encodes the leases to hand over at shutdown. Undefined if this node has none. */
   leave(): Uint8Array | undefined;
 }
 

@@ -2,12 +2,16 @@
 // oldest revision it may read; an object is deleted when all watermarks have reached the revision at which it died.
 // Objects replaced by a pack are listed in the metadata until then. Others are tracked in memory only; after a crash,
 // orphan collection finds them.
+//
+// A backup of the metadata is a reader without a watermark. For its sake, the objects can be kept for a further time.
 
+import type { Clock } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
+import { type Random, uniqueName } from '../../../base/random.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
-import { prefixRange, textKey } from '../../../meta/keys.js';
-import type { KeyValue, KvStore } from '../../../meta/kv.js';
-import { nameAfter, replacedPrefix } from '../format/commit-log-rows.js';
+import { compareKeys, prefixRange, textKey } from '../../../meta/keys.js';
+import type { KeyRange, KeyValue, KvStore } from '../../../meta/kv.js';
+import { keptKey, nameAfter, replacedPrefix } from '../format/commit-log-rows.js';
 import { sessionOf } from '../format/log-names.js';
 import type { CommitLog } from '../log/commit-log.js';
 import type { GenerationFence } from '../log/generation-fence.js';
@@ -16,8 +20,11 @@ import { readWatermark } from '../log/heartbeat.js';
 export interface DeadObjectsDeps {
   readonly kv: Pick<KvStore, 'range' | 'txn'>;
   readonly objects: Pick<ObjectStore, 'delete'>;
-  readonly commitLog: Pick<CommitLog, 'maintains'>;
-  readonly fence: Pick<GenerationFence, 'confirmDeletion'>;
+  readonly commitLog: Pick<CommitLog, 'maintains' | 'isCoordinator'>;
+  readonly fence: Pick<GenerationFence, 'confirmDeletion' | 'isTrusted'>;
+  readonly keepSeconds: number;
+  readonly clock: Pick<Clock, 'now'>;
+  readonly random: Random;
 }
 
 interface Discarded {
@@ -55,29 +62,69 @@ export class DeadObjects {
   /** Whether every object is deleted that was discarded here, or replaced on any node, up to this revision. */
   async isCleanUpTo(revision: number): Promise<boolean> {
     const { items, more } = await this.deps.kv.range(prefixRange(textKey(replacedPrefix)), { keysOnly: true });
-    return !more && [...items, ...this.#discarded].every((each) => each.revision > revision);
+    // A row of kept objects is newer than their death.
+    if (more || items.some(({ key }) => compareKeys(key, keptKey(0)) >= 0)) return false;
+    return [...items, ...this.#discarded].every((each) => each.revision > revision);
   }
 
-  /** Deletes the objects below all read watermarks. `ofAll` includes those that other nodes maintain. */
+  /**
+   * Deletes the objects below all read watermarks, or begins to keep them, and deletes those that were kept long enough.
+   * `ofAll` includes the objects that other nodes maintain, and keeps none.
+   */
   async clean({ ofAll = false } = {}): Promise<void> {
-    const { kv, objects, commitLog, fence } = this.deps;
-    const page = await kv.range(prefixRange(textKey(replacedPrefix)), { limit: limits.kvOperationsCountMax });
-    const replaced = page.items.filter(
-      ({ key }) => ofAll || commitLog.maintains(sessionOf(nameAfter(replacedPrefix, key))),
-    );
+    const { commitLog, keepSeconds, clock } = this.deps;
+    await this.#cleanDead(ofAll, !ofAll && keepSeconds > 0);
+    if (!ofAll && !commitLog.isCoordinator) return;
+    const end = ofAll ? prefixRange(textKey(replacedPrefix)).end! : keptKey(Math.floor(clock.now()), '~');
+    do {
+      const expired = await this.#readRows({ start: keptKey(0), end });
+      if (expired.length === 0 || !(await this.#delete(expired.flatMap(decodeReplaced)))) return;
+      await this.#removeRows(expired);
+    } while (ofAll);
+  }
+
+  async #cleanDead(ofAll: boolean, keeps: boolean): Promise<void> {
+    const { kv, commitLog } = this.deps;
+    const rows = await this.#readRows({ start: textKey(replacedPrefix), end: keptKey(0) });
+    const replaced = rows.filter(({ key }) => ofAll || commitLog.maintains(sessionOf(nameAfter(replacedPrefix, key))));
     this.#replacedCount = replaced.flatMap(decodeReplaced).length;
     if (replaced.length + this.#discarded.length === 0) return;
     const oldest = await readWatermark(kv);
     const isFree = ({ revision }: { readonly revision: number }) => revision <= oldest;
-    const free = this.#discarded.filter(isFree);
+    const free = new Set(this.#discarded.filter(isFree));
     const freeRows = replaced.filter(isFree);
-    const names = [...free.flatMap((each) => each.names), ...freeRows.flatMap(decodeReplaced)];
-    if (names.length === 0 || !(await fence.confirmDeletion())) return;
-    await objects.delete(names);
-    this.#discarded = this.#discarded.filter((each) => !free.includes(each));
+    const names = [...[...free].flatMap((each) => each.names), ...freeRows.flatMap(decodeReplaced)];
+    if (names.length === 0 || !(await (keeps ? this.#keep(names) : this.#delete(names)))) return;
+    this.#discarded = this.#discarded.filter((each) => !free.has(each));
     this.#replacedCount = replaced.filter((row) => !isFree(row)).flatMap(decodeReplaced).length;
-    if (freeRows.length > 0) {
-      await kv.txn({ success: freeRows.map(({ key }) => ({ kind: 'delete', range: { start: key } }) as const) });
+    await this.#removeRows(freeRows);
+  }
+
+  /** Like `#keep`, returns false if the metadata may not be the bucket's. */
+  async #delete(names: readonly string[]): Promise<boolean> {
+    if (!(await this.deps.fence.confirmDeletion())) return false;
+    await this.deps.objects.delete(names);
+    return true;
+  }
+
+  /** The rows have the deadline, so that a process without the setting does not delete the objects early. */
+  async #keep(names: readonly string[]): Promise<boolean> {
+    const { kv, fence, keepSeconds, clock, random } = this.deps;
+    if (!fence.isTrusted) return false;
+    const until = Math.ceil(clock.now()) + 1000 * keepSeconds;
+    for (let at = 0; at < names.length; at += limits.objectDeleteBatchCountMax) {
+      const value = encodeReplaced(names.slice(at, at + limits.objectDeleteBatchCountMax));
+      await kv.txn({ success: [{ kind: 'put', key: keptKey(until, `-${uniqueName(random).slice(0, 16)}`), value }] });
     }
+    return true;
+  }
+
+  async #readRows(range: KeyRange): Promise<readonly KeyValue[]> {
+    return (await this.deps.kv.range(range, { limit: limits.kvOperationsCountMax })).items;
+  }
+
+  async #removeRows(rows: readonly KeyValue[]): Promise<void> {
+    if (rows.length === 0) return;
+    await this.deps.kv.txn({ success: rows.map(({ key }) => ({ kind: 'delete', range: { start: key } }) as const) });
   }
 }

@@ -32,6 +32,11 @@ export const replacedPrefix = 'bucket/replaced/';
 export const replacedKey = (pack: string): Uint8Array => textKey(replacedPrefix + pack);
 /** The objects of unregistered sorted runs, while a server may still load its index from them. */
 export const retiredPrefix = 'bucket/retired/';
+/** Dead objects that are kept for a while. The rows sort after the others below `replacedPrefix`, by their deadline. */
+export const keptKey = (untilMilliseconds: number, suffix = ''): Uint8Array =>
+  textKey(`${replacedPrefix}until/${String(untilMilliseconds).padStart(17, '0')}${suffix}`);
+/** The session that runs a rebuild. */
+export const rebuildKey: Uint8Array = textKey('bucket/rebuild');
 /** The start of the last complete scrub, in Unix milliseconds. */
 export const checkedKey: Uint8Array = textKey(`${commitLogPrefix}checked`);
 /** Present while a scheduled scrub is unfinished; see `ScrubPass`. */

@@ -3,8 +3,10 @@
 // generation that its own metadata does not know, while restored, wiped or copied metadata finds generations that it
 // never recorded.
 
+import { hashHex } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
 import { type Random, uniqueName } from '../../../base/random.js';
+import { hashBytes } from '../../../lib/blake3/hasher.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import { keyText, textKey, unchanged } from '../../../meta/keys.js';
 import type { Compare, KvStore } from '../../../meta/kv.js';
@@ -20,6 +22,8 @@ const numberOf = (name: string) => Number.parseInt(name.slice(folder.length), 10
 export interface GenerationsDeps {
   readonly kv: Pick<KvStore, 'get' | 'txn'>;
   readonly objects: Pick<ObjectStore, 'get' | 'list' | 'put' | 'delete'>;
+  /** Where the metadata is. A request for recovery applies only to the metadata in the same place. */
+  readonly metadataLocation?: string | undefined;
   readonly random: Random;
   readonly signal: AbortSignal;
 }
@@ -84,6 +88,24 @@ export class Generations {
       ],
     });
     return succeeded ? name : undefined;
+  }
+
+  /** Stores a generation that no metadata records, and that asks the servers for a rebuild. Needs no metadata. */
+  async requestRecovery(): Promise<void> {
+    const { objects, random } = this.deps;
+    let newest = 0;
+    for await (const { name } of objects.list(folder)) newest = Math.max(newest, numberOf(name));
+    await objects.put(`${folder}${newest + 1}-${uniqueName(random).slice(0, 16)}${this.#recoverySuffix}`, content);
+  }
+
+  /** A request that a later generation follows has been fulfilled. */
+  isRecoveryRequested({ foreign }: Comparison): boolean {
+    const newest = Math.max(...foreign.map(numberOf));
+    return foreign.some((name) => name.endsWith(this.#recoverySuffix) && numberOf(name) === newest);
+  }
+
+  get #recoverySuffix(): string {
+    return `.recover-${hashHex(hashBytes(textKey(this.deps.metadataLocation ?? ''))).slice(0, 16)}`;
   }
 
   store(name: string): Promise<void> {

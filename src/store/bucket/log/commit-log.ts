@@ -104,6 +104,11 @@ export class CommitLog {
     return [...this.#sessions.values()].flatMap(({ node, readsEncoded }) => (readsEncoded ? [] : [node]));
   }
 
+  /** Whether the server with this name has a live session. */
+  hasSessionOf(name: string): boolean {
+    return [...this.#sessions.values()].some(({ node, isGuest }) => node === name && !isGuest);
+  }
+
   isLive(session: string): boolean {
     return this.#sessions.has(session);
   }

@@ -3,6 +3,7 @@
 //     on the metadata that this one was copied from. It stores a probe, which makes such servers start a generation;
 //   - current: it starts a generation at startup, soon after a write, after a probe, and before deleting objects;
 //   - superseded: the bucket has a generation that the metadata does not know. It is read-only until a rebuild.
+//     If a server has seen its database lose commits, the metadata is not a copy, and the session runs that rebuild.
 
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { type Clock, sleep } from '../../../base/clock.js';
@@ -26,6 +27,8 @@ export interface GenerationFenceDeps extends GenerationsDeps {
   readonly commitsCount: () => number;
   /** Compares all objects with the metadata, and records the difference. */
   readonly compareObjects: () => Promise<unknown>;
+  /** See `Rebuilder.recover`. */
+  readonly recover: () => Promise<unknown>;
   /** The caller protects the bucket in another way. The session is then always current, and has no generations. */
   readonly isOff: boolean;
 }
@@ -34,10 +37,13 @@ const supersededMessage =
   'this metadata is older than the bucket, or is a copy of the metadata that uses it, so the server is read-only: ' +
   'if the metadata was restored and no other deployment uses the bucket, run `cairn rebuild` with the flags of a server';
 
+const recoveringMessage = 'the database has lost commits, and the servers are restoring the blob index; try again';
+
 export class GenerationFence {
   readonly #generations: Generations;
   #isVerified: boolean;
   #isSuperseded = false;
+  #isRecovering = false;
   /** The newest generation of the metadata at the last comparison. */
   #newest: string | undefined;
   /** `commitsCount` at this session's last periodic generation check; -1 before the first. */
@@ -50,6 +56,16 @@ export class GenerationFence {
 
   get isSuperseded(): boolean {
     return this.#isSuperseded;
+  }
+
+  /** Whether the session is superseded, and needs no operator. */
+  get isRecovering(): boolean {
+    return this.#isRecovering;
+  }
+
+  /** For a current session whose database has lost commits: supersedes all sessions, until one has run a rebuild. */
+  requestRecovery(): Promise<void> {
+    return this.#generations.requestRecovery();
   }
 
   get isCurrent(): boolean {
@@ -85,6 +101,7 @@ export class GenerationFence {
 
   async #step(): Promise<void> {
     if (this.#isSuperseded) await this.#compare();
+    if (this.#isRecovering) await this.deps.recover();
     if (!this.#isSuperseded && !this.#isVerified) await this.#verify();
     if (!this.isCurrent) return;
     // Without a later generation, a last commit that restored metadata has lost would look unacknowledged.
@@ -149,7 +166,10 @@ export class GenerationFence {
     const { kv, commitLog, report } = this.deps;
     const found = await this.#generations.compare();
     const { recorded, foreign, isUnchanged } = found;
-    if (foreign.length > 0 && !this.#isSuperseded) report('warn', supersededMessage, { generations: foreign });
+    // A session that was superseded before the request runs on a copy. And only an operator gives up on lost objects.
+    const mayRecover = (this.#isRecovering || !this.#isSuperseded) && commitLog.difference.missing === 0;
+    this.#isRecovering = mayRecover && this.#generations.isRecoveryRequested(found);
+    if (foreign.length > 0 && !this.#isSuperseded) report('warn', this.#refusal, { generations: foreign });
     this.#isSuperseded = foreign.length > 0;
     this.#newest = recorded.at(-1);
     if (this.#isSuperseded && commitLog.difference.forgotten === 0) {
@@ -162,7 +182,11 @@ export class GenerationFence {
 
   /** Fails with `unavailable` if the session is superseded. */
   refuseSuperseded(): void {
-    if (this.#isSuperseded) throw new CairnError('unavailable', supersededMessage);
+    if (this.#isSuperseded) throw new CairnError('unavailable', this.#refusal);
+  }
+
+  get #refusal(): string {
+    return this.#isRecovering ? recoveringMessage : supersededMessage;
   }
 
   /** Like `refuseSuperseded`, but an unverified session first looks for a generation that has only just begun. */

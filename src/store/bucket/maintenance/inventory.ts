@@ -22,6 +22,7 @@ import { changesBefore, logFolder, sessionOf } from '../format/log-names.js';
 import type { CommitLog } from '../log/commit-log.js';
 import { readInlineObject } from '../log/inline-objects.js';
 import type { LogObject, ObjectRows } from '../log/object-rows.js';
+import { ObjectSet } from './object-set.js';
 
 export interface InventoryDeps {
   readonly kv: Pick<KvStore, 'get' | 'range'>;
@@ -31,8 +32,10 @@ export interface InventoryDeps {
 }
 
 export interface Inventory {
-  /** Objects of ended sessions that are neither registered nor listed as replaced by a pack. */
+  /** Objects of ended sessions that are neither registered nor dead. */
   readonly unregistered: readonly StoredObject[];
+  /** Listed in the metadata for deletion. */
+  readonly dead: Pick<ObjectSet, 'has'>;
   /** Registered but absent from the bucket. */
   readonly missing: readonly LogObject[];
   /** Registered and absent from the bucket, but inlined in the metadata. */
@@ -53,6 +56,14 @@ export async function takeInventory(deps: InventoryDeps): Promise<Inventory> {
   for await (const { key } of itemsBelow(kv, sessionsPrefix)) live.add(nameAfter(sessionsPrefix, key));
   // Apply everything that the ended sessions have committed.
   await commitLog.catchUp();
+  const dead = new ObjectSet();
+  const readDead = async (after: number) => {
+    for await (const item of itemsBelow(kv, replacedPrefix)) {
+      if (item.revision > after) for (const name of decodeReplaced(item)) dead.add(name);
+    }
+  };
+  const { applied } = commitLog;
+  await readDead(0);
   const seen = new Set<string>();
   const found: StoredObject[] = [];
   let isNewer = false;
@@ -61,7 +72,7 @@ export async function takeInventory(deps: InventoryDeps): Promise<Inventory> {
     const { name } = object;
     const session = sessionOf(name);
     if (rows.has(name)) seen.add(name);
-    if (rows.has(name) || live.has(session)) continue;
+    if (rows.has(name) || live.has(session) || dead.has(name)) continue;
     let last = lastChanges.get(session);
     if (last === undefined || last < changesBefore(name)) {
       // The session may have just begun, or made more changes before it ended.
@@ -76,8 +87,7 @@ export async function takeInventory(deps: InventoryDeps): Promise<Inventory> {
     found.push(object);
     isNewer ||= last < changesBefore(name) || last < 0;
   }
-  const replaced = new Set<string>();
-  for await (const item of itemsBelow(kv, replacedPrefix)) for (const name of decodeReplaced(item)) replaced.add(name);
+  await readDead(applied);
   const missing: LogObject[] = [];
   const inline: string[] = [];
   const unseen: LogObject[] = [];
@@ -90,7 +100,13 @@ export async function takeInventory(deps: InventoryDeps): Promise<Inventory> {
     // Another node may have packed and deleted it just now.
     else if ((await kv.get(objectKey(name))) !== undefined) missing.push(object);
   }
-  return { unregistered: found.filter(({ name }) => !rows.has(name) && !replaced.has(name)), missing, inline, isNewer };
+  return {
+    unregistered: found.filter(({ name }) => !rows.has(name) && !dead.has(name)),
+    dead,
+    missing,
+    inline,
+    isNewer,
+  };
 }
 
 /** The number of the session's last change; -1 if the metadata does not know the session. */

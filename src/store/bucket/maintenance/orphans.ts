@@ -34,7 +34,7 @@ export class Orphans {
     const { kv, commitLog, deadObjects, objects } = this.deps;
     const left: string[] = [];
     for await (const { name } of objects.list(leaseHandOverFolder))
-      if (!commitLog.isLive(sessionOf(name))) left.push(name);
+      if (!commitLog.isLive(sessionOf(name)) && !inventory.dead.has(name)) left.push(name);
     deadObjects.add(left, commitLog.applied);
     // A lost object may hold the only references to other objects.
     if (inventory.isNewer || inventory.missing.length > 0 || !(await commitLog.recheckLostObjects())) return;
@@ -48,7 +48,10 @@ export class Orphans {
       else if (lacking.length === 0) redundant.push(name);
       for (const hash of lacking ?? []) retained.add(hashKey(hash));
     }
-    deadObjects.add([...redundant, ...(isAllRead ? await this.#findLarge(retained) : [])], commitLog.applied);
+    deadObjects.add(
+      [...redundant, ...(isAllRead ? await this.#findLarge(retained, inventory.dead) : [])],
+      commitLog.applied,
+    );
     await objects.deleteUnfinished(largeFolder, (name) => isSessionOver(kv, sessionOf(name)));
   }
 
@@ -70,12 +73,13 @@ export class Orphans {
   }
 
   /** Finds the large objects of ended sessions that no record points to. */
-  async #findLarge(retained: ReadonlySet<string>): Promise<string[]> {
+  async #findLarge(retained: ReadonlySet<string>, dead: Inventory['dead']): Promise<string[]> {
     const { kv, objects, commitLog } = this.deps;
     const hasEnded = new Map<string, boolean>();
     const found: string[] = [];
     for await (const { name } of objects.list(largeFolder)) {
       if (commitLog.hasEnded) return [];
+      if (dead.has(name)) continue;
       const session = sessionOf(name);
       if (!hasEnded.has(session)) {
         hasEnded.set(session, await isSessionOver(kv, session));

@@ -1,5 +1,5 @@
 // Rebuilds the blob index from the bucket's contents after the metadata was lost or restored from a backup: it commits
-// the blobs of all unregistered objects again. Other nodes may keep running.
+// the blobs of all unregistered objects again. Other nodes may keep running, but only one session rebuilds at a time.
 //
 // Objects are imported oldest first, and each is deleted once its blobs are committed, so an interrupted rebuild can
 // resume. A blob stays deleted if a later tombstone for it is found. It keeps the form that its record has.
@@ -10,11 +10,12 @@ import { type BlobHash, hashesEqual, hashKey, hashOfKey } from '../../../base/di
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { ObjectStore, StoredObject } from '../../../lib/object-store/object-store.js';
-import { textKey } from '../../../meta/keys.js';
+import { keyText, textKey, unchanged } from '../../../meta/keys.js';
 import type { KvStore } from '../../../meta/kv.js';
 import type { Deletions } from '../delete/deletions.js';
-import { headKey, noDifference, objectKey } from '../format/commit-log-rows.js';
+import { headKey, noDifference, objectKey, rebuildKey, sessionKey } from '../format/commit-log-rows.js';
 import { decodeLargeObjectRecord, largeObjectBytes } from '../format/large-object.js';
+import { sessionOf } from '../format/log-names.js';
 import { type BlobItem, Contents, isPlaced, type PlacedEntry } from '../format/log-object.js';
 import { recordIn } from '../format/record-in.js';
 import type { CommitLog } from '../log/commit-log.js';
@@ -24,7 +25,7 @@ import type { LogObject } from '../log/object-rows.js';
 import type { SessionChanges } from '../log/session-changes.js';
 import type { SessionCommits } from '../write/session-commits.js';
 import { type FindInBucketDeps, hasCopy, hasObject } from './find-in-bucket.js';
-import { takeInventory } from './inventory.js';
+import { type Inventory, takeInventory } from './inventory.js';
 import { findLostBlobs, type LostBlob, publishDifference } from './lost-objects.js';
 import { readContents } from './orphans.js';
 
@@ -33,7 +34,7 @@ export interface RebuilderDeps extends FindInBucketDeps {
   readonly objects: Pick<ObjectStore, 'list' | 'get' | 'delete'>;
   readonly commitLog: CommitLog;
   readonly heartbeat: Pick<Heartbeat, 'hears'>;
-  readonly fence: Pick<GenerationFence, 'refuseOtherDeployment' | 'isSuperseded' | 'takeOver'>;
+  readonly fence: Pick<GenerationFence, 'refuseOtherDeployment' | 'isSuperseded' | 'isRecovering' | 'takeOver'>;
   readonly changes: SessionChanges;
   readonly commits: Pick<SessionCommits, 'import'>;
   readonly deletions: Pick<Deletions, 'delete'>;
@@ -69,7 +70,10 @@ class Unregistered {
   readonly #standalone = new Map<string, number>();
 
   /** `isComplete`: the metadata lists every object that was ever committed, so these objects never took effect. */
-  constructor(readonly isComplete: boolean) {}
+  constructor(
+    readonly isComplete: boolean,
+    readonly dead: Inventory['dead'],
+  ) {}
 
   add({ name, sizeBytes: bytes }: StoredObject, contents: Contents, isUnregistered: (name: string) => boolean): void {
     this.objects.push({ name, bytes, revision: contents.revision });
@@ -122,21 +126,68 @@ function revisionOf({ revision, replaces }: Contents): number {
 }
 
 export class Rebuilder {
+  /** The revision at which the latest rebuild began. */
+  #beganAt = 0;
+
   constructor(private readonly deps: RebuilderDeps) {}
 
   /**
    * Resolves when every readable blob is indexed. May be retried after a failure. Fails with `failed_precondition`
    * while servers with other metadata use the bucket.
    */
-  async rebuild({ signal, onMetadataIncomplete = async () => {} }: RebuildOptions = {}): Promise<Rebuilt> {
-    const { kv, objects, fence } = this.deps;
+  async rebuild(options: RebuildOptions = {}): Promise<Rebuilt> {
+    const { clock } = this.deps;
+    while (!(await this.#tryToLock())) {
+      await sleep(clock, limits.bucketHeartbeatMilliseconds, options.signal);
+      throwIfCanceled(options.signal);
+    }
+    try {
+      await this.#prepare(options.signal);
+      return await this.#rebuild(options);
+    } finally {
+      await this.#unlock();
+    }
+  }
+
+  /** The rebuild that a server has requested. Returns undefined if another session runs it, or has finished it. */
+  async recover(signal: AbortSignal): Promise<Rebuilt | undefined> {
+    if (!(await this.#tryToLock())) return undefined;
+    try {
+      await this.#prepare(signal);
+      return this.deps.fence.isRecovering ? await this.#rebuild({ signal }) : undefined;
+    } finally {
+      await this.#unlock();
+    }
+  }
+
+  /** The lock ends with its session. */
+  async #tryToLock(): Promise<boolean> {
+    const { kv, session } = this.deps;
+    const row = await kv.get(rebuildKey);
+    const holder = row && keyText(row.value);
+    if (holder === session) return true;
+    if (holder !== undefined && (await kv.get(sessionKey(holder))) !== undefined) return false;
+    const put = { kind: 'put', key: rebuildKey, value: textKey(session) } as const;
+    return (await kv.txn({ compares: [unchanged(rebuildKey, row)], success: [put] })).succeeded;
+  }
+
+  async #unlock(): Promise<void> {
+    await this.deps.changes.make({ success: [{ kind: 'delete', range: { start: rebuildKey } }] });
+  }
+
+  async #prepare(signal: AbortSignal | undefined): Promise<void> {
     await this.deps.rows.catalog.waitWhileLoading();
-    await fence.refuseOtherDeployment(signal);
+    await this.deps.fence.refuseOtherDeployment(signal);
     await this.#awaitSilent(signal);
-    const { unregistered, missing, isNewer } = await takeInventory(this.deps);
+  }
+
+  async #rebuild({ signal, onMetadataIncomplete = async () => {} }: RebuildOptions): Promise<Rebuilt> {
+    const { kv, objects, fence } = this.deps;
+    const { unregistered, dead, missing, isNewer } = await takeInventory(this.deps);
+    this.#beganAt = this.deps.commitLog.applied;
     const isOlder = isNewer || fence.isSuperseded;
     if (isOlder) await onMetadataIncomplete();
-    const found = await this.#readAll(unregistered, !isOlder && missing.length === 0, signal);
+    const found = await this.#readAll(unregistered, new Unregistered(!isOlder && missing.length === 0, dead), signal);
     const isMissing = new Set(missing.map(({ number }) => number));
     const deleted = this.#findDeletedChunked(found);
     let rebuilt = { blobs: 0, bytes: 0 };
@@ -174,10 +225,9 @@ export class Rebuilder {
   /** Skips unreadable objects and leaves them in the bucket. */
   async #readAll(
     unregistered: readonly StoredObject[],
-    isComplete: boolean,
+    found: Unregistered,
     signal: AbortSignal | undefined,
   ): Promise<Unregistered> {
-    const found = new Unregistered(isComplete);
     if (unregistered.length === 0) return found;
     const names = new Set(unregistered.map(({ name }) => name));
     await this.#readEach(unregistered, signal, (object, contents) =>
@@ -257,7 +307,7 @@ export class Rebuilder {
       if (found.isComplete && (encoding === 'chunked' || (isConversion && !this.deps.rows.catalog.has(hash)))) return;
       const entry = collectable && found.isStandalone(hash) ? { ...written, collectable: undefined } : written;
       if (found.isDeletedSince(entry, contents) || (await isKnown(entry))) return;
-      const item = await this.#itemOf(entry, bytes, name);
+      const item = await this.#itemOf(entry, bytes, name, found);
       if (item === undefined) return;
       await this.deps.commits.import(item);
       if (entry.kind === 'keyRecord') return;
@@ -277,7 +327,9 @@ export class Rebuilder {
     const { rows } = this.deps;
     const row = rows.catalog.find(hash);
     if (row === undefined || row.damaged || isMissing.has(row.segment)) return false;
-    return (rows.object(row.segment)?.position ?? 0) > revision;
+    const { name = '', position = 0 } = rows.object(row.segment) ?? {};
+    // A record that this rebuild has imported came from an older object, whatever its new position.
+    return position > revision && !(sessionOf(name) === this.deps.session && position > this.#beganAt);
   }
 
   async #isStored({ hash, collectable, encoding }: PlacedEntry, isMissing: ReadonlySet<number>): Promise<boolean> {
@@ -288,8 +340,13 @@ export class Rebuilder {
     return (collectable !== undefined || !isCollectable) && (await hasCopy(this.deps, hash, isMissing));
   }
 
-  /** Undefined if the entry's bytes are damaged or gone. */
-  async #itemOf(entry: PlacedEntry, bytes: Uint8Array, name: string): Promise<BlobItem | undefined> {
+  /** Undefined if the entry's bytes are damaged, gone, or about to be deleted. */
+  async #itemOf(
+    entry: PlacedEntry,
+    bytes: Uint8Array,
+    name: string,
+    { dead }: Unregistered,
+  ): Promise<BlobItem | undefined> {
     const { objects, rows } = this.deps;
     const { hash, size, kind, encoding, storedSize } = entry;
     const record = recordIn(bytes, entry.offset, name);
@@ -298,7 +355,7 @@ export class Rebuilder {
       const large = decodeLargeObjectRecord(record);
       const isPresent =
         hashesEqual(large.digest.hash, hash) && (await hasObject(objects, large.name, largeObjectBytes(large)));
-      if (!isPresent) return undefined;
+      if (!isPresent || dead.has(large.name)) return undefined;
     }
     const collectable = rows.collectableFor(hash, entry.collectable);
     return { entry: { kind, hash, size, collectable, encoding, storedSize }, record };

@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto';
 import { inspect } from 'node:util';
 import { afterEach, describe, expect, it } from 'vitest';
 import { type Clock, formatTime, sleep, systemClock } from '../../../../src/base/clock.js';
+import type { EngineRequest } from '../../../../src/base/engine-request.js';
 import { errorCode } from '../../../../src/base/errors.js';
 import { systemRandom } from '../../../../src/base/random.js';
 import type { ObjectStore } from '../../../../src/lib/object-store/object-store.js';
@@ -56,7 +57,9 @@ async function open(
   const variables = { AWS_ENDPOINT_URL: server.url, AWS_REGION: 'here' };
   const address = bucketAddress(url, { variables, profile: {}, services: {} });
   const network = { proxyFor: () => undefined };
+  const observed: EngineRequest[] = [];
   const store = new S3ObjectStore({
+    onEngineRequest: (request) => observed.push(request),
     address,
     network,
     keys: new RenewedKeys(find, clock),
@@ -64,7 +67,7 @@ async function open(
     random: systemRandom,
   });
   opened.push({ server, store });
-  return { server, store };
+  return { server, store, observed };
 }
 
 /** Returns the responses in order, then repeats the last. */
@@ -369,25 +372,45 @@ it('lists all pages, with or without URL-encoded names', async () => {
 describe('deletes', () => {
   it('again the objects that the server failed to delete', async () => {
     const batch = { body: '<DeleteResult><Error><Key>b</Key><Code>InternalError</Code></Error></DeleteResult>' };
-    const { server, store } = await open(inTurn(batch, { body: '<DeleteResult/>' }));
+    const { server, store } = await open(inTurn(batch, { body: batch.body.replace('InternalError', 'NoSuchKey') }));
     await store.delete(['a', 'b']);
     expect(server.requests.map(({ body }) => body.toString().match(/in\/it\/./g))).toEqual(
       [1, 2].map(() => ['in/it/a', 'in/it/b']),
     );
   });
 
-  it('one by one if the server has no batch delete', async () => {
+  it.each([400, 501])('one by one if the server refuses a batch with %i', async (status) => {
     const { server, store } = await open(({ method }) =>
-      method === 'POST' ? refused(501, 'NotImplemented') : { status: 204 },
+      method === 'POST' ? refused(status, 'NotImplemented') : { status: 204 },
     );
     await store.delete(['a', 'b']);
     await store.delete(['c', 'd']);
-    expect(server.requests.map(({ method, path }) => method + path.slice(-1))).toEqual([
-      'POST/',
+    expect(server.requests.map(({ method, path }) => method + path.slice(-1)).sort()).toEqual([
       'DELETEa',
       'DELETEb',
       'DELETEc',
       'DELETEd',
+      'POST/',
     ]);
   });
+});
+
+it('reports each attempt for the metrics', async () => {
+  const { store, observed } = await open(
+    inTurn(
+      refused(503, 'SlowDown'),
+      refused(500, 'InternalError'),
+      stored,
+      { body: 'abcd' },
+      refused(404, 'NoSuchKey'),
+    ),
+  );
+  await store.put('a', [new Uint8Array(3)]);
+  await store.get('a');
+  await store.get('b');
+  expect(observed).toMatchObject([
+    ...['throttled', 'error', 'ok'].map((outcome) => ({ operation: 'put', outcome, bytesOut: 3 })),
+    { operation: 'get', outcome: 'ok', bytesIn: 4 },
+    { operation: 'get', outcome: 'ok' },
+  ]);
 });

@@ -4,6 +4,7 @@ import { expect, it } from 'vitest';
 import { deferred } from '../../../../src/base/async/deferred.js';
 import { sleep } from '../../../../src/base/clock.js';
 import type { Digest } from '../../../../src/base/digest.js';
+import { toHash } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { limits } from '../../../../src/base/limits.js';
 import { keyText, textKey } from '../../../../src/meta/keys.js';
@@ -103,6 +104,9 @@ it('refuses writes with restored metadata from startup until a rebuild', () =>
     const second = await nodes.start(maintained);
     // The restored metadata would report the blob as present.
     await expect(second.write(bytes)).rejects.toMatchObject({ code: 'unavailable' });
+    await expect(second.open(later[0]!.hash)).rejects.toMatchObject({ code: 'unavailable' });
+    await expect(second.stat([later[0]!.hash])).rejects.toMatchObject({ code: 'unavailable' });
+    await expect(second.keyRecords.read([later[0]!.hash])).rejects.toMatchObject({ code: 'unavailable' });
     expect(() => second.throwIfMetadataIncomplete()).toThrow();
     const command = await nodes.start({ isGuest: true });
     expect(await command.rebuild()).toMatchObject({ blobs: 2, lost: 1 });
@@ -111,6 +115,34 @@ it('refuses writes with restored metadata from startup until a rebuild', () =>
     expect(second.difference).toEqual({ forgotten: 0, missing: 0 });
     expect((await second.write(bytes)).existed).toBe(false);
     for (const each of [digest, ...later]) await readWhole(second, each);
+  }));
+
+it('rebuilds without an operator if a server has seen the rollback, but never on an earlier copy', () =>
+  withTurningNodes(async (nodes, clock) => {
+    const first = await nodes.start(maintained);
+    const earlier = await writeSmall(first, 2);
+    const [drill, lateDrill] = [await cloneMetadata(nodes), await cloneMetadata(nodes)];
+    const copy = await nodes.start({ kv: drill });
+    await sleep(clock, 2 * limits.bucketSilenceMilliseconds);
+    const backup = await nodes.backUp();
+    const later = await writeSmall(first, 3);
+    const key = toHash(random.bytes(32));
+    for (const value of ['older', 'newer']) await first.keyRecords.write([{ key, bytes: textKey(value) }]);
+    await first.latestFence.requestRecovery();
+    await first.close();
+    await nodes.restore(backup);
+    const elsewhere = await nodes.start({ kv: await cloneMetadata(nodes), metadataLocation: 'elsewhere' });
+    expect(elsewhere.isRecovering).toBe(false);
+
+    const servers = [await nodes.start(maintained), await nodes.start(maintained)];
+    expect(servers.map(({ isRecovering }) => isRecovering)).toEqual([true, true]);
+    while (servers.some(({ isSuperseded }) => isSuperseded)) await sleep(clock, 100);
+    const lateCopy = await nodes.start({ kv: lateDrill });
+    for (const each of [copy, lateCopy]) expect([each.isSuperseded, each.isRecovering]).toEqual([true, false]);
+    for (const server of servers) {
+      for (const digest of [...earlier, ...later, ...(await writeSmall(server, 1))]) await readWhole(server, digest);
+      expect(keyText((await server.keyRecords.read([key]))[0]!)).toBe('newer');
+    }
   }));
 
 it('collects nothing with a snapshot that is newer than the last generation, and older than the last write', () =>

@@ -1,0 +1,58 @@
+// Dead objects that are kept for the sake of the metadata's backups.
+
+import { expect, it } from 'vitest';
+import { type Clock, sleep } from '../../../../src/base/clock.js';
+import type { Digest } from '../../../../src/base/digest.js';
+import { limits } from '../../../../src/base/limits.js';
+import { prefixRange, textKey } from '../../../../src/meta/keys.js';
+import { replacedPrefix } from '../../../../src/store/bucket/format/commit-log-rows.js';
+import { type BucketNodes, readWhole, withTurningNodes } from '../../../support/bucket-nodes.js';
+import { seededRandom } from '../../../support/random.js';
+
+const keepDeletedSeconds = 120;
+const keeping = { keepDeletedSeconds, maintenanceIntervalMilliseconds: 1000 };
+const random = seededRandom(1);
+
+/** Stores blobs and backs up the metadata. Then deletes the large one, and has the objects of the others replaced. */
+async function outdateBackup(nodes: BucketNodes, clock: Clock) {
+  const store = await nodes.start(keeping);
+  const digests: Digest[] = [];
+  for (const size of [2 * limits.sharedObjectBlobBytesMax, 100, 100])
+    digests.push((await store.write(random.bytes(size))).digest);
+  const backup = await nodes.backUp();
+  const names = [...nodes.objects.keys()].filter((name) => /^(log|large)\//.test(name));
+  await store.delete([digests[0]!.hash]);
+  for (let i = 0; i < 2 * limits.bucketPackObjectsCountMin; i++) await store.write(random.bytes(100));
+  await sleep(clock, 10_000);
+  await store.close();
+  return { digests, backup, names, left: () => names.filter((name) => nodes.objects.has(name)) };
+}
+
+it('serves all of a restored backup, and a rebuild undoes the delete', () =>
+  withTurningNodes(async (nodes, clock) => {
+    const { digests, backup } = await outdateBackup(nodes, clock);
+    await nodes.restore(backup);
+    const restored = await nodes.start(keeping);
+    for (const digest of digests) await readWhole(restored, digest);
+    expect(await restored.rebuild()).toMatchObject({ lost: 0 });
+    await sleep(clock, 1500 * keepDeletedSeconds);
+    for (const digest of digests) await readWhole(await nodes.start(), digest);
+  }));
+
+it('deletes them at their deadline, and not before it on a server without the setting', () =>
+  withTurningNodes(async (nodes, clock) => {
+    const { digests, names, left } = await outdateBackup(nodes, clock);
+    const store = await nodes.start();
+    await store.runMaintenance();
+    await store.rebuild();
+    expect([left(), await store.stat([digests[0]!.hash])]).toEqual([names, [undefined]]);
+    await sleep(clock, 1000 * keepDeletedSeconds + 10_000);
+    expect([left(), await nodes.kv.count(prefixRange(textKey(replacedPrefix)))]).toEqual([[], 0]);
+  }));
+
+it('erases them in a purge', () =>
+  withTurningNodes(async (nodes, clock) => {
+    const { left } = await outdateBackup(nodes, clock);
+    await (await nodes.start({ ...keeping, isGuest: true })).purge();
+    expect(left()).toEqual([]);
+  }));
