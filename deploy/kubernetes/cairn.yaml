@@ -1,7 +1,6 @@
 # Three stateless servers backed by an existing bucket and PostgreSQL: see bucket.md and postgres.md in docs/operating.
 # Their disks hold only caches, and are deleted with the pods. Replace the <…> placeholders, then run `kubectl apply -f
-# cairn.yaml`. The servers start once the job has created the first account. Before you delete a pod, run `cairn cluster
-# ok-to-stop cairn-0`.
+# cairn.yaml`. The servers start once the job has created the first account. You can scale them, and delete any pod.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -15,8 +14,15 @@ kind: Secret
 metadata:
   name: cairn
 stringData:
-  PGPASSWORD: <password of the database>
   AWS_REGION: <region of the bucket>
+---
+# Mounted as a file, so that a new password needs no restart.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: cairn-postgres
+stringData:
+  password: <password of the database>
 ---
 apiVersion: v1
 kind: Secret
@@ -37,8 +43,11 @@ data:
     data = "/data"
     store = "s3://<bucket>/cairn"
     cache-size = "10GiB"
+    # At least the age of the oldest backup of the database that you may restore.
+    keep-deleted = "2d"
     meta = "postgres"
     postgres = "postgres://cairn@<host>/cairn?sslmode=verify-full&sslrootcert=/etc/cairn/postgres-ca.pem"
+    postgres-password-file = "/etc/cairn-postgres/password"
     index-memory = "1GiB"
     drain-seconds = 30
 ---
@@ -55,12 +64,12 @@ spec:
       containers:
         - name: cairn
           image: <registry>/cairn
-          # A server without accounts listens only on loopback, so the job runs a temporary one in place of cairn-0.
+          # A server without accounts listens only on loopback, so the job runs a temporary one.
           command:
             - sh
             - -c
             - |
-              cairn serve --config /etc/cairn/cairn.toml --data /tmp/data --node-id cairn-0 &
+              cairn serve --config /etc/cairn/cairn.toml --data /tmp/data &
               server=$!
               # If the server cannot start, for example without its database, the command below fails and the job retries.
               ready='fetch("http://127.0.0.1:9000/healthz").then(({ ok }) => process.exit(ok ? 0 : 1))'
@@ -74,9 +83,12 @@ spec:
             - secretRef: { name: cairn-first-account }
           volumeMounts:
             - { name: config, mountPath: /etc/cairn }
+            - { name: postgres, mountPath: /etc/cairn-postgres }
       volumes:
         - name: config
           configMap: { name: cairn }
+        - name: postgres
+          secret: { secretName: cairn-postgres }
 ---
 apiVersion: v1
 kind: Service
@@ -88,13 +100,15 @@ spec:
     - { name: http, port: 9000 }
 ---
 apiVersion: apps/v1
-kind: StatefulSet
+kind: Deployment
 metadata:
   name: cairn
 spec:
-  serviceName: cairn
   replicas: 3
-  podManagementPolicy: Parallel
+  # A new pod serves while it loads its index. Cover that time, so that an update replaces one at a time: see sizing.md.
+  minReadySeconds: 60
+  strategy:
+    rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
   selector:
     matchLabels: { app: cairn }
   template:
@@ -118,13 +132,9 @@ spec:
             - serve
             - --config=/etc/cairn/cairn.toml
             - --listen=0.0.0.0:9000
-            - --node-id=$(NAME)
             # The brackets are required for IPv6, and allowed for IPv4.
             - --advertise=[$(ADDRESS)]:9000
           env:
-            - name: NAME
-              valueFrom:
-                fieldRef: { fieldPath: metadata.name }
             - name: ADDRESS
               valueFrom:
                 fieldRef: { fieldPath: status.podIP }
@@ -137,11 +147,13 @@ spec:
             httpGet: { path: /livez, port: http }
             periodSeconds: 5
             failureThreshold: 120
+          # Passes while the server can read. With /healthz, a failure of the bucket or the database would remove all pods.
           readinessProbe:
-            httpGet: { path: /healthz, port: http }
+            httpGet: { path: /readyz, port: http }
+            timeoutSeconds: 5
             periodSeconds: 5
             failureThreshold: 2
-          # A server that cannot write returns 503 for /healthz, but a restart would not help, so /livez stays 200.
+          # Detects a server that hangs. One that knows that it needs a restart exits.
           livenessProbe:
             httpGet: { path: /livez, port: http }
             timeoutSeconds: 5
@@ -160,11 +172,15 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: config, mountPath: /etc/cairn }
+            - { name: postgres, mountPath: /etc/cairn-postgres }
             - { name: data, mountPath: /data }
             - { name: temporary, mountPath: /tmp }
       volumes:
         - name: config
           configMap: { name: cairn }
+        - name: postgres
+          secret: { secretName: cairn-postgres }
+        # The read cache, the index and uploads in flight: see sizing.md.
         - name: data
           emptyDir: { sizeLimit: 40Gi }
         - name: temporary

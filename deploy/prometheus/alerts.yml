@@ -47,6 +47,26 @@ groups:
           summary: "{{ $value | humanizePercentage }} of the calls to {{ $labels.instance }} fail with server errors"
           description: "`cairn status` shows the problem, and the server's log has the details."
 
+      - alert: CairnBucketRequestsFail
+        expr: >
+          sum by (instance) (rate(cairn_bucket_requests_total{outcome=~"throttled|error"}[5m]))
+          / sum by (instance) (rate(cairn_bucket_requests_total[5m])) > 0.05
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The bucket throttles or fails {{ $value | humanizePercentage }} of the requests of {{ $labels.instance }}"
+          description: The server retries them, which slows its clients. Check the object store's limits and health.
+
+      - alert: CairnDatabaseRequestsFail
+        expr: >
+          sum by (instance) (rate(cairn_database_requests_total{outcome="error"}[5m]))
+          / sum by (instance) (rate(cairn_database_requests_total[5m])) > 0.05
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the requests of {{ $labels.instance }} to its database fail"
+          description: "`cairn status` and the database's log show the cause."
+
       # A cache that is at its size limit and evicts is healthy, and raises none of the next three alerts.
       - alert: CairnCacheRefusesUploads
         expr: increase(cairn_cache_refused_writes_total[10m]) > 0

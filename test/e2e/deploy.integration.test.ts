@@ -23,8 +23,9 @@ it('alerts and panels use only metrics that exist', () =>
     const metrics = await (await fetch(`${url}/metrics`)).text();
     await server.close();
     const there = new Set([...metrics.matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name!));
-    // Bucket metrics exist only with a bucket, and those of namespaces only with cache keys.
-    const named = (alerts + dashboard).match(/\b(cairn(?!_bucket|_namespace)|process|nodejs)_[a-z0-9_]+/g)!;
+    // The reference also has the metrics of features that this server does not use.
+    for (const name of readProjectFile('docs/reference/metrics.md').match(/(?<=^\| `)\w+/gm)!) there.add(name);
+    const named = (alerts + dashboard).match(/\b(cairn|process|nodejs)_[a-z0-9_]+/g)!;
     const unknown = named.filter((name) => !there.has(name) && !there.has(name.replace(/_(bucket|count|sum)$/, '')));
     expect([...new Set(unknown)]).toEqual([]);
     expect(new Set(named).size).toBeGreaterThan(10);

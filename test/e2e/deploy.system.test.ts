@@ -85,8 +85,8 @@ describeWith('a running Prometheus', 'prometheus', findProgram('prometheus'), (p
       const client = connect(url);
       try {
         for await (const _ of (await client.scrub()).checkAll());
-        // Bucket metrics exist only with a bucket.
-        const queries = panelQueries('5s').filter((expression) => !expression.includes('cairn_bucket'));
+        // This server has neither a bucket nor a database.
+        const queries = panelQueries('5s').filter((expression) => !/cairn_(bucket|database)/.test(expression));
         const unanswered = async () => {
           await work();
           const results = await Promise.all(queries.map(hasData));
