@@ -10,6 +10,10 @@ export interface FaultyProxy {
   readonly url: string;
   /** The probability of each kind of fault, per request. */
   share: number;
+  /** The probability of `503 SlowDown`, in addition. */
+  throttledShare: number;
+  /** Added to every request. */
+  delayMilliseconds: number;
   /** Counts of injected faults, by kind. */
   readonly happened: ReadonlyMap<string, number>;
   readonly requestsCount: number;
@@ -30,8 +34,8 @@ export async function startFaultyProxy(targetUrl: string, random: SeededRandom):
   const target = new URL(targetUrl);
   const agent = new Agent({ keepAlive: true, maxSockets: 128 });
   const happened = new Map<string, number>();
-  const happens = (what: string) => {
-    if (!random.chance(proxy.share)) return false;
+  const happens = (what: string, share = proxy.share) => {
+    if (!random.chance(share)) return false;
     happened.set(what, (happened.get(what) ?? 0) + 1);
     return true;
   };
@@ -52,7 +56,9 @@ export async function startFaultyProxy(targetUrl: string, random: SeededRandom):
     const isChange = incoming.method !== 'GET' && incoming.method !== 'HEAD';
     try {
       const body = await readAll(incoming);
-      if (happens('refused')) return void outgoing.writeHead(503).end('<Error><Code>SlowDown</Code></Error>');
+      if (proxy.delayMilliseconds > 0) await sleep(systemClock, proxy.delayMilliseconds);
+      if (happens('refused', proxy.share + proxy.throttledShare))
+        return void outgoing.writeHead(503).end('<Error><Code>SlowDown</Code></Error>');
       if (happens('lost on the way')) return void cut();
       if (isChange && happens('arrives late, when it was given up')) {
         cut();
@@ -81,6 +87,8 @@ export async function startFaultyProxy(targetUrl: string, random: SeededRandom):
   const proxy: FaultyProxy = {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     share: 0,
+    throttledShare: 0,
+    delayMilliseconds: 0,
     happened,
     get requestsCount() {
       return requestsCount;
