@@ -4,7 +4,7 @@ import type { BlobStore, NamedBlob } from '../base/blob-store.js';
 import type { Digest } from '../base/digest.js';
 import { limits } from '../base/limits.js';
 import { digestBlob } from '../lib/blake3/hasher.js';
-import { storeAll } from './copy-blobs.js';
+import { storeAll } from '../store/copy/copy-target.js';
 
 export class BlobBatcher {
   #blobs: NamedBlob[] = [];

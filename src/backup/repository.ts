@@ -17,15 +17,20 @@ import { textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
 import { type NamedTree, treeNameKeys } from '../names/tree/tree-name-rows.js';
 import { type PruneOptions, TreeNames } from '../names/tree/tree-names.js';
+import type { OfflineSavings } from '../savings/offline-savings.js';
+import { soleWriterRetention } from '../savings/offline-savings.js';
+import type { CopyProgress } from '../store/copy/copy-blobs.js';
+import type { CopySource } from '../store/copy/copy-source.js';
+import { sourceOver } from '../store/copy/copy-source.js';
+import type { CopyTarget } from '../store/copy/copy-target.js';
+import type { StoredForms } from '../store/copy/stored-forms.js';
 import type { DataKinds } from '../store/gc/data-kind.js';
 import { HashSet } from '../store/gc/hash-set.js';
-import type { Retention } from '../store/gc/retaining-store.js';
 import type { Root } from '../store/gc/root.js';
-import { addingTo, type CopyProgress } from './copy-blobs.js';
 import { summarizeNames } from './left-out.js';
 import { describeIncomplete, findReachable, type IncompleteRoot } from './reachable-set.js';
 import { nextShare, shareBytes } from './scrub-share.js';
-import { allBlobs } from './snapshot.js';
+import { addingTo, allBlobs } from './snapshot.js';
 import { verifyBlobs } from './verify-blobs.js';
 
 /** The tree name whose versions are the snapshots. */
@@ -39,6 +44,10 @@ const newerKey = textKey('backup/newer');
 export interface RepositoryStore {
   readonly store: BlobStore;
   readonly kv: KvStore;
+  /** Absent if the store has only plain blobs. */
+  readonly forms?: StoredForms;
+  /** Also absent if the store is read-only. */
+  readonly savings?: OfflineSavings | undefined;
   /** Lists the blobs known to be damaged, which `store.list` omits. Absent if the store does not record damage. */
   listDamaged?(options: ListOptions): Promise<Digest[]>;
   /** Reads cost money, so only `check` reads old blobs. */
@@ -58,23 +67,17 @@ export interface BackupRepositoryDeps extends RepositoryStore {
 
 export class BackupRepository {
   readonly store: BlobStore;
+  readonly source: CopySource;
+  readonly target: CopyTarget;
   readonly #names: TreeNames;
   /** An earlier run was interrupted and may have left blobs that no snapshot references. */
   #hasOrphans = false;
 
   private constructor(private readonly deps: BackupRepositoryDeps) {
-    const { kv } = deps;
     this.store = deps.store;
-    // No GC barrier is needed, because this process is the only writer and the only collector.
-    const retention: Retention = {
-      deletedCount: 0,
-      async commitRoot(checkBlobs, store) {
-        await checkBlobs();
-        return store(kv);
-      },
-      hold: () => () => {},
-      release: () => {},
-    };
+    this.source = sourceOver(deps.store, deps.forms);
+    this.target = deps.savings?.target ?? deps.store;
+    const retention = soleWriterRetention(deps.kv);
     this.#names = new TreeNames({ ...deps, retention, rules: noWriteRules });
   }
 
@@ -148,17 +151,33 @@ export class BackupRepository {
 
   /** Scrubs the next share of a local repository. Returns all damaged blobs, including those already known. */
   async verifySome(signal: AbortSignal): Promise<Digest[]> {
-    const { store, kv, clock, isRemote } = this.deps;
+    const { store, kv, clock, isRemote, savings } = this.deps;
     const known = await this.#knownDamaged();
     if (isRemote) return known;
     const { value: newest } = await this.list().next();
     const bytes = shareBytes((await store.usage()).bytes, clock.now() - (newest?.storedAt ?? 0));
-    return [...known, ...(await verifyBlobs({ store, signal }, nextShare(store, kv, bytes)))];
+    // Chunks are verified by themselves.
+    const share = nextShare(store, kv, bytes, (hash) => savings?.isChunked(hash) === true);
+    return [...known, ...(await verifyBlobs({ store, signal }, share))];
   }
 
-  /** Checks that no file of a local repository is missing. Returns all damaged blobs, including those already known. */
+  /** Checks that no chunk, and no file of a local repository, is missing. Returns all damaged blobs, also known ones. */
   async verifyFiles(signal: AbortSignal): Promise<Digest[]> {
-    return [...(await this.#knownDamaged()), ...(await this.#withoutFile(allBlobs(this.store), signal))];
+    const withoutFile = await this.#withoutFile(allBlobs(this.store), signal);
+    await this.deps.savings?.check(signal);
+    return [...(await this.#knownDamaged()), ...withoutFile];
+  }
+
+  /** Returns the blobs known to be damaged, after applying the damage and the repair of chunks to their blobs. */
+  async recheckDamaged(signal: AbortSignal): Promise<Digest[]> {
+    if ((await this.#knownDamaged()).length === 0) return [];
+    await this.deps.savings?.check(signal);
+    return this.#knownDamaged();
+  }
+
+  /** See `OfflineSavings.convertLike`. */
+  async convertLike({ forms }: CopySource, wanted: Pick<HashSet, 'has'>, signal: AbortSignal): Promise<void> {
+    if (forms !== undefined) await this.deps.savings?.convertLike(forms, wanted, signal);
   }
 
   /**
@@ -166,6 +185,9 @@ export class BackupRepository {
    * omits the validation and deduplication of `treeBlobs`.
    */
   async isComplete(tree: BlobHash, signal: AbortSignal): Promise<boolean> {
+    // The tree does not list chunks.
+    const checksAllFiles = this.deps.savings?.hasChunked === true;
+    if (checksAllFiles && (await this.verifyFiles(signal)).length > 0) return false;
     const read = nodesOf(this.store);
     const pending = [tree];
     for (let next = pending.pop(); next !== undefined; next = pending.pop()) {
@@ -179,7 +201,7 @@ export class BackupRepository {
       }
       const blobs = node.items.filter((item) => item.kind === 'file').map(({ digest }) => digest);
       if ((await this.store.stat(blobs.map(({ hash }) => hash))).includes(undefined)) return false;
-      const large = blobs.filter(({ size }) => size > limits.packedBlobBytesMax);
+      const large = checksAllFiles ? [] : blobs.filter(({ size }) => size > limits.packedBlobBytesMax);
       if (large.length > 0 && (await this.#withoutFile(large, signal)).length > 0) return false;
     }
     return true;
@@ -191,7 +213,8 @@ export class BackupRepository {
 
   /** Verifies every blob. Returns the damaged ones, one error that lists them, and one for each incomplete snapshot. */
   async check(signal: AbortSignal, progress: CopyProgress): Promise<{ damaged: Digest[]; errors: CairnError[] }> {
-    const { store, kv, kinds } = this.deps;
+    const { store, kv } = this.deps;
+    const kinds = this.#snapshotRoots;
     progress.expect((await store.usage()).bytes);
     const [listed, unusable] = [new HashSet(), new HashSet()];
     const known = await this.#knownDamaged();
@@ -209,6 +232,11 @@ export class BackupRepository {
     }
     for (const root of incomplete) errors.push(await describeIncomplete(root, 'cannot be restored'));
     return { damaged, errors };
+  }
+
+  /** Leaves out chunk claims, which count only while a snapshot has their blob. */
+  get #snapshotRoots(): Pick<DataKinds, 'roots'> {
+    return { roots: (deps) => this.deps.kinds.roots(deps, ({ isDerived }) => !isDerived) };
   }
 
   async #knownDamaged(): Promise<Digest[]> {
@@ -259,7 +287,8 @@ export class BackupRepository {
   }
 
   async #collect(): Promise<number> {
-    const { store, kv, kinds, compact } = this.deps;
+    const { store, kv, compact, savings } = this.deps;
+    const kinds = this.#snapshotRoots;
     const present = new HashSet();
     for await (const { hash } of allBlobs(store)) present.add(hash);
     const unreadable: Root[] = [];
@@ -272,11 +301,13 @@ export class BackupRepository {
         if (isUnreadable) unreadable.push(root);
       },
     });
-    if (unreadable[0] !== undefined) {
-      const what = await unreadable[0].describe(emptyDigest.hash);
+    const unmarked = await savings?.markChunks(needed);
+    const what =
+      (await unreadable[0]?.describe(emptyDigest.hash)) ?? (unmarked && `the manifest of ${formatHash(unmarked)}`);
+    if (what !== undefined) {
       throw new CairnError('corrupt', `${what} is damaged, so unreferenced blobs cannot be identified`);
     }
-    let count = 0;
+    let count = (await savings?.deleteChunkedExcept(needed)) ?? 0;
     let unreachable = (await this.#knownDamaged()).map(({ hash }) => hash).filter((hash) => !needed.has(hash));
     const deleteBatch = async () => {
       const batch = unreachable;

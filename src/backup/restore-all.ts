@@ -8,16 +8,20 @@ import { allRows } from '../meta/all-rows.js';
 import { compareKeys } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
 import { TxnWriter } from '../meta/txn-writer.js';
+import type { CopyProgress } from '../store/copy/copy-blobs.js';
+import { copyBlobs } from '../store/copy/copy-blobs.js';
+import type { CopySource } from '../store/copy/copy-source.js';
+import type { CopyTarget } from '../store/copy/copy-target.js';
 import type { DataKinds } from '../store/gc/data-kind.js';
 import { HashSet } from '../store/gc/hash-set.js';
-import { addingTo, type CopyProgress, copyBlobs, readerOf } from './copy-blobs.js';
 import { summarizeNames } from './left-out.js';
 import { pagesOf } from './metadata-pages.js';
 import { describeIncomplete, findReachable, type IncompleteRoot } from './reachable-set.js';
 import type { BackupSnapshot } from './snapshot.js';
+import { addingTo } from './snapshot.js';
 
 export interface RestoreTarget {
-  readonly store: Pick<BlobStore, 'open' | 'stat' | 'write' | 'writeMany'>;
+  readonly store: CopyTarget & Pick<BlobStore, 'open'>;
   readonly kv: Pick<KvStore, 'range' | 'txn'>;
   readonly keyRecords: Pick<KeyRecordStore, 'write'>;
   /** A running server keeps its own accounts and cluster identity. */
@@ -30,7 +34,7 @@ export interface RestoreDeps {
   readonly snapshot: BackupSnapshot;
   readonly kinds: DataKinds;
   /** The repository's blob store. */
-  readonly from: Pick<BlobStore, 'open'>;
+  readonly from: CopySource;
   readonly to: RestoreTarget;
   readonly signal: AbortSignal;
   readonly progress: CopyProgress;
@@ -71,7 +75,7 @@ export async function restoreBlobs({ snapshot, from, to, signal, progress }: Res
     lost.add(hash);
     lostNames.push(formatHash(hash));
   };
-  const copy = { from: readerOf(from), to: to.store, signal, progress, onLost };
+  const copy = { from, to: to.store, signal, progress, onLost };
   await copyBlobs({ ...copy, collectable: undefined }, addingTo(snapshot.blobs('standalone'), listed));
   await copyBlobs({ ...copy, collectable: true }, addingTo(snapshot.blobs('collectable'), listed));
   for await (const page of pagesOf(allRows(snapshot.keyRecords))) {

@@ -1,5 +1,5 @@
-// Restores chunks that a server has cut from blobs. A snapshot has only the whole blobs, so the server's manifests say
-// where a chunk's bytes are. A damaged manifest node is in no blob: restoring its blobs makes it garbage.
+// Restores chunks that a server has cut from blobs. A snapshot lists only the whole blobs, so the server's manifests say
+// where a chunk's bytes are. A damaged manifest node is in no blob: restoring its blobs replaces it, or makes it garbage.
 
 import { throwIfCanceled } from '../base/async/interruptible.js';
 import { blobPieces } from '../base/blob-pieces.js';

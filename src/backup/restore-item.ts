@@ -5,9 +5,9 @@ import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { absent, compareKeys, keyName, keyText } from '../meta/keys.js';
 import type { KeyRange, KeyValue, KvStore } from '../meta/kv.js';
+import { copyBlobs } from '../store/copy/copy-blobs.js';
 import type { Selection } from '../store/gc/data-kind.js';
 import { CallbackMarks } from '../store/gc/marks.js';
-import { copyBlobs, readerOf } from './copy-blobs.js';
 import { summarizeNames } from './left-out.js';
 import type { RestoreDeps } from './restore-all.js';
 
@@ -109,7 +109,7 @@ async function copy(
 ) {
   const lost: BlobHash[] = [];
   const onLost = ({ hash }: Digest) => void lost.push(hash);
-  await copyBlobs({ from: readerOf(from), to: to.store, collectable, signal, progress, onLost }, digests);
+  await copyBlobs({ from, to: to.store, collectable, signal, progress, onLost }, digests);
   if (lost.length > 0) throw damaged(lost);
 }
 

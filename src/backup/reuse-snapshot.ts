@@ -22,8 +22,8 @@ export interface FingerprintedSource {
   fingerprints(): AsyncIterable<string>;
   /**
    * Yields the blobs that the server knows to be damaged, which listings omit. `vanished` are the standalone blobs of
-   * the previous snapshot that were not listed. A server that does not know of all damage in its cluster is queried for
-   * each.
+   * the previous snapshot that were not listed, and the blobs that could not be copied. A server that does not know of
+   * all damage in its cluster is queried for each.
    */
   damaged(vanished: readonly Digest[]): AsyncIterable<Digest>;
 }

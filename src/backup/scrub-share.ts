@@ -23,10 +23,12 @@ export async function* nextShare(
   store: Pick<BlobStore, 'list'>,
   kv: Pick<KvStore, 'get' | 'txn'>,
   bytes: number,
+  isSkipped: (hash: BlobHash) => boolean = () => false,
 ): AsyncGenerator<Digest> {
   const cursor = await kv.get(cursorKey);
   let bytesLeft = bytes;
   for await (const blob of wrappingAround(store, cursor && toHash(cursor.value))) {
+    if (isSkipped(blob.hash)) continue;
     yield blob;
     bytesLeft -= blob.size;
     if (bytesLeft > 0) continue;

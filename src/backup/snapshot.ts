@@ -13,6 +13,7 @@ import { allRows } from '../meta/all-rows.js';
 import { decodeJsonRow, encodeJsonRow } from '../meta/json-row.js';
 import type { NamedTree } from '../names/tree/tree-name-rows.js';
 import type { StoreView } from '../store/gc/data-kind.js';
+import type { HashSet } from '../store/gc/hash-set.js';
 import { SnapshotRows } from './snapshot-rows.js';
 
 export interface About {
@@ -101,5 +102,13 @@ export async function* allBlobs(
   while (page.length === limit) {
     page = await store.list({ limit, after: page.at(-1)!.hash });
     yield* page;
+  }
+}
+
+/** Yields the digests unchanged, adding each hash to `hashes`. */
+export async function* addingTo(digests: AsyncIterable<Digest>, hashes: HashSet): AsyncGenerator<Digest> {
+  for await (const digest of digests) {
+    hashes.add(digest.hash);
+    yield digest;
   }
 }

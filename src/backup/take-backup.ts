@@ -3,7 +3,6 @@
 // hold, and the backup then starts over at a later revision. Blobs already in the repository, even from an interrupted
 // run, are not copied again. The snapshot is recorded only when it is complete.
 
-import type { BlobStore } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import { type BlobHash, type Digest, formatHash, hashKey, toDigest } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
@@ -14,25 +13,25 @@ import { currentRevision } from '../meta/current-revision.js';
 import { textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
 import type { NamedTree } from '../names/tree/tree-name-rows.js';
+import type { CopyDeps, CopyProgress } from '../store/copy/copy-blobs.js';
+import { copyBlobs } from '../store/copy/copy-blobs.js';
+import type { CopySource } from '../store/copy/copy-source.js';
 import type { DataKinds } from '../store/gc/data-kind.js';
 import { HashSet } from '../store/gc/hash-set.js';
 import { backedUpRows } from './backed-up-rows.js';
 import { BlobBatcher } from './blob-batcher.js';
-import { type BlobReader, type CopyDeps, type CopyProgress, copyBlobs } from './copy-blobs.js';
 import { Fingerprint } from './fingerprint.js';
 import { summarizeNames } from './left-out.js';
 import { encodePage, type MetadataRow, pagesOf } from './metadata-pages.js';
 import { describeIncomplete, findReachable, type IncompleteRoot } from './reachable-set.js';
-import { except, findRedundantChunks } from './redundant-chunks.js';
 import type { BackupRepository } from './repository.js';
 import { type FingerprintedSource, reuseSnapshot, type SnapshotTree } from './reuse-snapshot.js';
 import { allBlobs, BackupSnapshot, encodeAbout, itemOf } from './snapshot.js';
 import { SnapshotRows } from './snapshot-rows.js';
 
 /** The admin interface of a running server. */
-export interface BackupSource extends BlobReader, FingerprintedSource {
+export interface BackupSource extends CopySource, FingerprintedSource {
   readonly kv: Pick<KvStore, 'get' | 'range'>;
-  open: BlobStore['open'];
   /** Yields all key records, sorted by key. */
   keyRecords(): AsyncIterable<MetadataRow>;
   /** Yields all blobs, or only the collectable ones, sorted by hash. */
@@ -92,7 +91,7 @@ interface CopiedSnapshot extends SnapshotTree {
 }
 
 async function copySnapshot(deps: TakeBackupDeps, cluster: string): Promise<CopiedSnapshot> {
-  const { source, repository, kinds, clock, signal, progress } = deps;
+  const { source, repository, kinds, clock } = deps;
   const { store } = repository;
   const batcher = new BlobBatcher(store);
   const taken = clock.now();
@@ -111,33 +110,16 @@ async function copySnapshot(deps: TakeBackupDeps, cluster: string): Promise<Copi
   const metadata = await storePages(backedUpRows(kinds, source.kv, await currentRevision(source.kv)), ofMetadata);
   const keyRecords = await storePages(source.keyRecords(), ofKeyRecords);
   const listed = new HashSet();
-  const unreadable: BlobHash[] = [];
-  let hasGaps = false;
-  const onLost: CopyDeps['onLost'] = ({ hash }, error) => {
-    hasGaps = true;
-    // A missing blob is no loss: it was deleted after it was listed.
-    if (error !== undefined) unreadable.push(hash);
-  };
-  const copy = { from: source, to: store, collectable: true, signal, progress, onLost } as const;
-  const kv = new SnapshotRows(store, metadata);
-  const redundant = await findRedundantChunks({
-    kinds,
-    kv,
-    serverKv: source.kv,
-    // The repository has most of the nodes of files and trees already, and is faster to read.
-    store: { open: async (hash) => (await store.open(hash).catch(() => undefined)) ?? source.open(hash) },
-    keyRecords: () => allRows(new SnapshotRows(store, keyRecords)),
-    collectableBlobs: () => source.list({ collectableOnly: true }),
-  });
-  await copyBlobs(copy, except(recording(source.list({ collectableOnly: false }), listed, ofBlobs), redundant));
+  const { gaps, unreadable } = await copyListed(
+    deps,
+    recording(source.list({ collectableOnly: false }), listed, ofBlobs),
+    listed,
+  );
   // List these last, so that collectable blobs stored during the copy are not taken for standalone ones.
   const listedCollectable = new HashSet();
-  let redundantCount = 0;
-  for await (const { hash } of recording(source.list({ collectableOnly: true }), listedCollectable, ofCollectable)) {
-    if (redundant.has(hash)) redundantCount++;
-  }
-  // A chunk that was left out may have become a standalone blob since.
-  if (redundantCount !== redundant.size) hasGaps = true;
+  for await (const _ of recording(source.list({ collectableOnly: true }), listedCollectable, ofCollectable));
+
+  const kv = new SnapshotRows(store, metadata);
   const present = new HashSet();
   for await (const { hash } of allBlobs(store)) present.add(hash);
   const incomplete: IncompleteRoot[] = [];
@@ -153,7 +135,7 @@ async function copySnapshot(deps: TakeBackupDeps, cluster: string): Promise<Copi
     const blob = kinds.referenceIn(value);
     if (blob !== undefined) reachable.add(blob);
   }
-  const { carried, lost } = await findDamaged(deps, { listed, present, reachable });
+  const { carried, lost } = await findDamaged(deps, gaps, { listed, present, reachable });
   const isStandalone = (hash: BlobHash) =>
     (listed.has(hash) && !listedCollectable.has(hash)) || carried.standalone.has(hash);
   const lacking = new Set(incomplete.map(({ blob }) => blob && hashKey(blob)));
@@ -162,7 +144,7 @@ async function copySnapshot(deps: TakeBackupDeps, cluster: string): Promise<Copi
   if (carried.all.length > 0) losses.push(carriedOver(carried.all));
   for (const root of incomplete) losses.push(await describeIncomplete(root, 'is only partly backed up'));
   const fingerprints =
-    hasGaps || losses.length > 0
+    gaps.length > 0 || losses.length > 0
       ? undefined
       : [ofBlobs, ofCollectable, ofKeyRecords, ofMetadata].map((each) => each.finish());
   const about = await batcher.add(encodeAbout({ version: 1, cluster, taken, fingerprints, changeToken }));
@@ -173,6 +155,35 @@ async function copySnapshot(deps: TakeBackupDeps, cluster: string): Promise<Copi
   );
   await batcher.finish();
   return { tree: root.digest.hash, itemCount: root.itemCount, fileBytes: root.fileBytes, losses };
+}
+
+/** Returns the blobs that were not copied, and those of them that the server has failed to read. */
+async function copyListed(
+  { source, repository, signal, progress }: TakeBackupDeps,
+  blobs: AsyncIterable<Digest>,
+  listed: HashSet,
+) {
+  const gaps: Digest[] = [];
+  const unreadable: BlobHash[] = [];
+  const onLost: CopyDeps['onLost'] = (blob, error) => {
+    gaps.push(blob);
+    // A missing blob was deleted after it was listed, unless `findDamaged` finds it.
+    if (error !== undefined) unreadable.push(blob.hash);
+  };
+  const copy = { from: source, to: repository.target, collectable: true, signal, progress, onLost } as const;
+  await copyBlobs(copy, blobs);
+  await repository.convertLike(source, listed, signal);
+  // Both steps read older copies, and may have found them damaged.
+  const findBroken = async () => (await repository.recheckDamaged(signal)).filter(({ hash }) => listed.has(hash));
+  const broken = await findBroken();
+  if (broken.length === 0) return { gaps, unreadable };
+  await copyBlobs(copy, broken);
+  const known = new Set(gaps.map(({ hash }) => hashKey(hash)));
+  if ((await findBroken()).every(({ hash }) => known.has(hashKey(hash)))) return { gaps, unreadable };
+  throw new CairnError(
+    'corrupt',
+    'the backup keeps finding damage in the repository: run it with --check, and then again',
+  );
 }
 
 async function* recording(blobs: AsyncIterable<Digest>, hashes: HashSet, fingerprint: Fingerprint) {
@@ -186,10 +197,11 @@ async function* recording(blobs: AsyncIterable<Digest>, hashes: HashSet, fingerp
 /** A damaged blob was not deleted, so the new snapshot keeps the repository's copy, which may be the last good one. */
 async function findDamaged(
   { source, repository }: TakeBackupDeps,
+  gaps: readonly Digest[],
   { listed, present, reachable }: Readonly<Record<'listed' | 'present' | 'reachable', HashSet>>,
 ) {
   const wasStandalone = new HashSet();
-  const vanished: Digest[] = [];
+  const vanished = [...gaps];
   for await (const digest of standaloneInNewest(repository)) {
     if (listed.has(digest.hash)) continue;
     wasStandalone.add(digest.hash);
@@ -198,12 +210,15 @@ async function findDamaged(
   const carried = { all: [] as BlobHash[], standalone: new HashSet() };
   const lost: BlobHash[] = [];
   const seen = new HashSet();
-  for await (const { hash } of source.damaged(vanished)) {
-    // A blob that was listed has an intact replica on another node.
-    if (listed.has(hash) || seen.has(hash)) continue;
+  for await (const blob of source.damaged(vanished)) {
+    const { hash } = blob;
+    // A blob that was listed and copied has an intact replica on another node.
+    if ((listed.has(hash) && present.has(hash)) || seen.has(hash)) continue;
     seen.add(hash);
     (present.has(hash) ? carried.all : lost).push(hash);
-    if (wasStandalone.has(hash) || !reachable.has(hash)) carried.standalone.add(hash);
+    // A chunk stays with the blobs that it was cut from.
+    const [form] = (await repository.source.forms?.describe([blob])) ?? [];
+    if (wasStandalone.has(hash) || !(reachable.has(hash) || form?.isChunk)) carried.standalone.add(hash);
   }
   return { carried, lost };
 }
@@ -239,7 +254,7 @@ async function* itemsOf({ store }: BackupRepository, { about, isStandalone, reac
 function cannotRead(blobs: readonly BlobHash[]): CairnError {
   return new CairnError(
     'corrupt',
-    `not backed up, because the server cannot read it: ${summarizeNames(blobs.map(formatHash))}`,
+    `not backed up, because the server cannot read it: ${summarizeNames([...new Set(blobs.map(formatHash))])}`,
   );
 }
 

@@ -8,7 +8,7 @@ import { type Digest, hashesEqual } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { createHasher, hashBytes } from '../lib/blake3/hasher.js';
-import type { CopyProgress } from './copy-blobs.js';
+import type { CopyProgress } from '../store/copy/copy-blobs.js';
 
 export interface VerifyDeps {
   readonly store: Pick<BlobStore, 'open' | 'readNow'>;

@@ -64,6 +64,11 @@ export interface WriteOptions {
   readonly expect?: ExpectedBlob | undefined;
   /** The caller computed `expect` from these bytes, so the store need not hash them again. */
   readonly isVerified?: true | undefined;
+  /**
+   * The source is a stream with one piece for each block: the zstd frame that the store is to keep. Requires the size in
+   * `expect`, and a `CopyTarget` that takes frames.
+   */
+  readonly isFrames?: true | undefined;
   /** For a write by SHA-256: verifies the whole source, even if a concurrent write stores the blob first. */
   readonly readsAll?: true | undefined;
   /** The size of the source, if it is known and `expect` does not give it. */

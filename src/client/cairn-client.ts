@@ -15,6 +15,7 @@ import type { FileClient } from './files/file-client.js';
 import { ManagingClient } from './managing-client.js';
 import type { ClientTransport, TransportSettings } from './node-transport.js';
 import type { BlockClient } from './services/block-client.js';
+import type { CopyClient } from './services/copy-client.js';
 import type { EventClient } from './services/event-client.js';
 import type { StreamClient } from './services/stream-client.js';
 import type { SyncedTree, SyncOptions } from './sync/sync.js';
@@ -133,6 +134,12 @@ export class CairnClient extends ManagingClient {
   async blocks(): Promise<BlockClient> {
     const { BlockClient } = await import('./services/block-client.js');
     return new BlockClient(await this.generated());
+  }
+
+  /** Returns the client with which backups and moves transfer blobs in their stored form. */
+  async copies({ signal }: CallOptions = {}): Promise<CopyClient> {
+    const { CopyClient } = await import('./services/copy-client.js');
+    return new CopyClient(await this.generated(), signal);
   }
 
   /** Returns the client for live streams. */

@@ -78,7 +78,7 @@ export class Peers {
   }
 }
 
-/** Uses the API between nodes for a blob of unknown digest, which `RemoteStore` would buffer, and to mark chunks and values. */
+/** Uses the API between nodes for a blob of unknown digest, which `RemoteStore` would buffer, and to mark chunks, values and frames. */
 class PeerStore extends RemoteStore {
   readonly #transport: ClientTransport;
   readonly #durability: Durability;
@@ -90,9 +90,9 @@ class PeerStore extends RemoteStore {
   }
 
   override async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
-    const { expect, collectable, isValue } = options;
+    const { expect, collectable, isValue, isFrames } = options;
     const isKnown = source instanceof Uint8Array || expect?.size !== undefined;
-    if (isKnown && collectable !== 'chunk' && !isValue) return super.write(source, options);
+    if (isKnown && collectable !== 'chunk' && !isValue && !isFrames) return super.write(source, options);
     const agent = new AgentClient(transportOver(this.#transport));
     const taken = await agent.takeBlob(source instanceof Uint8Array ? [source] : source, options);
     return { ...taken, durability: this.#durability };

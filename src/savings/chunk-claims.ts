@@ -51,6 +51,27 @@ export class ChunkClaims {
   async add(blob: BlobHash, manifest: Manifest, check: () => Promise<void>): Promise<string> {
     const { writer } = this.deps.backend.store;
     await this.deps.retention.commitRoot(check, (kv) => kv.txn({ success: [putClaim({ blob, manifest, writer })] }));
+    return this.#added(writer);
+  }
+
+  /**
+   * Like `add`, for chunks that another writer claims. That claim shows that they are not being collected, so no quorum of
+   * their replicas is needed. Returns undefined if there is no such claim.
+   */
+  async join(blob: BlobHash, manifest: Manifest): Promise<string | undefined> {
+    const { backend, retention } = this.deps;
+    const { writer } = backend.store;
+    const other = (await this.of(blob)).find((claim) => hashesEqual(claim.manifest.root, manifest.root));
+    if (other === undefined) return undefined;
+    const txn = { compares: [unchanged(other.row.key, other.row)], success: [putClaim({ blob, manifest, writer })] };
+    const { succeeded } = await retention.commitRoot(
+      async () => {},
+      (kv) => kv.txn(txn),
+    );
+    return succeeded ? this.#added(writer) : undefined;
+  }
+
+  #added(writer: string): string {
     this.count++;
     // Each run of the collector records the metadata's revision. A restore that loses this claim is then detected.
     this.deps.retention.release(referrerOf([]));

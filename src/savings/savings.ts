@@ -2,6 +2,7 @@
 // steps of `cairn gc`, and splits and splices blobs for build tools. docs/internals/savings.md has the design.
 
 import { unlessCanceled } from '../base/async/interruptible.js';
+import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobStore, Durability, WriteOptions, WriteResult } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import type { BlobHash, Digest } from '../base/digest.js';
@@ -10,9 +11,13 @@ import { limits } from '../base/limits.js';
 import type { TaskRunner } from '../base/tasks/task-runner.js';
 import type { Chunking } from '../format/chunk/chunking.js';
 import type { Manifest } from '../format/chunk/manifest-builder.js';
+import { ManifestReader } from '../format/chunk/manifest-reader.js';
 import type { KvStore } from '../meta/kv.js';
+import { ChunkedBlob } from '../store/cas/encoding/chunked-blob.js';
+import type { StoreChunked } from '../store/copy/copy-target.js';
 import type { RetainingStore } from '../store/gc/retaining-store.js';
 import type { StoreTrust } from '../store/trust/store-trust.js';
+import { adoptChunks } from './adopt-chunks.js';
 import { ChunkClaims } from './chunk-claims.js';
 import { ChunkSharing } from './chunk-sharing.js';
 import { ClaimTracker } from './claim-tracker.js';
@@ -182,7 +187,7 @@ export class Savings implements NodeSavings {
   async splice(
     pieces: AsyncIterable<Uint8Array>,
     lengths: readonly number[],
-    options: Pick<WriteOptions, 'expect' | 'size' | 'signal' | 'collectable' | 'quota'>,
+    options: Pick<WriteOptions, 'expect' | 'size' | 'signal' | 'collectable' | 'quota' | 'copiesMin'>,
   ): Promise<WriteResult> {
     const { backend, store, config } = this.deps;
     const { expect, signal, collectable } = options;
@@ -201,6 +206,35 @@ export class Savings implements NodeSavings {
     if (isShared) await this.#shareEverywhere(written.digest.hash, lengths, signal);
     return written;
   }
+
+  /** The stored forms in which a restore or a move may write blobs now. */
+  async acceptedForms(): Promise<{ readonly frames: boolean; readonly chunks: boolean }> {
+    const { config, backend, obstacle } = this.deps;
+    const frames = config.compressionAtRest && ((await obstacle()) ?? backend.obstacle?.()) === undefined;
+    return { frames, chunks: await this.#mayShare() };
+  }
+
+  /** For a restore or a move: stores a blob in the whole deployment, by a splice of the chunks. */
+  readonly storeChunked: StoreChunked = async (digest, manifest, options) => {
+    const { backend } = this.deps;
+    const { chunks } = backend;
+    const lengths: number[] = [];
+    if (manifest.chunkCount <= limits.copiedChunksCountMax) {
+      for await (const chunk of new ManifestReader(chunks, manifest).chunksFrom(0)) lengths.push(chunk.digest.size);
+    }
+    // A replica that got the blob after the others would miss the conversion.
+    const copiesMin = backend.replicas()?.required;
+    const pieces = blobPieces(new ChunkedBlob({ digest, manifest, chunks }));
+    await this.splice(pieces, lengths, { ...options, expect: digest, copiesMin });
+  };
+
+  /** For a backfill: stores this node's replica. No obstacle to conversions applies, since no other copy is given up. */
+  readonly storeChunkedReplica: StoreChunked = (digest, manifest, options) => {
+    const deps = { backend: this.deps.backend, claims: this.claims, store: this.deps.retaining };
+    return adoptChunks(deps, digest, manifest, { ...options, creates: true }).finally(() =>
+      this.tracker.scheduleRelease(digest.hash),
+    );
+  };
 
   async close(): Promise<void> {
     await Promise.all([this.tracker.close(), this.#saver.close(), this.#splits.settled()]);

@@ -180,7 +180,7 @@ const alias: DataKind = {
   },
 };
 
-/** The chunks of blobs that the server has cut. Their claims are server state: a backup or a move copies whole blobs. */
+/** The chunks of blobs that the server has cut. Their claims are server state: the receiver of a copy writes its own. */
 const chunks: DataKind = {
   name: 'chunks',
   evictable: false,

@@ -12,6 +12,7 @@ import { AgentService } from '../../src/gen/cairn/v1/agent_service_pb.js';
 import { BlobService } from '../../src/gen/cairn/v1/blob_service_pb.js';
 import { BlockService } from '../../src/gen/cairn/v1/block_service_pb.js';
 import { ClusterService } from '../../src/gen/cairn/v1/cluster_service_pb.js';
+import { CopyService } from '../../src/gen/cairn/v1/copy_service_pb.js';
 import { DeltaService } from '../../src/gen/cairn/v1/delta_service_pb.js';
 import { EventService } from '../../src/gen/cairn/v1/event_service_pb.js';
 import { MemberService } from '../../src/gen/cairn/v1/member_service_pb.js';
@@ -40,6 +41,7 @@ export const services: readonly DescService[] = [
   BlockService,
   StreamService,
   ScrubService,
+  CopyService,
   TierService,
   AgentService,
   ClusterService,

@@ -1,6 +1,5 @@
 // Helpers that back up an in-memory store to a repository and restore it.
 
-import { type BlobReader, readerOf } from '../../src/backup/copy-blobs.js';
 import { fingerprintsOf } from '../../src/backup/fingerprint.js';
 import { BackupRepository, type RepositoryStore } from '../../src/backup/repository.js';
 import { restoreAll } from '../../src/backup/restore-all.js';
@@ -14,6 +13,7 @@ import { ensureClusterId } from '../../src/cluster/cluster-id.js';
 import { everyKey } from '../../src/meta/keys.js';
 import type { KvStore } from '../../src/meta/kv.js';
 import { dataKinds } from '../../src/server/data-kinds.js';
+import { sourceOver } from '../../src/store/copy/copy-source.js';
 import { MemoryStore } from './memory-store.js';
 import { openMemoryKv, openRetained } from './retained.js';
 
@@ -58,9 +58,8 @@ export async function backUp(original: Original, repository: BackupRepository, o
   };
   const taken = await takeBackup({
     source: adapt({
-      ...(readerOf(plain) satisfies BlobReader),
+      ...sourceOver(plain),
       kv,
-      open: (hash) => plain.open(hash),
       keyRecords: () => keyRecordsOf(original),
       list: ({ collectableOnly }) => listed(plain, collectableOnly),
       changeToken: async () => undefined,
@@ -109,7 +108,7 @@ export async function restoreInto(
   const progress = { expect: () => {}, advance: () => {} };
   const signal = new AbortController().signal;
   const to = { store, kv, keyRecords: { write: async () => {} }, isRunning: false };
-  await restoreAll({ snapshot, kinds: dataKinds, from: repository.store, to, signal, progress });
+  await restoreAll({ snapshot, kinds: dataKinds, from: repository.source, to, signal, progress });
   return contentsOf(store, kv);
 }
 

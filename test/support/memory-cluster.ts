@@ -109,6 +109,8 @@ export class MemoryCluster {
       replicated: this.storeAt(self),
       throttle: async () => {},
       transfers: new Semaphore(limits.copiesConcurrencyMax),
+      formsAt: () => undefined,
+      acceptedForms: () => ({ takesFrames: false }),
       readMany: (nodeId, digests) => readEach(this.stores.get(nodeId)!, digests),
       keyRecords: { backfill: async () => {}, leave: async () => {}, hasLocal: async () => false },
       isExpected: () => true,

@@ -272,6 +272,8 @@ export class SimulatedCluster {
       random: this.#random,
       throttle: async () => {},
       transfers: new Semaphore(limits.copiesConcurrencyMax),
+      formsAt: () => undefined,
+      acceptedForms: () => ({ takesFrames: false }),
       readMany: (nodeId, digests) => nodes.call(nodeId, (store) => readEach(store, digests)),
       keyRecords: { backfill: async () => {}, leave: async () => {}, hasLocal: async () => false },
       hasPreexistingBlobs: () => false,

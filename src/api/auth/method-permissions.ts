@@ -14,6 +14,7 @@ import { AgentService } from '../../gen/cairn/v1/agent_service_pb.js';
 import { BlobService } from '../../gen/cairn/v1/blob_service_pb.js';
 import { BlockService } from '../../gen/cairn/v1/block_service_pb.js';
 import { ClusterService } from '../../gen/cairn/v1/cluster_service_pb.js';
+import { CopyService } from '../../gen/cairn/v1/copy_service_pb.js';
 import { DeltaService } from '../../gen/cairn/v1/delta_service_pb.js';
 import { EventService } from '../../gen/cairn/v1/event_service_pb.js';
 import { MemberService } from '../../gen/cairn/v1/member_service_pb.js';
@@ -102,6 +103,15 @@ const methodPermissions: ReadonlyMap<string, Permission> = new Map([
     listStreams: 'read:name',
     stopStream: 'write:name',
     deleteStream: 'delete:name',
+  }),
+  ...service(CopyService, {
+    listForms: 'read',
+    readFrames: 'read',
+    // These write without a quota.
+    getAcceptedForms: 'admin',
+    writeCopies: 'admin',
+    writeCopy: 'admin',
+    writeChunked: 'admin',
   }),
   ...service(ScrubService, { getScrubState: 'read', checkBlobs: 'admin', listDamagedBlobs: 'read' }),
   // WriteKeys also requires `delete` for a deletion, which it checks itself.

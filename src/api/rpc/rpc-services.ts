@@ -7,6 +7,7 @@ import { AgentService } from '../../gen/cairn/v1/agent_service_pb.js';
 import { BlobService } from '../../gen/cairn/v1/blob_service_pb.js';
 import { BlockService } from '../../gen/cairn/v1/block_service_pb.js';
 import { ClusterService } from '../../gen/cairn/v1/cluster_service_pb.js';
+import { CopyService } from '../../gen/cairn/v1/copy_service_pb.js';
 import { DeltaService } from '../../gen/cairn/v1/delta_service_pb.js';
 import { EventService } from '../../gen/cairn/v1/event_service_pb.js';
 import { MemberService } from '../../gen/cairn/v1/member_service_pb.js';
@@ -38,6 +39,8 @@ import { type AccountServiceDeps, accountService } from './services/account-serv
 import { type AgentDeps, agentService } from './services/agent-service.js';
 import { blockService } from './services/block-service.js';
 import { type ClusterDeps, clusterService } from './services/cluster-service.js';
+import type { CopyCalls } from './services/copy-service.js';
+import { copyService } from './services/copy-service.js';
 import { DescriptorCatalog } from './services/descriptor-catalog.js';
 import { healthService } from './services/health-service.js';
 import { memberService } from './services/member-service.js';
@@ -62,6 +65,7 @@ export interface ServiceDeps extends BlobServiceDeps, CasServiceDeps, TreeServic
   /** Set if the metadata is replicated with Raft. */
   readonly members?: Members | undefined;
   readonly retention?: RetentionDeps | undefined;
+  readonly copies?: CopyCalls | undefined;
   readonly scrub?: ScrubDeps | undefined;
   readonly tiers?: TierServiceDeps | undefined;
   readonly delta?: Pick<AssembleDeps, 'files'> | undefined;
@@ -92,6 +96,7 @@ export function rpcServices(deps: ServiceDeps, ofGateways: readonly RpcService[]
     events && rpcService(EventService, eventService({ ...deps, ...events }), asText),
     members && rpcService(MemberService, memberService(members), asText),
     retention && rpcService(RetentionService, retentionService({ ...deps, ...retention }), asText),
+    deps.copies && rpcService(CopyService, copyService({ ...deps, ...deps.copies })),
     scrub && rpcService(ScrubService, scrubService({ ...deps, ...scrub }), asText),
     deps.tiers && rpcService(TierService, tierService(deps.tiers)),
     agent && rpcService(AgentService, agentService({ ...agent, serving })),

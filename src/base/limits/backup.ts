@@ -6,9 +6,17 @@ export const backupLimits = {
   /** A page of metadata rows, stored as one blob: average row count, and maximum size unless it is a single row. */
   backupPageRowsCount: 128,
   backupPageBytesMax: mib,
-  /** Blobs per copy batch (also bounded by `batchReadBytesMax`), and concurrent copies. */
+  /** Blobs that a backup writes or lists with one call. */
   backupBatchCountMax: 1024,
-  backupCopiesConcurrencyMax: 4,
+  /** Blobs that a copy looks up with one call, and the batches that it transfers concurrently. */
+  copyPageCountMax: 1024,
+  copyBatchesConcurrencyMax: 4,
+  /** Compressed blobs of one batch that are written concurrently. They share a group commit. */
+  framedWritesConcurrencyMax: 128,
+  /** How often a copy replaces damaged chunks of a blob, before it copies the blob plain. */
+  chunkedCopyRoundsCountMax: 4,
+  /** A running server stores a copied blob with more chunks whole. This bounds the list of their sizes, at 32 MiB. */
+  copiedChunksCountMax: 2 ** 22,
   /** Names listed in one message about damaged or skipped items. */
   backupNamedCountMax: 10,
   /** Rows in one transaction that restores a single item. */

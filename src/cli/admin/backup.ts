@@ -5,11 +5,10 @@ import type { Command } from 'commander';
 import { summarizeNames } from '../../backup/left-out.js';
 import type { BackupRepository } from '../../backup/repository.js';
 import { formatTime } from '../../base/clock.js';
-import { type BlobHash, type Digest, formatHash } from '../../base/digest.js';
+import { type Digest, formatHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import type { KeepRule } from '../../base/keep-rule.js';
 import type { CairnClient } from '../../client/cairn-client.js';
-import { RemoteStore } from '../../client/remote-store.js';
 import type { NamedTree } from '../../names/tree/tree-name-rows.js';
 import { addClientCommand, type CommandContext, withBackgroundContext } from '../command/command-context.js';
 import { expandHome } from '../command/expand-home.js';
@@ -17,7 +16,7 @@ import { addKeepRule, type KeepFlags, keepRuleOf } from '../command/keep-options
 import { loadServer } from '../command/load-server.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
 import { damagedAt } from './damaged-blobs.js';
-import { readerAt } from './move-blobs.js';
+import { sourceAt } from './server-copies.js';
 
 interface BackupFlags extends KeepFlags {
   readonly list?: boolean;
@@ -251,10 +250,8 @@ async function backUp(
 
 async function sourceOf(client: CairnClient, signal: AbortSignal) {
   const retention = await client.retention();
-  const store = new RemoteStore({ client, durability: 'disk' });
   return {
-    ...readerAt(client, signal),
-    open: (hash: BlobHash) => store.open(hash),
+    ...(await sourceAt(client, signal)),
     kv: await client.metadata({ withAccounts: true }),
     keyRecords: () => retention.notes({ signal }),
     list: ({ collectableOnly }: { readonly collectableOnly: boolean }) =>

@@ -1,22 +1,15 @@
 // Copies blobs and key records between servers. Collectable blobs stay collectable. Blobs that the destination has are
 // skipped, so an interrupted copy resumes where it stopped.
 
-import { type BlobReader, type Copied, type CopyDeps, copyBlobs } from '../../backup/copy-blobs.js';
-import { except, findRedundantChunks } from '../../backup/redundant-chunks.js';
 import { inBatches } from '../../base/async/in-batches.js';
 import { type BlobHash, type Digest, formatHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { CairnClient } from '../../client/cairn-client.js';
-import { RemoteStore } from '../../client/remote-store.js';
+import type { Copied, CopyDeps } from '../../store/copy/copy-blobs.js';
+import { copyBlobs } from '../../store/copy/copy-blobs.js';
 import { damagedAt } from './damaged-blobs.js';
-
-export function readerAt(client: CairnClient, signal: AbortSignal): BlobReader {
-  return {
-    readSmall: (digests) => client.readBatch(digests, { signal }),
-    read: (digest) => client.get(digest, { signal }),
-  };
-}
+import { sourceAt, targetAt } from './server-copies.js';
 
 /** Throws if a blob cannot be copied. Blobs written or deleted concurrently may or may not be copied. */
 export async function moveBlobs(
@@ -25,8 +18,8 @@ export async function moveBlobs(
   { signal, progress }: Pick<CopyDeps, 'progress'> & { readonly signal: AbortSignal },
 ): Promise<Copied> {
   const copy = {
-    from: readerAt(from, signal),
-    to: new RemoteStore({ client: to, durability: 'disk' }),
+    from: await sourceAt(from, signal),
+    to: await targetAt(to, signal),
     signal,
     progress,
     onLost(_: Digest, error: CairnError | undefined) {
@@ -35,22 +28,8 @@ export async function moveBlobs(
     },
   };
   const kept = await copyBlobs({ ...copy, collectable: undefined }, standaloneBlobsOf(from, signal));
-  const needed = except(from.list({ partsOnly: true, signal }), await redundantChunksOf(from, signal));
-  const collectable = await copyBlobs({ ...copy, collectable: true }, needed);
+  const collectable = await copyBlobs({ ...copy, collectable: true }, from.list({ partsOnly: true, signal }));
   return { blobs: kept.blobs + collectable.blobs, bytes: kept.bytes + collectable.bytes };
-}
-
-async function redundantChunksOf(client: CairnClient, signal: AbortSignal) {
-  const { dataKinds: kinds } = await import('../../server/data-kinds.js');
-  const [kv, retention] = await Promise.all([client.metadata(), client.retention()]);
-  return findRedundantChunks({
-    kinds,
-    kv,
-    serverKv: kv,
-    store: new RemoteStore({ client, durability: 'disk' }),
-    keyRecords: () => retention.notes({ signal }),
-    collectableBlobs: () => client.list({ partsOnly: true, signal }),
-  });
 }
 
 export async function* standaloneBlobsOf(client: CairnClient, signal: AbortSignal): AsyncGenerator<Digest> {
@@ -85,7 +64,7 @@ export async function findUnmoved(from: CairnClient, to: CairnClient, signal: Ab
 /** Returns the number of blobs checked. Throws `failed_precondition` if the destination lacks one. */
 export async function checkCopied(from: CairnClient, to: CairnClient, signal: AbortSignal): Promise<number> {
   let count = 0;
-  for await (const page of pagesOf(except(from.list({ signal }), await redundantChunksOf(from, signal)))) {
+  for await (const page of pagesOf(from.list({ signal }))) {
     const there = await to.stat(page.map(hashOf), { signal });
     const lacking = page.find(({ size }, index) => there[index]?.size !== size);
     if (lacking !== undefined) {

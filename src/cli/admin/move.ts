@@ -3,13 +3,13 @@
 // is verified.
 
 import type { Command } from 'commander';
-import type { Copied } from '../../backup/copy-blobs.js';
 import { findLeftOut, summarizeNames } from '../../backup/left-out.js';
 import { formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import { connect } from '../../client/connect.js';
 import type { ServerNode } from '../../client/services/cluster-client.js';
+import type { Copied } from '../../store/copy/copy-blobs.js';
 import { addClientCommand, type CommandContext, withBackgroundContext } from '../command/command-context.js';
 import { connection } from '../command/connection.js';
 import { viewOf } from '../server-view.js';

@@ -11,6 +11,8 @@ import { type BlobHash, type Digest, formatHash, isHashText, parseHash } from '.
 import { CairnError, errorCode } from '../../base/errors.js';
 import type { KeyRecord } from '../../base/key-record-store.js';
 import type { FileClient } from '../../client/files/file-client.js';
+import { copyBlobs } from '../../store/copy/copy-blobs.js';
+import type { CopySource } from '../../store/copy/copy-source.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { expandHome } from '../command/expand-home.js';
 import { loadServer } from '../command/load-server.js';
@@ -19,6 +21,7 @@ import { viewOf } from '../server-view.js';
 import { formatPath } from '../terminal/format.js';
 import { atHelp, repositoryHelp, withRepository } from './backup.js';
 import { isRecordedAt } from './damaged-blobs.js';
+import { targetAt } from './server-copies.js';
 
 interface RestoreFlags {
   readonly data?: string;
@@ -84,7 +87,7 @@ export function addRestoreCommand(program: Command): void {
 
 async function restoreEverything(
   { signal, startProgress, fail }: CommandContext,
-  { store }: BackupRepository,
+  { source }: BackupRepository,
   snapshot: BackupSnapshot,
   to: RestoreTarget,
   only?: 'blobs',
@@ -92,7 +95,7 @@ async function restoreEverything(
   const { restoreAll, restoreBlobs } = await import('../../backup/restore-all.js');
   const { dataKinds: kinds } = await import('../../server/data-kinds.js');
   const progress = startProgress('restoring');
-  const deps = { snapshot, kinds, from: store, to, signal, progress };
+  const deps = { snapshot, kinds, from: source, to, signal, progress };
   const restoring = only ? restoreBlobs(deps).then(({ losses }) => losses) : restoreAll(deps);
   const losses = await restoring.finally(() => progress.stop());
   for (const loss of losses) fail(loss);
@@ -109,9 +112,11 @@ async function intoDirectory(data: string, work: (to: RestoreTarget) => Promise<
     () => import('../../server/offline/backup/open-repository.js'),
   );
   const { beginRestore, finishRestore } = await import('../../backup/unfinished-restore.js');
-  const { close, ...stores } = await openStopped(data);
+  const { close, savings, ...stores } = await openStopped(data);
   try {
-    await work({ ...stores, isRunning: false, onBegin: () => beginRestore(data) });
+    // The directory may have chunked blobs whose claims were lost with its metadata.
+    const onBegin = () => beginRestore(data).then(() => savings.check());
+    await work({ ...stores, store: savings.target, isRunning: false, onBegin });
     await trustMetadata(data, stores.kv);
     await finishRestore(data);
   } finally {
@@ -124,7 +129,6 @@ async function intoServer<T>(
   { client, signal, fail }: CommandContext,
   work: (to: RestoreTarget) => Promise<T>,
 ): Promise<T> {
-  const { RemoteStore } = await import('../../client/remote-store.js');
   const retention = await client.retention();
   let takesKeyRecords = true;
   const write = async (keyRecords: readonly KeyRecord[]) => {
@@ -140,7 +144,7 @@ async function intoServer<T>(
   };
   const release = await retention.holdParts({ signal });
   try {
-    const store = new RemoteStore({ client, durability: 'disk' });
+    const store = await targetAt(client, signal);
     return await work({ store, kv: await client.metadata(), keyRecords: { write }, isRunning: true });
   } finally {
     release();
@@ -149,13 +153,12 @@ async function intoServer<T>(
 
 async function restoreNames(
   context: CommandContext,
-  { store }: BackupRepository,
+  { store, source }: BackupRepository,
   snapshot: BackupSnapshot,
   names: readonly string[],
 ): Promise<void> {
   const { clock, signal, output, json, fail, startProgress } = context;
   const { filesInFolder, findFile, findTree } = await import('../../backup/restore-name.js');
-  const { copyBlobs, readerOf } = await import('../../backup/copy-blobs.js');
   const show = (kind: 'tree' | 'file', name: string, version: number) =>
     output.line(json ? JSON.stringify({ kind, name, version }) : [kind, formatPath(name), version].join('\t'));
   const find = async (text: string, only?: string) => ({
@@ -188,7 +191,7 @@ async function restoreNames(
   // Chunks come first, because the server forgets those of a blob that is restored whole.
   const digests: string[] = [];
   for (const text of names.filter(isHashText)) if (!Object.values(await find(text)).some(Boolean)) digests.push(text);
-  const chunks = await restoreAsChunks(context, store, snapshot, digests).catch(failed(digests.join(' ')));
+  const chunks = await restoreAsChunks(context, source, snapshot, digests).catch(failed(digests.join(' ')));
   for (const text of names) {
     if (chunks?.includes(text)) {
       showOther(context, 'blob', text);
@@ -199,14 +202,14 @@ async function restoreNames(
     const { tree, file } = name === undefined || plain.tree || plain.file ? plain : await find(name, kind);
     if (tree === undefined && file === undefined) {
       const isFolder = text.endsWith('/') && (await restoreFolder(kind === 'file' ? name! : text));
-      if (!isFolder) await restoreOther(context, store, snapshot, text).catch(failed(text));
+      if (!isFolder) await restoreOther(context, source, snapshot, text).catch(failed(text));
     }
     if (tree !== undefined) {
       const progress = startProgress(formatPath(tree.name));
       await intoServer(context, async (to) => {
         const onLost = ({ hash }: Digest) =>
           fail(new CairnError('corrupt', `${formatHash(hash)} is damaged or missing in the backup`));
-        const copy = { from: readerOf(store), to: to.store, collectable: true, signal, progress, onLost } as const;
+        const copy = { from: source, to: to.store, collectable: true, signal, progress, onLost } as const;
         await copyBlobs(copy, tree.blobs()).finally(() => progress.stop());
         const trees = await context.client.namedTrees();
         const { version } = await trees.set(tree.name, tree.tree, {
@@ -224,7 +227,7 @@ async function restoreNames(
 /** Returns the digests that it has restored as parts of other blobs. */
 async function restoreAsChunks(
   context: CommandContext,
-  from: BackupRepository['store'],
+  from: CopySource,
   snapshot: BackupSnapshot,
   digests: readonly string[],
 ): Promise<string[]> {
@@ -256,7 +259,7 @@ async function withItemDeps<T>(
 /** Restores a blob by its digest, or KIND:NAME. */
 async function restoreOther(
   context: CommandContext,
-  from: BackupRepository['store'],
+  from: CopySource,
   snapshot: BackupSnapshot,
   text: string,
 ): Promise<void> {

@@ -35,7 +35,7 @@ export class AgentClient {
   /** Stores a stream on that node only. Rethrows errors from the source. */
   async takeBlob(
     source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
-    { expect, collectable, isValue, signal }: Pick<WriteOptions, 'expect' | 'isValue' | 'collectable' | 'signal'>,
+    { expect, collectable, isValue, isFrames, signal }: WriteOptions,
   ): Promise<{ readonly digest: Digest; readonly existed: boolean }> {
     let sourceFailure: { readonly error: unknown } | undefined;
     async function* requests() {
@@ -43,6 +43,7 @@ export class AgentClient {
         asPart: collectable !== undefined,
         asChunk: collectable === 'chunk',
         asValue: isValue === true,
+        asFrames: isFrames === true,
         ...(expect && { expectedHash: expect.hash }),
         ...(expect?.size !== undefined && { expectedSize: BigInt(expect.size) }),
       };

@@ -33,14 +33,7 @@ export function localBackend(deps: BackendDeps, store: LocalStore): Backend & { 
       evictable: store,
       evidence: { knownMetadata: knownMetadataFile(config.data), log: store },
     },
-    savings: {
-      store: store.encodings,
-      chunks: { open: (hash) => store.encodings.openStored(hash) },
-      forgetPath: (hash) => store.paths.forget(hash),
-      writerStatus: () => 'own',
-      worksInBackground: () => true,
-      replicas: () => undefined,
-    },
+    savings: localSavings(store),
     healthChecks: [diskSpaceCheck(serving, config.data, store)],
     metrics: { freeBytes },
     label: () => 'local',
@@ -58,5 +51,16 @@ export function localBackend(deps: BackendDeps, store: LocalStore): Backend & { 
       }),
       damaged: store,
     }),
+  };
+}
+
+export function localSavings(store: LocalStore): SavingsBackend {
+  return {
+    store: store.encodings,
+    chunks: { open: (hash) => store.encodings.openStored(hash) },
+    forgetPath: (hash) => store.paths.forget(hash),
+    writerStatus: () => 'own',
+    worksInBackground: () => true,
+    replicas: () => undefined,
   };
 }

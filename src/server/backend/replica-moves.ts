@@ -7,7 +7,11 @@ import { limits } from '../../base/limits.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { RecoveryDeps } from '../../cluster/recovery.js';
 import type { KvStore } from '../../meta/kv.js';
+import { claimsOf } from '../../savings/claim-rows.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
+import type { StoreChunked } from '../../store/copy/copy-target.js';
+import type { StoredForms } from '../../store/copy/stored-forms.js';
+import { inferredForms, withFallback } from '../../store/copy/stored-forms.js';
 import { dataNodes, holdsBlobs } from '../../store/replicated/placement/data-nodes.js';
 import { backfillPartition, type MoveDeps } from '../../store/replicated/repair/backfill.js';
 import { repairDamage } from '../../store/replicated/repair/damage-repair.js';
@@ -23,8 +27,8 @@ import type { ClusterStore } from './cluster-store.js';
 import type { PeerAgents } from './peer-agents.js';
 import type { ThisNode } from './this-node.js';
 
-export interface ReplicaMovesDeps extends MainRuntime, Pick<PeerAgents, 'onlineAgents'> {
-  readonly config: Pick<ServerConfig, 'nodeId'>;
+export interface ReplicaMovesDeps extends MainRuntime, Pick<PeerAgents, 'onlineAgents' | 'copiesOf'> {
+  readonly config: Pick<ServerConfig, 'nodeId' | 'compressionAtRest'>;
   readonly kv: KvStore;
   readonly store: LocalStore;
   readonly nodeView: ThisNode;
@@ -38,6 +42,10 @@ export interface ReplicaMoves extends Pick<AgentDeps, 'fill' | 'writesSettled'> 
   readonly rebalancer: Pick<Rebalancer, 'isCompared' | 'close'>;
   readonly repair: NonNullable<RecoveryDeps['repair']>;
   addWriter(settled: ReplicatedStore['settled'], gone: AbortSignal): void;
+  /** The stored forms of another node's replicas. */
+  formsAt(nodeId: string): StoredForms;
+  /** From now on, backfills keep chunked blobs chunked. */
+  storeChunkedWith(store: StoreChunked): void;
   /** Starts the rebalancer and the repair of damaged replicas. */
   start(): void;
   stopRepair(): Promise<void>;
@@ -52,7 +60,21 @@ export function replicaMoves(deps: ReplicaMovesDeps): ReplicaMoves {
   const writesSettled: ReplicatedStore['settled'] = async (...args) => {
     await Promise.all(Array.from(writers, (settled) => settled(...args)));
   };
+  const formsAt = (nodeId: string): StoredForms => {
+    const call = <T>(request: (forms: StoredForms) => Promise<T>) =>
+      stores.call(nodeId, (store) => {
+        const inferred = inferredForms(store, async (hash) => (await claimsOf(kv, hash))[0]?.manifest);
+        return request(withFallback(deps.copiesOf(nodeId), inferred));
+      });
+    return {
+      describe: (digests) => call((forms) => forms.describe(digests)),
+      readFrames: (pieces) => call((forms) => forms.readFrames(pieces)),
+    };
+  };
+  let storeChunked: StoreChunked | undefined;
   const moveDeps: MoveDeps = {
+    formsAt,
+    acceptedForms: () => ({ takesFrames: deps.config.compressionAtRest, storeChunked }),
     map,
     nodes: stores,
     local,
@@ -88,6 +110,10 @@ export function replicaMoves(deps: ReplicaMovesDeps): ReplicaMoves {
 
   return {
     rebalancer,
+    formsAt,
+    storeChunkedWith(store) {
+      storeChunked = store;
+    },
     repair: (chunk, signal) => repairBlob(moveDeps, chunk, signal),
     async fill(partition, signal, onProgress) {
       if (!map.placement.partitions[partition]?.replicas.includes(self)) {

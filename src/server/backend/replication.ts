@@ -38,12 +38,13 @@ import { holdSharer } from './hold-sharer.js';
 import { peerAgents } from './peer-agents.js';
 import { placementControl } from './placement-control.js';
 import { preexistingBlobs } from './preexisting-blobs.js';
+import type { ReplicaMoves } from './replica-moves.js';
 import { replicaMoves } from './replica-moves.js';
 import type { ThisNode } from './this-node.js';
 import { throttledRebalancing } from './throttled-rebalancing.js';
 
 export interface ReplicationDeps extends MainRuntime {
-  readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'raft' | 'cache'>;
+  readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'raft' | 'cache' | 'compressionAtRest'>;
   readonly kv: KvStore;
   /** The store on this node's disk. */
   readonly store: LocalStore;
@@ -59,7 +60,9 @@ export interface ReplicationDeps extends MainRuntime {
   findHeld(blobs: readonly BlobHash[], areStandalone?: boolean): Promise<BlobHash[]>;
 }
 
-export interface Replication extends Pick<AgentDeps, 'fill' | 'writesSettled' | 'swept' | 'keyRecords' | 'take'> {
+export interface Replication
+  extends Pick<AgentDeps, 'fill' | 'writesSettled' | 'swept' | 'keyRecords' | 'take'>,
+    Pick<ReplicaMoves, 'formsAt' | 'storeChunkedWith'> {
   readonly repair: NonNullable<RecoveryDeps['repair']>;
   locate(blobs: readonly BlobHash[]): Promise<LocatedReplica[][]>;
   readonly rebalancing: Rebalancing;
@@ -108,7 +111,7 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
       }),
   });
   const { map, staleMarks, local, stores, tombstones, replicated, clients } = cluster;
-  const { agentOf, onlineAgents } = peerAgents(self, deps.nodeView);
+  const { agentOf, copiesOf, onlineAgents } = peerAgents(self, deps.nodeView);
   const clusterKeyRecords = clusterKeyRecordsOf({
     keyRecords: deps.store.keyRecords,
     map,
@@ -140,7 +143,15 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
   });
   const { rebalancing, rateLimiter } = throttledRebalancing(deps, cluster);
   const { isHolder, hasPreexistingBlobs } = await preexistingBlobs(deps, map);
-  const moves = replicaMoves({ ...deps, cluster, clusterKeyRecords, rateLimiter, onlineAgents, hasPreexistingBlobs });
+  const moves = replicaMoves({
+    ...deps,
+    cluster,
+    clusterKeyRecords,
+    rateLimiter,
+    onlineAgents,
+    copiesOf,
+    hasPreexistingBlobs,
+  });
 
   let isReplicated = false;
   const checkReplicated = () => {
@@ -201,6 +212,8 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
       ...cacheCapabilities(config.cache?.keepSeconds),
     ],
     fill: moves.fill,
+    formsAt: moves.formsAt,
+    storeChunkedWith: moves.storeChunkedWith,
     writesSettled: moves.writesSettled,
     addWriter: moves.addWriter,
     spread: (...written) => replicated.spread(...written),

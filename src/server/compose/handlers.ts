@@ -42,6 +42,7 @@ import type { ListenAddress } from '../config/config.js';
 import { originChecksFor } from '../config/origin-checks.js';
 import type { Sharing } from '../threads/worker-services.js';
 import { readersElsewhere } from './cluster.js';
+import { composeCopies } from './copies.js';
 import type { Foundation } from './foundation.js';
 import type { Gateways } from './gateways.js';
 import type { NamesComposition } from './names.js';
@@ -128,7 +129,15 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   const { catalog, rules: nameQuotas } = deps.namespaces;
   const keyUsage = async () => deps.keyQuotas.usage();
   const access = { catalog, nameQuotas, keyUsage, authorizer, links, store, files, treeNames };
-  const rpcDeps: RpcDeps & ServiceDeps = { ...rpcDepsOf(deps), ...blobs, ...calls, access, shutdown: shutdown.signal };
+  const copies = composeCopies(deps, deps.retention.savings);
+  const rpcDeps: RpcDeps & ServiceDeps = {
+    ...rpcDepsOf(deps),
+    ...blobs,
+    ...calls,
+    access,
+    copies: copies?.ofClients,
+    shutdown: shutdown.signal,
+  };
   const services = rpcServices(rpcDeps, deps.gateways.services(rpcDeps));
   const methods = [...ownMethods(rpcDeps), ...deps.gateways.fastPathMethods(rpcDeps)];
   const fastPath = config.fastPath ? new FastPath(rpcDeps, methods) : undefined;
@@ -139,7 +148,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   const beginHold = async () => deps.retention.holds.begin();
   const nodeCalls = composeNodeCalls({
     config,
-    clients: rpcDeps,
+    clients: { ...rpcDeps, copies: copies?.ofNodes },
     store: admittingReplica(backend.nodeStore, config),
     http,
     admit: nodeAdmission(new NodeAuthorizer({ verify: verifyNode, keyGeneration, clock })),

@@ -25,6 +25,7 @@ import type { Sharing } from '../threads/worker-services.js';
 import { openTier } from '../tier/open-tier.js';
 import { composeAccounts } from './accounts.js';
 import { type CacheKeysComposition, composeCacheKeys, keyScanner } from './cache-keys.js';
+import { takesFrames } from './copies.js';
 import { composeGateways, composeTierCalls, keepsKeyValues } from './gateways.js';
 import { composeHandlers, type Handlers } from './handlers.js';
 import { composeHealth, composeHistory, diskReporter } from './health.js';
@@ -281,7 +282,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     },
     async join(url) {
       await retention.beforeJoin();
-      await cluster.join(url, [...(replication?.capabilities ?? []), keepsKeyValues, encodesBlobs]);
+      await cluster.join(url, [...(replication?.capabilities ?? []), keepsKeyValues, encodesBlobs, takesFrames]);
       await replication?.start(cluster.member);
     },
     close: () => closers.close(),

@@ -112,6 +112,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
 
   const savings = backend.savings && composeSavings({ ...deps, store, retaining }, backend.savings);
   const chunked = savings && { backend: backend.savings!, claims: savings.claims, tracker: savings.tracker };
+  if (savings !== undefined && config.chunkSharing) backend.replication?.storeChunkedWith(savings.storeChunkedReplica);
   forced.add(() => savings?.tracker.scheduleCheck());
   closers.add(() => savings?.close());
 

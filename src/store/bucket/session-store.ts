@@ -2,6 +2,7 @@
 // while the session's lease is valid, because no node deletes a blob without this node's vote. A miss is reported only
 // after catching up with the commit log.
 
+import type { Collectable } from '../../base/blob-store.js';
 import {
   type BlobHandle,
   type BlobSource,
@@ -40,6 +41,7 @@ import type { CommitQueue } from '../cas/writes/commit-queue.js';
 import { dropSpooled, type Spooled } from '../cas/writes/spool.js';
 import { type Committer, writeSource } from '../cas/writes/write-source.js';
 import { isLoss, openAtRow, type RecordLocation } from './blob-reader.js';
+import { framesItem } from './copied-encodings.js';
 import type { Deletions } from './delete/deletions.js';
 import type { TwoPhaseDelete } from './delete/two-phase-delete.js';
 import { locateChunks } from './locate-chunks.js';
@@ -317,14 +319,16 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     };
   }
 
-  async #commit(spooled: Spooled, { expect, collectable }: WriteOptions): Promise<WriteResult> {
+  async #commit(spooled: Spooled, { expect, collectable, isFrames }: WriteOptions): Promise<WriteResult> {
     const { fence, commits, items, temporary } = this.deps;
     const { digest } = spooled;
     try {
       fence.refuseSuperseded();
       checkExpected(expect, digest);
       if (digest.size === 0) return result(emptyDigest, true);
-      return result(digest, await commits.store(digest.hash, collectable, (flag) => items.ofWrite(spooled, flag)));
+      const itemOf = (flag?: Collectable) =>
+        isFrames ? framesItem(items, spooled, flag) : items.ofWrite(spooled, flag);
+      return result(digest, await commits.store(digest.hash, collectable, itemOf));
     } finally {
       await dropSpooled(temporary, spooled);
     }

@@ -30,7 +30,8 @@ export class AdmittingStore extends ForwardingStore {
   override write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
     if (source instanceof Uint8Array) return super.write(source, options);
     const { expect, quota } = options;
-    const { size } = expect ?? options;
+    // The size of a blob does not say how much space its frames take.
+    const size = options.isFrames ? undefined : (expect ?? options).size;
     const space = this.space();
     const isSmall = size !== undefined && size <= limits.admissionStepBytes;
     if (isSmall && sizeRefusal(size, space?.capacityBytes, quota) === undefined) return super.write(source, options);

@@ -12,6 +12,7 @@ import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { AgentService } from '../../../gen/cairn/v1/agent_service_pb.js';
 import { BlobService } from '../../../gen/cairn/v1/blob_service_pb.js';
+import { CopyService } from '../../../gen/cairn/v1/copy_service_pb.js';
 import { DeltaService } from '../../../gen/cairn/v1/delta_service_pb.js';
 import { MetaService } from '../../../gen/cairn/v1/meta_service_pb.js';
 import { RetentionService } from '../../../gen/cairn/v1/retention_service_pb.js';
@@ -51,6 +52,7 @@ const ofMethods: MessageLimitTable = new Map([
   ...limitEntries(lists, agent.verify, agent.awaitWrites, agent.condemnParts, agent.findHeldParts, agent.endSweep),
   ...limitEntries(lists, agent.readNotes, agent.findReferences, MetaService.method.commitTxn),
   ...limitEntries(lists, DeltaService.method.promote),
+  ...limitEntries(lists, CopyService.method.listForms, CopyService.method.readFrames, CopyService.method.writeCopies),
   ...limitEntries(dataMessage, Transport.method.upload, blobs.batchWrite, DeltaService.method.assemble),
   ...limitEntries(dataMessage, agent.mergeNotes, RetentionService.method.writeNotes, TierService.method.writeKeys),
   ...limitEntries(dataMessage, StorageService.method.write, StorageService.method.streamWrite),

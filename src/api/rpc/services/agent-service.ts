@@ -39,7 +39,7 @@ export interface AgentDeps {
   /** Stores a blob on this node only. */
   take(
     source: AsyncIterable<Uint8Array>,
-    options: Pick<WriteOptions, 'expect' | 'collectable' | 'isValue' | 'signal'>,
+    options: Pick<WriteOptions, 'expect' | 'collectable' | 'isValue' | 'isFrames' | 'signal'>,
   ): Promise<WriteResult>;
   /** Begins a hold on behalf of the calling node. */
   readonly beginHold: HoldBlobsDeps['beginHold'];
@@ -183,13 +183,14 @@ async function takeBlob(
       if (request.last) return;
     }
   }
-  const { expectedHash, expectedSize, asPart, asChunk, asValue } = first;
+  const { expectedHash, expectedSize, asPart, asChunk, asValue, asFrames } = first;
   const hash = expectedHash.length === 0 ? undefined : toHash(expectedHash);
   const expect = hash && (expectedSize === undefined ? { hash } : toDigest(hash, expectedSize));
   return take(pieces(), {
     expect,
     collectable: asChunk ? 'chunk' : asPart || undefined,
     isValue: asValue || undefined,
+    isFrames: asFrames || undefined,
     signal,
   });
 }

@@ -17,11 +17,14 @@ import { prefixRange, textKey } from '../../../meta/keys.js';
 import { KvState } from '../../../meta/kv-state.js';
 import { LevelKv } from '../../../meta/level-kv.js';
 import { openLevelRowDb } from '../../../meta/level-row-db.js';
+import { OfflineSavings } from '../../../savings/offline-savings.js';
 import { nameAfter, sessionsPrefix, storeIdKey } from '../../../store/bucket/format/commit-log-rows.js';
 import { storeObject } from '../../../store/bucket/format/store-id.js';
 import { endOfSession } from '../../../store/bucket/log/heartbeat.js';
 import { openBucketStore } from '../../../store/bucket/open-bucket-store.js';
 import { levelIndexHome } from '../../../store/cas/rows/level-index.js';
+import { localForms } from '../../../store/copy/local-forms.js';
+import { bucketSavings } from '../../backend/bucket-backend.js';
 import { serverConfig } from '../../config/config.js';
 import { newTaskRunner, type Runtime } from '../../config/runtime.js';
 
@@ -110,6 +113,8 @@ export async function openBucketBackup(deps: BucketBackupDeps): Promise<Reposito
     return {
       store,
       kv,
+      forms: localForms(store, store.encodings),
+      savings: isWritable ? new OfflineSavings({ store, kv, backend: bucketSavings(store) }) : undefined,
       isForBackups: true,
       isRemote: true,
       listDamaged: (options) => store.listDamaged(options),

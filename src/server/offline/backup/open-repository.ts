@@ -20,12 +20,15 @@ import type { KvStore } from '../../../meta/kv.js';
 import { KvState } from '../../../meta/kv-state.js';
 import { LevelKv } from '../../../meta/level-kv.js';
 import { openLevelRowDb } from '../../../meta/level-row-db.js';
+import { OfflineSavings } from '../../../savings/offline-savings.js';
 import { openReadOnlyStore } from '../../../store/cas/fsck/read-only-store.js';
 import { outboardsDirectory } from '../../../store/cas/outboards/outboard-paths.js';
+import { localForms } from '../../../store/copy/local-forms.js';
 import { accountsMarkFile } from '../../../store/trust/accounts-mark.js';
 import { knownMetadataFile } from '../../../store/trust/known-metadata.js';
 import { forgetReachedRevision } from '../../../store/trust/metadata-progress.js';
 import { isReadOnly } from '../../backend/data-directory.js';
+import { localSavings } from '../../backend/local-backend.js';
 import { openObjects } from '../../backend/open-bucket.js';
 import { openStores } from '../../backend/open-stores.js';
 import { serverConfig } from '../../config/config.js';
@@ -70,7 +73,13 @@ async function openReadOnly(directory: string): Promise<RepositoryStore> {
     closers.add(() => kv.close());
     const store = await openReadOnlyStore({ fs: nodeFileSystem, directory, random: systemRandom });
     closers.add(() => store.close());
-    return { store, kv, compact: async () => {}, close: () => closers.close() };
+    return {
+      store,
+      kv,
+      forms: localForms(store, store.encodings),
+      compact: async () => {},
+      close: () => closers.close(),
+    };
   });
 }
 
@@ -78,7 +87,7 @@ async function openReadOnly(directory: string): Promise<RepositoryStore> {
 export async function openStopped(
   data: string,
   fs?: FileSystem,
-): Promise<RepositoryStore & { readonly keyRecords: KeyRecordStore }> {
+): Promise<RepositoryStore & { readonly keyRecords: KeyRecordStore; readonly savings: OfflineSavings }> {
   const logger = createLogger('warn');
   const { store, metadata } = await openStores({
     ...machine,
@@ -91,6 +100,8 @@ export async function openStopped(
     store,
     kv: metadata.kv,
     keyRecords: store.keyRecords,
+    forms: localForms(store, store.encodings),
+    savings: new OfflineSavings({ store, kv: metadata.kv, backend: localSavings(store) }),
     listDamaged: async (options) => (store.damagedCount > 0 ? store.listDamaged(options) : []),
     async compact() {
       // A repository compacts only after it has read the references of all its snapshots.

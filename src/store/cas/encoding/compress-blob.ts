@@ -14,7 +14,9 @@ import { FrameTable } from './frame-table.js';
 
 const { blockBytes } = limits;
 
-type Source = Pick<BlobHandle, 'digest' | 'read' | 'willRead'>;
+type Source = Pick<BlobHandle, 'digest' | 'read' | 'willRead'> & {
+  readonly verifiedFrames?: AsyncIterable<Uint8Array>;
+};
 
 export function isCompressibleSize(size: number): boolean {
   return size >= limits.compressedBlobBytesMin && size <= limits.compressedBlobBytesMax;
@@ -22,13 +24,15 @@ export function isCompressibleSize(size: number): boolean {
 
 /**
  * Passes the frames to `write` in order, and returns their table. Returns undefined if compression does not pay; the
- * caller then discards what was written. Throws `corrupt` if the frames do not have the blob's hash.
+ * caller then discards what was written. Throws `corrupt` if the frames do not have the blob's hash. A source's
+ * `verifiedFrames` are kept as they are.
  */
 export async function compressBlob(
   source: Source,
   write: (frames: readonly Uint8Array[]) => Promise<void> | void,
   pause: Pause,
 ): Promise<FrameTable | undefined> {
+  if (source.verifiedFrames !== undefined) return keepFrames(source.verifiedFrames, write);
   const { hash, size } = source.digest;
   if (size > blockBytes && !(await samplesShrink(source))) return undefined;
   const storedSizeMax = (1 - limits.compressionGainFractionMin) * size;
@@ -58,6 +62,18 @@ export async function compressBlob(
   } finally {
     if (!isHashed) hasher.discard();
   }
+}
+
+async function keepFrames(
+  frames: AsyncIterable<Uint8Array>,
+  write: (frames: readonly Uint8Array[]) => Promise<void> | void,
+): Promise<FrameTable> {
+  const table = FrameTable.empty(1);
+  for await (const frame of frames) {
+    table.append(frame);
+    await write([frame]);
+  }
+  return table;
 }
 
 /** A compressed frame, or a raw one if that is nearly as small, because a raw frame is much faster to read. */

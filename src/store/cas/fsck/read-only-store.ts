@@ -7,7 +7,9 @@ import { type BlobHash, type Digest, toDigest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { checkLog } from '../../../lib/log/check-log.js';
 import { SegmentFiles } from '../../../lib/log/segment-files.js';
-import { isEmptyBlob, openBlob } from '../files/open-blob.js';
+import type { EncodableStore } from '../encoding/encodable-store.js';
+import { storedBlobOf } from '../encoding/stored-blobs.js';
+import { isEmptyBlob, openBlob, recordAt } from '../files/open-blob.js';
 import { tablePath } from '../load-known.js';
 import { BlobTable } from '../rows/blob-table.js';
 import { loadTable } from '../rows/table-file.js';
@@ -17,8 +19,12 @@ import { applyRecord, type BlobCheck, decode, locatorOf } from './check-blobs.js
 
 type Directory = Pick<BlobCheck, 'fs' | 'directory' | 'random'>;
 
+interface ReadOnlyStore extends BlobStore {
+  readonly encodings: Pick<EncodableStore, 'findStored' | 'manifestOf' | 'openStored'>;
+}
+
 /** Writes and deletions fail with `failed_precondition`. */
-export async function openReadOnlyStore(deps: Directory): Promise<BlobStore> {
+export async function openReadOnlyStore(deps: Directory): Promise<ReadOnlyStore> {
   await readStoreId(deps);
   const table = await readTable(deps);
   const segments = new SegmentFiles(deps.fs, join(deps.directory, 'log'));
@@ -33,6 +39,15 @@ export async function openReadOnlyStore(deps: Directory): Promise<BlobStore> {
   };
   const refuse = () => Promise.reject(new CairnError('failed_precondition', `${deps.directory} is read-only`));
   return {
+    encodings: {
+      findStored: (hash) => storedBlobOf(hash, table.get(hash), () => false),
+      openStored: (hash) => openBlob(locator, hash),
+      async manifestOf(hash) {
+        const row = locator.find(hash);
+        const blob = row && (await recordAt(segments, row));
+        return blob?.kind === 'chunked' ? blob.manifest : undefined;
+      },
+    },
     open: (hash) => openBlob(locator, hash),
     stat: async (hashes, options = {}) =>
       hashes.map((hash) => {

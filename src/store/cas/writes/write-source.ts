@@ -10,6 +10,7 @@ import { limits } from '../../../base/limits.js';
 import { digestBlob } from '../../../lib/blake3/hasher.js';
 import type { TemporaryFiles } from '../files/temporary-files.js';
 import { needsEarlyOutboard, UploadOutboard } from '../outboards/upload-outboard.js';
+import { FrameSpool } from './frame-spool.js';
 import { Spool, type Spooled } from './spool.js';
 
 export interface Committer {
@@ -35,20 +36,17 @@ export async function writeSource(
   source: BlobSource,
   options: WriteOptions,
 ): Promise<WriteResult> {
-  const { expect, signal } = options;
+  const { expect, signal, isFrames } = options;
   const declared = expect ?? options;
   const size = declared.size ?? (source instanceof Uint8Array ? source.length : 0);
-  const outboard = needsEarlyOutboard(size) ? await UploadOutboard.begin(temporary, size) : undefined;
+  const outboard = !isFrames && needsEarlyOutboard(size) ? await UploadOutboard.begin(temporary, size) : undefined;
   throwIfCanceled(signal);
   if (source instanceof Uint8Array && source.length <= limits.packedBlobBytesMax) {
     return committer.commit({ kind: 'packed', digest: digestBlob(source), bytes: source }, options);
   }
-  const spool = new Spool(
-    temporary,
-    { size: declared.size, compresses: committer.compresses },
-    committer.durability,
-    outboard,
-  );
+  const spool = isFrames
+    ? new FrameSpool(temporary, size)
+    : new Spool(temporary, { size: declared.size, compresses: committer.compresses }, committer.durability, outboard);
   try {
     if (source instanceof Uint8Array) await spool.take(source);
     else await receive(committer, source, spool, expect, signal);
@@ -69,7 +67,7 @@ export async function writeSource(
 async function receive(
   committer: Committer,
   source: AsyncIterable<Uint8Array>,
-  spool: Spool,
+  spool: Pick<Spool, 'take'>,
   expect: ExpectedBlob | undefined,
   signal: AbortSignal | undefined,
 ): Promise<void> {

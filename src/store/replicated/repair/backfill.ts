@@ -19,8 +19,8 @@ import type { StaleMarks } from '../placement/stale-marks.js';
 import { isCurrent, readStates } from '../quorum/replica-survey.js';
 import type { LocalReplica, Recording } from '../replica/local-replica.js';
 import { comparePartition, type HeldBlob } from './compare-partition.js';
-import { type CopyBlobsDeps, copyBlobs } from './copy-blobs.js';
 import { classifyBlobs, type DeletedBlobs, type DeletedBlobsDeps } from './deleted-blobs.js';
+import { type FetchBlobsDeps, fetchBlobs } from './fetch-blobs.js';
 import { type SendBlobsDeps, sendBlobs } from './send-blobs.js';
 
 export interface MoveProgress {
@@ -33,9 +33,9 @@ export interface MoveProgress {
 
 export const nothingMoved: MoveProgress = { examined: 0, copied: 0, copiedBytes: 0, deleted: 0 };
 
-export interface MoveDeps extends CopyBlobsDeps, SendBlobsDeps, DeletedBlobsDeps {
+export interface MoveDeps extends FetchBlobsDeps, SendBlobsDeps, DeletedBlobsDeps {
   readonly map: ClusterMap;
-  readonly nodes: CopyBlobsDeps['nodes'];
+  readonly nodes: FetchBlobsDeps['nodes'];
   readonly local: LocalReplica;
   readonly staleMarks: Pick<StaleMarks, 'beginBackfill' | 'endBackfill' | 'staleSince' | 'mark'>;
   readonly keyRecords: Pick<PartitionKeyRecords, 'backfill' | 'leave' | 'hasLocal'>;
@@ -145,7 +145,7 @@ async function* fetchAndDelete(
     awaited ??= [...found.undecided.values()][0];
     const here = window.filter(({ holders }) => holders.includes(self));
     const standalone = await findStandalone(deps, window, sources);
-    const copied = await copyBlobs(
+    const copied = await fetchBlobs(
       // Fetching what a replica lacks is a repair, which is never rate-limited.
       isJoining ? deps : { ...deps, throttle: async () => {} },
       window.filter((blob) => !blob.holders.includes(self) && !isGone(blob) && !isUndecided(blob)),

@@ -120,6 +120,14 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
     return this.#counted(this.store.writeMany(blobs, options));
   }
 
+  /** Like `writeCopy`, for a record that `write` stores by itself. */
+  async writeRecordCopy(hash: BlobHash, write: () => Promise<void>): Promise<void> {
+    await this.#counted(write());
+    // A cache leases what it is sent.
+    const leasing: ReplicaStatOptions = { intent: 'keep', reliedOn: true };
+    await this.store.stat([hash], leasing);
+  }
+
   #counted<T>(change: Promise<T>): Promise<T> {
     return change.finally(() => this.#changesCount++);
   }

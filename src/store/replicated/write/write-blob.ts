@@ -26,6 +26,7 @@ export async function writeBlob(
   const { expect, signal } = options;
   throwIfCanceled(signal);
   if (source instanceof Uint8Array) return writeBytes(deps, source, options);
+  if (options.isFrames) return writeStream(deps, source, options);
   if (expect?.size === undefined || expect.size > limits.packedBlobBytesMax) {
     // Check for an existing blob first. For a small blob the check would cost as much as the write.
     const present = expect && (await findPresent(deps, expect, options));
@@ -76,7 +77,7 @@ async function writeStream(
   source: AsyncIterable<Uint8Array>,
   options: WriteOptions,
 ): Promise<WriteResult> {
-  const { expect, collectable, isValue } = options;
+  const { expect, collectable, isValue, isFrames } = options;
   const { hash } = expect!;
   const shared = new SharedSource(source, deps.clock);
   try {
@@ -85,7 +86,13 @@ async function writeStream(
       return async (store, stopped, nodeId) => {
         const { pieces, left, leave } = readers.get(nodeId)!;
         try {
-          return await store.write(pieces, { expect, collectable, isValue, signal: AbortSignal.any([stopped, left]) });
+          return await store.write(pieces, {
+            expect,
+            collectable,
+            isValue,
+            isFrames,
+            signal: AbortSignal.any([stopped, left]),
+          });
         } catch (error) {
           // `tooSlow` makes `NodeStores` back off the stalled node.
           if (left.aborted) throw left.reason;

@@ -1,10 +1,11 @@
 import { expect, it } from 'vitest';
-import { type BlobReader, copyBlobs } from '../../src/backup/copy-blobs.js';
-import type { Digest } from '../../src/base/digest.js';
-import { CairnError } from '../../src/base/errors.js';
-import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { MemoryStore } from '../support/memory-store.js';
-import { seededRandom } from '../support/random.js';
+import type { Digest } from '../../../src/base/digest.js';
+import { CairnError } from '../../../src/base/errors.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import { copyBlobs } from '../../../src/store/copy/copy-blobs.js';
+import type { CopySource } from '../../../src/store/copy/copy-source.js';
+import { MemoryStore } from '../../support/memory-store.js';
+import { seededRandom } from '../../support/random.js';
 
 const random = seededRandom(1);
 const blobs = new Map<Digest, Uint8Array>();
@@ -24,9 +25,10 @@ const large = blobOf(3_000_000);
 const cut = blobOf(3_000_001);
 
 /** A source that reports each damaged blob once, and always fails to read the unreadable ones. */
-function failingReader(): BlobReader {
+function failingReader(): CopySource {
   const noticed = new Set<Digest>();
   return {
+    open: async () => undefined,
     async readSmall(digests) {
       if (digests.includes(unreadable)) throw new CairnError('internal', 'the disk of the server fails');
       if (digests.includes(damaged) && !noticed.has(damaged)) {

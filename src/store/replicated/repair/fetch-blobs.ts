@@ -1,23 +1,30 @@
-// Fetches blobs from other replicas, with bounded concurrency. Large blobs are streamed one by one, and small blobs
-// from the same node are batched.
+// Fetches blobs from other replicas in their stored form, with bounded concurrency and failover. Small blobs from the same
+// node are batched. A chunked blob is only its record: its chunks arrive with their own partitions.
 
 import { allDone } from '../../../base/async/all-done.js';
 import { throwIfCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
 import type { Semaphore } from '../../../base/async/semaphore.js';
-import { blobPieces } from '../../../base/blob-pieces.js';
-import type { Collectable } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, hashKey } from '../../../base/digest.js';
-import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import type { CopyDeps } from '../../copy/copy-blobs.js';
+import { copyBlobs } from '../../copy/copy-blobs.js';
+import type { CopySource, Loss } from '../../copy/copy-source.js';
+import { sourceOver } from '../../copy/copy-source.js';
+import type { CopyTarget, StoreChunked } from '../../copy/copy-target.js';
+import { writeFramed } from '../../copy/copy-target.js';
+import type { StoredForms } from '../../copy/stored-forms.js';
 import type { NodeStores } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import type { LocalReplica, Recording } from '../replica/local-replica.js';
 import type { HeldBlob } from './compare-partition.js';
 
-export interface CopyBlobsDeps {
+export interface FetchBlobsDeps {
   readonly map: Pick<ClusterMap, 'distance'>;
   readonly nodes: Pick<NodeStores, 'call' | 'isBackedOff'>;
-  readonly local: Pick<LocalReplica, 'writeCopy' | 'writeCopies' | 'delete'>;
+  readonly local: Pick<LocalReplica, 'writeCopy' | 'writeCopies' | 'writeRecordCopy' | 'delete'>;
+  formsAt(nodeId: string): StoredForms | undefined;
+  /** Blobs in other forms are stored plain. */
+  acceptedForms(): { readonly takesFrames: boolean; readonly storeChunked?: StoreChunked | undefined };
   /** Reads small blobs from a node, in order. An entry is undefined if the node lacks the blob. */
   readMany(nodeId: string, digests: readonly Digest[]): Promise<(Uint8Array | undefined)[]>;
   /** The rate limiter: resolves when this many more bytes may be transferred. */
@@ -29,7 +36,7 @@ export interface CopyBlobsDeps {
 /** One large blob, or several small ones with the same nearest node. */
 interface Batch {
   readonly nodeId: string;
-  readonly collectable: Collectable | undefined;
+  readonly collectable: true | undefined;
   readonly blobs: HeldBlob[];
   bytes: number;
 }
@@ -38,8 +45,8 @@ interface Batch {
  * Returns the blobs that were copied. Skips those that were written or deleted since the recording began, and those
  * that no node has any more. `standalone` has the `hashKey` of each blob that must be stored as standalone.
  */
-export async function copyBlobs(
-  deps: CopyBlobsDeps,
+export async function fetchBlobs(
+  deps: FetchBlobsDeps,
   blobs: readonly HeldBlob[],
   { recording, standalone }: { readonly recording: Recording; readonly standalone: ReadonlySet<string> },
   signal: AbortSignal | undefined,
@@ -51,9 +58,13 @@ export async function copyBlobs(
     throwIfCanceled(signal);
     if (hasFailed) return [];
     try {
-      const copied = await copyBatch(deps, { ...batch, blobs: batch.blobs.filter(isWanted) }, signal);
-      // A cluster-wide delete may have overtaken the transfer.
-      const gone = copied.filter(isDeleted).map(({ hash }) => hash);
+      const wanted = batch.blobs.filter(isWanted);
+      const copied = await copyBatch(deps, { ...batch, blobs: wanted }, signal);
+      // A cluster-wide delete may have overtaken the transfer, also one that failed halfway.
+      const gone = wanted
+        .map(({ digest }) => digest)
+        .filter(isDeleted)
+        .map(({ hash }) => hash);
       if (gone.length > 0) await deps.local.delete(gone);
       return copied;
     } catch (error) {
@@ -61,12 +72,7 @@ export async function copyBlobs(
       throw error;
     }
   };
-  const chunks = await findChunks(
-    deps,
-    blobs.filter(({ digest }) => !standalone.has(hashKey(digest.hash))),
-  );
-  const isCollectable = (hash: BlobHash) =>
-    standalone.has(hashKey(hash)) ? undefined : chunks.has(hashKey(hash)) ? 'chunk' : true;
+  const isCollectable = (hash: BlobHash) => !standalone.has(hashKey(hash)) || undefined;
   const copying = batchesOf(deps, blobs, isCollectable).map(async (batch) => {
     // Throttle before taking a permit, so that a throttled move does not block a repair.
     await unlessCanceled(deps.throttle(batch.bytes, signal), signal);
@@ -75,21 +81,10 @@ export async function copyBlobs(
   return (await allDone<Digest[][]>(copying)).flat();
 }
 
-/** The `hashKey`s of the chunks that were cut from blobs. A wrong result only skews the usage, so errors are ignored. */
-async function findChunks({ nodes }: CopyBlobsDeps, blobs: readonly HeldBlob[]): Promise<ReadonlySet<string>> {
-  const chunks = new Set<string>();
-  for (const nodeId of new Set(blobs.map(({ holders }) => holders[0]!))) {
-    const hashes = blobs.filter(({ holders }) => holders[0] === nodeId).map(({ digest }) => digest.hash);
-    const stats = await nodes.call(nodeId, (store) => store.stat(hashes, { withoutChunks: true })).catch(() => []);
-    for (const [at, stat] of stats.entries()) if (stat === undefined) chunks.add(hashKey(hashes[at]!));
-  }
-  return chunks;
-}
-
 function batchesOf(
-  deps: CopyBlobsDeps,
+  deps: FetchBlobsDeps,
   blobs: readonly HeldBlob[],
-  isCollectable: (hash: BlobHash) => Collectable | undefined,
+  isCollectable: (hash: BlobHash) => true | undefined,
 ): Batch[] {
   const batches: Batch[] = [];
   /** The batches that can still grow, by node and kind of blob. */
@@ -114,63 +109,65 @@ function batchesOf(
 }
 
 /** Nearest first, with backed-off nodes last. */
-function holdersOf({ map, nodes }: CopyBlobsDeps, { holders }: HeldBlob): string[] {
+function holdersOf({ map, nodes }: FetchBlobsDeps, { holders }: HeldBlob): string[] {
   const cost = (nodeId: string) => map.distance(nodeId) + (nodes.isBackedOff(nodeId) ? 8 : 0);
   return [...holders].sort((a, b) => cost(a) - cost(b));
 }
 
-async function copyBatch(deps: CopyBlobsDeps, batch: Batch, signal: AbortSignal | undefined): Promise<Digest[]> {
-  const { blobs, collectable } = batch;
-  const copied = blobs.length > 1 ? await copyTogether(deps, batch, signal) : [];
+async function copyBatch(deps: FetchBlobsDeps, batch: Batch, signal: AbortSignal | undefined): Promise<Digest[]> {
+  const { nodeId, blobs, collectable } = batch;
+  const digests = blobs.map(({ digest }) => digest);
+  const options = { collectable, signal };
+  // What fails together is retried one by one, on all holders.
+  const lost = blobs.length > 1 ? await copyFrom(deps, nodeId, digests, options).catch(() => undefined) : undefined;
+  const copied: Digest[] = [];
   for (const blob of blobs) {
-    if (copied.includes(blob.digest)) continue;
-    if (await copyOne(deps, blob, collectable, signal)) copied.push(blob.digest);
+    if (lost?.has(blob.digest) === false || (await copyOne(deps, blob, options))) copied.push(blob.digest);
   }
   return copied;
 }
 
-/** Returns the blobs that were copied. The caller retries the rest one by one, on all their holders. */
-async function copyTogether(
-  { local, readMany }: CopyBlobsDeps,
-  { nodeId, collectable, blobs }: Batch,
-  signal: AbortSignal | undefined,
-): Promise<Digest[]> {
-  const digests = blobs.map(({ digest }) => digest);
-  const read = await readMany(nodeId, digests).catch(() => []);
-  const found = digests.flatMap((digest, at) => {
-    const bytes = read[at];
-    return bytes === undefined ? [] : [{ digest, bytes }];
-  });
-  const results = await local.writeCopies(found, { collectable, signal });
-  return found.flatMap(({ digest }, at) => (results[at] instanceof CairnError ? [] : [digest]));
-}
+type CopyOptions = Pick<CopyDeps, 'collectable' | 'signal'>;
 
 /** Returns false if no node has the blob any more. */
-async function copyOne(
-  deps: CopyBlobsDeps,
-  blob: HeldBlob,
-  collectable: Collectable | undefined,
-  signal: AbortSignal | undefined,
-): Promise<boolean> {
-  const { nodes, local } = deps;
-  const { digest } = blob;
+async function copyOne(deps: FetchBlobsDeps, blob: HeldBlob, options: CopyOptions): Promise<boolean> {
   let failure: unknown;
   for (const nodeId of holdersOf(deps, blob)) {
-    throwIfCanceled(signal);
     try {
-      const handle = await nodes.call(nodeId, (store) => store.open(digest.hash));
-      if (handle === undefined) continue;
-      try {
-        await local.writeCopy(blobPieces(handle), { expect: digest, collectable, signal });
-        return true;
-      } finally {
-        await handle.close();
-      }
+      const lost = await copyFrom(deps, nodeId, [blob.digest], options);
+      if (lost.size === 0) return true;
+      failure = lost.get(blob.digest) ?? failure;
     } catch (error) {
-      throwIfCanceled(signal);
+      throwIfCanceled(options.signal);
       failure = error;
     }
   }
   if (failure !== undefined) throw failure;
   return false;
+}
+
+/** Returns the blobs that the node could not supply. */
+async function copyFrom(deps: FetchBlobsDeps, nodeId: string, digests: readonly Digest[], options: CopyOptions) {
+  const open = (hash: BlobHash) => deps.nodes.call(nodeId, (store) => store.open(hash));
+  const source = sourceOver({ open }, deps.formsAt(nodeId));
+  const from: CopySource =
+    digests.length > 1 ? { ...source, readSmall: (some) => deps.readMany(nodeId, some) } : source;
+  const lost = new Map<Digest, Loss>();
+  await copyBlobs({ ...options, from, to: localTarget(deps), onLost: (...loss) => lost.set(...loss) }, digests);
+  return lost;
+}
+
+function localTarget({ local, acceptedForms }: FetchBlobsDeps): CopyTarget {
+  const { takesFrames, storeChunked } = acceptedForms();
+  const write: CopyTarget['write'] = (source, options = {}) => local.writeCopy(source, options);
+  return {
+    hasChunks: true,
+    // The comparison has found the blobs missing.
+    stat: async (hashes) => hashes.map(() => undefined),
+    write,
+    writeMany: (blobs, options = {}) => local.writeCopies(blobs, options),
+    writeFramed: takesFrames ? (...call) => writeFramed({ write }, ...call) : undefined,
+    storeChunked:
+      storeChunked && ((digest, ...rest) => local.writeRecordCopy(digest.hash, () => storeChunked(digest, ...rest))),
+  };
 }

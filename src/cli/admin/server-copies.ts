@@ -1,0 +1,71 @@
+// A running server as the source or the target of a copy. A server of an older release sends no frames, and takes only
+// plain blobs.
+
+import type { BlobStore, Collectable } from '../../base/blob-store.js';
+import type { BlobHash, Digest } from '../../base/digest.js';
+import { hashKey, toDigest } from '../../base/digest.js';
+import { errorCode } from '../../base/errors.js';
+import type { CairnClient } from '../../client/cairn-client.js';
+import { RemoteStore } from '../../client/remote-store.js';
+import type { Manifest } from '../../format/chunk/manifest-builder.js';
+import type { CopySource } from '../../store/copy/copy-source.js';
+import type { CopyTarget } from '../../store/copy/copy-target.js';
+import { inferredForms, withFallback } from '../../store/copy/stored-forms.js';
+export async function sourceAt(client: CairnClient, signal: AbortSignal): Promise<CopySource> {
+  const store = new RemoteStore({ client, durability: 'disk' });
+  let manifests: Promise<ReadonlyMap<string, Manifest>> | undefined;
+  const claimedManifest = async (hash: BlobHash) => {
+    manifests ??= claimedManifests(client);
+    return (await manifests).get(hashKey(hash));
+  };
+  return {
+    open: (hash) => store.open(hash),
+    readSmall: (digests) => client.readBatch(digests, { signal }),
+    read: (digest) => client.get(digest, { signal }),
+    forms: withFallback(await client.copies({ signal }), inferredForms(store, claimedManifest)),
+  };
+}
+
+/** By the blob's `hashKey`. */
+async function claimedManifests(client: CairnClient): Promise<ReadonlyMap<string, Manifest>> {
+  const { allClaims } = await import('../../savings/claim-rows.js');
+  const manifests = new Map<string, Manifest>();
+  for await (const { blob, manifest } of allClaims(await client.metadata())) manifests.set(hashKey(blob), manifest);
+  return manifests;
+}
+
+export async function targetAt(
+  client: CairnClient,
+  signal: AbortSignal,
+): Promise<CopyTarget & Pick<BlobStore, 'open'>> {
+  const store = new RemoteStore({ client, durability: 'disk' });
+  const copies = await client.copies({ signal });
+  const { frames, chunks } = await copies.acceptedForms().catch((error: unknown) => {
+    // A writer that is no admin may still restore a tree.
+    if (!['unimplemented', 'permission_denied'].includes(errorCode(error))) throw error;
+    return { frames: false, chunks: false };
+  });
+  const flagOf = (collectable: Collectable | undefined) => (collectable && !chunks ? true : collectable);
+  const written = (digest: Digest) => ({ digest, existed: false, durability: 'disk' }) as const;
+  return {
+    open: (hash) => store.open(hash),
+    stat: (...call) => store.stat(...call),
+    async write(source, options = {}) {
+      const { expect, isFrames } = options;
+      const collectable = flagOf(options.collectable);
+      if (expect?.size === undefined || (!isFrames && collectable !== 'chunk')) return store.write(source, options);
+      const digest = toDigest(expect.hash, expect.size);
+      await copies.writeStream(digest, source instanceof Uint8Array ? [source] : source, { collectable, isFrames });
+      return written(digest);
+    },
+    async writeMany(blobs, options) {
+      if (flagOf(options?.collectable) !== 'chunk') return store.writeMany(blobs, options);
+      await copies.writeBatch(blobs, 'chunk');
+      return blobs.map(({ digest }) => written(digest));
+    },
+    writeFramed: frames ? (blobs, collectable) => copies.writeBatch(blobs, flagOf(collectable)) : undefined,
+    storeChunked: chunks
+      ? (digest, { root }, { collectable }) => copies.writeChunked(digest, root, collectable)
+      : undefined,
+  };
+}

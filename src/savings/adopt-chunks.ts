@@ -1,0 +1,44 @@
+// Gives this store the chunked record that another store has of a blob, once its chunks can be read here. The claim comes
+// first, so that the chunks stay from their verification on. After a failure the caller must release it.
+
+import { yieldTurn } from '../base/async/interruptible.js';
+import type { BlobStore } from '../base/blob-store.js';
+import type { Digest } from '../base/digest.js';
+import { formatHash } from '../base/digest.js';
+import { CairnError } from '../base/errors.js';
+import { limits } from '../base/limits.js';
+import type { Manifest } from '../format/chunk/manifest-builder.js';
+import { refuseMissingChunks } from '../names/file/missing-chunks.js';
+import type { ChunkedWrite } from '../store/cas/encoding/encodable-store.js';
+import { verifyChunks } from './check-chunked.js';
+import type { ChunkClaims } from './chunk-claims.js';
+import type { SavingsBackend } from './savings-backend.js';
+export interface AdoptChunksDeps {
+  readonly backend: Pick<SavingsBackend, 'store' | 'chunks'>;
+  readonly claims: ChunkClaims;
+  /** All blobs of the deployment, through the delete guard. */
+  readonly store: Pick<BlobStore, 'stat' | 'open' | 'write'>;
+}
+
+export interface AdoptOptions extends Omit<ChunkedWrite, 'writer'> {
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Throws `conflict` if a chunk is missing, and `corrupt` unless the chunks form the blob. */
+export async function adoptChunks(
+  { backend, claims, store }: AdoptChunksDeps,
+  digest: Digest,
+  manifest: Manifest,
+  { signal, ...options }: AdoptOptions,
+): Promise<void> {
+  const { hash, size } = digest;
+  if (manifest.bytes !== size || manifest.chunkCount < 2 || size <= limits.packedBlobBytesMax) {
+    throw new CairnError('corrupt', `the manifest of ${formatHash(hash)} does not fit it`);
+  }
+  await claims.whileLocked(hash, async () => {
+    const check = () => refuseMissingChunks(store, manifest, signal);
+    const writer = (await claims.join(hash, manifest)) ?? (await claims.add(hash, manifest, check));
+    await verifyChunks(backend.chunks, digest, manifest, () => yieldTurn(signal));
+    await backend.store.storeChunked(digest, manifest, { writer, ...options });
+  });
+}

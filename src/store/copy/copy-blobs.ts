@@ -1,0 +1,163 @@
+// Copies blobs in their stored form, for backfills, backups, restores and moves: a compressed blob as its frames, and a
+// chunked blob as the chunks that the target lacks, and then its record. Blobs that the target has are skipped, so an
+// interrupted copy resumes. An unreadable blob is reported, and does not stop the copy.
+//
+// The caller must keep the target from collecting chunks that no record claims yet, as by a hold.
+
+import { inBatches } from '../../base/async/in-batches.js';
+import { throwIfCanceled } from '../../base/async/interruptible.js';
+import { Semaphore } from '../../base/async/semaphore.js';
+import { TaskGroup } from '../../base/async/task-group.js';
+import type { Collectable } from '../../base/blob-store.js';
+import type { BlobHash, Digest } from '../../base/digest.js';
+import { hashKey } from '../../base/digest.js';
+import { CairnError, errorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import type { Manifest } from '../../format/chunk/manifest-builder.js';
+import { manifestNodes } from '../../format/chunk/manifest-nodes.js';
+import type { TransferDeps } from './copy-content.js';
+import { copyCompressed, copyPlain } from './copy-content.js';
+import type { CopySource, Loss } from './copy-source.js';
+import { lossIn } from './copy-source.js';
+import type { StoredForm } from './stored-forms.js';
+export interface CopyDeps extends TransferDeps {
+  /** Stores the blobs as collectable rather than standalone. */
+  readonly collectable: true | undefined;
+  readonly progress?: CopyProgress | undefined;
+}
+
+/** Counts the uncompressed size of what is transferred. */
+export interface CopyProgress {
+  expect(bytes: number): void;
+  advance(bytes: number): void;
+}
+
+/** The blobs that the target lacked, without the chunks that were cut from others. */
+export interface Copied {
+  readonly blobs: number;
+  readonly bytes: number;
+}
+
+/** Blobs of the same form. A chunked blob, or one larger than `batchReadBytesMax`, has a batch of its own. */
+interface Batch {
+  readonly digests: Digest[];
+  readonly collectable: Collectable | undefined;
+  readonly isCompressed: boolean;
+  readonly manifest: Manifest | undefined;
+  bytes: number;
+}
+
+export async function copyBlobs(deps: CopyDeps, digests: AsyncIterable<Digest> | Iterable<Digest>): Promise<Copied> {
+  const total = { blobs: 0, bytes: 0 };
+  const copies = new TaskGroup(limits.copyBatchesConcurrencyMax);
+  // Versions of a blob take turns, so that their common chunks are transferred once.
+  const chunksLock = new Semaphore(1);
+  try {
+    for await (const page of inBatches(digests, limits.copyPageCountMax)) {
+      throwIfCanceled(deps.signal);
+      const missing = await findMissing(deps, page);
+      const batches = batchesOf(deps, missing, missing.length === 0 ? [] : await deps.from.forms?.describe(missing));
+      const [whole, chunked] = [
+        batches.filter(({ manifest }) => !manifest),
+        batches.filter(({ manifest }) => manifest),
+      ];
+      for (const { bytes } of whole) deps.progress?.expect(bytes);
+      for (const batch of whole) await copies.start(() => copyWhole(deps, batch));
+      // The blobs in flight may be their chunks.
+      if (chunked.length > 0) await copies.drain();
+      for (const batch of chunked) await copies.start(() => copyChunked(deps, batch, chunksLock));
+      if (chunked.length > 0) await copies.drain();
+      for (const batch of batches.filter(({ collectable }) => collectable !== 'chunk')) {
+        total.blobs += batch.digests.length;
+        total.bytes += batch.bytes;
+      }
+    }
+  } finally {
+    await copies.drain();
+  }
+  return total;
+}
+
+async function findMissing({ to, collectable }: CopyDeps, page: readonly Digest[]): Promise<Digest[]> {
+  const hashes = page.map(({ hash }) => hash);
+  const stats = await to.stat(hashes, { intent: collectable ? 'hold' : 'keep' });
+  const missing = page.filter((_, index) => stats[index] === undefined);
+  return [...new Map(missing.map((digest) => [hashKey(digest.hash), digest])).values()];
+}
+
+function batchesOf(
+  deps: CopyDeps,
+  digests: readonly Digest[],
+  forms: readonly (StoredForm | undefined)[] = [],
+): Batch[] {
+  const batches: Batch[] = [];
+  /** The batches that can still grow, by form. */
+  const open = new Map<string, Batch>();
+  for (const [index, digest] of digests.entries()) {
+    const form = forms[index];
+    const collectable = deps.collectable && form?.isChunk ? 'chunk' : deps.collectable;
+    const isCompressed = deps.to.writeFramed !== undefined && form?.isCompressed === true;
+    const manifest = deps.to.storeChunked && form?.manifest;
+    const name = `${collectable} ${isCompressed}`;
+    let batch = manifest === undefined ? open.get(name) : undefined;
+    if (batch === undefined || batch.bytes + digest.size > limits.batchReadBytesMax) {
+      batch = { digests: [], collectable, isCompressed, manifest, bytes: 0 };
+      batches.push(batch);
+      if (manifest === undefined) open.set(name, batch);
+    }
+    batch.digests.push(digest);
+    batch.bytes += digest.size;
+  }
+  return batches;
+}
+
+async function copyWhole(deps: CopyDeps, { digests, collectable, isCompressed, bytes }: Batch): Promise<void> {
+  throwIfCanceled(deps.signal);
+  await (isCompressed ? copyCompressed : copyPlain)({ ...deps, collectable }, digests);
+  deps.progress?.advance(bytes);
+}
+
+/** Falls back to a plain copy, which also decides whether the blob is lost. */
+async function copyChunked(deps: CopyDeps, { digests, manifest, collectable }: Batch, lock: Semaphore): Promise<void> {
+  const { to, signal } = deps;
+  const digest = digests[0]!;
+  const losses = new Map<Digest, Loss>();
+  // The verification may find chunks of the target damaged. They then count as missing, and the next round copies them.
+  for (let round = 0; round < (to.hasChunks ? 1 : limits.chunkedCopyRoundsCountMax); round++) {
+    throwIfCanceled(signal);
+    const onLost = (loss: Loss) => void losses.set(digest, losses.get(digest) ?? loss);
+    const parts = { ...deps, collectable: true, onLost: (_: Digest, loss: Loss) => onLost(loss) } as const;
+    if (!to.hasChunks) await lock.run(() => copyBlobs(parts, chunksAndNodes(deps.from, manifest!, onLost)));
+    if (losses.size > 0) break;
+    try {
+      return await to.storeChunked!(digest, manifest!, { collectable, signal });
+    } catch (error) {
+      if (!['corrupt', 'conflict', 'digest_mismatch'].includes(errorCode(error))) throw error;
+    }
+  }
+  await copyPlain({ ...deps, collectable }, digests, losses);
+}
+
+/** Calls `onLost` and ends if a node is missing or unreadable. */
+async function* chunksAndNodes(
+  from: CopySource,
+  { root }: Manifest,
+  onLost: (loss: Loss) => void,
+): AsyncGenerator<Digest> {
+  // A manifest does not record the sizes of its nodes.
+  let opened: Digest | undefined;
+  const open = async (hash: BlobHash) => {
+    const handle = await from.open(hash);
+    opened = handle?.digest;
+    return handle;
+  };
+  try {
+    for await (const { node } of manifestNodes({ open }, root)) {
+      if (node === undefined) return onLost(opened && new CairnError('corrupt', "the blob's manifest is damaged"));
+      yield opened!;
+      if ('chunks' in node) yield* node.chunks.map(({ digest }) => digest);
+    }
+  } catch (error) {
+    onLost(lossIn(error));
+  }
+}

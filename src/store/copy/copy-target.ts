@@ -1,0 +1,54 @@
+// What a copy writes to. A target verifies each blob against its digest, in whichever form it arrives.
+
+import { concurrently } from '../../base/async/concurrently.js';
+import type { BlobStore, Collectable, NamedBlob, WriteOptions } from '../../base/blob-store.js';
+import type { Digest } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import type { Manifest } from '../../format/chunk/manifest-builder.js';
+/** A blob as one zstd frame for each block. */
+export interface FramedBlob {
+  readonly digest: Digest;
+  readonly frames: readonly Uint8Array[];
+}
+
+/** Verifies and claims chunks that are stored, and then writes the record. Throws `corrupt` unless they form the blob. */
+export type StoreChunked = (
+  digest: Digest,
+  manifest: Manifest,
+  options: Pick<WriteOptions, 'collectable' | 'signal'>,
+) => Promise<void>;
+
+export interface CopyTarget extends Pick<BlobStore, 'stat' | 'write' | 'writeMany'> {
+  /** Present if the target takes frames, also in `write`. Throws the first error. */
+  readonly writeFramed?:
+    | ((blobs: readonly FramedBlob[], collectable: Collectable | undefined) => Promise<void>)
+    | undefined;
+  /** Present if the target shares chunks. */
+  readonly storeChunked?: StoreChunked | undefined;
+  /** The target is a replica, which finds its chunks in the same cluster as the source. */
+  readonly hasChunks?: true;
+}
+
+/** `CopyTarget.writeFramed` for a store in this process. */
+export async function writeFramed(
+  store: Pick<BlobStore, 'write'>,
+  blobs: readonly FramedBlob[],
+  collectable: Collectable | undefined,
+): Promise<void> {
+  async function* streamOf({ frames }: FramedBlob) {
+    yield* frames;
+  }
+  await concurrently(blobs, limits.framedWritesConcurrencyMax, undefined, (blob) =>
+    store.write(streamOf(blob), { expect: blob.digest, collectable, isFrames: true }),
+  );
+}
+
+/** Writes in-memory blobs in one batch, and throws the first error among the results. */
+export async function storeAll(
+  store: Pick<BlobStore, 'writeMany'>,
+  blobs: readonly NamedBlob[],
+  collectable: Collectable | undefined,
+): Promise<void> {
+  for (const outcome of await store.writeMany(blobs, { collectable })) if (outcome instanceof CairnError) throw outcome;
+}

@@ -1,0 +1,44 @@
+// Reads the stored forms of a store that this process has open. Nothing here counts as a use of a blob.
+
+import { concurrently } from '../../base/async/concurrently.js';
+import type { BlobStore } from '../../base/blob-store.js';
+import { limits } from '../../base/limits.js';
+import { splitFrames } from '../../lib/zstd/frame-format.js';
+import type { EncodableStore } from '../cas/encoding/encodable-store.js';
+import { lossIn } from './copy-source.js';
+import type { BlobPiece, PieceFrames, StoredForms } from './stored-forms.js';
+import { pieceEnd } from './stored-forms.js';
+export type FormRecords = Pick<EncodableStore, 'findStored' | 'manifestOf' | 'openStored'>;
+
+export function localForms(store: Pick<BlobStore, 'stat'>, records: FormRecords): StoredForms {
+  return {
+    async describe(digests) {
+      // Makes a bucket load the rows, and catch up with other servers.
+      await store.stat(digests.map(({ hash }) => hash));
+      return concurrently(digests, limits.batchConcurrencyMax, undefined, async ({ hash }) => {
+        const blob = records.findStored(hash);
+        if (blob === undefined) return undefined;
+        // An unreadable record is reported when the blob is read.
+        const manifest =
+          blob.encoding === 'chunked'
+            ? await records.manifestOf(hash).catch((error: unknown) => void lossIn(error))
+            : undefined;
+        return { isCompressed: blob.encoding === 'compressed', isChunk: blob.isChunk, manifest };
+      });
+    },
+    readFrames: (pieces) =>
+      concurrently(pieces, limits.batchConcurrencyMax, undefined, (piece) => readPiece(records, piece).catch(lossIn)),
+  };
+}
+
+async function readPiece(records: FormRecords, piece: BlobPiece): Promise<PieceFrames> {
+  const { hash, size } = piece.digest;
+  const handle = await records.openStored(hash);
+  try {
+    if (handle?.digest.size !== size || records.findStored(hash)?.encoding !== 'compressed') return undefined;
+    const frames = await handle.readCompressed?.({ start: piece.start, end: pieceEnd(piece) });
+    return frames && Array.from(splitFrames(frames), ({ bytes }) => bytes);
+  } finally {
+    await handle?.close();
+  }
+}
