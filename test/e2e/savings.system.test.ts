@@ -243,13 +243,20 @@ describe('a cluster', () => {
         await group.kill(replaced);
         for (const each of group.urls) await expectWhole(each, all);
         await group.startEmpty(replaced);
+        // The backfill alone gives the new node the files that the others have.
+        const sizes = () => Promise.all(group.names.map((name) => bytesOnDisk(join(directory, name))));
+        await expect.poll(async () => new Set(await sizes()).size).toBe(1);
         await expect.poll(() => gc(url), { interval: 1000 }).toEqual({ ...space, savedBytes: 0 });
         await expectWhole(group.urlOf(replaced)!, all);
 
+        await ok(url, 'backup', join(directory, 'backup'));
         await ok(url, 'rm', nameOf(first), nameOf(second));
         await gc(url);
         for (const name of group.names) await expect.poll(() => largeFiles(join(directory, name))).toEqual([]);
 
+        await ok(url, 'restore', join(directory, 'backup'), nameOf(first), nameOf(second));
+        await expect.poll(async () => Math.min(...(await sizes()))).toBeLessThan(0.33 * logicalBytes);
+        await expectWhole(url, all);
         // The sizes on one node depend on which replicas form each quorum.
         expect((await convertBothWays(url)).areIntact).toEqual([true, true]);
       } finally {
@@ -264,6 +271,8 @@ describe('a cluster', () => {
         const [url] = group.urls as [string];
         await put(url, first, second);
         await expect.poll(async () => (await gc(url)).storedBytes).toBeLessThan(0.33 * 3 * logicalBytes);
+        await ok(url, 'backup', join(directory, 'backup'));
+        expect(await bytesOnDisk(join(directory, 'backup'))).toBeLessThan(0.4 * logicalBytes);
         await group.kill(group.names[4]!);
         for (const each of group.urls) await expectWhole(each, [first, second]);
       } finally {

@@ -329,7 +329,7 @@ it('fsck and scrub name every damaged kind, a backup keeps its copy, a move fail
   });
 });
 
-it('chunks stay and go with their blob, and a backup and a move copy only those that a file needs too', async () => {
+it('chunks stay and go with their blob, also through a backup and a move', async () => {
   expect(dataKinds.all.filter(({ isDerived }) => isDerived).map(({ name }) => name)).toEqual(['chunks']);
   const flags = ['--chunking', 'fastcdc:128KiB'];
   const [alone, shared] = [1, 2].map((seed) => textBytes(seededRandom(seed), 1_500_000).toString()) as [string, string];
@@ -338,7 +338,8 @@ it('chunks stay and go with their blob, and a backup and a move copy only those 
   const names: string[] = [];
   let chunks: string[] = [];
   const expectCopy = async (server: Server) => {
-    expect((await blobsAt(server)).filter((blob) => chunks.includes(blob))).toEqual([]);
+    expect((await blobsAt(server)).filter((blob) => chunks.includes(blob))).toEqual(chunks);
+    expect(await server.ok('why', chunks[0]!)).toContain(`the chunked blob ${names[0]}`);
     expect(await server.ok('file', 'get', 'shared')).toBe(shared);
     for (const [index, content] of [alone, shared].entries())
       expect(await server.ok('get', names[index]!)).toBe(content);

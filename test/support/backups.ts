@@ -47,7 +47,11 @@ export interface BackUpOptions {
 }
 
 /** Returns the backup, the number of bytes copied, and the reported losses. */
-export async function backUp(original: Original, repository: BackupRepository, options: BackUpOptions = {}) {
+export async function backUp(
+  original: Pick<Original, 'kv' | 'holds'> & { readonly plain: BlobStore },
+  repository: BackupRepository,
+  options: BackUpOptions = {},
+) {
   const { adapt = (source) => source, signal = new AbortController().signal } = options;
   const { plain, kv, holds } = original;
   const losses: string[] = [];
@@ -84,12 +88,12 @@ export async function backUp(original: Original, repository: BackupRepository, o
 }
 
 /** Yields one key record, if the store has a blob. */
-async function* keyRecordsOf({ plain }: Original) {
+async function* keyRecordsOf({ plain }: { readonly plain: BlobStore }) {
   const [first] = await plain.list({ limit: 1 });
   if (first !== undefined) yield { key: first.hash, value: Buffer.from('a key record') };
 }
 
-async function* listed(store: MemoryStore, collectableOnly: boolean) {
+async function* listed(store: BlobStore, collectableOnly: boolean) {
   yield* await store.list({ limit: 1_000_000, ...(collectableOnly && { collectableOnly }) });
 }
 

@@ -10,7 +10,7 @@ import { allClaims, type StoredClaim } from '../../src/savings/claim-rows.js';
 import { ChunkEviction } from '../../src/savings/evict-chunked.js';
 import { Savings, type SavingsDeps, type SavingsSettings } from '../../src/savings/savings.js';
 import type { SavingsBackend } from '../../src/savings/savings-backend.js';
-import type { LocalStore } from '../../src/store/cas/local-store.js';
+import { localSavings } from '../../src/server/backend/local-backend.js';
 import type { LocalStoreOptions } from '../../src/store/cas/open-local-store.js';
 import { Evictor } from '../../src/store/gc/evictor.js';
 import { Leases, shareLeases } from '../../src/store/gc/leases.js';
@@ -42,17 +42,6 @@ export interface SplicedBlob extends NamedBlob {
 
 export function spliced(parts: readonly Uint8Array[]): SplicedBlob {
   return { ...named(concatBytes(parts)), parts, lengths: parts.map(({ length }) => length) };
-}
-
-export function localSavingsBackend(store: LocalStore): SavingsBackend {
-  return {
-    store: store.encodings,
-    chunks: { open: (hash) => store.encodings.openStored(hash) },
-    forgetPath: (hash) => store.paths.forget(hash),
-    writerStatus: () => 'own',
-    worksInBackground: () => true,
-    replicas: () => undefined,
-  };
 }
 
 /** The dependencies of a server that has plenty of space, and nothing in its way. */
@@ -111,7 +100,7 @@ export async function openSavingServer(options: SavingServerOptions) {
     adapt: (store, holds) => new LeasingStore({ store, leases, holds }),
   });
   const { store: retaining, kv, collector } = retained;
-  const backend = adaptBackend(localSavingsBackend(local));
+  const backend = adaptBackend(localSavings(local));
   const savings = new Savings({
     ...unhindered,
     ...options,

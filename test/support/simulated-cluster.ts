@@ -16,6 +16,8 @@ import { LevelKv } from '../../src/meta/level-kv.js';
 import { pinRoots } from '../../src/names/pin/pin-roots.js';
 import { Pins } from '../../src/names/pin/pins.js';
 import { claimRoots } from '../../src/savings/claim-rows.js';
+import type { StoreChunked } from '../../src/store/copy/copy-target.js';
+import type { StoredForms } from '../../src/store/copy/stored-forms.js';
 import { Holds, shareHolds } from '../../src/store/gc/holds.js';
 import { LeasingStore } from '../../src/store/gc/leasing-store.js';
 import { Reachability } from '../../src/store/gc/reachability.js';
@@ -102,6 +104,8 @@ interface Blob {
 export interface SimulatedDisks {
   /** An empty store, or a copy of another one. */
   open(original?: BlobStore): Promise<BlobStore>;
+  formsOf?(store: BlobStore): StoredForms;
+  storeChunkedAt?(nodeId: string): StoreChunked | undefined;
   idOf?(store: BlobStore): string;
   /** Returns a function that ends the process. That returns the store as the next process finds it. */
   start?(node: SimulatedNode, store: BlobStore, kv: KvStore, rows: FollowedRows): () => Promise<BlobStore>;
@@ -272,8 +276,12 @@ export class SimulatedCluster {
       random: this.#random,
       throttle: async () => {},
       transfers: new Semaphore(limits.copiesConcurrencyMax),
-      formsAt: () => undefined,
-      acceptedForms: () => ({ takesFrames: false }),
+      formsAt: (nodeId) => {
+        const other = this.machines.get(nodeId);
+        const forms = other && this.disks.formsOf?.(other.store);
+        return forms && through(forms, (work) => this.#call(machine, other, work));
+      },
+      acceptedForms: () => ({ takesFrames: true, storeChunked: this.disks.storeChunkedAt?.(self) }),
       readMany: (nodeId, digests) => nodes.call(nodeId, (store) => readEach(store, digests)),
       keyRecords: { backfill: async () => {}, leave: async () => {}, hasLocal: async () => false },
       hasPreexistingBlobs: () => false,

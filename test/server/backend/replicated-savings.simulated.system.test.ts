@@ -11,9 +11,11 @@ import type { FollowedRows } from '../../../src/meta/followed-rows.js';
 import type { KvStore } from '../../../src/meta/kv.js';
 import { Savings } from '../../../src/savings/savings.js';
 import type { NodeView } from '../../../src/server/backend/follow-nodes.js';
+import { localSavings } from '../../../src/server/backend/local-backend.js';
 import { replicatedSavings } from '../../../src/server/backend/replicated-savings.js';
 import type { Replication } from '../../../src/server/backend/replication.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
+import { localForms } from '../../../src/store/copy/local-forms.js';
 import { partitionOf } from '../../../src/store/replicated/placement/placement.js';
 import type { ClusterListOptions } from '../../../src/store/replicated/read/list-partitions.js';
 import { crashDisk, type Disk, emptyDisk } from '../../fault/machine.js';
@@ -21,7 +23,7 @@ import { SharingClients, type SharingNode } from '../../savings/sharing-clients.
 import { openStoreOn } from '../../support/converted-blobs.js';
 import { itRandom } from '../../support/it-random.js';
 import { type SeededRandom, seededRandom } from '../../support/random.js';
-import { listClaims, localSavingsBackend, savingsSettings, unhindered } from '../../support/saving-server.js';
+import { listClaims, savingsSettings, unhindered } from '../../support/saving-server.js';
 import {
   lossCodes,
   SimulatedCluster,
@@ -46,6 +48,14 @@ class SavingDisks implements SimulatedDisks {
     const store = await openStoreOn(disk, { clock: this.cluster.clock, random: seededRandom(seed) });
     this.#disks.set(store, disk);
     return store;
+  }
+
+  formsOf(store: BlobStore) {
+    return localForms(store, (store as LocalStore).encodings);
+  }
+
+  storeChunkedAt(nodeId: string) {
+    return this.running.get(nodeId)?.savings.storeChunkedReplica;
   }
 
   idOf(store: BlobStore): string {
@@ -74,7 +84,7 @@ class SavingDisks implements SimulatedDisks {
       store: retaining,
       blobs: replicated,
       config: { ...savingsSettings, nodeId: map.self, coldAfterSeconds: 10 },
-      backend: replicatedSavings(localSavingsBackend(disk), disk, replication, nodeView),
+      backend: replicatedSavings(localSavings(disk), disk, replication, nodeView),
       tasks: tasksOn(clock, (error) => error instanceof CairnError || errors.push(error)),
     });
     savings.start();

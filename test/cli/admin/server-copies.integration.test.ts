@@ -1,0 +1,73 @@
+import { expect, it } from 'vitest';
+import { limits } from '../../../src/base/limits.js';
+import { sourceAt, targetAt } from '../../../src/cli/admin/server-copies.js';
+import type { CairnClient } from '../../../src/client/cairn-client.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import type { ServerConfig } from '../../../src/server/config/config.js';
+import { copyBlobs } from '../../../src/store/copy/copy-blobs.js';
+import { compressibleBytes } from '../../support/converted-blobs.js';
+import { MemoryObjectStore } from '../../support/memory-object-store.js';
+import { seededRandom } from '../../support/random.js';
+import { startTestServer } from '../../support/tiers.js';
+
+const { signal } = new AbortController();
+const large = compressibleBytes(seededRandom(1), 4_500_000);
+const contents = [large, large.subarray(1000), large.subarray(0, 20_000), large.subarray(0, 200_000)];
+const digests = contents.map((bytes) => digestBlob(bytes));
+
+const start = async (settings: Partial<ServerConfig> = {}) => (await startTestServer(settings)).client();
+
+async function collect(client: CairnClient, saveSpace: boolean): Promise<void> {
+  for await (const _ of (await client.retention()).collect({ saveSpace }));
+}
+
+async function startSource(settings?: Partial<ServerConfig>): Promise<CairnClient> {
+  const client = await start(settings);
+  for (const bytes of contents) await client.put(bytes);
+  await collect(client, true);
+  return client;
+}
+
+/** Also checks that the copies survive a collection. */
+async function copy(source: CairnClient, target: CairnClient): Promise<void> {
+  const [from, to] = [await sourceAt(source, signal), await targetAt(target, signal)];
+  const release = await (await target.retention()).holdParts();
+  await copyBlobs({ from, to, collectable: undefined, onLost: () => expect.unreachable() }, digests).finally(release);
+  await collect(target, false);
+  for (const [at, digest] of digests.entries())
+    expect(Buffer.compare(await target.bytes(digest), contents[at]!)).toBe(0);
+}
+
+it.each([true, false])('keeps the stored form into a bucket and back, with chunk sharing %s', async (chunkSharing) => {
+  const source = await startSource({ chunkSharing });
+  const bucket = { url: 's3://test', cacheBytesMax: 2 ** 24, objects: new MemoryObjectStore() };
+  const [onBucket, onDisk] = [await start({ bucket, durability: 'disk' }), await start()];
+  await copy(source, onBucket);
+  await copy(onBucket, onDisk);
+  const usage = await source.usage();
+  expect(usage.storedBytes).toBeLessThan(large.length);
+  expect([await onBucket.usage(), await onDisk.usage()]).toEqual([usage, usage]);
+});
+
+it('writes plain blobs to a server that neither compresses nor shares, which refuses frames', async () => {
+  const target = await start({ chunkSharing: false, compressionAtRest: false });
+  await copy(await startSource(), target);
+  expect(await target.usage()).toEqual({ blobs: 4, bytes: digests.reduce((sum, { size }) => sum + size, 0) });
+  const writing = (await target.copies()).writeBatch([{ digest: digests[2]!, frames: [new Uint8Array(9)] }], undefined);
+  await expect(writing).rejects.toMatchObject({ code: 'failed_precondition' });
+});
+
+it('refuses requests that do not fit their blobs or the limits', async () => {
+  const client = await startSource();
+  const copies = await client.copies();
+  const digest = digests[0]!;
+  const other = digestBlob(new Uint8Array(digest.size));
+  const { root } = (await copies.describe([digest]))[0]!.manifest!;
+  const pieces = [0, 1, 2].map((index) => ({ digest, start: index * limits.readBytesMax }));
+  await expect(copies.readFrames(pieces)).rejects.toMatchObject({ code: 'invalid_argument' });
+  await expect(copies.readFrames([{ digest, start: 1 }])).rejects.toMatchObject({ code: 'invalid_argument' });
+  await expect(copies.writeChunked(other, root, undefined)).rejects.toMatchObject({ code: 'digest_mismatch' });
+  await expect(copies.writeChunked(other, other.hash, undefined)).rejects.toMatchObject({ code: 'corrupt' });
+  await expect(copies.writeStream(other, [], { isFrames: true })).rejects.toMatchObject({ code: 'digest_mismatch' });
+  expect(await client.stat([other.hash])).toEqual([undefined]);
+});
