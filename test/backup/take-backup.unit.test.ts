@@ -179,9 +179,9 @@ it('leaves earlier snapshots intact when interrupted, and resumes', async () => 
   let reads = 0;
   const adapt = (source: BackupSource): BackupSource => ({
     ...source,
-    readSmall(digests) {
+    read(digest) {
       if (reads++ === 3) throw new CairnError('unavailable', 'the server is gone');
-      return source.readSmall(digests);
+      return source.read(digest);
     },
   });
   await expect(backUp(original, repository, { adapt })).rejects.toMatchObject({ code: 'unavailable' });
