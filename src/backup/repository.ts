@@ -138,6 +138,8 @@ export class BackupRepository {
   /** Call after adding the snapshot and pruning. Deletes the orphans of interrupted runs. */
   async finish(): Promise<void> {
     if (this.#hasOrphans) await this.deleteOrphans();
+    // The objects that packing has just replaced would otherwise stay until the next backup.
+    else if (this.deps.isRemote) await this.deps.compact();
     await this.deps.kv.txn({ success: [{ kind: 'delete', range: { start: unfinishedKey } }] });
   }
 

@@ -11,6 +11,7 @@ import { compressibleBytes, readBlob } from '../support/converted-blobs.js';
 import { streamOf } from '../support/file-service.js';
 import { type SeededRandom, seededRandom } from '../support/random.js';
 import { type SplicedBlob, spliced } from '../support/saving-server.js';
+import { errorCode } from '../../src/base/errors.js';
 
 /** Each is short enough to be the only chunk of a file. */
 export const parts = Array.from({ length: 9 }, (_, seed) => {
@@ -79,10 +80,17 @@ export class SharingClients {
     const remove = () => change('absent', () => store.delete([digest.hash]));
     const check = () => this.#alone(blob, () => this.#check(node, blob));
     const share = () => savings.shareBlob(digest.hash, lengths);
+    const expand = async () => {
+      await local.paths.keep(digest.hash).catch((error: unknown) => {
+        // An old copy of a disk may have the record of a blob that was deleted since, together with its chunks.
+        if (this.world.deletesAreFinal || errorCode(error) !== 'corrupt') throw error;
+      });
+      await local.paths.forget(digest.hash);
+    };
     await this.random.pick<() => Promise<unknown>>([
       ...[write, write, splice, splice, remove, remove, remove, check, check, share, share, share],
       () => this.#readSlowly(node, blob),
-      () => local.paths.keep(digest.hash).then(() => local.paths.forget(digest.hash)),
+      expand,
       () => savings.runStep(this.random.pick(['check-claims', 'release-claims', 'compress'] as const), {}),
     ])();
   }
