@@ -1,0 +1,48 @@
+import { expect, it, vi } from 'vitest';
+import { putClaim } from '../../src/savings/claim-rows.js';
+import { named, readBlob, writeChunks } from '../support/converted-blobs.js';
+import { listClaims } from '../support/saving-server.js';
+import { blobOfParts, runServer } from './running-server.js';
+
+const { digest, bytes, parts } = blobOfParts(0, 1, 2);
+
+/** A replica that has the chunks of the blob, which another replica claims. */
+async function runReplica() {
+  const server = await runServer({
+    adaptBackend: (backend) => ({ ...backend, writerStatus: (writer) => (writer === 'other' ? 'replica' : 'own') }),
+  });
+  const release = server.holds.begin(true);
+  const manifest = await writeChunks(server.store, parts.map(named));
+  await server.kv.txn({ success: [putClaim({ blob: digest.hash, manifest, writer: 'other' })] });
+  release();
+  const claims = await listClaims(server.kv);
+  const releaseOther = async () => {
+    await server.kv.txn({ success: [{ kind: 'delete', range: { start: claims[0]!.row.key } }] });
+    await server.collector.collectAll();
+  };
+  return { ...server, manifest, claims, releaseOther };
+}
+
+it('keeps the chunks of a copied record after its source has released them', async () => {
+  const { store, savings, manifest, releaseOther, formOf } = await runReplica();
+  await savings.storeChunkedReplica(digest, manifest, {});
+  await releaseOther();
+  expect(formOf({ digest, bytes })).toBe('chunked');
+  expect(await readBlob(store, digest.hash)).toEqual(bytes);
+});
+
+it('claims nothing if the chunks are collected just before', async () => {
+  const { local, savings, manifest, claims, releaseOther, writers } = await runReplica();
+  await releaseOther();
+  vi.spyOn(savings.claims, 'of').mockResolvedValueOnce(claims);
+  await expect(savings.storeChunkedReplica(digest, manifest, {})).rejects.toMatchObject({ code: 'conflict' });
+  expect([await writers(), local.has(digest.hash)]).toEqual([[], false]);
+});
+
+it('releases its claim if the chunks form another blob', async () => {
+  const { local, savings, manifest, writers, pass } = await runReplica();
+  const other = blobOfParts(2, 1, 0).digest;
+  await expect(savings.storeChunkedReplica(other, manifest, {})).rejects.toMatchObject({ code: 'corrupt' });
+  await pass(1);
+  expect([await writers(), local.has(other.hash)]).toEqual([['other'], false]);
+});
