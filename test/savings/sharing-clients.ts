@@ -4,6 +4,7 @@
 
 import { type Clock, sleep } from '../../src/base/clock.js';
 import { hashHex } from '../../src/base/digest.js';
+import { errorCode } from '../../src/base/errors.js';
 import type { Savings } from '../../src/savings/savings.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';
 import type { RetainingStore } from '../../src/store/gc/retaining-store.js';
@@ -11,7 +12,6 @@ import { compressibleBytes, readBlob } from '../support/converted-blobs.js';
 import { streamOf } from '../support/file-service.js';
 import { type SeededRandom, seededRandom } from '../support/random.js';
 import { type SplicedBlob, spliced } from '../support/saving-server.js';
-import { errorCode } from '../../src/base/errors.js';
 
 /** Each is short enough to be the only chunk of a file. */
 export const parts = Array.from({ length: 9 }, (_, seed) => {
