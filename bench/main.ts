@@ -53,6 +53,7 @@ import { smallDownloads } from './scenarios/small-reads.js';
 import { smallWrites } from './scenarios/small-writes.js';
 import { liveStreams } from './scenarios/streams.js';
 import { syncs } from './scenarios/sync.js';
+import { tier } from './scenarios/tier.js';
 import { closeSharedServers, shareServers } from './servers.js';
 
 // No process that starts from here may query a real instance metadata service.
@@ -144,6 +145,7 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
   distance: (directory) => distance(directory, quick ? 1 : 96, effort),
   'rpc-protocols': (directory) => rpcProtocols(directory, quick ? 0.005 : 1, effort),
   'cached-build': (directory) => cachedBuild(directory, quick ? 10 : 300, effort),
+  tier: (directory) => tier(directory, quick ? 0.02 : 1, effort),
   'scoped-token': (directory) => scopedToken(directory, quick ? 0.1 : 1, effort),
   buckets: (directory) => buckets(directory, quick ? aFewInBucket : manyInBucket, effort),
   'bucket-reads': (directory) => bucketReads(directory, quick ? 4 : 256, effort),

@@ -33,6 +33,13 @@ export type Protection = 'reader' | 'use' | 'none';
 export interface OpenOptions {
   /** The read is no use of the blob, and leaves a cache's LRU order unchanged. */
   readonly isBackground?: true | undefined;
+  /**
+   * A hint for a tier, which requests these bytes with its lookup: what the caller will read, by default everything.
+   * It may exceed the blob, and is empty if it is not known yet.
+   */
+  readonly range?: ByteRange | undefined;
+  /** A hint that the caller will serve `range` as a slice. */
+  readonly asSlice?: boolean | undefined;
 }
 
 export interface StatOptions {
@@ -44,6 +51,10 @@ export interface StatOptions {
   readonly intent?: 'keep' | 'hold' | undefined;
   /** Matters only with an intent. */
   readonly protection?: Protection | undefined;
+  /** The caller will write a missing blob, so a tier may report one as missing without asking its upstream. */
+  readonly precedesWrite?: boolean | undefined;
+  /** A hint for a tier that the caller will read these blobs, which have these sizes, for one response. */
+  readonly willRead?: readonly Digest[] | undefined;
   /** A hint to treat the chunks that the server has cut from blobs as missing. */
   readonly withoutChunks?: true | undefined;
   /** Treats blobs with fewer replicas as missing. `failed_precondition` if this exceeds the replication factor. */
@@ -144,6 +155,10 @@ export interface BlobHandle {
   readCompressed?(range: ByteRange): Promise<Uint8Array>;
   /** A hint that the next reads cover this range in order, so that a store with slow reads can prefetch it. */
   readonly willRead?: ((range: ByteRange) => void) | undefined;
+  /** Set if the bytes arrive over a slow link: a longer read would keep a client waiting in silence. */
+  readonly pieceBytesMax?: number | undefined;
+  /** Present only if another server has the blob's outboard. Yields the checked slice of a range. */
+  readonly readSlice?: ((range: ByteRange) => AsyncGenerator<Uint8Array, undefined>) | undefined;
   /** Idempotent. Reading afterwards is a programming error. */
   close(): Promise<void>;
 }
@@ -167,6 +182,8 @@ export interface DeleteOptions {
   readonly force?: boolean | undefined;
   /** Fails with `permission_denied` if data in a write-once namespace needs one of the blobs. */
   readonly protectsWriteOnce?: boolean | undefined;
+  /** The accounts that asked, first the client's and then those of tiers. A tier reports them to its upstream. */
+  readonly callers?: readonly string[] | undefined;
   /** Skips standalone blobs. */
   readonly collectableOnly?: true | undefined;
   /** Called for each blob once it is hidden from lookups. If it returns true, the blob is retained. */

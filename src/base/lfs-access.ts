@@ -10,6 +10,8 @@ export interface LfsReaders {
 }
 
 export interface LfsAccess {
+  /** Set on a tier, which learns an object's readers from a lookup of the object. */
+  readonly isRemote?: true;
   /** False only if no repository has recorded the object. Cheap enough for every read. */
   mayBeRecorded(oid: BlobHash): boolean;
   /** In order; undefined for an unrecorded object. Throws if that cannot be known. */

@@ -28,3 +28,16 @@ export function resolveRange(size: number, start: number | bigint, length: numbe
   }
   return { start: Number(first), end: Number(first + count) };
 }
+
+/** Ranges for a blob whose size is not known yet. */
+export const fullRange: ByteRange = { start: 0, end: Number.MAX_SAFE_INTEGER };
+export const emptyRange: ByteRange = { start: 0, end: 0 };
+
+/** The part of the range that is inside a blob of this size. */
+export function clampRange({ start, end }: ByteRange, size: number): ByteRange {
+  return { start: Math.min(start, size), end: Math.min(Math.max(start, end), size) };
+}
+
+export function coversBlob({ start, end }: ByteRange, size: number): boolean {
+  return start === 0 && end >= size;
+}

@@ -20,6 +20,11 @@ export class Recent<Value> {
     return entry !== undefined && entry.until > this.clock.monotonic() ? entry.value : undefined;
   }
 
+  /** Also returns an entry that has expired. */
+  last(hash: BlobHash): Value | undefined {
+    return this.#entries.peek(hashKey(hash))?.value;
+  }
+
   set(hash: BlobHash, value: Value): void {
     this.#entries.set(hashKey(hash), { value, until: this.clock.monotonic() + this.milliseconds });
   }

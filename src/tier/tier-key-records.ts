@@ -1,36 +1,28 @@
 // The key records of a tier. A cache key can change, so every read asks the upstream, and the local copy serves only
 // while the upstream is away or inconclusive. Each response updates or removes that copy. An alias cannot change,
-// but the upstream can lose it, so its copy serves only for a few seconds after a response. The alias of a git-lfs
-// object gets no copy, because only the upstream knows its readers.
+// but the upstream can lose it, so a response counts only for a few seconds. An alias gets a copy once the tier has
+// hashed its blob, except that of a git-lfs object, because only the upstream knows its readers.
 
 import { Batcher, type Queued } from '../base/async/batcher.js';
 import type { BlobStore } from '../base/blob-store.js';
 import { nextTurn } from '../base/clock.js';
-import { type BlobHash, hashesEqual, hashKey } from '../base/digest.js';
+import { type BlobHash, type Digest, emptyDigest, hashesEqual, hashKey } from '../base/digest.js';
 import type { KeyReadOptions, KeyRecord, KeyRecordStore, LocalKeyRecordStore } from '../base/key-record-store.js';
 import type { LfsAccess, LfsReaders } from '../base/lfs-access.js';
 import { limits } from '../base/limits.js';
 import type { UpstreamRecord } from '../client/services/tier-client.js';
 import { inRunsOf } from '../client/transport/wire.js';
 import { emptySha256 } from '../names/cache-key/sha256-store.js';
-import { decodeTarget, isAlias } from '../names/cache-key/target.js';
-import type { Recent } from './recent.js';
+import { decodeTarget, encodeAlias, isAlias } from '../names/cache-key/target.js';
+import { Recent } from './recent.js';
 import type { TierReads, TierReadsDeps } from './tier-reads.js';
-import type { TierStore } from './tier-store.js';
-import type { UnverifiedAliases } from './unverified-aliases.js';
 import { type Upstream, UpstreamAway, UpstreamInconclusive, upstreamCutOff } from './upstream.js';
 
-export interface TierKeyRecordsDeps extends Pick<TierReadsDeps, 'onLocalFailure'> {
+export interface TierKeyRecordsDeps extends Pick<TierReadsDeps, 'onLocalFailure' | 'clock'> {
   readonly upstream: Pick<Upstream, 'call'>;
   readonly local: LocalKeyRecordStore;
   readonly localBlobs: Pick<BlobStore, 'stat'>;
-  readonly reads: Pick<TierReads, 'confirm'>;
-  readonly store: Pick<TierStore, 'settled'>;
-  readonly aliases: Pick<UnverifiedAliases, 'add'>;
-  /** By blob, the `hashKey` of the alias that the upstream has just reported or acknowledged. */
-  readonly confirmedAliases: Recent<string>;
-  /** By SHA-256, what the upstream has just reported with an alias. */
-  readonly reportedReaders: Recent<Pick<UpstreamRecord, 'readers'>>;
+  readonly reads: Pick<TierReads, 'confirm' | 'isConfirmed'>;
 }
 
 type Value = Uint8Array | undefined;
@@ -48,13 +40,22 @@ export class TierKeyRecords implements KeyRecordStore, LfsAccess {
     run: async (batch) => this.#lookUpAll(batch),
   });
 
-  constructor(private readonly deps: TierKeyRecordsDeps) {}
+  readonly isRemote = true;
+  /** By SHA-256, the blob and the readers that the upstream has just reported. */
+  readonly #aliases: Recent<Digest>;
+  readonly #readers: Recent<Pick<UpstreamRecord, 'readers'>>;
+
+  constructor(private readonly deps: TierKeyRecordsDeps) {
+    this.#aliases = new Recent(deps.clock, limits.upstreamPresenceMilliseconds);
+    this.#readers = new Recent(deps.clock, limits.upstreamPresenceMilliseconds);
+  }
 
   async read(keys: readonly BlobHash[], options?: KeyReadOptions): Promise<Value[]> {
-    const copies = await this.deps.local.read(keys);
-    const read = (key: BlobHash, bytes: Value) =>
-      bytes && this.#isConfirmed({ key, bytes }) ? { value: bytes } : this.#lookups.add(key);
-    const lookups = await Promise.all(keys.map((key, index) => read(key, copies[index])));
+    const read = (key: BlobHash) => {
+      const blob = this.confirmedAlias(key);
+      return blob ? { value: encodeAlias(blob) } : this.#lookups.add(key);
+    };
+    const lookups = await Promise.all(keys.map(read));
     return lookups.map((lookup) => {
       if (!(lookup instanceof UpstreamAway)) return lookup.value;
       if (options?.provesAbsence) throw lookup;
@@ -70,7 +71,7 @@ export class TierKeyRecords implements KeyRecordStore, LfsAccess {
   readersOf(oids: readonly BlobHash[]): Promise<(LfsReaders | undefined)[]> {
     const readersOf = async (oid: BlobHash) => {
       if (hashesEqual(oid, emptySha256)) return undefined;
-      const reported = this.deps.reportedReaders.get(oid);
+      const reported = this.#readers.get(oid);
       if (reported !== undefined) return reported.readers;
       const lookup = await this.#lookups.add(oid);
       if (lookup instanceof UpstreamAway) throw lookup;
@@ -84,15 +85,49 @@ export class TierKeyRecords implements KeyRecordStore, LfsAccess {
     if (bytes !== undefined) await this.#send([{ key, bytes }], uploader);
   }
 
-  /** Stores the copy of an alias that the tier has verified. */
-  async keepVerified(alias: KeyRecord): Promise<void> {
-    const [readers] = await this.readersOf([alias.key]).catch(() => [noReaders]);
-    if (readers === undefined) await this.deps.local.keep([alias]).catch(this.deps.onLocalFailure);
+  /** The blob of an alias that the upstream has just reported, unless it is a git-lfs object. */
+  confirmedAlias(sha256: BlobHash): Digest | undefined {
+    const blob = this.#aliases.get(sha256);
+    return blob && this.deps.reads.isConfirmed(blob.hash) && !this.#readers.last(sha256)?.readers ? blob : undefined;
   }
 
-  #isConfirmed({ key, bytes }: KeyRecord): boolean {
-    const confirmed = isAlias(bytes) ? this.deps.confirmedAliases.get(decodeTarget(bytes).hash) : undefined;
-    return confirmed === hashKey(key);
+  /** The blob of an alias that the tier has verified. */
+  async verifiedAlias(sha256: BlobHash): Promise<Digest | undefined> {
+    if (hashesEqual(sha256, emptySha256)) return emptyDigest;
+    const [copy] = await this.deps.local.read([sha256]);
+    return copy && isAlias(copy) ? decodeTarget(copy) : undefined;
+  }
+
+  /** The blob that a key or an alias had when the tier saw it last. */
+  async lastTarget(key: BlobHash): Promise<Digest | undefined> {
+    const [copy] = await this.deps.local.read([key]);
+    return copy ? decodeTarget(copy) : this.#aliases.last(key);
+  }
+
+  /** Records that the upstream has this blob, but not which callers may read it. */
+  confirmAlias(sha256: BlobHash, blob: Digest): void {
+    this.#aliases.set(sha256, blob);
+    this.deps.reads.confirm(blob);
+  }
+
+  /** Stores the copies of aliases that the tier has verified, if the upstream last reported them without readers. */
+  async keepVerified(aliases: readonly { readonly sha256: BlobHash; readonly blob: Digest }[]): Promise<void> {
+    const isPublic = (reported: Pick<UpstreamRecord, 'readers'> | undefined) => reported && !reported.readers;
+    const kept = aliases.filter(({ sha256 }) => isPublic(this.#readers.last(sha256)));
+    await this.#copy(kept.map(({ sha256, blob }) => ({ key: sha256, value: encodeAlias(blob) })));
+  }
+
+  /** Takes what the upstream has just reported. A record without a value is absent there. */
+  async learn(records: readonly UpstreamRecord[]): Promise<void> {
+    const changes = records.flatMap(({ key, value, readers }): UpstreamRecord[] => {
+      if (value === undefined) this.#aliases.delete(key);
+      else this.deps.reads.confirm(decodeTarget(value));
+      if (value === undefined || !isAlias(value)) return [{ key, value }];
+      this.#aliases.set(key, decodeTarget(value));
+      this.#readers.set(key, { readers });
+      return readers ? [{ key, value: undefined }] : [];
+    });
+    await this.#copy(changes);
   }
 
   #lookUpAll(batch: readonly Queued<BlobHash, Lookup>[]): void {
@@ -123,7 +158,7 @@ export class TierKeyRecords implements KeyRecordStore, LfsAccess {
   }
 
   async #lookUp(keys: readonly BlobHash[]): Promise<Lookup[]> {
-    const { upstream, local, reads, aliases } = this.deps;
+    const { upstream, local } = this.deps;
     let records: UpstreamRecord[];
     let isCutOff: boolean;
     try {
@@ -134,18 +169,7 @@ export class TierKeyRecords implements KeyRecordStore, LfsAccess {
       if (copy !== undefined) return [{ value: copy }];
       throw error;
     }
-    const copies = await local.read(keys);
-    const trusted = records.flatMap(({ key, value, readers }, index): UpstreamRecord[] => {
-      const copy = copies[index];
-      if (value === undefined) return isCutOff ? [] : [{ key, value }];
-      const blob = decodeTarget(value);
-      reads.confirm(blob);
-      if (!isAlias(value)) return [{ key, value }];
-      if (copy === undefined || !hashesEqual(decodeTarget(copy).hash, blob.hash)) aliases.add(key, blob.hash);
-      return readers ? [{ key, value: undefined }] : [];
-    });
-    this.#confirmAliases(records);
-    await this.#copy(trusted);
+    await this.learn(isCutOff ? records.filter(({ value }) => value !== undefined) : records);
     if (!isCutOff) return records;
     return (await this.#readCopies(keys, upstreamCutOff())).map((copy, index) =>
       records[index]!.value ? records[index]! : copy,
@@ -160,37 +184,19 @@ export class TierKeyRecords implements KeyRecordStore, LfsAccess {
     return copies.map((copy) => (copy && stats.next().value ? { value: copy } : away));
   }
 
-  #confirmAliases(records: readonly UpstreamRecord[]): void {
-    for (const { key, value, readers } of records) {
-      if (value === undefined || !isAlias(value)) continue;
-      this.deps.confirmedAliases.set(decodeTarget(value).hash, hashKey(key));
-      this.deps.reportedReaders.set(key, { readers });
-    }
+  /** The upstream must have the records' blobs. */
+  write(keyRecords: readonly KeyRecord[]): Promise<void> {
+    return this.#send(keyRecords);
   }
 
-  async write(keyRecords: readonly KeyRecord[]): Promise<void> {
-    await this.#awaitBlobs(keyRecords);
-    await this.#send(keyRecords);
-  }
-
-  /** A local copy alone does not show that the upstream still has the record. */
-  async keep(keyRecords: readonly KeyRecord[]): Promise<void> {
-    await this.#awaitBlobs(keyRecords);
-    await this.#send(keyRecords.filter((record) => !this.#isConfirmed(record)));
-  }
-
-  /** The upstream checks a record against its blob, whose write the caller may start in the same turn. */
-  async #awaitBlobs(keyRecords: readonly KeyRecord[]): Promise<void> {
-    await Promise.resolve();
-    await this.deps.store.settled(keyRecords.map(({ bytes }) => decodeTarget(bytes).hash));
+  keep(keyRecords: readonly KeyRecord[]): Promise<void> {
+    return this.#send(keyRecords);
   }
 
   async #send(keyRecords: readonly KeyRecord[], uploader?: string): Promise<void> {
     const { upstream } = this.deps;
     for (const run of inRunsOf(keyRecords, limits.keyRecordsInResponseCountMax)) {
-      const stored = await upstream.call(({ tier }) => tier.writeKeys(run, uploader));
-      this.#confirmAliases(stored);
-      await this.#copy(stored.map(({ key, value, readers }) => ({ key, value: readers ? undefined : value })));
+      await this.learn(await upstream.call(({ tier }) => tier.writeKeys(run, uploader)));
     }
   }
 

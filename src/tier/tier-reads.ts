@@ -1,43 +1,76 @@
-// Reads a tier's blobs. The upstream decides which blobs exist; a local copy only saves the transfer. The first reader
-// of a blob fetches all of it into the local store, which verifies it, and concurrent readers wait for that fetch. A
-// blob that the local store cannot take is read from the upstream in verified ranges. Only the upstream can prove to a
-// reader that a blob is absent: without it, the read of a blob that has no copy fails with `unavailable`.
+// Reads a tier's blobs by BLAKE3. The upstream decides which blobs exist; a local copy only saves the transfer. Only the
+// upstream can prove to a reader that a blob is absent: without it, the read of a blob that has no copy fails with
+// `unavailable`.
 
-import { Semaphore } from '../base/async/semaphore.js';
 import { SingleFlight } from '../base/async/single-flight.js';
-import type { BlobHandle, BlobStat, BlobStore, StatOptions } from '../base/blob-store.js';
+import type { BlobHandle, BlobStat, NamedBlob, OpenOptions, StatOptions } from '../base/blob-store.js';
+import { boundedMap } from '../base/bounded-map.js';
 import type { Clock } from '../base/clock.js';
-import { type BlobHash, type Digest, hashKey, toDigest } from '../base/digest.js';
-import { assert, errorCode } from '../base/errors.js';
+import { type BlobHash, type Digest, formatHash, hashesEqual, hashKey, toDigest } from '../base/digest.js';
+import { damagedContent, errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
+import { type ByteRange, coversBlob, fullRange } from '../base/range.js';
 import { isReadLookup, withReadable } from '../base/readable-blobs.js';
+import { protectionFields } from '../client/services/tier-client.js';
+import { decodeTarget } from '../names/cache-key/target.js';
+import { type CopyDeps, Downloads } from './downloads.js';
 import { Recent } from './recent.js';
-import type { UnverifiedAliases } from './unverified-aliases.js';
+import { RemoteBlob, type RemoteBlobDeps } from './remote-blob.js';
 import { type Upstream, UpstreamAway, UpstreamInconclusive } from './upstream.js';
 import type { UpstreamLink } from './upstream-link.js';
+import { ValueLookups } from './value-lookups.js';
 
-export interface TierReadsDeps {
+export interface TierReadsDeps extends CopyDeps {
   readonly upstream: Pick<Upstream, 'call' | 'failure'>;
-  readonly local: BlobStore;
-  readonly aliases: Pick<UnverifiedAliases, 'of' | 'verify'>;
   readonly clock: Pick<Clock, 'monotonic'>;
-  /** Larger blobs get no local copy. */
-  readonly copyBytesMax: number;
-  /** A local copy could not be written or removed. The request succeeds anyway. */
-  onLocalFailure(error: unknown): void;
 }
+
+/** The store stack passes these on unchanged. */
+export interface TierOpenOptions extends OpenOptions {
+  /** The content that came with the caller's lookup of a key or an alias. */
+  readonly arriving?: RemoteBlob | undefined;
+}
+
+const asRead: StatOptions = { intent: 'hold', protection: 'use' };
 
 export class TierReads {
   /** Reads of existing blobs that found a local copy, that found none, and the bytes fetched for the latter. */
   readonly counts = { hits: 0, misses: 0, fetchedBytes: 0 };
+  readonly values: ValueLookups;
   /** The sizes of the blobs that the upstream has just reported. */
   readonly #present: Recent<number>;
+  /** Copies that were fetched for a batch, whose first read is no hit. */
+  readonly #prefetched: Recent<true>;
+  /** By blob, the bytes that have crossed the link as ranges. */
+  readonly #rangeBytes = boundedMap<string, number>(limits.upstreamResponsesCountMax);
   readonly #lookups = new SingleFlight<(BlobStat | undefined)[]>();
-  readonly #fetches = new SingleFlight<void>();
-  readonly #downloads = new Semaphore(limits.upstreamFetchesCountMax);
+  readonly #downloads: Downloads;
+  readonly #remote: RemoteBlobDeps;
 
   constructor(private readonly deps: TierReadsDeps) {
+    const { counts } = this;
     this.#present = new Recent(deps.clock, limits.upstreamPresenceMilliseconds);
+    this.#prefetched = new Recent(deps.clock, limits.upstreamPresenceMilliseconds);
+    this.#downloads = new Downloads({ ...deps, counts });
+    this.#remote = { ...deps, counts, downloads: this.#downloads, onRange: (...range) => this.#countRange(...range) };
+    this.values = new ValueLookups(this.#remote);
+  }
+
+  /** A copy pays once the ranges of a blob have cost as much as all of it. */
+  #countRange(digest: Digest, bytes: number): void {
+    const key = hashKey(digest.hash);
+    const total = (this.#rangeBytes.peek(key) ?? 0) + bytes;
+    this.#rangeBytes.set(key, total > digest.size ? 0 : total);
+    if (total > digest.size) void this.#downloads.join(digest)?.leave();
+  }
+
+  /** Whether the blob has a copy, or is about to get one. */
+  async hasCopy(hash: BlobHash): Promise<boolean> {
+    return this.#downloads.has(hash) || (await this.deps.local.stat([hash]))[0] !== undefined;
+  }
+
+  isConfirmed(hash: BlobHash): boolean {
+    return this.#present.get(hash) !== undefined;
   }
 
   /** Records that the upstream has just reported or stored this blob. */
@@ -55,16 +88,53 @@ export class TierReads {
   }
 
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
+    const hasCopy = (hash: BlobHash) => this.hasCopy(hash);
+    if (await leavesLookupToWrite(hashes, options, hasCopy)) return hashes.map(() => undefined);
+    const fetching = this.prefetch(options, hasCopy, async ({ blobs }, digests) =>
+      (await blobs.readBatch(digests)).flatMap((bytes, index) => (bytes ? [{ digest: digests[index]!, bytes }] : [])),
+    );
+    return (await Promise.all([this.#stat(hashes, options), fetching]))[0];
+  }
+
+  /** Copies the blobs of `willRead` with one call, as far as they fit a response. Returns the new copies. */
+  async prefetch<Blob extends NamedBlob>(
+    { willRead = [] }: StatOptions,
+    hasCopy: (hash: BlobHash) => Promise<boolean>,
+    read: (link: UpstreamLink, digests: readonly Digest[]) => Promise<Blob[]>,
+  ): Promise<Blob[]> {
+    const { upstream, local, copyBytesMax, onLocalFailure } = this.deps;
+    const wanted = new Map<string, Digest>();
+    let freeBytes = Math.min(limits.responseBytesMax, copyBytesMax);
+    for (const digest of willRead) {
+      if (digest.size > freeBytes || wanted.has(hashKey(digest.hash)) || (await hasCopy(digest.hash))) continue;
+      wanted.set(hashKey(digest.hash), digest);
+      freeBytes -= digest.size;
+    }
+    if (wanted.size === 0) return [];
+    // After a failure, each blob's own read reports the error.
+    const blobs = await upstream.call((link) => read(link, [...wanted.values()])).catch((): Blob[] => []);
+    await local.writeMany(blobs).catch(onLocalFailure);
+    for (const { digest } of blobs) {
+      this.counts.fetchedBytes += digest.size;
+      this.#prefetched.set(digest.hash, true);
+      this.confirm(digest);
+    }
+    return blobs;
+  }
+
+  async #stat(hashes: readonly BlobHash[], { willRead, ...given }: StatOptions): Promise<(BlobStat | undefined)[]> {
     const { upstream, local } = this.deps;
     if (hashes.length === 0) return [];
-    const wasAway = upstream.failure !== undefined;
+    const options = willRead === undefined ? given : asRead;
+    const wasAway = upstream.failure !== undefined && !options.precedesWrite;
     const { intent } = options;
     const isRead = isReadLookup(options);
     let stats: (BlobStat | undefined)[];
     try {
       stats = await upstream.call(async (link) => {
-        const found = await statOver(link, hashes, options);
-        return isRead && intent ? withReadable(hashes, found, (some) => statOver(link, some, {})) : found;
+        if (!isRead || intent === undefined) return statOver(link, hashes, options);
+        const [held, readable] = await Promise.all([statOver(link, hashes, options), statOver(link, hashes, {})]);
+        return withReadable(hashes, held, async () => readable.filter((_, index) => held[index] === undefined));
       });
     } catch (error) {
       // A write that began before the outage would take a local copy as proof that the upstream has the blob.
@@ -84,109 +154,93 @@ export class TierReads {
   }
 
   readNow(hash: BlobHash, target: Uint8Array): number | undefined {
-    const { upstream, local, aliases } = this.deps;
-    const mayRead = this.#present.get(hash) !== undefined || upstream.failure instanceof UpstreamAway;
-    const length = mayRead && aliases.of(hash).length === 0 ? local.readNow?.(hash, target) : undefined;
-    if (length !== undefined) this.counts.hits++;
+    const { upstream, local } = this.deps;
+    const mayRead = this.isConfirmed(hash) || upstream.failure instanceof UpstreamAway;
+    const length = mayRead ? local.readNow?.(hash, target) : undefined;
+    if (length !== undefined) this.#countCopyRead(hash);
     return length;
   }
 
-  async open(hash: BlobHash): Promise<BlobHandle | undefined> {
-    const { aliases } = this.deps;
-    const claims = aliases.of(hash);
-    const size =
-      this.#present.get(hash) ??
-      (await this.#lookups.run(hashKey(hash), () => this.stat([hash], { intent: 'hold', protection: 'use' })))[0]?.size;
-    if (size === undefined) return undefined;
-    let handle: BlobHandle | undefined;
+  #countCopyRead(hash: BlobHash): void {
+    this.counts[this.#prefetched.get(hash) ? 'misses' : 'hits']++;
+    this.#prefetched.delete(hash);
+  }
+
+  async open(hash: BlobHash, options: TierOpenOptions = {}): Promise<BlobHandle | undefined> {
+    const { upstream, local } = this.deps;
+    const found = options.arriving ?? (await this.#find(hash, options));
+    if (found === undefined) return undefined;
+    const isArriving = found instanceof RemoteBlob;
+    // `stat` hides a copy that is known to be damaged, which a download then replaces.
+    const copy = !isArriving && !this.#downloads.has(hash) && (await local.stat([hash]))[0] && (await local.open(hash));
+    if (copy) {
+      this.#countCopyRead(hash);
+      return this.#withFallback(copy);
+    }
+    this.counts.misses++;
+    const blob = isArriving ? found : new RemoteBlob(this.#remote, found);
     try {
-      handle = await this.#open(toDigest(hash, size));
-      await aliases.verify(handle, claims);
-      return handle;
+      if (!options.asSlice && coversBlob(options.range ?? fullRange, blob.digest.size)) await blob.begin();
+      else if (upstream.failure !== undefined) throw upstream.failure;
+      return blob;
     } catch (error) {
-      await handle?.close();
+      await blob.close();
       if (errorCode(error) !== 'not_found') throw error;
       this.#present.delete(hash);
       return undefined;
     }
   }
 
-  async #open(digest: Digest): Promise<BlobHandle> {
-    const { upstream, copyBytesMax } = this.deps;
-    let copy = await this.#openCopy(digest.hash);
-    this.counts[copy === undefined ? 'misses' : 'hits']++;
-    if (copy === undefined && upstream.failure !== undefined) throw upstream.failure;
-    if (copy === undefined && digest.size <= copyBytesMax) {
-      await this.#fetches.run(hashKey(digest.hash), () => this.#fetch(digest));
-      copy = await this.#openCopy(digest.hash);
-    }
-    return this.#handleOf(digest, copy);
+  async #find(hash: BlobHash, { range, asSlice }: OpenOptions): Promise<RemoteBlob | Digest | undefined> {
+    const size = this.#present.get(hash);
+    if (size !== undefined) return toDigest(hash, size);
+    const found = await this.values.find({
+      range,
+      asSlice,
+      name: `blake3 ${hashKey(hash)}`,
+      request: { blake3: hash },
+      copies: async () => ((await this.hasCopy(hash)) ? [hash] : []),
+      learn: async ({ record }) => {
+        if (record.length === 0) await this.forget([hash]);
+        else if (hashesEqual(decodeTarget(record).hash, hash)) this.confirm(decodeTarget(record));
+        else throw damagedContent(`the upstream sent another blob than ${formatHash(hash)}`);
+      },
+    });
+    if (found !== undefined)
+      return found.result.record.length === 0 ? undefined : (found.arriving ?? decodeTarget(found.result.record));
+    const [stat] = await this.#lookups.run(hashKey(hash), () => this.#stat([hash], asRead));
+    return stat && toDigest(hash, stat.size);
   }
 
-  /** `stat` hides a copy that is known to be damaged, which the fetch then replaces. */
-  async #openCopy(hash: BlobHash): Promise<BlobHandle | undefined> {
-    const { local } = this.deps;
-    return (await local.stat([hash]))[0] && local.open(hash);
-  }
-
-  /** Rejects only for a failure of the upstream. The fetch continues if its readers leave, since they may retry. */
-  async #fetch(digest: Digest): Promise<void> {
-    const { upstream, local, onLocalFailure } = this.deps;
-    // Another fetch may have ended since the caller's lookup.
-    if ((await local.stat([digest.hash]))[0] !== undefined) return;
-    const { counts } = this;
-    const download = () =>
-      upstream.call(async ({ blobs }, signal) => {
-        let failure: unknown;
-        async function* pieces() {
-          try {
-            for await (const piece of blobs.get(digest, { signal })) {
-              counts.fetchedBytes += piece.length;
-              yield piece;
-            }
-          } catch (error) {
-            failure = error;
-            throw error;
-          }
-        }
-        await local.write(pieces(), { expect: digest }).catch((error: unknown) => {
-          if (failure !== undefined) throw failure;
-          onLocalFailure(error);
-        });
-      });
-    // Small blobs, such as action results, must not wait behind large ones.
-    await (digest.size <= limits.batchedBlobBytesMax ? download() : this.#downloads.run(download));
-  }
-
-  /** Reads the copy, and the upstream where the copy is missing or damaged. */
-  #handleOf(digest: Digest, copy: BlobHandle | undefined): BlobHandle {
-    let isOpen = true;
+  /** Reads the copy, and verified ranges from the upstream where the copy is damaged. */
+  #withFallback(copy: BlobHandle): BlobHandle {
+    const { digest, localPath, willRead } = copy;
+    const fetch = async (error: unknown, range: ByteRange) => {
+      if (errorCode(error) !== 'corrupt' && errorCode(error) !== 'storage') throw error;
+      const remote = new RemoteBlob(this.#remote, digest);
+      return remote.read(range).finally(() => remote.close());
+    };
     return {
       digest,
-      localPath: copy?.localPath,
-      read: async (range, scratch) => {
-        const { start, end } = range;
-        const length = end - start;
-        assert(isOpen && start >= 0 && length >= 0 && end <= digest.size, 'reads use an open handle, inside the blob');
-        assert(length <= limits.readBytesMax, 'reads are at most readBytesMax long');
-        try {
-          if (copy !== undefined) return await copy.read(range, scratch);
-        } catch (error) {
-          if (errorCode(error) !== 'corrupt' && errorCode(error) !== 'storage') throw error;
-        }
-        if (length === 0) return new Uint8Array(0);
-        const bytes = await this.deps.upstream.call(({ blobs }, signal) =>
-          blobs.bytes(digest, { start, length, verify: true, signal }),
-        );
-        this.counts.fetchedBytes += length;
-        return bytes;
-      },
-      async close() {
-        isOpen = false;
-        await copy?.close();
-      },
+      localPath,
+      willRead,
+      read: async (range, scratch) => copy.read(range, scratch).catch((error: unknown) => fetch(error, range)),
+      close: () => copy.close(),
     };
   }
+
+  close(): Promise<void> {
+    return this.#downloads.close();
+  }
+}
+
+/** Without a copy, the upstream probably lacks the blob too, and the write itself finds out if it does not. */
+export async function leavesLookupToWrite(
+  hashes: readonly BlobHash[],
+  { precedesWrite }: StatOptions,
+  hasCopy: (hash: BlobHash) => Promise<boolean>,
+): Promise<boolean> {
+  return precedesWrite === true && !(await Promise.all(hashes.map(hasCopy))).includes(true);
 }
 
 async function statOver(
@@ -197,8 +251,7 @@ async function statOver(
   const stats = await blobs.stat(hashes, {
     withoutParts: intent === 'keep',
     asParts: intent === 'hold',
-    asReader: protection === 'reader',
-    asUse: protection === 'use' || protection === 'none',
+    ...protectionFields(protection),
   });
   const digests = hashes.flatMap((hash, index) => (stats[index] ? [toDigest(hash, stats[index].size)] : []));
   const scarce = copiesMin === undefined ? [] : await blobs.missing(digests, { copiesMin, asParts: intent !== 'keep' });

@@ -4,13 +4,14 @@ import type { BlobStore } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import type { LocalKeyRecordStore } from '../base/key-record-store.js';
 import { limits } from '../base/limits.js';
+import type { WholeBlobs } from '../base/whole-blobs.js';
 import type { TemporaryFiles } from '../store/cas/files/temporary-files.js';
-import { Recent } from './recent.js';
 import { SpaceRefusals } from './space-refusals.js';
+import { TierCalls } from './tier-calls.js';
 import { TierKeyRecords } from './tier-key-records.js';
 import { TierReads } from './tier-reads.js';
-import { TierStore } from './tier-store.js';
-import { UnverifiedAliases } from './unverified-aliases.js';
+import { type TierBlobs, TierStore } from './tier-store.js';
+import { TierWrites } from './tier-writes.js';
 import type { Upstream } from './upstream.js';
 
 export interface TierStoresDeps {
@@ -29,35 +30,22 @@ export interface TierStores {
   readonly keyRecords: TierKeyRecords;
   readonly refusals: Pick<SpaceRefusals, 'message'>;
   readonly counts: Readonly<TierReads['counts']>;
+  /** `store` is the store stack above `blobs`. */
+  forwardedCalls(store: TierBlobs, wholeBlobs: WholeBlobs): TierCalls;
 }
 
 export function tierStores(deps: TierStoresDeps): TierStores {
   const { local, clock } = deps;
-  const copyBytesMax = deps.bytesMax / limits.tierSizeFactorMin;
-  const aliases = new UnverifiedAliases(clock, (alias) => keyRecords.keepVerified(alias));
-  const reads = new TierReads({ ...deps, aliases, copyBytesMax });
-  const confirmedAliases = new Recent<string>(clock, limits.upstreamPresenceMilliseconds);
+  const common = { ...deps, copyBytesMax: deps.bytesMax / limits.tierSizeFactorMin };
+  const reads = new TierReads(common);
+  const keyRecords = new TierKeyRecords({ ...deps, local: local.keyRecords, localBlobs: local, reads });
   const refusals = new SpaceRefusals(clock);
-  const blobs = new TierStore({
-    ...deps,
-    reads,
+  const writes = new TierWrites({ ...common, reads, keyRecords, refusals });
+  return {
+    blobs: new TierStore({ ...deps, reads, writes }),
+    keyRecords,
     refusals,
-    copyBytesMax,
-    onWritten(digest) {
-      reads.confirm(digest);
-      // An upstream that had lost the blob may have lost its alias too.
-      confirmedAliases.delete(digest.hash);
-    },
-  });
-  const keyRecords: TierKeyRecords = new TierKeyRecords({
-    ...deps,
-    local: local.keyRecords,
-    localBlobs: local,
-    store: blobs,
-    reads,
-    aliases,
-    confirmedAliases,
-    reportedReaders: new Recent(clock, limits.upstreamPresenceMilliseconds),
-  });
-  return { blobs, keyRecords, refusals, counts: reads.counts };
+    counts: reads.counts,
+    forwardedCalls: (store, wholeBlobs) => new TierCalls({ ...common, reads, keyRecords, store, wholeBlobs }),
+  };
 }

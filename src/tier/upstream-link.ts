@@ -1,18 +1,27 @@
 // The connections to one address of the upstream. Closing the link ends all its calls immediately.
 
 import { type Clock, nextTurn, sleep } from '../base/clock.js';
-import { CairnError } from '../base/errors.js';
+import { CairnError, errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { CairnClient } from '../client/cairn-client.js';
 import { transportOver } from '../client/grpc/connect-transport.js';
-import { openNodeTransport } from '../client/node-transport.js';
+import { type ClientTransport, openNodeTransport, transfersOver } from '../client/node-transport.js';
 import { PendingCalls } from '../client/pending-calls.js';
+import { RemoteStorageClient } from '../client/services/remote-storage-client.js';
 import { TierClient } from '../client/services/tier-client.js';
 import type { Credentials } from '../client/transport/connect-options.js';
 
 export class UpstreamLink {
   readonly blobs: CairnClient;
   readonly tier: TierClient;
+  readonly storage: RemoteStorageClient;
+  /** Its calls grant no leases. */
+  readonly backgroundStorage: RemoteStorageClient;
+  /** A download never restarts to change its compression, because the bytes in flight would cross the link twice. */
+  readonly transfers: Pick<ClientTransport, 'read' | 'readSlice' | 'upload'>;
+  /** What the last probe found. */
+  hasValueCalls = false;
+  readonly #background: ClientTransport;
   readonly #pending = new PendingCalls();
 
   /** Connects on the first call. */
@@ -25,6 +34,20 @@ export class UpstreamLink {
     const transport = openNodeTransport(url, { ...credentials, retryCount: 0, delta: false }, clock);
     this.blobs = new CairnClient(transport);
     this.tier = new TierClient(transportOver(transport));
+    this.storage = new RemoteStorageClient(transportOver(transport));
+    this.#background = openNodeTransport(url, { ...credentials, retryCount: 0, background: true }, clock);
+    this.backgroundStorage = new RemoteStorageClient(transportOver(this.#background));
+    this.transfers = transfersOver(async (call) => ({ ...(await transport.open(call)), isOutdated: () => false }));
+  }
+
+  /** Resolves to undefined if the server runs 0.3. Behind a load balancer, that can differ from call to call. */
+  async tryValueCall<T>(call: (tier: TierClient) => Promise<T>): Promise<T | undefined> {
+    try {
+      return this.hasValueCalls ? await call(this.tier) : undefined;
+    } catch (error) {
+      if (errorCode(error) !== 'unimplemented') throw error;
+      return undefined;
+    }
   }
 
   /** Rejects with `canceled` as soon as the link closes. */
@@ -51,5 +74,6 @@ export class UpstreamLink {
   close(): void {
     this.#pending.close();
     this.blobs.close();
+    this.#background.close();
   }
 }

@@ -30,6 +30,11 @@ export class UpstreamInconclusive extends CairnError {
   }
 }
 
+/** Whether the upstream could not decide a call, so that the tier may turn to its copies. */
+export function isUndecided(error: unknown): boolean {
+  return error instanceof UpstreamAway || error instanceof UpstreamInconclusive;
+}
+
 /** The upstream responds, but the tier must not work with it. The tier then serves nothing. */
 export class UpstreamUnusable extends CairnError {
   /** `summary` names the cause without an address, for callers that the tier cannot authenticate. */
@@ -184,6 +189,7 @@ export class Upstream {
       });
     this.#refuseOtherDeployment(link.url, info);
     accept(info);
+    link.hasValueCalls = info.hasValueCalls === true;
     return { url: link.url, info, tierIds, at: clock.now() };
   }
 

@@ -186,6 +186,8 @@ describe.each([0, 1])('with %i workers', (workers) => {
       'PUT /v8/artifacts/{hash}',
       'PUT /nx/{namespace...}/v1/cache/{hash}',
       'cairn.v1.TierService/WriteKeys',
+      'cairn.v1.TierService/WriteValues',
+      'cairn.v1.TierService/UploadValue',
     ]);
     expect(await caller.status('POST /blobs', 'an output')).toBe(201);
     const wider = (await caller.client.accounts()).createToken({

@@ -65,6 +65,8 @@ export interface BazelBuild {
   /** Builds with different salts share no action and no output. */
   readonly salt: string;
   readonly flags: readonly string[];
+  /** The names of actions. Default: all. */
+  readonly targets?: readonly string[];
 }
 
 /** Returns a command that prints the salt, and about `size` bytes that depend on `index`. */
@@ -133,9 +135,10 @@ export class BazelWorkspace {
     ]);
   }
 
-  /** Builds all actions, and returns Bazel's log. Throws if the build fails. */
-  build({ salt, flags }: BazelBuild): Promise<string> {
-    return this.#run('build', '--noshow_progress', ...offline, `--action_env=SALT=${salt}`, ...flags, '//:all');
+  /** Returns Bazel's log. Throws if the build fails. */
+  build({ salt, flags, targets = ['all'] }: BazelBuild): Promise<string> {
+    const labels = targets.map((name) => `//:${name}`);
+    return this.#run('build', '--noshow_progress', ...offline, `--action_env=SALT=${salt}`, ...flags, ...labels);
   }
 
   /** Removes all outputs, and Bazel's memory of them. */

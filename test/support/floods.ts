@@ -2,6 +2,7 @@
 // names some that the caller has just stored. Each write rejects if the server refuses it.
 
 import { hash } from 'node:crypto';
+import { Readable } from 'node:stream';
 import { formatHash, hashHex, toHash } from '../../src/base/digest.js';
 import { encodeLeaf } from '../../src/format/chunk/manifest-node.js';
 import { buildTree } from '../../src/format/tree/build-tree.js';
@@ -163,6 +164,16 @@ export const floods: readonly Flood[] = [
     const key = { namespace: `turbo/${name}`, key: 'key' };
     const value = encodeCacheKey({ ...key, blob: await store(caller, bytes), details: {}, writtenAt: 1 });
     await caller.rpc(TierService).writeKeys({ records: [{ key: recordKeyOf(key), value }] });
+  }),
+  flood('TierService/WriteValues', async (caller, name, content) => {
+    await caller
+      .rpc(TierService)
+      .writeValues({ values: [{ name: { key: { namespace: `turbo/${name}`, key: 'key' } }, content }] });
+  }),
+  flood('TierService/UploadValue', async (caller, _, data) => {
+    await caller
+      .rpc(TierService)
+      .uploadValue(Readable.from([{ name: { hash: hash('sha256', data, 'buffer') } }, { data, isLast: true }]));
   }),
 
   // Files.

@@ -3,6 +3,7 @@
 
 import { createHash } from 'node:crypto';
 import { connect } from 'node:net';
+import { Readable } from 'node:stream';
 import { Code, ConnectError } from '@connectrpc/connect';
 import type { DataOperation } from '../../src/api/auth/grants.js';
 import type { Action } from '../../src/api/lmof/message-types.js';
@@ -535,6 +536,30 @@ const rows: readonly Row[] = [
       const value = encodeCacheKey({ ...turboKey(name), blob, details: {}, writtenAt: 1 });
       return allowed(caller.rpc(TierService).writeKeys({ records: [{ key: recordKeyOf(turboKey(name)), value }] }));
     },
+  ],
+  [
+    'cairn.v1.TierService/ReadValue',
+    'read',
+    aValue(turboPath),
+    async (caller, name) => {
+      const results = Readable.from(caller.rpc(TierService).readValue({ keys: [turboKey(name)] })).toArray();
+      return allowed(results.then(([result]) => result.record.length > 0));
+    },
+  ],
+  [
+    'cairn.v1.TierService/WriteValues',
+    'write',
+    nothing,
+    (caller, name) => allowed(caller.rpc(TierService).writeValues({ values: [{ name: { key: turboKey(name) } }] })),
+  ],
+  [
+    'cairn.v1.TierService/UploadValue',
+    'write',
+    nothing,
+    (caller, name) =>
+      allowed(
+        caller.rpc(TierService).uploadValue(Readable.from([{ name: { key: turboKey(name) } }, { isLast: true }])),
+      ),
   ],
   // git-lfs.
   route('GET /lfs/{repository...}/objects/{oid}', 'read', aValue(lfsPath)),

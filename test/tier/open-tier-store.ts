@@ -1,10 +1,11 @@
 // A tier's store over a real upstream server.
 
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
+import { WholeBlobs } from '../../src/base/whole-blobs.js';
 import { connect } from '../../src/client/connect.js';
 import { nodeFileSystem } from '../../src/lib/log/node-file-system.js';
 import { TemporaryFiles } from '../../src/store/cas/files/temporary-files.js';
@@ -28,19 +29,23 @@ export async function openTier(bytesMax = 2 ** 30) {
     accept: () => {},
   });
   const local = await openStoreIn(join(directory, 'tier'), { durability: 'memory' });
+  const temporary = new TemporaryFiles(nodeFileSystem, systemRandom, join(directory, 'tier'));
   const failures: unknown[] = [];
-  const { blobs, keyRecords } = tierStores({
+  const { blobs, forwardedCalls, counts } = tierStores({
     upstream,
     local,
     bytesMax,
     clock: systemClock,
     onLocalFailure: (error) => failures.push(error),
-    temporary: new TemporaryFiles(nodeFileSystem, systemRandom, join(directory, 'tier')),
+    temporary,
   });
   const client = connect(central.url);
   return {
     store: blobs,
-    keyRecords,
+    sha256: forwardedCalls(blobs, new WholeBlobs()).sha256,
+    counts,
+    temporary,
+    temporaryFiles: () => readdir(join(directory, 'tier/temp')),
     local,
     failures,
     client,

@@ -1,17 +1,14 @@
 // When a tier may serve its local copy of a blob.
 
-import { hash as hashOf } from 'node:crypto';
 import { expect, it } from 'vitest';
-import { toHash } from '../../src/base/digest.js';
+import { limits } from '../../src/base/limits.js';
 import { TierReads } from '../../src/tier/tier-reads.js';
-import { UnverifiedAliases } from '../../src/tier/unverified-aliases.js';
 import { upstreamCutOff } from '../../src/tier/upstream.js';
 import type { UpstreamLink } from '../../src/tier/upstream-link.js';
 import { ManualClock } from '../support/manual-clock.js';
 import { MemoryStore } from '../support/memory-store.js';
 
 const bytes = Buffer.from('content');
-const sha256Of = (content: Uint8Array) => toHash(hashOf('sha256', content, 'buffer'));
 
 /** A tier and its upstream, which both have the blob. */
 async function tierWithCopy() {
@@ -29,11 +26,11 @@ async function tierWithCopy() {
       return work({ blobs } as unknown as UpstreamLink, new AbortController().signal);
     },
   };
-  const aliases = new UnverifiedAliases(clock, async () => {});
-  const reads = new TierReads({ upstream, local, aliases, clock, copyBytesMax: 100, onLocalFailure: () => {} });
+  const temporary = { create: () => expect.unreachable(), remove: async () => {} };
+  const reads = new TierReads({ upstream, local, temporary, clock, copyBytesMax: 100, onLocalFailure: () => {} });
   reads.confirm(digest);
   const { hash } = digest;
-  return { reads, upstream, blobs, aliases, hash, readNow: () => reads.readNow(hash, new Uint8Array(100)) };
+  return { reads, upstream, blobs, clock, hash, readNow: () => reads.readNow(hash, new Uint8Array(100)) };
 }
 
 it('serves a copy in an outage, unless the upstream has reported the blob as absent', async () => {
@@ -49,14 +46,9 @@ it('serves a copy in an outage, unless the upstream has reported the blob as abs
   await expect(reads.open(hash)).rejects.toMatchObject({ code: 'unavailable' });
 });
 
-it('reads a blob synchronously only after its SHA-256 aliases have been verified', async () => {
-  const { reads, aliases, hash, readNow } = await tierWithCopy();
-  aliases.add(sha256Of(bytes), hash);
-  expect(readNow()).toBeUndefined();
-  await (await reads.open(hash))?.close();
+it('reads a copy synchronously only soon after the upstream has reported the blob', async () => {
+  const { clock, readNow } = await tierWithCopy();
   expect(readNow()).toBe(bytes.length);
-
-  aliases.add(sha256Of(Buffer.from('other content')), hash);
-  await expect(reads.open(hash)).rejects.toMatchObject({ code: 'corrupt' });
+  await clock.advance(limits.upstreamPresenceMilliseconds);
   expect(readNow()).toBeUndefined();
 });

@@ -1,15 +1,15 @@
-// What a tier's store does with a local copy that fails.
+// What a tier's store does with a local copy that fails, and with wrong data from its upstream.
 
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { toDigest } from '../../src/base/digest.js';
+import type { BlobHandle } from '../../src/base/blob-store.js';
 import { CairnError } from '../../src/base/errors.js';
 import { TierClient } from '../../src/client/services/tier-client.js';
-import { Sha256Store, sha256Digest } from '../../src/names/cache-key/sha256-store.js';
+import { sha256Digest } from '../../src/names/cache-key/sha256-store.js';
 import { encodeAlias } from '../../src/names/cache-key/target.js';
 import { openTier } from './open-tier-store.js';
 
-async function opened() {
-  const tier = await openTier();
+async function opened(bytesMax?: number) {
+  const tier = await openTier(bytesMax);
   onTestFinished(async () => {
     vi.restoreAllMocks();
     await tier.close();
@@ -28,6 +28,7 @@ it('writes and reads while its local store is full', async () => {
   const handle = (await store.open(digest.hash))!;
   expect(await handle.read(whole)).toEqual(bytes);
   expect(failures).toHaveLength(2);
+  await handle.close();
 });
 
 it('reads from the upstream where its copy is damaged', async () => {
@@ -45,24 +46,86 @@ it('never deletes a collectable blob of the upstream as garbage', async () => {
   expect(await client.stat([digest.hash])).toMatchObject([{ size: bytes.length }]);
 });
 
-it('serves no bytes under a SHA-256 that the upstream maps to another blob', async () => {
-  const { store, keyRecords, client, local } = await opened();
+it('reads the rest from the upstream if its temporary file fails', async () => {
+  const { store, client, temporary, failures } = await opened();
+  const { digest } = await client.put(bytes);
+  vi.spyOn(temporary, 'create').mockRejectedValue(new CairnError('no_space', 'full'));
+  expect(Buffer.compare(await (await store.open(digest.hash))!.read(whole), bytes)).toBe(0);
+  expect(failures).toMatchObject([{ code: 'no_space' }]);
+});
+
+it.each([2 ** 30, 1])(
+  'lets a reader repeat a read, and leaves no temporary file (size limit: %i)',
+  async (bytesMax) => {
+    const { store, client, counts, temporaryFiles } = await opened(bytesMax);
+    const handle = (await store.open((await client.put(bytes)).digest.hash))!;
+    handle.willRead!(whole);
+    for (const [start, end] of [
+      [0, 10],
+      [10, 90_000],
+      [10, 70_000],
+      [70_000, 100_000],
+      [70_000, 100_000],
+    ] as const) {
+      expect(Buffer.compare(await handle.read({ start, end }), bytes.subarray(start, end))).toBe(0);
+    }
+    await handle.close();
+    expect([counts.fetchedBytes, await temporaryFiles()]).toEqual([bytes.length, []]);
+  },
+);
+
+/** Changes the last byte of each message with content. */
+function damageResponses(): void {
+  const { readValue } = TierClient.prototype;
+  vi.spyOn(TierClient.prototype, 'readValue').mockImplementation(async function* (this: TierClient, ...request) {
+    for await (const message of readValue.apply(this, request)) {
+      if (message.data.length > 0) message.data[message.data.length - 1]! ^= 1;
+      yield message;
+    }
+  });
+}
+
+async function expectNoEnd(handle: BlobHandle | undefined): Promise<void> {
+  handle!.willRead?.(whole);
+  await handle!.read({ start: 0, end: 70_000 });
+  for (let attempt = 0; attempt < 2; attempt++) {
+    await expect(handle!.read({ start: 70_000, end: bytes.length })).rejects.toMatchObject({ code: 'corrupt' });
+  }
+  await handle!.close();
+}
+
+it.each([2 ** 30, 1])('withholds the end of a blob that arrives damaged (size limit: %i)', async (bytesMax) => {
+  const { store, client, local } = await opened(bytesMax);
+  const { digest } = await client.put(bytes);
+  damageResponses();
+  await expectNoEnd(await store.open(digest.hash));
+  expect(await local.stat([digest.hash])).toEqual([undefined]);
+});
+
+it.each([false, true])('returns nothing of a range that arrives damaged (as a slice: %s)', async (asSlice) => {
+  const { store, client } = await opened();
+  const { digest } = await client.put(bytes);
+  damageResponses();
+  const range = { start: 0, end: 100 };
+  const handle = (await store.open(digest.hash, { range, asSlice }))!;
+  await expect(asSlice ? handle.readSlice!(range).next() : handle.read(range)).rejects.toMatchObject({
+    code: 'corrupt',
+  });
+  await handle.close();
+});
+
+it('withholds the end of a blob that the upstream sends for another SHA-256, also of its copy', async () => {
+  const { sha256, client, local } = await opened();
   const { digest } = await client.put(bytes);
   const { hash: wrong } = sha256Digest(Uint8Array.of(1));
+  const { readValue } = TierClient.prototype;
+  vi.spyOn(TierClient.prototype, 'readValue').mockImplementation(function (this: TierClient) {
+    return readValue.call(this, { blake3: digest.hash, end: BigInt(digest.size) });
+  });
   vi.spyOn(TierClient.prototype, 'readKeys').mockResolvedValue({
     records: [{ key: wrong, value: encodeAlias(digest) }],
     isCutOff: false,
   });
-  const sha256 = new Sha256Store({ store, keyRecords, durability: 'memory' });
-  for (let attempt = 0; attempt < 2; attempt++)
-    await expect(sha256.open(wrong)).rejects.toMatchObject({ code: 'corrupt' });
+  for (let attempt = 0; attempt < 2; attempt++) await expectNoEnd(await sha256.open(wrong));
   expect(await local.keyRecords.read([wrong])).toEqual([undefined]);
-});
-
-it('sends an alias only after the concurrent write of its blob', async () => {
-  const { store, keyRecords, local } = await opened();
-  const digest = (await local.write(bytes)).digest;
-  const alias = { key: sha256Digest(bytes).hash, bytes: encodeAlias(toDigest(digest.hash, digest.size)) };
-  await Promise.all([keyRecords.keep([alias]), store.writeMany([{ digest, bytes }])]);
-  expect(new Uint8Array((await local.keyRecords.read([alias.key]))[0]!)).toEqual(alias.bytes);
 });

@@ -20,7 +20,7 @@ const auditedMethods: Readonly<Record<string, Audited>> = {
   'AccountService/RotateSigningKey': ['account', ['overlap_seconds']],
   'AccessService/SetNamespace': ['account', ['namespace', 'fallback', 'write_once', 'is_public', 'quota_bytes']],
   'AccessService/CreateLink': ['link', ['blob', 'file', 'tree', 'tree_name', 'upload'], ['expires_at_ms']],
-  'BlobService/Delete': ['delete', ['hashes', 'force']],
+  'BlobService/Delete': ['delete', ['hashes', 'force', 'callers']],
   'TreeService/DeleteNamedTree': ['delete', ['name']],
   'TreeService/PruneNamedTree': ['delete', ['name', 'dry_run']],
   'RetentionService/ClearNamespace': ['delete', ['namespace']],

@@ -1,7 +1,7 @@
 // How far a cache protects the blobs that a call looks up or reads, which depends on the caller.
 
 import { backgroundHeader } from '../../base/background-header.js';
-import type { BlobHandle, BlobStore, Protection } from '../../base/blob-store.js';
+import type { BlobHandle, BlobStore, OpenOptions, Protection } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { ForwardingStore } from '../../base/forwarding-store.js';
 import { allowsAnywhere } from './grants.js';
@@ -13,6 +13,15 @@ export function protectionFor(principal: Principal, header: (name: string) => un
   return allowsAnywhere(principal, 'cache') ? undefined : 'reader';
 }
 
+/** A request can ask for less protection than its caller is entitled to. */
+export function protectionIn(
+  { asUse, asReader }: { readonly asUse: boolean; readonly asReader: boolean },
+  ofCaller: Protection | undefined,
+): Protection | undefined {
+  if (asUse && ofCaller !== 'none') return 'use';
+  return ofCaller ?? (asReader ? 'reader' : undefined);
+}
+
 /** Returns the dependencies with which a call reads blobs. */
 export function forReading<Deps extends { readonly store: BlobStore }>(
   deps: Deps,
@@ -22,8 +31,8 @@ export function forReading<Deps extends { readonly store: BlobStore }>(
 }
 
 class BackgroundReads extends ForwardingStore {
-  override open(hash: BlobHash): Promise<BlobHandle | undefined> {
-    return super.open(hash, { isBackground: true });
+  override open(hash: BlobHash, options?: OpenOptions): Promise<BlobHandle | undefined> {
+    return super.open(hash, { ...options, isBackground: true });
   }
 
   override readNow(): undefined {

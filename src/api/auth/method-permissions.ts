@@ -121,6 +121,9 @@ const methodPermissions: ReadonlyMap<string, Permission> = new Map([
     getCaller: 'read:report',
     readKeys: 'read:name',
     writeKeys: 'write:name',
+    readValue: 'read:name',
+    writeValues: 'write:name',
+    uploadValue: 'write:name',
   }),
   ...service(AgentService, {
     describe: 'node',

@@ -6,6 +6,7 @@ import type {
   BlobSource,
   NamedBlob,
   NamedBlobs,
+  OpenOptions,
   StatOptions,
   WriteManyOptions,
   WriteOptions,
@@ -78,8 +79,19 @@ class VisibleObjects implements NamedBlobs {
     return hidden.size === 0 ? stats : stats.map((stat, index) => (hidden.has(oids[index]!) ? undefined : stat));
   }
 
-  async open(oid: BlobHash) {
-    return (await findHidden(this.access, this.principal, [oid])).length > 0 ? undefined : this.store.open(oid);
+  async open(oid: BlobHash, options?: OpenOptions) {
+    const isHidden = async () => (await findHidden(this.access, this.principal, [oid])).length > 0;
+    if (!this.access.isRemote) return (await isHidden()) ? undefined : this.store.open(oid, options);
+    const handle = await this.store
+      .open(oid, options)
+      .catch(async (error: unknown) => ((await isHidden()) ? undefined : Promise.reject(error)));
+    let isVisible = false;
+    try {
+      isVisible = handle !== undefined && !(await isHidden());
+    } finally {
+      if (!isVisible) await handle?.close();
+    }
+    return isVisible ? handle : undefined;
   }
 
   readNow(oid: BlobHash, target: Uint8Array) {

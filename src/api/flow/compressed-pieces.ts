@@ -15,6 +15,7 @@ export function compressedPieces(handle: BlobHandle): PieceSource {
   return {
     digest: handle.digest,
     willRead: handle.willRead,
+    pieceBytesMax: handle.pieceBytesMax,
     read: (range) => readFrames(handle, range),
     close: () => handle.close(),
   };

@@ -14,7 +14,7 @@ import type { ByteRange } from '../../base/range.js';
 export type Part = Uint8Array | ByteRange;
 
 /** An open blob, or an encoding of one: `read` then returns the encoded form of a range of the blob. */
-export type PieceSource = Pick<BlobHandle, 'digest' | 'read' | 'willRead' | 'close'>;
+export type PieceSource = Pick<BlobHandle, 'digest' | 'read' | 'willRead' | 'pieceBytesMax' | 'close'>;
 
 export interface ReadAheadDeps {
   /** Pays for pieces larger than the first. */
@@ -139,7 +139,8 @@ export class ReadAhead {
       const isLast = part.end - start <= this.#size.bytes;
       const end = isLast ? part.end : blockStart(start + this.#size.bytes);
       this.#position = end < part.end ? { index, offset: end - part.start } : after;
-      if (end < part.end) this.#size.grow();
+      const { pieceBytesMax = Number.POSITIVE_INFINITY } = this.#handle;
+      if (end < part.end && this.#size.bytes < pieceBytesMax) this.#size.grow();
       if (start < end) return { start, end };
     }
   }

@@ -18,6 +18,8 @@ type Blocks = Pick<ReadAhead, 'next' | 'settle'>;
 /** Equals the initial memory of `ReadAhead`: two pieces. */
 const onePieceBytesMax = 2 * limits.firstReadBytes;
 
+export type OpenSlice = Pick<SlicePieces, 'next' | 'close'>;
+
 export class SlicePieces {
   #memory: Uint8Array = new Uint8Array(0);
   /** The piece being encoded. The outboard must stay open until it is done. */
@@ -39,7 +41,14 @@ export class SlicePieces {
     range: ByteRange,
     signal: AbortSignal,
     { outboards, budget, clock, recycles }: SlicePiecesDeps,
-  ): Promise<SlicePieces> {
+  ): Promise<OpenSlice> {
+    const forwarded = handle.readSlice?.(range);
+    if (forwarded !== undefined) {
+      return {
+        next: async () => (await forwarded.next()).value,
+        close: () => handle.close().finally(() => forwarded.return(undefined)),
+      };
+    }
     try {
       const hasher = await SubtreeHasher.load();
       const parents = await outboards.open(handle.digest, signal);

@@ -10,6 +10,7 @@ import type { WholeBlobs } from '../../base/whole-blobs.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import type { CacheKeyName } from '../../names/cache-key/cache-key.js';
 import type { CacheKeyWriter } from '../../names/cache-key/cache-key-writer.js';
+import type { ForwardedCalls } from '../../names/cache-key/forwarded-calls.js';
 import type { LfsLocks } from '../../names/cache-key/lfs-locks.js';
 import type { LfsObjects } from '../../names/cache-key/lfs-objects.js';
 import type { Route } from '../http/router.js';
@@ -25,6 +26,8 @@ export interface GatewayReading {
   /** The same blobs by SHA-256. A handler must narrow them with `forCaller`. */
   readonly sha256: NamedBlobs;
   readonly lfsAccess: LfsAccess;
+  /** Undefined unless the server is a tier. */
+  readonly forwarded?: ForwardedCalls | undefined;
   /** Stores the cache keys. */
   readonly keyRecords: KeyRecordStore;
   countLookup(namespace: string, isHit: boolean): void;
@@ -58,7 +61,10 @@ export interface GatewayDeps extends GatewayReading {
 }
 
 /** What the RPC layer shares with the RPCs of gateways. */
-export type GatewayRpcDeps = Pick<BlobDeps, 'logger' | 'clock' | 'budget' | 'lookups' | 'negotiateConcurrency'>;
+export type GatewayRpcDeps = Pick<
+  BlobDeps,
+  'logger' | 'clock' | 'budget' | 'lookups' | 'negotiateConcurrency' | 'isTier'
+>;
 
 /** What a gateway adds to the server. Each of its RPCs also needs an entry in `auth/method-permissions.ts`. */
 export interface Gateway {

@@ -4,13 +4,16 @@ import type { LiveCacheKey } from '../../names/cache-key/cache-key.js';
 import type { GatewayReading } from './gateway-deps.js';
 import { hasNamedBlobs } from './http-cache/named-blobs.js';
 import { isCompleteResult } from './remote-execution/action-cache.js';
+import type { Cancelable } from './remote-execution/result-outputs.js';
 
 export async function isHit(deps: GatewayReading, cacheKey: LiveCacheKey): Promise<boolean> {
+  const [value] = await deps.blobs.stat([cacheKey.blob.hash], { intent: 'hold' });
+  return value !== undefined && isComplete(deps, cacheKey, { signal: new AbortController().signal });
+}
+
+/** Whether the blobs that the key's value names exist. Leases them. */
+export async function isComplete(deps: GatewayReading, cacheKey: LiveCacheKey, call: Cancelable): Promise<boolean> {
   const { namespace, blob } = cacheKey;
-  const [value] = await deps.blobs.stat([blob.hash], { intent: 'hold' });
-  if (value === undefined) return false;
-  if (namespace.startsWith('bazel/')) return isCompleteResult(deps, cacheKey);
-  return (
-    !namespace.startsWith('http/') || hasNamedBlobs(deps, cacheKey, blob, { signal: new AbortController().signal })
-  );
+  if (namespace.startsWith('bazel/')) return isCompleteResult(deps, cacheKey, call);
+  return !namespace.startsWith('http/') || hasNamedBlobs(deps, cacheKey, blob, call);
 }

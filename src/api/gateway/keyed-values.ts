@@ -1,5 +1,6 @@
 // Key-value storage for the HTTP gateways. A value is a blob, and the build tool's cache key points to it.
 
+import type { BlobSource, StatOptions } from '../../base/blob-store.js';
 import { CairnError, errorCode, errorReason } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import {
@@ -9,10 +10,12 @@ import {
   nameOfKey,
   readCacheKey,
 } from '../../names/cache-key/cache-key.js';
+import { type KeyHit, type KeyLookup, keyExists, type ValueOptions } from '../../names/cache-key/forwarded-calls.js';
 import { authorizeKey, keysToRead } from '../auth/key-access.js';
+import { needsName, type Principal } from '../auth/principal.js';
 import { quotaOfName } from '../auth/write-quota.js';
 import type { Exchange } from '../http/exchange.js';
-import { serveBlob } from '../http/read-blob.js';
+import { expectedRange, serveBlob } from '../http/read-blob.js';
 import { type HttpResponse, Refusal, type ResponseHeaders } from '../http/response.js';
 import type { GatewayDeps, GatewayReading } from './gateway-deps.js';
 import { uploadedValue } from './uploaded-value.js';
@@ -34,30 +37,55 @@ function checkedName(name: CacheKeyName): CacheKeyName {
 
 /** Serves GET and HEAD. Throws `not_found` if the key is unknown or its value is gone. */
 export async function readValue(
-  deps: Pick<GatewayDeps, 'blobs' | 'keyRecords' | 'random' | 'countLookup'>,
+  deps: Pick<GatewayDeps, 'blobs' | 'keyRecords' | 'random' | 'countLookup' | 'forwarded'>,
   exchange: Exchange,
   name: CacheKeyName,
   { headersOf = () => ({}), isUsable = async () => true }: ValueView = {},
 ): Promise<HttpResponse> {
   const keys = keysToRead(exchange.principal, checkedName(name));
-  const serve = async (key: CacheKeyName): Promise<HttpResponse> => {
-    const cacheKey = await readCacheKey(deps.keyRecords, key);
-    if (cacheKey === undefined || !(await isUsable(cacheKey))) throw new CairnError('not_found', 'key not found');
-    return serveBlob({ store: deps.blobs, random: deps.random }, exchange, cacheKey.blob.hash, {
+  const serve = ({ blob, details }: LiveCacheKey, store: KeyHit['blobs']) =>
+    serveBlob({ store, random: deps.random }, exchange, blob.hash, {
       contentType: 'application/octet-stream',
       // The key may be overwritten.
-      headers: { 'cache-control': 'no-cache', ...headersOf(cacheKey.details) },
+      headers: { 'cache-control': 'no-cache', ...headersOf(details) },
       size: undefined,
     });
+  const find = async (key: CacheKeyName): Promise<HttpResponse> => {
+    const cacheKey = await readCacheKey(deps.keyRecords, key);
+    if (cacheKey === undefined || !(await isUsable(cacheKey))) throw new CairnError('not_found', 'key not found');
+    return serve(cacheKey, deps.blobs);
   };
-  return countedLookup(deps, exchange, name.namespace, () => firstFound(keys, serve));
+  return countedLookup(deps, exchange, name.namespace, async () => {
+    const hit =
+      deps.forwarded && (await deps.forwarded.findHit(keys, { ...lookupOf(exchange), range: expectedRange(exchange) }));
+    if (hit === 'miss') throw new CairnError('not_found', 'key not found');
+    return hit ? firstFound([hit.cacheKey], () => serve(hit.cacheKey, hit.blobs)) : firstFound(keys, find);
+  });
+}
+
+export function lookupOf({
+  principal,
+  protection,
+}: { readonly principal: Principal } & Pick<KeyLookup, 'protection'>): KeyLookup {
+  return { protection, readsAllObjects: !needsName(principal, 'read') };
+}
+
+/** Returns, in order, the keys whose values exist. */
+export async function readStoredKeys(
+  { keyRecords, blobs, forwarded }: Pick<GatewayReading, 'keyRecords' | 'blobs' | 'forwarded'>,
+  names: readonly CacheKeyName[],
+  options?: StatOptions,
+): Promise<(LiveCacheKey | undefined)[]> {
+  const found = await Promise.all(names.map((name) => readCacheKey(keyRecords, name)));
+  const hashes = found.flatMap((cacheKey) => (cacheKey ? [cacheKey.blob.hash] : []));
+  // A tier finds a record only together with its blob.
+  if (forwarded !== undefined || hashes.length === 0) return found;
+  const stats = (await blobs.stat(hashes, options)).values();
+  return found.map((cacheKey) => cacheKey && stats.next().value && cacheKey);
 }
 
 /** Tries the keys of `keysToRead` until one is a hit. A value that a tier cannot fetch in an outage is a miss. */
-export async function firstFound<T>(
-  keys: readonly CacheKeyName[],
-  find: (key: CacheKeyName) => Promise<T>,
-): Promise<T> {
+async function firstFound<T>(keys: readonly CacheKeyName[], find: (key: CacheKeyName) => Promise<T>): Promise<T> {
   try {
     return await find(keys[0]!);
   } catch (error) {
@@ -89,18 +117,42 @@ export async function countedLookup(
 /** The files of a Nix cache refer to each other, and Nix remembers what it has uploaded. They get leases. */
 const linkedKey = /\/nar\/[^/]+$|\.narinfo$/;
 
-/** Stores the request body under the key, replacing any previous value. */
+/** Stores the request body under the key. */
 export async function writeValue(
-  { keyWriter }: GatewayDeps,
+  deps: GatewayDeps,
   exchange: Exchange,
   name: CacheKeyName,
-  details: CacheKey['details'] = {},
+  options: Pick<ValueOptions, 'details' | 'mustBeNew'> = {},
 ): Promise<void> {
   authorizeKey(exchange.principal, 'write', checkedName(name));
   const { size, pieces } = uploadedValue(exchange);
   const isValue = !linkedKey.test(`${name.namespace}/${name.key}`) || undefined;
   const quota = quotaOfName(exchange.principal, nameOfKey(name));
-  await keyWriter.put(name, pieces, { signal: exchange.signal, size, quota, details, isValue });
+  await storeValue(deps, name, pieces, { ...options, signal: exchange.signal, size, quota, isValue });
+}
+
+/** The caller must be authorized. */
+export async function storeValue(
+  deps: GatewayDeps,
+  name: CacheKeyName,
+  value: BlobSource,
+  options: ValueOptions = {},
+): Promise<void> {
+  if (deps.forwarded !== undefined) return deps.forwarded.putValue(name, value, options);
+  const { mustBeNew, ...putting } = options;
+  if (mustBeNew && (await readStoredKeys(deps, [name], { intent: 'hold' }))[0] !== undefined) throw keyExists();
+  return deps.keyWriter.put(name, value, putting);
+}
+
+/** Returns whether the key existed. If the principal is a tier, `callers` are those that it acts for. */
+export function deleteValue(
+  { forwarded, keyWriter }: GatewayDeps,
+  principal: Principal,
+  name: CacheKeyName,
+  callers: readonly string[] = [],
+): Promise<boolean> {
+  authorizeKey(principal, 'delete', name);
+  return forwarded?.deleteKey(name, [...callers, principal.name]) ?? keyWriter.delete(name);
 }
 
 /**

@@ -22,7 +22,7 @@ export function packingStore(store: NamedBlobs, wholeBlobs: WholeBlobs): NamedBl
   return {
     hashName: store.hashName,
     stat: (hashes, options) => store.stat(hashes, options),
-    open: (hash) => store.open(hash),
+    open: (hash, options) => store.open(hash, options),
     readNow: (hash, target) => store.readNow?.(hash, target),
     write: (source, options) => writeWhole(source, options) ?? store.write(source, options),
     writeMany,

@@ -33,6 +33,8 @@ export interface HttpDeps extends ExchangeDeps, RoutesDeps {
   readonly apiRoutes?: readonly Route[] | undefined;
   /** Applied to every route, to restrict what the server offers. */
   readonly guardRoute?: ((route: Route) => Route) | undefined;
+  /** Responds in place of the route if the check of a caller's credentials fails, or throws. */
+  readonly respondToRefused?: ((exchange: Exchange, error: unknown) => HttpResponse) | undefined;
   nextCallId(): string;
   readonly onCall: CallObserver;
 }
@@ -99,7 +101,13 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
           const { address, certificateName } = connection;
           const authorization = exchange.header('authorization');
           const admitted = deps.authorizer.admit({ authorization, address, certificateName }, need);
-          const principal = admitted instanceof Promise ? await admitted : admitted;
+          let principal: Awaited<typeof admitted>;
+          try {
+            principal = admitted instanceof Promise ? await admitted : admitted;
+          } catch (error) {
+            if (deps.respondToRefused === undefined) throw error;
+            return deps.respondToRefused(exchange, error);
+          }
           exchange.admitted(deps.authorizer, principal, need);
           if (principal !== anonymousPrincipal) return handle(exchange);
           // A public route may find credentials in the body. If it does not, `ended` counts the request again.

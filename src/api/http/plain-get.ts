@@ -87,7 +87,7 @@ function serveWhole(deps: PlainGetDeps, request: Admitted): boolean {
 /** Serves a range of at most `firstReadBytes`. Returns false on any error. */
 async function serveRange(deps: PlainGetDeps, request: Admitted, range: ByteRange): Promise<boolean> {
   if (range.start >= range.end || range.end - range.start > limits.firstReadBytes) return false;
-  const handle = await deps.store.open(request.hash).catch(() => undefined);
+  const handle = await deps.store.open(request.hash, { range }).catch(() => undefined);
   if (handle === undefined) return false;
   const memory = rangePool.take(rangeBufferBytes);
   const body = await readInto(memory, handle, range).catch(() => undefined);

@@ -6,6 +6,7 @@ import { type BlobHash, type Digest, formatHash, parseHash, toDigest } from '../
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
+import { type ByteRange, emptyRange, fullRange } from '../../base/range.js';
 import { compressedPieces } from '../flow/compressed-pieces.js';
 import { preferredCoding } from './accept-encoding.js';
 import { blobBody } from './blob-body.js';
@@ -78,7 +79,7 @@ export async function serveBlob(
     if (stat === undefined) throw noSuchBlob(hash);
     return blobResponse(exchange, random, toDigest(hash, stat.size), view);
   }
-  const handle = await store.open(hash);
+  const handle = await store.open(hash, { range: expectedRange(exchange) });
   if (handle === undefined) throw noSuchBlob(hash);
   let response: ContentResponse;
   try {
@@ -90,6 +91,15 @@ export async function serveBlob(
   const { status, headers, parts } = response;
   const source = headers['content-encoding'] === 'zstd' ? compressedPieces(handle) : handle;
   return { status, headers, body: await blobBody(exchange, source, parts) };
+}
+
+/** For `OpenOptions.range`: the bytes that the response will have, if that is known without the blob's digest. */
+export function expectedRange(exchange: Exchange): ByteRange {
+  if (exchange.method === 'HEAD' || exchange.header('if-none-match') !== undefined) return emptyRange;
+  const header = exchange.header('range');
+  if (header === undefined) return fullRange;
+  const [, first, last] = /^bytes=(\d{1,15})-(\d{0,15})$/.exec(header) ?? [];
+  return first === undefined ? emptyRange : { start: Number(first), end: last ? Number(last) + 1 : fullRange.end };
 }
 
 function blobResponse(exchange: Exchange, random: Random, { hash, size }: Digest, view: BlobView): ContentResponse {

@@ -6,10 +6,10 @@ import { CairnError, errorCode } from '../../base/errors.js';
 import type { ByteRange } from '../../base/range.js';
 import { sliceBytes } from '../../lib/blake3/slice/slice-walk.js';
 import type { Outboards } from '../../store/cas/outboards/outboards.js';
-import { SlicePieces } from '../flow/slice-pieces.js';
+import { type OpenSlice, SlicePieces } from '../flow/slice-pieces.js';
 import { parseByteRanges } from './byte-ranges.js';
 import type { Exchange } from './exchange.js';
-import { blobVary } from './read-blob.js';
+import { blobVary, expectedRange } from './read-blob.js';
 import type { HttpResponse } from './response.js';
 
 export interface ReadSliceDeps {
@@ -26,11 +26,11 @@ export async function readSlice(
   name: string,
 ): Promise<HttpResponse> {
   const hash = parseHash(name);
-  const handle = await store.open(hash);
+  const handle = await store.open(hash, { range: expectedRange(exchange), asSlice: true });
   if (handle === undefined) throw new CairnError('not_found', `there is no blob ${formatHash(hash)}`);
   const { size } = handle.digest;
   let range: ByteRange;
-  let body: SlicePieces | undefined;
+  let body: OpenSlice | undefined;
   try {
     range = requestedRange(exchange, size);
     if (exchange.method !== 'HEAD')

@@ -35,7 +35,8 @@ export async function putBlob(deps: WriteBlobDeps, exchange: Exchange, name: str
   refuseOtherThanWholeBlobs(exchange);
   const copiesMin = wantedReplicas(exchange);
   const until = keptUntil?.();
-  const [stat] = await store.stat([hash], { intent: 'keep', copiesMin });
+  const precedesWrite = !rest?.start && !isConditional(exchange);
+  const [stat] = await store.stat([hash], { intent: 'keep', copiesMin, precedesWrite });
   requireConditions(exchange, stat && blobTag(hash));
   if (stat !== undefined) {
     if (declared !== undefined && declared !== stat.size) {
@@ -79,12 +80,17 @@ export async function postBlob({ store, keptUntil }: WriteBlobDeps, exchange: Ex
 export async function deleteBlob(store: BlobStore, exchange: Exchange, name: string): Promise<HttpResponse> {
   const hash = parseHash(name);
   const force = isForced(exchange);
-  const [stat] = await store.stat([hash]);
+  const [stat] = isConditional(exchange) ? await store.stat([hash]) : [];
   requireConditions(exchange, stat && blobTag(hash));
   let existed: boolean | undefined;
   try {
     // Delete even if `stat` found nothing: a damaged blob counts as missing, but can be deleted.
-    [existed] = await store.delete([hash], { force, protectsWriteOnce: isBoundByWriteOnce(exchange.principal) });
+    const { principal } = exchange;
+    [existed] = await store.delete([hash], {
+      force,
+      protectsWriteOnce: isBoundByWriteOnce(principal),
+      callers: [principal.name],
+    });
   } catch (error) {
     if (!(error instanceof CairnError) || error.code !== 'failed_precondition') throw error;
     // The default status, 412, is reserved for the request's preconditions.
@@ -107,6 +113,10 @@ function resumedRange(exchange: Exchange, bodyBytes: number | undefined) {
   const start = Number(text);
   if (start + bodyBytes <= limits.blobBytesMax) return { start, end: start + bodyBytes };
   throw new CairnError('too_large', `a blob must not exceed ${limits.blobBytesMax} bytes`);
+}
+
+function isConditional(exchange: Exchange): boolean {
+  return (exchange.header('if-match') ?? exchange.header('if-none-match')) !== undefined;
 }
 
 function isForced({ query }: Exchange): boolean {

@@ -15,7 +15,6 @@ import { MetaService } from '../../gen/cairn/v1/meta_service_pb.js';
 import { RetentionService } from '../../gen/cairn/v1/retention_service_pb.js';
 import { ScrubService } from '../../gen/cairn/v1/scrub_service_pb.js';
 import { StreamService } from '../../gen/cairn/v1/stream_service_pb.js';
-import { TierService } from '../../gen/cairn/v1/tier_service_pb.js';
 import { TreeService } from '../../gen/cairn/v1/tree_service_pb.js';
 import { Health } from '../../gen/grpc/health/v1/health_pb.js';
 import { ServerReflection } from '../../gen/grpc/reflection/v1/reflection_pb.js';
@@ -51,7 +50,6 @@ import { type RetentionDeps, retentionService } from './services/retention-servi
 import { type ScrubDeps, scrubService } from './services/scrub-service.js';
 import { storageService } from './services/storage-service.js';
 import { type StreamServiceDeps, streamService } from './services/stream-service.js';
-import { type TierServiceDeps, tierService } from './services/tier-service.js';
 import { treeService } from './services/tree-service.js';
 
 /** The server offers a service only if its optional field is set. */
@@ -67,7 +65,6 @@ export interface ServiceDeps extends BlobServiceDeps, CasServiceDeps, TreeServic
   readonly retention?: RetentionDeps | undefined;
   readonly copies?: CopyCalls | undefined;
   readonly scrub?: ScrubDeps | undefined;
-  readonly tiers?: TierServiceDeps | undefined;
   readonly delta?: Pick<AssembleDeps, 'files'> | undefined;
   readonly numberedFiles?: NumberedFiles | undefined;
   readonly streams?: LiveStreams | undefined;
@@ -98,7 +95,6 @@ export function rpcServices(deps: ServiceDeps, ofGateways: readonly RpcService[]
     retention && rpcService(RetentionService, retentionService({ ...deps, ...retention }), asText),
     deps.copies && rpcService(CopyService, copyService({ ...deps, ...deps.copies })),
     scrub && rpcService(ScrubService, scrubService({ ...deps, ...scrub }), asText),
-    deps.tiers && rpcService(TierService, tierService(deps.tiers)),
     agent && rpcService(AgentService, agentService({ ...agent, serving })),
     numberedFiles && rpcService(StorageService, storageService({ ...deps, numberedFiles })),
     numberedFiles && rpcService(BlockService, blockService(numberedFiles), asText),

@@ -92,6 +92,8 @@ export const commandLimits = {
   /** Longest download, and longest wait for uploads when the go command ends. */
   goDownloadMillisecondsMax: 120_000,
   goDrainMillisecondsMax: 120_000,
+  /** After this many stalled downloads, one after the other, the server counts as failed. */
+  goStallsCountMax: 3,
   /** How often a running `cairn gocacheprog` shows that it is alive, and when other processes assume that it is not. */
   goRunRefreshMilliseconds: 60_000,
   goRunStaleMilliseconds: 3_600_000,

@@ -9,14 +9,12 @@ export const tierLimits = {
   upstreamProbePeriodsCountMax: 5,
   /** A local copy is read without another lookup for this long after the upstream has reported the blob. */
   upstreamPresenceMilliseconds: 5000,
-  /** How long an alias from the upstream waits for the read that verifies it. */
-  unverifiedAliasMilliseconds: 60_000,
   /** How long a tier reports that its upstream has refused a blob for lack of space. */
   upstreamRefusalReportedMilliseconds: 60_000,
   /** Entries in each of a tier's tables of recent responses. */
   upstreamResponsesCountMax: 65_536,
-  /** Concurrent downloads of large blobs from the upstream. */
-  upstreamFetchesCountMax: 32,
+  /** Concurrent downloads that become copies. Further blobs are only passed on. */
+  upstreamFetchesCountMax: 512,
   /** The size limit of a tier is at least this multiple of the largest blob that it copies. */
   tierSizeFactorMin: 4,
   /** Callers whose permissions a tier remembers. */

@@ -1,6 +1,6 @@
 // The server's side of `cairn gocacheprog`: one key of the `http` gateway per action, whose value is the entry followed
-// by the output (docs/reference/formats.md, "Entries of Go's build cache"). No method fails. After the first failure of
-// the server, downloads or uploads stop for the rest of the run, so that a build waits for at most one timeout.
+// by the output (docs/reference/formats.md, "Entries of Go's build cache"). No method fails. An entry that stalls is one
+// miss. After several in a row, or any other failure of the server, downloads or uploads stop for the rest of the run.
 
 import { createReadStream } from 'node:fs';
 import { Semaphore } from '../../base/async/semaphore.js';
@@ -36,6 +36,8 @@ export class GoRemote {
   #isDownloading = true;
   #isUploading: boolean;
   #isQuiet = false;
+  /** Stalled downloads since the last complete response. Concurrent ones count once, since the build waited once. */
+  #stallsCount = 0;
 
   constructor(private readonly deps: GoRemoteDeps) {
     const caller = (maxConnections: number, timeoutMilliseconds: number) =>
@@ -60,29 +62,41 @@ export class GoRemote {
   /** Verifies the entry and stores it in the directory. Undefined on a miss or a failure. */
   async download(actionId: string): Promise<LocalGoEntry | undefined> {
     if (!this.#isDownloading) return undefined;
-    const giveUp = (reason: string) => {
-      this.#warn(`continuing without the server's cache: ${reason}`);
-      this.close();
-    };
-    const cancel = this.deps.clock.after(limits.goDownloadMillisecondsMax, () => giveUp('a download is too slow'));
+    const stallsBefore = this.#stallsCount;
+    const deadline = new AbortController();
+    const { signal } = deadline;
+    const cancel = this.deps.clock.after(limits.goDownloadMillisecondsMax, () => deadline.abort());
+    let hasResponse = false;
     try {
       const { body } = await call(this.#downloader, {
         method: 'GET',
         path: this.#pathOf(actionId),
         isIdempotent: true,
+        signal,
       });
+      hasResponse = true;
       try {
-        const { entry, output } = await decodeValue(piecesOf(body, undefined));
-        return await this.deps.directory.put(actionId, entry, output);
+        const { entry, output } = await decodeValue(piecesOf(body, signal));
+        const stored = await this.deps.directory.put(actionId, entry, output);
+        this.#stallsCount = 0;
+        return stored;
       } finally {
         body.destroy();
       }
     } catch (error) {
       const code = errorCode(error);
+      const reason = signal.aborted ? 'a download is too slow' : this.#reason(error);
+      const hasStalled =
+        signal.aborted ||
+        (hasResponse ? code === 'unavailable' : code === 'timeout' && !failedToConnect(error as CairnError));
+      if (hasStalled && this.#stallsCount === stallsBefore) this.#stallsCount++;
+      if (code === 'not_found') this.#stallsCount = 0;
       // The build replaces a damaged entry.
-      if (code === 'digest_mismatch' || code === 'corrupt')
-        this.#warn(`ignoring a damaged entry: ${this.#reason(error)}`);
-      else if (code !== 'not_found') giveUp(this.#reason(error));
+      else if (code === 'digest_mismatch' || code === 'corrupt') this.#warn(`ignoring a damaged entry: ${reason}`);
+      else if (!hasStalled || this.#stallsCount >= limits.goStallsCountMax) {
+        this.#warn(`continuing without the server's cache: ${reason}`);
+        this.close();
+      }
       return undefined;
     } finally {
       cancel();

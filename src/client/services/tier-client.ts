@@ -1,14 +1,24 @@
 // The client for TierService, which a tier uses to call its upstream.
 
+import type { MessageInitShape } from '@bufbuild/protobuf';
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
-import type { Durability } from '../../base/blob-store.js';
+import type { DeleteOptions, Durability, StatOptions } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecord } from '../../base/key-record-store.js';
 import type { LfsReaders } from '../../base/lfs-access.js';
 import type { NamespaceSettings } from '../../base/namespace.js';
-import { type ReadKeysResponse, TierService, type WriteKeysResponse } from '../../gen/cairn/v1/tier_service_pb.js';
-import { called } from '../transport/called.js';
+import { BlobService } from '../../gen/cairn/v1/blob_service_pb.js';
+import {
+  type ReadKeysResponse,
+  type ReadValueRequestSchema,
+  type ReadValueResponse,
+  type StoredValue,
+  TierService,
+  type ValueNameSchema,
+  type WriteKeysResponse,
+} from '../../gen/cairn/v1/tier_service_pb.js';
+import { called, streamed } from '../transport/called.js';
 import { codeOfName } from '../transport/error-codes.js';
 import { fromSettingsMessage } from './access-client.js';
 import { type GrantInfo, withGrants } from './account-client.js';
@@ -24,6 +34,9 @@ export interface UpstreamInfo {
   readonly durability: Durability;
   readonly isCutOff: boolean;
   readonly hasPublicNamespaces: boolean;
+  /** Undefined in a contact that 0.3 has saved. */
+  readonly hasValueCalls?: boolean;
+  readonly averageChunkBytes?: number;
 }
 
 /** See `GetCallerResponse`. */
@@ -47,12 +60,26 @@ export interface UpstreamRecord {
   readonly readers?: LfsReaders | undefined;
 }
 
+export interface FoundRecords {
+  readonly records: UpstreamRecord[];
+  readonly isCutOff: boolean;
+  /** The indexes of the records whose blobs got no lease. Undefined unless the server has applied an intent. */
+  readonly unleased?: readonly number[] | undefined;
+}
+
+export type ValueRequest = MessageInitShape<typeof ReadValueRequestSchema>;
+export type ValueResult = ReadValueResponse;
+export type ValueName = MessageInitShape<typeof ValueNameSchema>;
+type StoredRecord = Omit<UpstreamRecord, 'key'>;
+
 export class TierClient {
   readonly #service: Client<typeof TierService>;
+  readonly #blobs: Client<typeof BlobService>;
 
   /** The caller closes the connection. */
   constructor(transport: Transport) {
     this.#service = createClient(TierService, transport);
+    this.#blobs = createClient(BlobService, transport);
   }
 
   async tierIds(): Promise<string[]> {
@@ -82,9 +109,14 @@ export class TierClient {
   }
 
   /** Takes at most `keyRecordsInResponseCountMax` keys. A record whose blob is missing counts as absent. */
-  async readKeys(keys: readonly BlobHash[]): Promise<{ records: UpstreamRecord[]; isCutOff: boolean }> {
-    const response = await called(this.#service.readKeys({ keys: [...keys] }));
-    return { records: keys.map((key, index) => recordAt(response, key, index)), isCutOff: response.isCutOff };
+  async readKeys(keys: readonly BlobHash[], { intent, protection }: StatOptions = {}): Promise<FoundRecords> {
+    const lease = intent && { lease: { withoutParts: intent === 'keep', ...protectionFields(protection) } };
+    const response = await called(this.#service.readKeys({ keys: [...keys], ...lease }));
+    return {
+      records: keys.map((key, index) => recordAt(response, key, index)),
+      isCutOff: response.isCutOff,
+      unleased: response.hasAppliedLease ? response.unleased : undefined,
+    };
   }
 
   /** Takes at most `keyRecordsInResponseCountMax` records. Returns what the server now has under each key. */
@@ -93,6 +125,49 @@ export class TierClient {
     const response = await called(this.#service.writeKeys({ records, uploader }));
     return keyRecords.map(({ key }, index) => recordAt(response, key, index));
   }
+
+  /** Writes a tombstone. Returns whether the key existed, which is always true for 0.3. */
+  async deleteKey({ key, bytes }: KeyRecord, callers: readonly string[]): Promise<boolean> {
+    const request = { records: [{ key, value: bytes }], callers: callers.filter(Boolean) };
+    return (await called(this.#service.writeKeys(request))).absent.length === 0;
+  }
+
+  /** Takes at most `batchItemsCountMax` hashes. Returns whether each blob existed. */
+  async deleteBlobs(hashes: readonly BlobHash[], { force = false, callers = [] }: DeleteOptions): Promise<boolean[]> {
+    return (await called(this.#blobs.delete({ hashes: [...hashes], force, callers: callers.filter(Boolean) }))).deleted;
+  }
+
+  readValue(request: ValueRequest, signal?: AbortSignal): AsyncGenerator<ReadValueResponse> {
+    return streamed((options) => this.#service.readValue(request, options), signal);
+  }
+
+  /** Takes at most `keyRecordsInResponseCountMax` values. */
+  async writeValues(values: { name: ValueName; content: Uint8Array }[], signal: AbortSignal): Promise<StoredRecord[]> {
+    return (await called(this.#service.writeValues({ values }, { signal }), signal)).values.map(storedRecord);
+  }
+
+  /** Each piece becomes one message. */
+  async uploadValue(
+    name: ValueName,
+    size: number | undefined,
+    pieces: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+  ): Promise<StoredRecord> {
+    async function* messages() {
+      yield { name, ...(size !== undefined && { sizeBytes: BigInt(size) }) };
+      for await (const data of pieces) yield { data };
+      yield { isLast: true };
+    }
+    return storedRecord((await called(this.#service.uploadValue(messages(), { signal }), signal)).value);
+  }
+}
+
+export function protectionFields(protection: StatOptions['protection']): { asReader: boolean; asUse: boolean } {
+  return { asReader: protection === 'reader', asUse: protection === 'use' || protection === 'none' };
+}
+
+export function storedRecord(stored: StoredValue | ReadValueResponse | undefined): StoredRecord {
+  return { value: copyOf(stored?.record), readers: stored?.lfsReaders };
 }
 
 function recordAt(

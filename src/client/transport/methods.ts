@@ -6,10 +6,10 @@ const reads =
 const idempotentWrites = /\/(Upload|BatchWrite|WriteCopies|Promote|StopStream)$/;
 /** Methods that transfer blobs or run full scans. */
 const long =
-  /\/(Download|Read|ReadSlice|ReadRanges|Assemble|Promote|StreamRead|Upload|Write|WriteCopy|WriteCopies|WriteKeys|StreamWrite|Delete|CheckDelete|CheckTree|SetNamedTree|AddPin|CompactHistory|ListDamagedBlobs|Verify|StopStream)$/;
+  /\/(Download|Read|ReadSlice|ReadRanges|Assemble|Promote|StreamRead|Upload|Write|WriteCopy|WriteCopies|WriteKeys|ReadValue|WriteValues|UploadValue|SplitBlob|SpliceBlob|StreamWrite|Delete|CheckDelete|CheckTree|SetNamedTree|AddPin|CompactHistory|ListDamagedBlobs|Verify|StopStream)$/;
 const watches = /\/Watch\w*$/;
 const streams =
-  /\/(Download|ReadSlice|ReadRanges|Assemble|Promote|StreamRead|Watch\w*|HoldParts|CollectParts|GetFingerprints|MeasureNames|MeasureNamespaces|ListCacheKeys|ClearNamespace|CheckBlobs|ListDamagedBlobs|Fill|AwaitWrites|ShareHold|TakeBlob|RunSavingStep|ShareBlob|WriteChunked)$/;
+  /\/(Download|ReadValue|ReadSlice|ReadRanges|Assemble|Promote|StreamRead|Watch\w*|HoldParts|CollectParts|GetFingerprints|MeasureNames|MeasureNamespaces|ListCacheKeys|ClearNamespace|CheckBlobs|ListDamagedBlobs|Fill|AwaitWrites|ShareHold|TakeBlob|RunSavingStep|ShareBlob|WriteChunked)$/;
 
 /** Services that carry names and text, which compress well, unlike blobs and digests. */
 const texts = /\.(Tree|Account|Meta|Member|Cluster|Event)Service\//;

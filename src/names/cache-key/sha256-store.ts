@@ -139,7 +139,7 @@ export class Sha256Store implements NamedBlobs {
 
   async writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
     const { store, keyRecords } = this.deps;
-    const refused = blobs.map(({ digest, bytes }) => refusalOf(digest, sha256Digest(bytes)));
+    const refused = blobs.map(sha256Refusal);
     const good = blobs.filter((_, index) => refused[index] === undefined);
     const named = good.map(({ bytes, frame }) => ({ digest: digestBlob(bytes), bytes, frame }));
     const names = good
@@ -183,9 +183,10 @@ export function sha256Digest(bytes: Uint8Array): Digest {
   return toDigest(hashOfKey(hashOnce('sha256', bytes, 'binary')), bytes.length);
 }
 
-function refusalOf(expected: Digest, actual: Digest): CairnError | undefined {
+/** Returns `digest_mismatch` unless the digest is the SHA-256 and the size of the bytes. */
+export function sha256Refusal({ digest, bytes }: NamedBlob): CairnError | undefined {
   try {
-    checkExpected(expected, actual, 'sha256');
+    checkExpected(digest, sha256Digest(bytes), 'sha256');
     return undefined;
   } catch (error) {
     return error as CairnError;

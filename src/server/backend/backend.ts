@@ -22,6 +22,7 @@ import type { Scrubber } from '../../store/cas/scrub/scrubber.js';
 import type { EvictableStore } from '../../store/gc/eviction-scan.js';
 import type { SharedBlobs } from '../../store/gc/shared-blobs.js';
 import type { Evidence } from '../../store/trust/store-trust.js';
+import type { TierStores } from '../../tier/tier-stores.js';
 import type { ServerConfig } from '../config/config.js';
 import type { MainRuntime } from '../config/runtime.js';
 import type { HealthCheck } from '../health/health-monitor.js';
@@ -37,6 +38,8 @@ export interface Backend {
   readonly keyRecords: BackendKeyRecords;
   /** Only a tier has it, since its own metadata is empty. */
   readonly upstreamLfsAccess?: LfsAccess;
+  /** Only a tier has them. */
+  readonly forwardedCalls?: TierStores['forwardedCalls'];
   /** The store on this machine's disk. Undefined if the blobs are stored elsewhere. */
   readonly disk: LocalStore | undefined;
   /** The same store, if it is the only one for all blobs and key records, and so sees every change in order. */

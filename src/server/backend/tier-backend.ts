@@ -14,7 +14,7 @@ import { localBackend } from './local-backend.js';
 export function tierBackend(deps: BackendDeps, store: LocalStore, upstream: Upstream): Backend {
   const { config, clock, random, logger } = deps;
   const local = localBackend(deps, store);
-  const { blobs, keyRecords, refusals, counts } = tierStores({
+  const { blobs, keyRecords, refusals, counts, forwardedCalls } = tierStores({
     upstream,
     clock,
     local: store,
@@ -41,6 +41,7 @@ export function tierBackend(deps: BackendDeps, store: LocalStore, upstream: Upst
       referencedAnywhere: referenced,
     },
     upstreamLfsAccess: keyRecords,
+    forwardedCalls,
     healthChecks: [...local.healthChecks, upstreamCheck(upstream, refusals)],
     metrics: {
       ...local.metrics,

@@ -9,7 +9,7 @@ import { packingStore } from '../../api/gateway/packing-store.js';
 import type { Route } from '../../api/http/router.js';
 import type { RpcService } from '../../api/rpc/call/rpc-service.js';
 import type { FastPathMethod } from '../../api/rpc/fast-path/method.js';
-import type { TierServiceDeps } from '../../api/rpc/services/tier-service.js';
+import type { TierServiceDeps } from '../../api/tier/tier-service.js';
 import { AllUploads, OpenUploads } from '../../api/uploads/open-uploads.js';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { NamedBlobs } from '../../base/blob-store.js';
@@ -36,6 +36,7 @@ import type { Foundation } from './foundation.js';
 /** The capability of a node whose GC retains collectable blobs that cache keys reference. */
 export const keepsKeyValues = 'keeps-key-values';
 
+import { storeValue } from '../../api/gateway/keyed-values.js';
 import { olderNodes } from './savings.js';
 
 export interface GatewaysDeps extends Foundation, Pick<CacheKeyWriterDeps, 'retention'> {
@@ -50,7 +51,7 @@ export interface GatewaysDeps extends Foundation, Pick<CacheKeyWriterDeps, 'rete
 
 export interface Gateways {
   /** What the gateways read and write, for the tiers in front of this server. */
-  readonly keys: Pick<GatewayDeps, 'blobs' | 'keyRecords' | 'keyWriter' | 'lfsAccess'>;
+  readonly keys: GatewayDeps;
   /** What workers need from the main thread. */
   readonly shared: SharedGateways;
   readonly uploads: GatewayDeps['uploads'];
@@ -89,7 +90,7 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     clock,
     valuesAreCollectable,
     // A node of 0.2.0 lacks the RPC that replicates such a value.
-    skipsValueLeases: () => config.cache !== undefined && !backend.hasOnlyCopies && olderNodes(deps).length === 0,
+    skipsValueLeases: () => config.cache !== undefined && olderNodes(deps).length === 0,
     wholeBlobs,
     rules: {
       isWriteOnce: (name) => rules.isWriteOnce(name),
@@ -109,14 +110,16 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
   });
   deps.closers.add(() => index.close());
   const lfsAccess = backend.upstreamLfsAccess ?? storedLfsAccess({ kv, index, filter, clock, random });
+  const forwarded = backend.forwardedCalls?.(store, wholeBlobs);
   const gatewayDeps: GatewayDeps = {
     ...gatewayBlobs({ store, keyRecords, durability: config.durability }, wholeBlobs),
+    ...(forwarded && { forwarded, sha256: packingStore(forwarded.sha256, wholeBlobs) }),
     keyRecords,
     countLookup,
     keyWriter,
     uploads,
     wholeBlobs,
-    putValue: (name, value) => keyWriter.put(name, value),
+    putValue: (name, value) => storeValue(gatewayDeps, name, value),
     // A tier also passes on the blobs that it cannot copy.
     blobBytesMax:
       backend.hasOnlyCopies || config.cache === undefined
@@ -143,7 +146,7 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
 function gatewayChunks(deps: GatewaysDeps, lfsAccess: GatewayDeps['lfsAccess']): GatewayChunks {
   const { savings, store, config } = deps;
   return {
-    averageChunkBytes: savings?.averageChunkBytes ?? defaultChunking.averageBytes,
+    averageChunkBytes: (savings ?? deps.tier?.upstream.contact.info)?.averageChunkBytes || defaultChunking.averageBytes,
     split: async (digest) => savings?.split(digest),
     splicing(lengths) {
       const splicing: NamedBlobs = {

@@ -27,6 +27,8 @@ import { rpcHandler } from '../../api/rpc/rpc-handler.js';
 import { rpcServices, type ServiceDeps } from '../../api/rpc/rpc-services.js';
 import type { RetentionDeps as RetentionCalls } from '../../api/rpc/services/retention-service.js';
 import { admission } from '../../api/rpc/token-admission.js';
+import { fastReadValue } from '../../api/tier/read-value.js';
+import { type TierServiceDeps, tierService } from '../../api/tier/tier-service.js';
 import { CompleteTrees } from '../../api/trees/complete-trees.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import type { BlobHash } from '../../base/digest.js';
@@ -65,7 +67,7 @@ export interface HandlersDeps extends Foundation {
   readonly files: NamesComposition;
   readonly gateways: Gateways;
   readonly keyQuotas: KeyQuotas;
-  readonly tiers: ServiceDeps['tiers'];
+  readonly tiers: TierServiceDeps;
 }
 
 export interface Handlers extends Pick<Sharing, 'admit' | 'verifyNode' | 'links'> {
@@ -110,6 +112,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     metrics,
     serving,
     guardRoute: tier && ((route) => tier.guard.route(route)),
+    respondToRefused: tier && ((exchange, error) => tier.guard.respondToRefused(exchange, error)),
     apiRoutes: [
       ...apiRoutes,
       historyRoute(deps.readHistory),
@@ -138,8 +141,12 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     copies: copies?.ofClients,
     shutdown: shutdown.signal,
   };
-  const services = rpcServices(rpcDeps, deps.gateways.services(rpcDeps));
-  const methods = [...ownMethods(rpcDeps), ...deps.gateways.fastPathMethods(rpcDeps)];
+  const services = rpcServices(rpcDeps, [tierService(deps.tiers, rpcDeps), ...deps.gateways.services(rpcDeps)]);
+  const methods = [
+    ...ownMethods(rpcDeps),
+    fastReadValue(deps.tiers, rpcDeps),
+    ...deps.gateways.fastPathMethods(rpcDeps),
+  ];
   const fastPath = config.fastPath ? new FastPath(rpcDeps, methods) : undefined;
   const rpc = (fallback: RequestListener) => rpcHandler(rpcDeps, services, fallback, fastPath);
 
@@ -213,7 +220,7 @@ function rpcDepsOf(deps: HandlersDeps) {
     recommendedConcurrency,
     negotiateConcurrency,
     admit: deps.tier?.guard.rpc(admit) ?? admit,
-    tiers: deps.tiers,
+    isTier: deps.tier !== undefined,
     watchRevocation: accounts.authorizer.watch,
     accounts: { accounts, signIn: new SignIn({ accounts, clock, registrationRole: config.registrationRole }) },
     refuseDeletion: retaining.refuseDeletion.bind(retaining),

@@ -7,6 +7,7 @@
 //   AdmittingStore     refuses a stream that cannot fit the quota, the cache or the disk; each replica has one too
 //   delete guard       main thread: RetainingStore, which refuses to delete a blob that a GC root references
 //                      worker: DelegatedDeletes, which sends each delete to the main thread's guard
+//                      tier: DelegatedDeletes, which sends it to the upstream
 //   LeasingStore       grants leases (in a cache) and records holds, both in memory that all threads share
 //   backend            see below
 //
@@ -53,22 +54,23 @@ export function storeStack<Guard extends BlobStore>(deps: StoreStackDeps<Guard>)
   const { backend, numbers, leases, clock, metrics, refuseWrites } = deps;
   const leasing = new LeasingStore({ store: backend, leases, holds: numbers.holds, isRemote: deps.isRemote });
   const guard = deps.guardDeletes(leasing);
-  const admitting = new AdmittingStore(guard, () => (Atomics.load(numbers.isReplicated, 0) ? undefined : deps.space));
+  const guarded = deps.isRemote ? new DelegatedDeletes(guard, backend) : guard;
+  const admitting = new AdmittingStore(guarded, () => (Atomics.load(numbers.isReplicated, 0) ? undefined : deps.space));
   const metered = new MeteredStore({ store: admitting, clock, observe: metrics.observeStore });
   return { store: refuseWrites ? new MaintenanceStore(metered, { refuseWrites }) : metered, guard };
 }
 
-/** A worker's delete guard. Only the main thread knows the GC roots. */
+/** Sends deletes to the store that knows the GC roots: a worker's main thread, or a tier's upstream. */
 export class DelegatedDeletes extends ForwardingStore {
   constructor(
     store: BlobStore,
-    private readonly mainThread: Pick<BlobStore, 'delete'>,
+    private readonly target: Pick<BlobStore, 'delete'>,
   ) {
     super(store);
   }
 
   override delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
-    return this.mainThread.delete(hashes, options);
+    return this.target.delete(hashes, options);
   }
 }
 

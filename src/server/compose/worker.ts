@@ -37,6 +37,7 @@ import type { FastPathMethod } from '../../api/rpc/fast-path/method.js';
 import { ownMethods } from '../../api/rpc/fast-path/own-methods.js';
 import { nodeAdmission } from '../../api/rpc/node-admission.js';
 import { involvesTransportToken } from '../../api/rpc/token-admission.js';
+import { fastReadValue } from '../../api/tier/read-value.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import { limits } from '../../base/limits.js';
@@ -201,7 +202,10 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     lfsAccess: lfsAccessProxy(channel, new LfsFilter(numbers.lfsFilter)),
     countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
   };
-  const unreplicated = handlersOver(store, enabledGateways(config.gateways).fastPathMethods(reading, fastPathDeps));
+  const unreplicated = handlersOver(store, [
+    fastReadValue({ ...reading, authorizer }, { outboards, budget, clock }),
+    ...enabledGateways(config.gateways).fastPathMethods(reading, fastPathDeps),
+  ]);
   const { http } = unreplicated;
   let replicated: ClientHandlers | undefined;
   const nodeAuthorizer = new NodeAuthorizer({

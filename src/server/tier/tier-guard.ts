@@ -1,17 +1,19 @@
 // Decides which requests a tier serves. It serves blobs and cache keys, and refuses by name whatever needs the
 // upstream's metadata. While the upstream is away, it refuses every request that would change or lease something,
-// before the request's body is read.
+// before the request's body is read. A caller whose credentials it cannot check then sees an empty, read-only cache: that
+// reveals nothing, and lets its build continue.
 
 import type { Authorizer } from '../../api/auth/authorizer.js';
 import { permissionOfMethod } from '../../api/auth/method-permissions.js';
-import { operationOf, type Permission } from '../../api/auth/principal.js';
+import { anonymousPrincipal, operationOf, type Permission, type Principal } from '../../api/auth/principal.js';
 import type { Exchange } from '../../api/http/exchange.js';
-import { Refusal } from '../../api/http/response.js';
+import { type HttpResponse, jsonResponse, Refusal } from '../../api/http/response.js';
 import type { Route, RouteMethod } from '../../api/http/router.js';
 import type { Admission } from '../../api/rpc/call/rpc-deps.js';
 import { isHashText } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { Upstream } from '../../tier/upstream.js';
+import { UnknownCaller } from './upstream-callers.js';
 
 /** A list of what is allowed, so that a new RPC cannot work on the tier's empty metadata unnoticed. */
 const servedMethods = new RegExp(
@@ -45,13 +47,35 @@ function notServed(feature: string): CairnError {
 
 const isChange = (need: Permission) => ['write', 'delete'].includes(operationOf(need));
 
+const nxPath = /^(\/nx\/.*)?\/v1\/cache\//;
+/** A blob below `cas/` is no key, and is never reported absent without proof. */
+const isKeyPath = (path: string) =>
+  nxPath.test(path) || /^\/(v8\/artifacts|cache(?!.*\/cas\/[0-9a-f]{64}$))\//.test(path);
+
+/** Lets an unknown caller read only Bazel's capabilities, which then say that it may not write. */
+function admitUnknown(method: string, error: unknown): Principal {
+  if (!(error instanceof UnknownCaller) || !bazelMethods.test(method)) throw error;
+  if (method.endsWith('/GetCapabilities')) return anonymousPrincipal;
+  if (method.endsWith('/GetActionResult')) throw new CairnError('not_found', error.message);
+  const isUpload = isChange(permissionOfMethod(method)) || method.endsWith('/FindMissingBlobs');
+  throw isUpload ? new CairnError('failed_precondition', error.message) : error;
+}
+
+/** After any other status, Gradle stops reading from the cache too, and Nx fails the build. */
+function writeRefusal(exchange: Exchange, failure: CairnError): Error {
+  if (nxPath.test(exchange.path)) return new Refusal(new CairnError('permission_denied', failure.message), {}, 403);
+  return exchange.header('user-agent')?.startsWith('Gradle/') ? new Refusal(failure, {}, 413) : failure;
+}
+
 export class TierGuard {
   constructor(private readonly upstream: Pick<Upstream, 'writeFailure'>) {}
 
   rpc(admit: Admission): Admission {
     return (method, ...rest) => {
       if (!servedMethods.test(method)) throw notServed(method);
-      const admitted = admit(method, ...rest);
+      const checked = admit(method, ...rest);
+      const admitted =
+        checked instanceof Promise ? checked.catch((error: unknown) => admitUnknown(method, error)) : checked;
       const failure = this.upstream.writeFailure;
       if (failure === undefined || !(isChange(permissionOfMethod(method)) || leasingMethods.test(method)))
         return admitted;
@@ -64,6 +88,14 @@ export class TierGuard {
   route(route: Route): Route {
     const methods = Object.entries(route.methods).map(([name, method]) => [name, this.#method(route.path, method)]);
     return { ...route, methods: Object.fromEntries(methods) };
+  }
+
+  respondToRefused(exchange: Exchange, error: unknown): HttpResponse {
+    const { method, path } = exchange;
+    if (!(error instanceof UnknownCaller) || !isKeyPath(path)) throw error;
+    if (path === '/v8/artifacts/status') return jsonResponse(200, { status: 'enabled' });
+    if (['GET', 'HEAD', 'PROPFIND'].includes(method)) throw new CairnError('not_found', error.message);
+    throw writeRefusal(exchange, error);
   }
 
   /** LMOF transfers only files. */
@@ -103,8 +135,6 @@ export class TierGuard {
 
   #refuseWhileAway(exchange: Exchange): void {
     const failure = this.upstream.writeFailure;
-    if (failure === undefined) return;
-    // After any other error, Gradle stops reading from the cache too.
-    throw exchange.header('user-agent')?.startsWith('Gradle/') ? new Refusal(failure, {}, 413) : failure;
+    if (failure !== undefined) throw writeRefusal(exchange, failure);
   }
 }

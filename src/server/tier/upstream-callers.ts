@@ -14,7 +14,7 @@ import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { UpstreamCaller } from '../../client/services/tier-client.js';
-import { type Upstream, UpstreamAway, UpstreamUnusable } from '../../tier/upstream.js';
+import { isUndecided, type Upstream, UpstreamUnusable } from '../../tier/upstream.js';
 
 /** A caller as the tier saves it. `key` is the SHA-256 of the credentials. */
 export interface SavedCaller {
@@ -42,6 +42,15 @@ export function exceedsTier({ contact }: Pick<Upstream, 'contact'>, operation: s
   return (operation === 'write' || operation === 'delete') && !contact.info.operations.includes(operation);
 }
 
+/** Does not name the upstream, since the caller is not authenticated. */
+export class UnknownCaller extends CairnError {
+  constructor() {
+    super('unavailable', 'the upstream is away, and this tier cannot check these credentials without it', {
+      reason: 'upstream_failed',
+    });
+  }
+}
+
 export class UpstreamCallers {
   /** Evicts the least recently checked caller. */
   readonly #entries = boundedMap<string, Entry>(limits.tierCallersCountMax);
@@ -60,7 +69,7 @@ export class UpstreamCallers {
     return withTokens.map(({ key, caller, version }) => ({ key, caller, version }));
   }
 
-  /** Throws `unauthenticated` as the upstream would, and `unavailable` for an unknown caller while it is away. */
+  /** Throws `unauthenticated` as the upstream would, and `UnknownCaller` while it is away. */
   authenticate({ authorization = '' }: Pick<Caller, 'authorization'>): Principal | Promise<Principal> {
     if (authorization === '' && !this.deps.upstream.contact.info.hasPublicNamespaces) throw noCredentials();
     if (authorization.length > limits.credentialCharactersMax) {
@@ -70,8 +79,8 @@ export class UpstreamCallers {
     return (
       this.#remembered(key) ??
       this.#check(key, authorization).catch((error: unknown) => {
-        if (!(error instanceof UpstreamAway)) throw error;
-        return this.#remembered(key) ?? Promise.reject(this.#unknownWhileAway());
+        if (!isUndecided(error)) throw error;
+        return this.#remembered(key) ?? Promise.reject(new UnknownCaller());
       })
     );
   }
@@ -156,14 +165,5 @@ export class UpstreamCallers {
     this.#keys.set(principal, entry.key);
     this.#entries.set(entry.key, { ...entry, principal });
     return principal;
-  }
-
-  /** Does not name the upstream, since the caller is not authenticated. */
-  #unknownWhileAway(): CairnError {
-    return new CairnError(
-      'unavailable',
-      'the upstream is away, and this tier cannot check these credentials without it',
-      { reason: 'upstream_failed' },
-    );
   }
 }

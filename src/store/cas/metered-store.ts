@@ -96,6 +96,8 @@ export class MeteredStore extends ForwardingStore {
       digest: handle.digest,
       localPath: handle.localPath,
       willRead: handle.willRead,
+      pieceBytesMax: handle.pieceBytesMax,
+      readSlice: handle.readSlice,
       read: (range, scratch) => metered(range, () => handle.read(range, scratch)),
       ...(readCompressed && { readCompressed: (range) => metered(range, () => readCompressed(range)) }),
       close: () => handle.close(),

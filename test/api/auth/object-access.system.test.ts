@@ -59,6 +59,9 @@ const reads: Requests<boolean> = {
     (await storage(caller).batchReadBlobs({ digests: [digest] })).responses[0]!.data.length > 0,
   missing: async (caller, { digest }) =>
     (await storage(caller).findMissingBlobs({ blobDigests: [digest] })).missingBlobDigests.length === 0,
+  value: async (caller, { oid }) =>
+    (await Readable.from(caller.rpc(TierService).readValue({ sha256: parseHash(oid), end: 100n })).toArray())[0].record
+      .length > 0,
   alias: async (caller, { oid }) =>
     (await caller.rpc(TierService).readKeys({ keys: [parseHash(oid)] })).values[0]!.length > 0,
 };

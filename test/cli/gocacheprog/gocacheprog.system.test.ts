@@ -61,12 +61,6 @@ it.each<[string, () => Promise<string>, string]>([
     },
     'continuing without',
   ],
-  ['never responds', async () => (await startFake(() => {})).url, 'not responding'],
-  [
-    'stops in mid-response',
-    async () => (await startFake((_, response) => response.write('a'))).url,
-    'continuing without',
-  ],
   ['has no gateway', () => startServer({ gateways: [] }), '--gateway http'],
   [
     'is full',

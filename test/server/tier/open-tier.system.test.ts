@@ -10,6 +10,7 @@ import { CairnError } from '../../../src/base/errors.js';
 import { ForwardingStore } from '../../../src/base/forwarding-store.js';
 import { connect } from '../../../src/client/connect.js';
 import { DurableLeaseStore } from '../../../src/store/gc/durable-lease-store.js';
+import { LeasingStore } from '../../../src/store/gc/leasing-store.js';
 import { runCairn } from '../../support/cairn-process.js';
 import { useAuthority } from '../../support/certificates.js';
 import { startCuttingProxy } from '../../support/cutting-proxy.js';
@@ -156,7 +157,8 @@ describe('while the upstream is reachable', () => {
 
   it('reports an upstream that is full', async () => {
     const { tier } = await startTiers({ central: { cache: { bytesMax: 2 ** 21, keepSeconds: 3600 } } });
-    await expect.poll(() => tier.status(key, { method: 'PUT', body: randomBytes(500_000) })).toBe(413);
+    const upload = (body = randomBytes(500_000)) => tier.status(casPath(body), { method: 'PUT', body });
+    await expect.poll(() => upload()).toBe(413);
     await expect.poll(() => tier.get('/api/v1/health')).toContain('upstream_full');
     const { code, stdout } = await runCairn(['status'], { server: tier.url });
     expect([code, stdout]).toEqual([1, expect.stringContaining('the upstream refuses new blobs: the cache is full')]);
@@ -223,7 +225,14 @@ describe('while the upstream has no quorum', () => {
       if (!hasReplica && hashes.length > 0) throw new CairnError('unavailable', 'no response from n2, n3');
       return ForwardingStore.prototype.stat.call(this, hashes, options);
     });
-    onTestFinished(() => spy.mockRestore());
+    if (!hasReplica)
+      vi.spyOn(LeasingStore.prototype, 'open').mockImplementation(function (this: LeasingStore, hash, options) {
+        const isUpstream = this.store instanceof DurableLeaseStore;
+        return isUpstream
+          ? Promise.reject(new CairnError('unavailable', 'no response'))
+          : this.store.open(hash, options);
+      });
+    onTestFinished(() => void vi.restoreAllMocks());
   }
 
   it.each([true, false])('serves and keeps its copies (a replica responds: %s)', async (hasReplica) => {
@@ -273,7 +282,8 @@ describe('while the upstream is away', () => {
 
       tiers.restore();
       await tiers.expectConnected(true);
-      expect([await tier.get(`${key}2`), await tier.get(`${key}3`)]).toEqual(['never read', 404]);
+      // The refused write was not queued.
+      expect([await tier.get(`${key}2`), await tier.get(key)]).toEqual(['never read', 'read before']);
       await tier.put(`${key}3`, 'value');
     },
   );
@@ -305,11 +315,12 @@ describe('while the upstream is away', () => {
     ).toBe(503);
   });
 
-  it('misses when the upstream falls silent during a fetch, and keeps nothing of it', async () => {
+  it('interrupts its response when the upstream falls silent during a fetch, and keeps nothing of it', async () => {
     const { central, tier, link, restore, expectConnected } = await startTiers();
     const value = text(3_000_000);
     await central.put(key, value);
     link.bytesUntilStall = 300_000;
+    await expect(tier.get(key)).rejects.toThrow();
     expect(await tier.get(key)).toBe(404);
     restore();
     await expectConnected(true);
@@ -393,12 +404,12 @@ describe('with accounts', () => {
     await expectConnected(false, reader);
     // The tier has never seen the token of root.
     const callers = [reader, used.token, idle.token, root, ''];
-    expect(await Promise.all(callers.map((token) => tier.get(key, token)))).toEqual(['value', 503, 503, 503, 401]);
+    expect(await Promise.all(callers.map((token) => tier.get(key, token)))).toEqual(['value', 404, 404, 404, 401]);
 
     await tier.server.close();
     expect(await readFile(join(tier.data, 'copies-of-upstream/upstream.json'), 'utf8')).not.toContain(reader);
     const again = await startTier(upstream, { data: tier.data });
-    expect(await Promise.all(callers.map((token) => again.get(key, token)))).toEqual(['value', 503, 503, 503, 401]);
+    expect(await Promise.all(callers.map((token) => again.get(key, token)))).toEqual(['value', 404, 404, 404, 401]);
   });
 
   it("leases for a reader only within the upstream's budget for readers", async () => {

@@ -2,15 +2,16 @@
 // blob there is accepted under either its SHA-256 or its BLAKE3 hash. Both resist preimages, so a hash has one content.
 
 import { createHash } from 'node:crypto';
-import type { NamedBlobs } from '../../../base/blob-store.js';
+import type { NamedBlobs, WriteOptions } from '../../../base/blob-store.js';
 import { type BlobHash, hashesEqual, hashHex, toDigest, toHash } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { createHasher, hashBytes } from '../../../lib/blake3/hasher.js';
-import { type CacheKeyName, readCacheKey } from '../../../names/cache-key/cache-key.js';
+import { type CacheKeyName, type LiveCacheKey, readCacheKey } from '../../../names/cache-key/cache-key.js';
 import { sha256Digest } from '../../../names/cache-key/sha256-store.js';
 import { encodeAlias } from '../../../names/cache-key/target.js';
 import { recordUploads } from '../../auth/object-access.js';
+import type { Principal } from '../../auth/principal.js';
 import { quotaOfCaller } from '../../auth/write-quota.js';
 import type { Exchange } from '../../http/exchange.js';
 import { serveBlob } from '../../http/read-blob.js';
@@ -43,16 +44,26 @@ export async function readHashed(
   hash: BlobHash,
   name: CacheKeyName,
 ): Promise<HttpResponse> {
+  const attempts = [
+    () => serveIfPresent(deps, deps.sha256, exchange, hash),
+    () => serveIfPresent(deps, deps.blobs, exchange, hash),
+  ];
+  const findKey = async () => (name.key.startsWith('cas/') ? undefined : readCacheKey(deps.keyRecords, name));
+  // On a tier each lookup costs a round trip, so they all start together. At most one hash function finds a blob.
+  const begun = deps.forwarded && { attempts: attempts.map((attempt) => attempt()), key: findKey() };
+  if (begun) void Promise.allSettled([...begun.attempts, begun.key]);
   let inconclusive: unknown;
-  // A lookup that cannot decide must not hide a blob that the next one finds.
-  const tryNext = (error: unknown): undefined => {
-    if (errorCode(error) !== 'unavailable') throw error;
-    inconclusive ??= error;
-  };
-  const response =
-    (await serveIfPresent(deps, deps.sha256, exchange, hash).catch(tryNext)) ??
-    (await serveIfPresent(deps, deps.blobs, exchange, hash).catch(tryNext)) ??
-    (await serveUnverifiedValue(deps, exchange, hash, name));
+  for (const [index, attempt] of attempts.entries()) {
+    try {
+      const response = await (begun?.attempts[index] ?? attempt());
+      if (response !== undefined) return response;
+    } catch (error) {
+      // A lookup that cannot decide must not hide a blob that the next one finds.
+      if (errorCode(error) !== 'unavailable' && !begun) throw error;
+      inconclusive ??= error;
+    }
+  }
+  const response = await serveUnverifiedValue(deps, exchange, hash, await (begun?.key ?? findKey()));
   if (response !== undefined) return response;
   throw inconclusive ?? new CairnError('not_found', `no blob has the SHA-256 or BLAKE3 ${hashHex(hash)}`);
 }
@@ -62,9 +73,8 @@ async function serveUnverifiedValue(
   deps: GatewayDeps,
   exchange: Exchange,
   hash: BlobHash,
-  name: CacheKeyName,
+  cacheKey: LiveCacheKey | undefined,
 ): Promise<HttpResponse | undefined> {
-  const cacheKey = name.key.startsWith('cas/') ? undefined : await readCacheKey(deps.keyRecords, name);
   const handle = cacheKey && (await deps.blobs.open(cacheKey.blob.hash));
   if (handle === undefined) return undefined;
   const sha256 = createHash('sha256');
@@ -85,11 +95,27 @@ async function serveUnverifiedValue(
 /** Stores the request body. Throws `digest_mismatch`, and stores nothing, unless one of its two hashes matches. */
 export async function writeHashed(deps: GatewayDeps, exchange: Exchange, hash: BlobHash): Promise<void> {
   const { size, pieces } = uploadedValue(exchange);
+  if (await hasHashed(deps, hash)) return consume(pieces);
+  return storeHashed(deps, exchange.principal, hash, pieces, { size, signal: exchange.signal });
+}
+
+/** Whether an upload under this hash is unnecessary. Leases the blob. */
+export async function hasHashed(deps: GatewayDeps, hash: BlobHash): Promise<boolean> {
   for (const store of [deps.sha256, deps.blobs]) {
-    const [present] = await store.stat([hash], { intent: 'keep' });
-    if (present !== undefined) return consume(pieces);
+    const [present] = await store.stat([hash], { intent: 'keep', precedesWrite: true });
+    if (present !== undefined) return true;
   }
-  const { signal } = exchange;
+  return false;
+}
+
+/** Like `writeHashed`, for any source. `deps` must be narrowed to the principal. */
+export async function storeHashed(
+  deps: GatewayDeps,
+  principal: Principal,
+  hash: BlobHash,
+  pieces: AsyncIterable<Uint8Array>,
+  { size, signal }: Pick<WriteOptions, 'size' | 'signal'>,
+): Promise<void> {
   const writing = deps.wholeBlobs.receive(pieces, { size, signal }, async (bytes) => {
     const sha256 = sha256Digest(bytes).hash;
     const isSha256 = hashesEqual(sha256, hash);
@@ -97,11 +123,14 @@ export async function writeHashed(deps: GatewayDeps, exchange: Exchange, hash: B
     await (isSha256 ? deps.sha256 : deps.blobs).write(bytes, { expect: toDigest(hash, bytes.length), signal });
   });
   if (writing !== undefined) return writing;
-  const quota = quotaOfCaller(exchange.principal);
-  const { digest } = await deps.blobs.write(checked(pieces, hash), { size, quota, signal });
+  const { forwarded } = deps;
+  const [source, options] = [checked(pieces, hash), { size, quota: quotaOfCaller(principal), signal }];
+  const digest = forwarded
+    ? await forwarded.putHashed(hash, source, options)
+    : (await deps.blobs.write(source, options)).digest;
   if (hashesEqual(digest.hash, hash)) return;
-  await deps.keyRecords.keep([{ key: hash, bytes: encodeAlias(digest) }]);
-  await recordUploads(deps.lfsAccess, exchange.principal, [hash]);
+  if (!forwarded) await deps.keyRecords.keep([{ key: hash, bytes: encodeAlias(digest) }]);
+  await recordUploads(deps.lfsAccess, principal, [hash]);
 }
 
 /** Yields the pieces, and throws instead of ending unless one of their two hashes matches. */

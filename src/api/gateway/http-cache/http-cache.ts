@@ -13,7 +13,7 @@ import { forCaller } from '../../auth/object-access.js';
 import type { HttpResponse } from '../../http/response.js';
 import type { Route } from '../../http/router.js';
 import type { GatewayDeps } from '../gateway-deps.js';
-import { countedLookup, readValue, refuseWhenFull, writeValue } from '../keyed-values.js';
+import { countedLookup, deleteValue, readValue, refuseWhenFull, writeValue } from '../keyed-values.js';
 import { readHashed, writeHashed } from './hashed-blobs.js';
 import { hasNamedBlobs } from './named-blobs.js';
 import { findProperties } from './webdav.js';
@@ -62,8 +62,7 @@ export function httpCacheRoutes(deps: GatewayDeps): Route[] {
         DELETE: {
           need: 'delete:name',
           async handle({ principal }, namespace, key) {
-            authorizeKey(principal, 'delete', nameOf(namespace, key));
-            const existed = await deps.keyWriter.delete(nameOf(namespace, key));
+            const existed = await deleteValue(deps, principal, nameOf(namespace, key));
             if (!existed) throw new CairnError('not_found', 'key not found');
             return { status: 204, headers: {} };
           },

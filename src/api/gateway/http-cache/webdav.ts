@@ -3,16 +3,16 @@
 
 import { dateAt } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
-import { type CacheKeyName, readCacheKey } from '../../../names/cache-key/cache-key.js';
+import type { CacheKeyName } from '../../../names/cache-key/cache-key.js';
 import { keysToRead } from '../../auth/key-access.js';
 import type { Exchange } from '../../http/exchange.js';
 import type { HttpResponse } from '../../http/response.js';
 import type { GatewayReading } from '../gateway-deps.js';
-import { firstFound } from '../keyed-values.js';
+import { readStoredKeys } from '../keyed-values.js';
 
 /** Serves PROPFIND. A path that ends with a slash is a folder. The response has the same properties for any request. */
 export async function findProperties(
-  { keyRecords, blobs }: GatewayReading,
+  deps: GatewayReading,
   exchange: Exchange,
   name: CacheKeyName,
 ): Promise<HttpResponse> {
@@ -22,13 +22,12 @@ export async function findProperties(
     }
     return multiStatus(exchange.path, 0, '<D:resourcetype><D:collection/></D:resourcetype>');
   }
-  return firstFound(keysToRead(exchange.principal, name), async (key) => {
-    const cacheKey = await readCacheKey(keyRecords, key);
-    const [stat] = cacheKey === undefined ? [] : await blobs.stat([cacheKey.blob.hash]);
-    if (cacheKey === undefined || stat === undefined) throw new CairnError('not_found', 'key not found');
-    const properties = `<D:resourcetype/><D:getcontentlength>${stat.size}</D:getcontentlength>`;
-    return multiStatus(exchange.path, cacheKey.writtenAt, properties);
-  });
+  const cacheKey = (await readStoredKeys(deps, keysToRead(exchange.principal, name))).find(
+    (found) => found !== undefined,
+  );
+  if (cacheKey === undefined) throw new CairnError('not_found', 'key not found');
+  const properties = `<D:resourcetype/><D:getcontentlength>${cacheKey.blob.size}</D:getcontentlength>`;
+  return multiStatus(exchange.path, cacheKey.writtenAt, properties);
 }
 
 function multiStatus(path: string, modifiedAt: number, properties: string): HttpResponse {

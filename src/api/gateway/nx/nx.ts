@@ -8,8 +8,6 @@
 // | the same below `/nx/NAMESPACE` | separates the caches of several workspaces |
 
 import { CairnError, type ErrorCode, errorCode } from '../../../base/errors.js';
-import { readCacheKey } from '../../../names/cache-key/cache-key.js';
-import { authorizeKey } from '../../auth/key-access.js';
 import type { Exchange } from '../../http/exchange.js';
 import { type DescribeError, describeErrorAsJson, type HttpResponse, Refusal } from '../../http/response.js';
 import type { Route, RouteMethod } from '../../http/router.js';
@@ -35,11 +33,7 @@ export function nxRoutes(deps: GatewayDeps): Route[] {
         need: 'write:name',
         handle: (exchange, ...path) =>
           reportedAs(exchange, 'permission_denied', 403, async () => {
-            authorizeKey(exchange.principal, 'write', nameOf(path));
-            const cacheKey = await readCacheKey(deps.keyRecords, nameOf(path));
-            const [stat] = cacheKey ? await deps.blobs.stat([cacheKey.blob.hash], { intent: 'hold' }) : [];
-            if (stat !== undefined) throw new CairnError('already_exists', 'this result is already stored');
-            await writeValue(deps, exchange, nameOf(path));
+            await writeValue(deps, exchange, nameOf(path), { mustBeNew: true });
             return { status: 200, headers: {} };
           }),
       },

@@ -15,6 +15,8 @@ import { authorizeKey, keysToRead } from '../../auth/key-access.js';
 import { forCaller } from '../../auth/object-access.js';
 import type { Principal } from '../../auth/principal.js';
 import type { GatewayReading } from '../gateway-deps.js';
+import { lookupOf } from '../keyed-values.js';
+import { readWhole } from '../read-whole.js';
 import { orFinalRefusal } from './final-refusal.js';
 import { namedDigests } from './named-digests.js';
 import { readEncoded } from './read-message.js';
@@ -36,8 +38,10 @@ export async function getActionResult(
 ): Promise<Uint8Array> {
   const name = nameOf(request);
   const store = storeFor(forCaller(deps, call.principal), request.digestFunction);
-  let result: Uint8Array | undefined;
-  for (const key of keysToRead(call.principal, name)) {
+  const keys = keysToRead(call.principal, name);
+  const hit = deps.forwarded && (await deps.forwarded.findHit(keys, lookupOf(call)));
+  let result = hit && hit !== 'miss' ? await readWhole(hit.blobs, hit.cacheKey.blob).catch(missUnlessFault) : undefined;
+  for (const key of hit === undefined ? keys : []) {
     const cacheKey = await readCacheKey(deps.keyRecords, key);
     result = cacheKey && (await readComplete(deps.blobs, store, cacheKey.blob, call));
     if (result !== undefined) break;
@@ -48,21 +52,28 @@ export async function getActionResult(
 }
 
 /** Whether a lookup of this key would hit. */
-export async function isCompleteResult(deps: Pick<GatewayReading, 'blobs' | 'sha256'>, { key, blob }: LiveCacheKey) {
-  return (await readComplete(deps.blobs, storeFor(deps, Number.parseInt(key, 10)), blob)) !== undefined;
+export async function isCompleteResult(
+  deps: Pick<GatewayReading, 'blobs' | 'sha256'>,
+  { key, blob }: LiveCacheKey,
+  call: Cancelable,
+) {
+  return (await readComplete(deps.blobs, storeFor(deps, Number.parseInt(key, 10)), blob, call)) !== undefined;
 }
 
 /** `outputs` has the blobs by the result's digest function. */
-async function readComplete(blobs: NamedBlobs, outputs: NamedBlobs, blob: Digest, call?: Cancelable) {
+async function readComplete(blobs: NamedBlobs, outputs: NamedBlobs, blob: Digest, call: Cancelable) {
   try {
     const result = await readEncoded(blobs, 'ActionResult', blob);
     return result && (await hasOutputs(outputs, namedDigests('ActionResult', result), call)) ? result : undefined;
   } catch (error) {
-    if (errorReason(error) === 'upstream_away') return undefined;
-    // After a miss the client runs the action again, and replaces the result. An error would fail every build.
-    if (errorCode(error) !== 'invalid_argument' && errorCode(error) !== 'too_large') throw error;
-    return undefined;
+    return missUnlessFault(error);
   }
+}
+
+/** After a miss the client runs the action again, and replaces the result. An error would fail every build. */
+function missUnlessFault(error: unknown): undefined {
+  const isMiss = errorReason(error) === 'upstream_away' || ['invalid_argument', 'too_large'].includes(errorCode(error));
+  if (!isMiss) throw error;
 }
 
 /** Returns the encoded result. Throws `invalid_argument` for one that could never be a hit. */

@@ -2,11 +2,10 @@
 // ordinary blobs. A spliced blob is stored as a reference to its chunks, and splitting such a blob is a lookup.
 
 import { yieldTurn } from '../../../base/async/interruptible.js';
-import type { BlobHandle, NamedBlobs } from '../../../base/blob-store.js';
+import type { BlobHandle, NamedBlobs, Protection } from '../../../base/blob-store.js';
 import { type Digest, hashHex, toDigest, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
-import { holdBlob } from '../../../base/readable-blobs.js';
 import type { Chunk } from '../../../format/chunk/chunk.js';
 import { fastCdcSizes } from '../../../format/chunk/fastcdc.js';
 import { ManifestReader } from '../../../format/chunk/manifest-reader.js';
@@ -19,8 +18,8 @@ import {
 import { findAliased } from '../../../names/cache-key/sha256-store.js';
 import { encodeAlias } from '../../../names/cache-key/target.js';
 import { sizeRefusal } from '../../../store/cas/admitting-store.js';
-import { forCaller } from '../../auth/object-access.js';
-import type { Principal } from '../../auth/principal.js';
+import { forCaller, mayReadObject } from '../../auth/object-access.js';
+import { needsName, type Principal } from '../../auth/principal.js';
 import { quotaOfCaller } from '../../auth/write-quota.js';
 import { expandsTooMuch } from '../../flow/expansion.js';
 import { refuseTooMany } from '../../rpc/blobs/missing-digests.js';
@@ -28,7 +27,10 @@ import type { GatewayDeps } from '../gateway-deps.js';
 import { orFinalRefusal } from './final-refusal.js';
 import { fromRemoteDigest, storeFor } from './remote-digest.js';
 
-export type BlobChunksDeps = Pick<GatewayDeps, 'blobs' | 'sha256' | 'keyRecords' | 'chunks' | 'blobBytesMax'>;
+export type BlobChunksDeps = Pick<
+  GatewayDeps,
+  'blobs' | 'sha256' | 'keyRecords' | 'chunks' | 'blobBytesMax' | 'forwarded' | 'lfsAccess'
+>;
 
 /**
  * Returns the digests of a blob's chunks, which the client can then read. Every obstacle is `not_found`, because Bazel
@@ -37,16 +39,21 @@ export type BlobChunksDeps = Pick<GatewayDeps, 'blobs' | 'sha256' | 'keyRecords'
 export async function splitBlob(
   deps: BlobChunksDeps,
   { blobDigest, digestFunction }: SplitBlobRequest,
-  mayWrite: boolean,
+  protection: Protection | undefined,
 ) {
   const digest = fromRemoteDigest(blobDigest);
   const store = storeFor(deps, digestFunction);
+  const isBlake3 = digestFunction === DigestFunction_Value.BLAKE3;
+  const isSmall = digest.size <= fastCdcSizes(deps.chunks.averageChunkBytes).min;
   const find = async () => {
-    // The blob's lease also keeps its chunks in a cache.
-    const found = await holdBlob(store, digest.hash, mayWrite ? undefined : 'reader');
+    const [[found], forwarded] = await Promise.all([
+      // The blob's lease also keeps its chunks in a cache.
+      store.stat([digest.hash], { intent: 'hold', protection }),
+      isSmall ? undefined : deps.forwarded?.split(digest, isBlake3),
+    ]);
     if (found?.size !== digest.size) return undefined;
-    if (digest.size <= fastCdcSizes(deps.chunks.averageChunkBytes).min) return digest.size === 0 ? [] : [digest];
-    return sharedChunks(deps, digest, digestFunction === DigestFunction_Value.BLAKE3);
+    if (isSmall) return digest.size === 0 ? [] : [digest];
+    return deps.forwarded ? forwarded : sharedChunks(deps, digest, isBlake3);
   };
   const unsplit = (cause?: unknown): never => {
     throw new CairnError('not_found', `${hashHex(digest.hash)} is not stored as chunks`, { cause });
@@ -87,7 +94,7 @@ export async function spliceBlob(
   refuseTooMany(chunkDigests.length, limits.remoteChunksCountMax, 'chunks');
   const digest = fromRemoteDigest(blobDigest);
   const store = storeFor(deps, digestFunction);
-  const [present] = await store.stat([digest.hash], { intent: 'keep' });
+  const [present] = await store.stat([digest.hash], { intent: 'keep', precedesWrite: chunkDigests.length > 0 });
   if (present?.size === digest.size) return { blobDigest: blobDigest! };
   // A chunk may be repeated, so a small request can describe a blob of any size.
   if (digest.size > limits.remoteSplicedBytesMax) {
@@ -104,6 +111,16 @@ export async function spliceBlob(
   const refusal = sizeRefusal(total, deps.blobBytesMax, quota);
   if (refusal !== undefined && expandsTooMuch(distinctBytes(chunks), total))
     await orFinalRefusal(Promise.reject(refusal));
+  const isBlake3 = digestFunction === DigestFunction_Value.BLAKE3;
+  // The upstream sees only the tier's own rights and quota.
+  if (
+    deps.forwarded &&
+    refusal === undefined &&
+    (isBlake3 || !(await hasHiddenObject(deps, principal, [digest, ...chunks])))
+  ) {
+    await orFinalRefusal(deps.forwarded.splice(digest, chunks, isBlake3, signal));
+    return { blobDigest: blobDigest! };
+  }
   const pieces = async function* () {
     for (const chunk of chunks) {
       const handle = await open(store, chunk);
@@ -114,9 +131,21 @@ export async function spliceBlob(
       }
     }
   };
-  const splicing = forCaller(deps.chunks.splicing(lengths), principal);
+  const splicing = deps.forwarded ? deps : forCaller(deps.chunks.splicing(lengths), principal);
   await orFinalRefusal(storeFor(splicing, digestFunction).write(pieces(), { expect: digest, quota, signal }));
   return { blobDigest: blobDigest! };
+}
+
+/** Whether one of these SHA-256 digests is a git-lfs object that the caller may not read. */
+async function hasHiddenObject(
+  { keyRecords, lfsAccess }: BlobChunksDeps,
+  principal: Principal,
+  digests: readonly Digest[],
+): Promise<boolean> {
+  if (!needsName(principal, 'read')) return false;
+  const oids = digests.map(({ hash }) => hash);
+  const [blobs, readers] = await Promise.all([findAliased(keyRecords, oids), lfsAccess.readersOf(oids)]);
+  return readers.some((each, index) => blobs[index] !== undefined && !mayReadObject(principal, each));
 }
 
 function distinctBytes(chunks: readonly Digest[]): number {

@@ -16,7 +16,6 @@ import {
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import type { ItemStatus } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { compressIfSmaller } from '../../../lib/zstd/compress-in-steps.js';
-import { allowsAnywhere } from '../../auth/grants.js';
 import { forCaller } from '../../auth/object-access.js';
 import { type BatchCall, batchCall } from '../../rpc/blobs/batch-call.js';
 import { type BatchReadDeps, findBlobs, type Planned, readPlanned } from '../../rpc/blobs/batch-read.js';
@@ -31,11 +30,11 @@ import { decompressedWhole } from './compressed-blobs.js';
 import { walkTree } from './directory-tree.js';
 import { fromRemoteDigest, storeFor } from './remote-digest.js';
 
-export type Lookups = Pick<MissingDigestsDeps & BatchReadDeps, 'lookups' | 'negotiateConcurrency'>;
+export type Lookups = Pick<MissingDigestsDeps & BatchReadDeps, 'lookups' | 'negotiateConcurrency' | 'isTier'>;
 
 export function blobStorageService(
   deps: GatewayReading & BlobChunksDeps,
-  rpc: Pick<BlobDeps, 'lookups' | 'negotiateConcurrency' | 'logger'>,
+  rpc: Pick<BlobDeps, 'lookups' | 'negotiateConcurrency' | 'isTier' | 'logger'>,
 ): ServiceImpl<typeof ContentAddressableStorage> {
   const visible = (context: HandlerContext) => forCaller(deps, principalOf(context));
   return {
@@ -45,8 +44,7 @@ export function blobStorageService(
     batchReadBlobs: (request, context) => batchReadBlobs(visible(context), rpc, request, batchCall(rpc, context)),
     getTree: (request, context) =>
       walkTree(storeFor(visible(context), request.digestFunction), request, context.signal),
-    splitBlob: (request, context) =>
-      splitBlob(visible(context), request, allowsAnywhere(principalOf(context), 'cache')),
+    splitBlob: (request, context) => splitBlob(visible(context), request, protectionOf(context)),
     spliceBlob: (request, context) => spliceBlob(visible(context), request, principalOf(context), context.signal),
   };
 }
@@ -125,11 +123,11 @@ function refusal(error: unknown): CairnError {
 
 export async function batchReadBlobs(
   deps: GatewayReading,
-  { lookups }: Pick<Lookups, 'lookups'>,
+  { lookups, isTier = false }: Pick<Lookups, 'lookups' | 'isTier'>,
   { digests, digestFunction, acceptableCompressors }: BatchReadBlobsRequest,
   call: BatchCall,
 ) {
-  const reading = { store: storeFor(deps, digestFunction), lookups };
+  const reading = { store: storeFor(deps, digestFunction), lookups, isTier };
   const requested = digests.map((digest): Planned => {
     try {
       return fromRemoteDigest(digest);
@@ -142,7 +140,7 @@ export async function batchReadBlobs(
   call.held?.take(sizes.reduce((sum, size) => sum + size, 0));
   const outcomes: (Uint8Array | ItemStatus)[] = [];
   for (let start = 0; start < requested.length; start += limits.batchItemsCountMax) {
-    const plan = await findBlobs(reading.store, requested.slice(start, start + limits.batchItemsCountMax));
+    const plan = await findBlobs(reading, requested.slice(start, start + limits.batchItemsCountMax));
     outcomes.push(...(await readPlanned(reading, plan, call)));
   }
   const takesZstd = acceptableCompressors.includes(Compressor_Value.ZSTD);

@@ -1,7 +1,7 @@
 // ByteStream.Write and QueryWriteStatus. An upload of an existing blob is acknowledged before its bytes arrive. A large
 // upload can be resumed (`open-uploads.ts`); any other restarts from the beginning.
 
-import type { BlobSource, NamedBlob, WriteOptions } from '../../../base/blob-store.js';
+import type { BlobSource, NamedBlob, StatOptions, WriteOptions } from '../../../base/blob-store.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { Principal } from '../../auth/principal.js';
@@ -26,8 +26,12 @@ function completed({ digest, isCompressed }: BlobResource): WriteOutcome {
 }
 
 /** Leases the blob. */
-async function isStored(deps: GatewayReading, { digestFunction, digest }: BlobResource): Promise<boolean> {
-  const [present] = await storeFor(deps, digestFunction).stat([digest.hash], { intent: 'keep' });
+async function isStored(
+  deps: GatewayReading,
+  { digestFunction, digest }: BlobResource,
+  options?: Pick<StatOptions, 'precedesWrite'>,
+): Promise<boolean> {
+  const [present] = await storeFor(deps, digestFunction).stat([digest.hash], { ...options, intent: 'keep' });
   return present?.size === digest.size;
 }
 
@@ -42,7 +46,7 @@ async function storeWithFrame(deps: GatewayReading, { digestFunction }: BlobReso
 
 /** For an upload that arrived in one message. `bytes` must not change afterwards. */
 export async function writeWhole(deps: GatewayReading, resource: BlobResource, bytes: Uint8Array) {
-  if (!(await isStored(deps, resource))) await store(deps, resource, bytes);
+  if (!(await isStored(deps, resource, { precedesWrite: true }))) await store(deps, resource, bytes);
   return completed(resource);
 }
 
@@ -55,7 +59,7 @@ export async function writeResource(
   principal: Principal,
 ): Promise<WriteOutcome> {
   const { name, resource, start } = sequence;
-  if (await isStored(deps, resource)) return completed(resource);
+  if (await isStored(deps, resource, { precedesWrite: start === 0 })) return completed(resource);
   const blob = resource.isCompressed ? decompressedUpload(data, resource.digest, held, signal) : data;
   const quota = quotaOfCaller(principal);
   try {

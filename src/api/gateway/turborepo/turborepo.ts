@@ -9,9 +9,8 @@
 // | OPTIONS on any of these | allows a client with `--preflight` to send its token |
 
 import { Type } from '@sinclair/typebox';
-import { hashKey } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
-import { type CacheKey, readCacheKey } from '../../../names/cache-key/cache-key.js';
+import type { CacheKey, CacheKeyName, LiveCacheKey } from '../../../names/cache-key/cache-key.js';
 import { keysToRead } from '../../auth/key-access.js';
 import type { Exchange } from '../../http/exchange.js';
 import { readBody } from '../../http/request-body.js';
@@ -19,7 +18,7 @@ import { type DescribeError, jsonBody, jsonResponse, type ResponseHeaders } from
 import type { Route, RouteMethod } from '../../http/router.js';
 import { readJson } from '../../http/v1/json-body.js';
 import type { GatewayDeps } from '../gateway-deps.js';
-import { readValue, refuseWhenFull, writeValue } from '../keyed-values.js';
+import { readStoredKeys, readValue, refuseWhenFull, writeValue } from '../keyed-values.js';
 
 /** The artifact headers, by the names under which they are stored. */
 const artifactHeaders = {
@@ -60,13 +59,16 @@ export function turborepoRoutes(deps: GatewayDeps): Route[] {
           need: 'read:name',
           async handle(exchange) {
             const { hashes } = await readJson(exchange, Hashes);
-            const described: Record<string, unknown> = Object.fromEntries(hashes.map((hash) => [hash, null]));
-            for (const { namespace } of keysToRead(exchange.principal, nameOf(exchange, ''))) {
-              const missing = hashes.filter((hash) => described[hash] === null);
-              const found = await describeMany(deps, missing, (key) => ({ namespace, key }));
-              for (const hash of missing) described[hash] = found[hash];
-            }
-            return jsonResponse(200, described);
+            const findIn = ({ namespace }: CacheKeyName) =>
+              readStoredKeys(
+                deps,
+                hashes.map((key) => ({ namespace, key })),
+              );
+            const [own, fallback] = await Promise.all(keysToRead(exchange.principal, nameOf(exchange, '')).map(findIn));
+            return jsonResponse(
+              200,
+              Object.fromEntries(hashes.map((hash, index) => [hash, describe(own![index] ?? fallback?.[index])])),
+            );
           },
         },
       },
@@ -81,7 +83,7 @@ export function turborepoRoutes(deps: GatewayDeps): Route[] {
         PUT: {
           need: 'write:name',
           async handle(exchange, hash) {
-            const written = writeValue(deps, exchange, nameOf(exchange, hash), detailsOf(exchange));
+            const written = writeValue(deps, exchange, nameOf(exchange, hash), { details: detailsOf(exchange) });
             await written.catch(refuseWhenFull);
             return jsonResponse(200, { urls: [] });
           },
@@ -126,20 +128,8 @@ function headersOf(details: CacheKey['details']): ResponseHeaders {
   return Object.fromEntries(kept.map(([name, header]) => [header, details[name]!]));
 }
 
-async function describeMany(
-  { keyRecords, blobs }: GatewayDeps,
-  hashes: readonly string[],
-  nameOf: (hash: string) => Parameters<typeof readCacheKey>[1],
-): Promise<Record<string, unknown>> {
-  const found = await Promise.all(hashes.map((hash) => readCacheKey(keyRecords, nameOf(hash))));
-  const known = found.filter((cacheKey) => cacheKey !== undefined);
-  const stats = await blobs.stat(known.map(({ blob }) => blob.hash));
-  const here = new Set(known.filter((_, index) => stats[index] !== undefined).map(({ blob }) => hashKey(blob.hash)));
-  const described = found.map((cacheKey) => {
-    if (cacheKey === undefined || !here.has(hashKey(cacheKey.blob.hash))) return null;
-    const { blob, details } = cacheKey;
-    const { duration = 0, tag, sha, dirtyHash } = details;
-    return { size: blob.size, taskDurationMs: Number(duration), tag, sha, dirtyHash };
-  });
-  return Object.fromEntries(hashes.map((hash, index) => [hash, described[index]]));
+function describe(cacheKey: LiveCacheKey | undefined): object | null {
+  if (cacheKey === undefined) return null;
+  const { duration = 0, tag, sha, dirtyHash } = cacheKey.details;
+  return { size: cacheKey.blob.size, taskDurationMs: Number(duration), tag, sha, dirtyHash };
 }

@@ -14,9 +14,9 @@ import type { BatchCall } from './batch-call.js';
 import { fromDigestMessage } from './digest-message.js';
 import { blobNotFound } from './download.js';
 import { itemFailure, itemSuccess } from './item-status.js';
-import { refuseTooMany } from './missing-digests.js';
+import { type LookupDeps, refuseTooMany } from './missing-digests.js';
 
-export interface BatchReadDeps {
+export interface BatchReadDeps extends Pick<LookupDeps, 'isTier'> {
   readonly store: Pick<BlobStore, 'stat' | 'open'>;
   /** Limits the lookups of all calls in one event loop iteration. */
   readonly lookups: TurnBudget;
@@ -68,11 +68,11 @@ export function batchReadResponse(
 
 /** Replaces missing blobs and those that do not fit with errors. Throws `overloaded` if over budget. */
 export async function planBatch(
-  { store }: Pick<BatchReadDeps, 'store'>,
+  deps: Omit<BatchReadDeps, 'lookups'>,
   requested: readonly Planned[],
   { json, held }: BatchCall,
 ): Promise<Planned[]> {
-  const plan = fitIntoResponse(await findBlobs(store, requested), json);
+  const plan = fitIntoResponse(await findBlobs(deps, requested), json);
   held?.take(plan.reduce((sum, item) => (item instanceof CairnError ? sum : sum + item.size), 0));
   return plan;
 }
@@ -98,9 +98,15 @@ export function readPlanned(
 }
 
 /** Replaces the digests of missing blobs with errors. */
-export async function findBlobs(store: BatchReadDeps['store'], requested: readonly Planned[]): Promise<Planned[]> {
+export async function findBlobs(
+  { store, isTier }: Omit<BatchReadDeps, 'lookups'>,
+  requested: readonly Planned[],
+): Promise<Planned[]> {
   const wellFormed = requested.filter((item): item is Digest => !(item instanceof CairnError));
-  const stats = await store.stat(wellFormed.map(({ hash }) => hash));
+  const stats = await store.stat(
+    wellFormed.map(({ hash }) => hash),
+    isTier ? { willRead: wellFormed } : undefined,
+  );
   const sizes = new Map(wellFormed.map((digest, index) => [digest, stats[index]?.size]));
   return requested.map((item) =>
     item instanceof CairnError || sizes.get(item) === item.size ? item : blobNotFound(store, item),
@@ -137,6 +143,7 @@ async function readWhole(store: BatchReadDeps['store'], digest: Digest, target?:
   try {
     if (target === undefined && size <= limits.readBytesMax) return await handle.read({ start: 0, end: size });
     const whole = target ?? new Uint8Array(size);
+    if (size > limits.readBytesMax) handle.willRead?.({ start: 0, end: size });
     for (let start = 0; start < size; start += limits.readBytesMax) {
       const end = Math.min(start + limits.readBytesMax, size);
       await readInto(whole.subarray(start, end), handle, { start, end });

@@ -7,6 +7,8 @@ import type { RpcDeps } from '../call/rpc-deps.js';
 import type { KeptUntil } from './missing-digests.js';
 
 export interface BlobDeps extends ResumableWriteDeps, Pick<RpcDeps, 'logger' | 'clock' | 'budget'> {
+  /** Whether each call of the store costs a round trip to an upstream. */
+  readonly isTier?: boolean;
   /** Set only for calls from other nodes. */
   readonly isReplicaDraining?: (() => boolean) | undefined;
   /** The hash trees from which slices are proved. */

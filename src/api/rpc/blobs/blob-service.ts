@@ -3,9 +3,9 @@
 import { resolve } from 'node:path';
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import { concurrently } from '../../../base/async/concurrently.js';
-import type { Protection } from '../../../base/blob-store.js';
 import { type BlobHash, toHash } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
+import { emptyRange } from '../../../base/range.js';
 import type { ReplicaStatOptions } from '../../../base/replica-store.js';
 import {
   BlobService,
@@ -15,7 +15,7 @@ import {
   type StatRequest,
 } from '../../../gen/cairn/v1/blob_service_pb.js';
 import type { Scrubber } from '../../../store/cas/scrub/scrubber.js';
-import { forReading } from '../../auth/blob-protection.js';
+import { forReading, protectionIn } from '../../auth/blob-protection.js';
 import { isBoundByWriteOnce } from '../../auth/principal.js';
 import { resumeOffset } from '../../uploads/resumable-write.js';
 import { principalOf, protectionOf } from '../call/call-state.js';
@@ -55,6 +55,7 @@ export function blobService(deps: BlobServiceDeps): ServiceImpl<typeof BlobServi
         deleted: await store.delete(hashesOf(request), {
           force,
           protectsWriteOnce,
+          callers: [...request.callers, principalOf(context).name],
           collectableOnly: partsOnly || undefined,
         }),
       };
@@ -112,14 +113,8 @@ async function statBlobs(
   return { items };
 }
 
-/** A request can ask for less protection than its caller is entitled to. */
-function protectionIn({ asUse, asReader }: StatRequest, ofCaller: Protection | undefined): Protection | undefined {
-  if (asUse && ofCaller !== 'none') return 'use';
-  return ofCaller ?? (asReader ? 'reader' : undefined);
-}
-
 async function localPathOf(store: BlobServiceDeps['store'], hash: BlobHash): Promise<string | undefined> {
-  const handle = await store.open(hash);
+  const handle = await store.open(hash, { range: emptyRange });
   await handle?.close();
   return handle?.localPath;
 }

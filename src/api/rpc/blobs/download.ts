@@ -5,7 +5,7 @@ import type { BlobHandle, NamedBlobs } from '../../../base/blob-store.js';
 import { type Digest, hashHex } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
-import { type ByteRange, resolveRange } from '../../../base/range.js';
+import { type ByteRange, fullRange, resolveRange } from '../../../base/range.js';
 import type { BlobRange } from '../../../gen/zako/v1/range/range_pb.js';
 import type { DownloadRequest } from '../../../gen/zako/v1/transport/transport_pb.js';
 import { blobBlocks } from './blob-blocks.js';
@@ -49,7 +49,7 @@ export async function openRange(
   store: Pick<NamedBlobs, 'open' | 'hashName'>,
   { digest, range }: RequestedRange,
 ): Promise<OpenedRange> {
-  const handle = await store.open(digest.hash);
+  const handle = await store.open(digest.hash, range && { range: expectedRange(range) });
   try {
     if (handle?.digest.size !== digest.size) throw blobNotFound(store, digest);
     if (range === undefined) return { handle, range: { start: 0, end: digest.size } };
@@ -58,6 +58,11 @@ export async function openRange(
     await handle?.close();
     throw error;
   }
+}
+
+/** For `OpenOptions.range`. */
+export function expectedRange({ start, length }: NonNullable<RequestedRange['range']>): ByteRange {
+  return { start: Number(start), end: length === undefined ? fullRange.end : Number(start + length) };
 }
 
 export function blobNotFound({ hashName }: Pick<NamedBlobs, 'open' | 'hashName'>, { hash, size }: Digest): CairnError {

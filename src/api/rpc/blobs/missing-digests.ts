@@ -20,6 +20,8 @@ export interface LookupDeps {
   readonly negotiateConcurrency: number;
   /** Limits the lookups of all calls in one event loop iteration. */
   readonly lookups: TurnBudget;
+  /** Whether each call of the store costs a round trip to an upstream. */
+  readonly isTier?: boolean;
 }
 
 /** The digests of a request, decoded lazily. */
@@ -89,7 +91,7 @@ export async function missingDigests(
  * `digestsPerRequestCountMax`.
  */
 export async function missingIndexes(
-  { store, negotiateConcurrency, lookups }: LookupDeps,
+  { store, negotiateConcurrency, lookups, isTier }: LookupDeps,
   requested: RequestedDigests,
   signal: AbortSignal,
   { asParts, copiesMin, protection, onUnleased }: MissingOptions = {},
@@ -97,14 +99,19 @@ export async function missingIndexes(
   const statOptions: StatOptions = { copiesMin: copiesMin || undefined, intent: asParts ? 'hold' : 'keep', protection };
   refuseTooMany(requested.count, limits.digestsPerRequestCountMax, 'digests');
   // Concurrent slices share the budget of one event loop iteration.
-  const sliceCount = Math.ceil(limits.lookupSliceCountMax / negotiateConcurrency);
+  const sliceCount = Math.ceil(limits.lookupSliceCountMax / (isTier ? 1 : negotiateConcurrency));
   const starts: number[] = [];
   for (let start = 0; start < requested.count; start += sliceCount) starts.push(start);
-  const found = await concurrently(starts, negotiateConcurrency, signal, async (start) => {
-    const end = Math.min(requested.count, start + sliceCount);
-    await lookups.take(end - start);
-    return missingInSlice(store, requested, start, end, statOptions, onUnleased);
-  });
+  const found = await concurrently(
+    starts,
+    isTier ? Math.max(1, starts.length) : negotiateConcurrency,
+    signal,
+    async (start) => {
+      const end = Math.min(requested.count, start + sliceCount);
+      await lookups.take(end - start);
+      return missingInSlice(store, requested, start, end, statOptions, onUnleased);
+    },
+  );
   const seen = new SeenDigests(requested);
   const missing: number[] = [];
   for (const slice of found) {

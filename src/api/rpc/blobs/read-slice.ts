@@ -6,9 +6,10 @@ import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { ReadSliceRequest } from '../../../gen/cairn/v1/blob_service_pb.js';
 import type { ReadAheadDeps } from '../../flow/read-ahead.js';
-import { SlicePieces } from '../../flow/slice-pieces.js';
+import { type OpenSlice, SlicePieces } from '../../flow/slice-pieces.js';
 import { untilCanceled } from './blob-blocks.js';
 import type { BlobDeps } from './blob-deps.js';
+import { expectedRange } from './download.js';
 
 type Deps = Pick<BlobDeps, 'store' | 'outboards' | 'budget' | 'clock'> & Pick<ReadAheadDeps, 'recycles'>;
 
@@ -25,9 +26,9 @@ export async function* readSlice(
 }
 
 /** The caller must close the result. */
-export async function openSlice(deps: Deps, request: ReadSliceRequest, signal: AbortSignal): Promise<SlicePieces> {
+export async function openSlice(deps: Deps, request: ReadSliceRequest, signal: AbortSignal): Promise<OpenSlice> {
   const hash = toHash(request.hash);
-  const handle = await deps.store.open(hash);
+  const handle = await deps.store.open(hash, { range: expectedRange(request), asSlice: true });
   if (handle === undefined) throw new CairnError('not_found', `there is no blob ${formatHash(hash)}`);
   // Rounding affects only positions beyond the end of the blob, where it does not matter.
   const start = Number(request.start);

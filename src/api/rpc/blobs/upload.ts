@@ -15,7 +15,7 @@ import { untilAborted } from '../call/until-aborted.js';
 import type { BlobDeps } from './blob-deps.js';
 import { fromDigestMessage } from './digest-message.js';
 
-export type UploadDeps = Pick<BlobDeps, 'store' | 'uploads' | 'keptUntil'>;
+export type UploadDeps = Pick<BlobDeps, 'store' | 'uploads' | 'keptUntil' | 'isTier'>;
 
 interface UploadOptions extends Pick<WriteOptions, 'signal' | 'collectable' | 'copiesMin'> {
   readonly quota: WriteOptions['quota'];
@@ -61,18 +61,24 @@ export interface ChunkSource extends AsyncIterable<Uint8Array> {
 }
 
 export async function writeUpload(
-  { store, uploads, keptUntil }: UploadDeps,
+  { store, uploads, keptUntil, isTier }: UploadDeps,
   digest: Digest,
   chunks: ChunkSource,
   { signal, collectable, copiesMin, quota, resumption }: UploadOptions,
 ): Promise<Uploaded> {
   const until = keptUntil?.() ?? 0;
   // From here on a collectable blob is held, whether it exists or is about to be written.
-  await refuseWhenPresent(store, digest, { copiesMin, intent: collectable ? 'hold' : 'keep' });
+  await refuseWhenPresent(store, digest, {
+    copiesMin,
+    intent: collectable ? 'hold' : 'keep',
+    precedesWrite: !resumption?.start,
+  });
   try {
-    const { copies = 0 } = await (resumption === undefined
+    const { copies = 0, existed } = await (resumption === undefined
       ? store.write(chunks, { expect: digest, signal, collectable, copiesMin, quota })
       : writeResumable({ store, uploads }, chunks, { ...resumption, digest, signal, collectable, copiesMin }));
+    // A tier has left the check to its upstream.
+    if (isTier && existed && digest.size > 0) throw alreadyStored(digest.hash);
     return { committedSize: BigInt(digest.size), keptUntilMs: BigInt(until), copies };
   } catch (error) {
     // The error in the client's messages is more specific than the store's resulting error.
@@ -106,7 +112,11 @@ async function refuseWhenPresent(store: BlobStore, { hash, size }: Digest, statO
   if (present.size !== size) {
     throw new CairnError('digest_mismatch', `${formatHash(hash)} has ${present.size} bytes, not ${size}`);
   }
-  if (size > 0) throw new CairnError('already_exists', `${formatHash(hash)} is already stored`);
+  if (size > 0) throw alreadyStored(hash);
+}
+
+function alreadyStored(hash: Digest['hash']): CairnError {
+  return new CairnError('already_exists', `${formatHash(hash)} is already stored`);
 }
 
 /** Yields the chunks, up to the declared size. Ending early does not wait for the client's next message. */

@@ -55,6 +55,7 @@ const ofMethods: MessageLimitTable = new Map([
   ...limitEntries(lists, CopyService.method.listForms, CopyService.method.readFrames, CopyService.method.writeCopies),
   ...limitEntries(dataMessage, Transport.method.upload, blobs.batchWrite, DeltaService.method.assemble),
   ...limitEntries(dataMessage, agent.mergeNotes, RetentionService.method.writeNotes, TierService.method.writeKeys),
+  ...limitEntries(dataMessage, TierService.method.writeValues, TierService.method.uploadValue),
   ...limitEntries(dataMessage, StorageService.method.write, StorageService.method.streamWrite),
   ...limitEntries(dataMessage, StreamService.method.publish, StreamService.method.appendRecords),
 ]);

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/tier_service.proto.
  */
 export const file_cairn_v1_tier_service: GenFile = /*@__PURE__*/
-  fileDesc("ChtjYWlybi92MS90aWVyX3NlcnZpY2UucHJvdG8SCGNhaXJuLnYxIhIKEExpc3RUaWVyc1JlcXVlc3QiJQoRTGlzdFRpZXJzUmVzcG9uc2USEAoIdGllcl9pZHMYASADKAkiGAoWR2V0VXBzdHJlYW1JbmZvUmVxdWVzdCLkAQoXR2V0VXBzdHJlYW1JbmZvUmVzcG9uc2USEgoKY2x1c3Rlcl9pZBgBIAEoCRIUCgxoYXNfYWNjb3VudHMYAiABKAgSGwoTY3JlZGVudGlhbHNfdmVyc2lvbhgDIAEoCRISCgpvcGVyYXRpb25zGAQgAygJEhAKCGdhdGV3YXlzGAUgAygJEhUKDWxlYXNlX3NlY29uZHMYBiABKA0SEgoKaXNfZHVyYWJsZRgHIAEoCBISCgppc19jdXRfb2ZmGAggASgIEh0KFWhhc19wdWJsaWNfbmFtZXNwYWNlcxgJIAEoCCIpChBHZXRDYWxsZXJSZXF1ZXN0EhUKDWF1dGhvcml6YXRpb24YASABKAkihwIKEUdldENhbGxlclJlc3BvbnNlEhQKDHJlZnVzYWxfY29kZRgBIAEoCRIXCg9yZWZ1c2FsX21lc3NhZ2UYAiABKAkSDwoHYWNjb3VudBgDIAEoCRINCgVyb2xlcxgEIAMoCRISCgpvcGVyYXRpb25zGAUgAygJEhQKDHNlc3Npb25fa2luZBgGIAEoCRISCgpzZXNzaW9uX2lkGAcgASgJEhUKDWV4cGlyZXNfYXRfbXMYCCABKAMSHwoGZ3JhbnRzGAkgAygLMg8uY2Fpcm4udjEuR3JhbnQSLQoIc2V0dGluZ3MYCiADKAsyGy5jYWlybi52MS5OYW1lc3BhY2VTZXR0aW5ncyIfCg9SZWFkS2V5c1JlcXVlc3QSDAoEa2V5cxgBIAMoDCJhChBSZWFkS2V5c1Jlc3BvbnNlEg4KBnZhbHVlcxgBIAMoDBISCgppc19jdXRfb2ZmGAIgASgIEikKC2xmc19yZWFkZXJzGAMgAygLMhQuY2Fpcm4udjEuTGZzUmVhZGVycyJECgpMZnNSZWFkZXJzEg0KBWluZGV4GAEgASgNEhQKDHJlcG9zaXRvcmllcxgCIAMoCRIRCgl1cGxvYWRlcnMYAyADKAkifgoQV3JpdGVLZXlzUmVxdWVzdBIyCgdyZWNvcmRzGAEgAygLMiEuY2Fpcm4udjEuV3JpdGVLZXlzUmVxdWVzdC5SZWNvcmQSEAoIdXBsb2FkZXIYAiABKAkaJAoGUmVjb3JkEgsKA2tleRgBIAEoDBINCgV2YWx1ZRgCIAEoDCJOChFXcml0ZUtleXNSZXNwb25zZRIOCgZ2YWx1ZXMYASADKAwSKQoLbGZzX3JlYWRlcnMYAiADKAsyFC5jYWlybi52MS5MZnNSZWFkZXJzMvoCCgtUaWVyU2VydmljZRJECglMaXN0VGllcnMSGi5jYWlybi52MS5MaXN0VGllcnNSZXF1ZXN0GhsuY2Fpcm4udjEuTGlzdFRpZXJzUmVzcG9uc2USVgoPR2V0VXBzdHJlYW1JbmZvEiAuY2Fpcm4udjEuR2V0VXBzdHJlYW1JbmZvUmVxdWVzdBohLmNhaXJuLnYxLkdldFVwc3RyZWFtSW5mb1Jlc3BvbnNlEkQKCUdldENhbGxlchIaLmNhaXJuLnYxLkdldENhbGxlclJlcXVlc3QaGy5jYWlybi52MS5HZXRDYWxsZXJSZXNwb25zZRJBCghSZWFkS2V5cxIZLmNhaXJuLnYxLlJlYWRLZXlzUmVxdWVzdBoaLmNhaXJuLnYxLlJlYWRLZXlzUmVzcG9uc2USRAoJV3JpdGVLZXlzEhouY2Fpcm4udjEuV3JpdGVLZXlzUmVxdWVzdBobLmNhaXJuLnYxLldyaXRlS2V5c1Jlc3BvbnNlQh5aHGNhaXJuL3Byb3RvL2NhaXJuL3YxO2NhaXJudjFiBnByb3RvMw", [file_cairn_v1_access_service, file_cairn_v1_account_service]);
+  fileDesc("ChtjYWlybi92MS90aWVyX3NlcnZpY2UucHJvdG8SCGNhaXJuLnYxIhIKEExpc3RUaWVyc1JlcXVlc3QiJQoRTGlzdFRpZXJzUmVzcG9uc2USEAoIdGllcl9pZHMYASADKAkiGAoWR2V0VXBzdHJlYW1JbmZvUmVxdWVzdCKaAgoXR2V0VXBzdHJlYW1JbmZvUmVzcG9uc2USEgoKY2x1c3Rlcl9pZBgBIAEoCRIUCgxoYXNfYWNjb3VudHMYAiABKAgSGwoTY3JlZGVudGlhbHNfdmVyc2lvbhgDIAEoCRISCgpvcGVyYXRpb25zGAQgAygJEhAKCGdhdGV3YXlzGAUgAygJEhUKDWxlYXNlX3NlY29uZHMYBiABKA0SEgoKaXNfZHVyYWJsZRgHIAEoCBISCgppc19jdXRfb2ZmGAggASgIEh0KFWhhc19wdWJsaWNfbmFtZXNwYWNlcxgJIAEoCBIXCg9oYXNfdmFsdWVfY2FsbHMYCiABKAgSGwoTYXZlcmFnZV9jaHVua19ieXRlcxgLIAEoDSIpChBHZXRDYWxsZXJSZXF1ZXN0EhUKDWF1dGhvcml6YXRpb24YASABKAkihwIKEUdldENhbGxlclJlc3BvbnNlEhQKDHJlZnVzYWxfY29kZRgBIAEoCRIXCg9yZWZ1c2FsX21lc3NhZ2UYAiABKAkSDwoHYWNjb3VudBgDIAEoCRINCgVyb2xlcxgEIAMoCRISCgpvcGVyYXRpb25zGAUgAygJEhQKDHNlc3Npb25fa2luZBgGIAEoCRISCgpzZXNzaW9uX2lkGAcgASgJEhUKDWV4cGlyZXNfYXRfbXMYCCABKAMSHwoGZ3JhbnRzGAkgAygLMg8uY2Fpcm4udjEuR3JhbnQSLQoIc2V0dGluZ3MYCiADKAsyGy5jYWlybi52MS5OYW1lc3BhY2VTZXR0aW5ncyKSAQoPUmVhZEtleXNSZXF1ZXN0EgwKBGtleXMYASADKAwSLgoFbGVhc2UYAiABKAsyHy5jYWlybi52MS5SZWFkS2V5c1JlcXVlc3QuTGVhc2UaQQoFTGVhc2USFQoNd2l0aG91dF9wYXJ0cxgBIAEoCBIRCglhc19yZWFkZXIYAiABKAgSDgoGYXNfdXNlGAMgASgIIo4BChBSZWFkS2V5c1Jlc3BvbnNlEg4KBnZhbHVlcxgBIAMoDBISCgppc19jdXRfb2ZmGAIgASgIEikKC2xmc19yZWFkZXJzGAMgAygLMhQuY2Fpcm4udjEuTGZzUmVhZGVycxIZChFoYXNfYXBwbGllZF9sZWFzZRgEIAEoCBIQCgh1bmxlYXNlZBgFIAMoDSJECgpMZnNSZWFkZXJzEg0KBWluZGV4GAEgASgNEhQKDHJlcG9zaXRvcmllcxgCIAMoCRIRCgl1cGxvYWRlcnMYAyADKAkijwEKEFdyaXRlS2V5c1JlcXVlc3QSMgoHcmVjb3JkcxgBIAMoCzIhLmNhaXJuLnYxLldyaXRlS2V5c1JlcXVlc3QuUmVjb3JkEhAKCHVwbG9hZGVyGAIgASgJEg8KB2NhbGxlcnMYAyADKAkaJAoGUmVjb3JkEgsKA2tleRgBIAEoDBINCgV2YWx1ZRgCIAEoDCJeChFXcml0ZUtleXNSZXNwb25zZRIOCgZ2YWx1ZXMYASADKAwSKQoLbGZzX3JlYWRlcnMYAiADKAsyFC5jYWlybi52MS5MZnNSZWFkZXJzEg4KBmFic2VudBgDIAMoDSIpCgdLZXlOYW1lEhEKCW5hbWVzcGFjZRgBIAEoCRILCgNrZXkYAiABKAkitAEKEFJlYWRWYWx1ZVJlcXVlc3QSHwoEa2V5cxgBIAMoCzIRLmNhaXJuLnYxLktleU5hbWUSDgoGc2hhMjU2GAIgASgMEg4KBmJsYWtlMxgDIAEoDBINCgVzdGFydBgEIAEoBBILCgNlbmQYBSABKAQSEAoIYXNfc2xpY2UYBiABKAgSDgoGY29waWVzGAcgAygMEhEKCWFzX3JlYWRlchgIIAEoCBIOCgZhc191c2UYCSABKAgi6AEKEVJlYWRWYWx1ZVJlc3BvbnNlEg4KBnJlY29yZBgBIAEoDBIpCgtsZnNfcmVhZGVycxgCIAEoCzIULmNhaXJuLnYxLkxmc1JlYWRlcnMSMgoHb3V0cHV0cxgDIAMoCzIhLmNhaXJuLnYxLlJlYWRWYWx1ZVJlc3BvbnNlLkFsaWFzEhgKEG5hbWVzX2xmc19vYmplY3QYBCABKAgSEwoLaGFzX2NvbnRlbnQYBSABKAgSDAoEZGF0YRgGIAEoDBonCgVBbGlhcxIOCgZzaGEyNTYYASABKAwSDgoGcmVjb3JkGAIgASgMIswBCglWYWx1ZU5hbWUSHgoDa2V5GAEgASgLMhEuY2Fpcm4udjEuS2V5TmFtZRIxCgdkZXRhaWxzGAIgAygLMiAuY2Fpcm4udjEuVmFsdWVOYW1lLkRldGFpbHNFbnRyeRIZChFpc19zZWxmX2NvbnRhaW5lZBgDIAEoCBITCgttdXN0X2JlX25ldxgEIAEoCBIMCgRoYXNoGAUgASgMGi4KDERldGFpbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIkgKC1N0b3JlZFZhbHVlEg4KBnJlY29yZBgBIAEoDBIpCgtsZnNfcmVhZGVycxgCIAEoCzIULmNhaXJuLnYxLkxmc1JlYWRlcnMihQEKEldyaXRlVmFsdWVzUmVxdWVzdBIyCgZ2YWx1ZXMYASADKAsyIi5jYWlybi52MS5Xcml0ZVZhbHVlc1JlcXVlc3QuVmFsdWUaOwoFVmFsdWUSIQoEbmFtZRgBIAEoCzITLmNhaXJuLnYxLlZhbHVlTmFtZRIPCgdjb250ZW50GAIgASgMIjwKE1dyaXRlVmFsdWVzUmVzcG9uc2USJQoGdmFsdWVzGAEgAygLMhUuY2Fpcm4udjEuU3RvcmVkVmFsdWUifgoSVXBsb2FkVmFsdWVSZXF1ZXN0EiEKBG5hbWUYASABKAsyEy5jYWlybi52MS5WYWx1ZU5hbWUSFwoKc2l6ZV9ieXRlcxgCIAEoBEgAiAEBEgwKBGRhdGEYAyABKAwSDwoHaXNfbGFzdBgEIAEoCEINCgtfc2l6ZV9ieXRlcyI7ChNVcGxvYWRWYWx1ZVJlc3BvbnNlEiQKBXZhbHVlGAEgASgLMhUuY2Fpcm4udjEuU3RvcmVkVmFsdWUy3AQKC1RpZXJTZXJ2aWNlEkQKCUxpc3RUaWVycxIaLmNhaXJuLnYxLkxpc3RUaWVyc1JlcXVlc3QaGy5jYWlybi52MS5MaXN0VGllcnNSZXNwb25zZRJWCg9HZXRVcHN0cmVhbUluZm8SIC5jYWlybi52MS5HZXRVcHN0cmVhbUluZm9SZXF1ZXN0GiEuY2Fpcm4udjEuR2V0VXBzdHJlYW1JbmZvUmVzcG9uc2USRAoJR2V0Q2FsbGVyEhouY2Fpcm4udjEuR2V0Q2FsbGVyUmVxdWVzdBobLmNhaXJuLnYxLkdldENhbGxlclJlc3BvbnNlEkEKCFJlYWRLZXlzEhkuY2Fpcm4udjEuUmVhZEtleXNSZXF1ZXN0GhouY2Fpcm4udjEuUmVhZEtleXNSZXNwb25zZRJECglXcml0ZUtleXMSGi5jYWlybi52MS5Xcml0ZUtleXNSZXF1ZXN0GhsuY2Fpcm4udjEuV3JpdGVLZXlzUmVzcG9uc2USRgoJUmVhZFZhbHVlEhouY2Fpcm4udjEuUmVhZFZhbHVlUmVxdWVzdBobLmNhaXJuLnYxLlJlYWRWYWx1ZVJlc3BvbnNlMAESSgoLV3JpdGVWYWx1ZXMSHC5jYWlybi52MS5Xcml0ZVZhbHVlc1JlcXVlc3QaHS5jYWlybi52MS5Xcml0ZVZhbHVlc1Jlc3BvbnNlEkwKC1VwbG9hZFZhbHVlEhwuY2Fpcm4udjEuVXBsb2FkVmFsdWVSZXF1ZXN0Gh0uY2Fpcm4udjEuVXBsb2FkVmFsdWVSZXNwb25zZSgBQh5aHGNhaXJuL3Byb3RvL2NhaXJuL3YxO2NhaXJudjFiBnByb3RvMw", [file_cairn_v1_access_service, file_cairn_v1_account_service]);
 
 /**
  * @generated from message cairn.v1.ListTiersRequest
@@ -125,6 +125,20 @@ export type GetUpstreamInfoResponse = Message<"cairn.v1.GetUpstreamInfoResponse"
    * @generated from field: bool has_public_namespaces = 9;
    */
   hasPublicNamespaces: boolean;
+
+  /**
+   * Whether the server has ReadValue, WriteValues and UploadValue.
+   *
+   * @generated from field: bool has_value_calls = 10;
+   */
+  hasValueCalls: boolean;
+
+  /**
+   * The FastCDC average with which the server cuts blobs.
+   *
+   * @generated from field: uint32 average_chunk_bytes = 11;
+   */
+  averageChunkBytes: number;
 };
 
 /**
@@ -235,6 +249,13 @@ export type ReadKeysRequest = Message<"cairn.v1.ReadKeysRequest"> & {
    * @generated from field: repeated bytes keys = 1;
    */
   keys: Uint8Array[];
+
+  /**
+   * If set, the records' blobs are looked up and leased as by BlobService.Stat with these fields.
+   *
+   * @generated from field: cairn.v1.ReadKeysRequest.Lease lease = 2;
+   */
+  lease?: ReadKeysRequest_Lease | undefined;
 };
 
 /**
@@ -243,6 +264,35 @@ export type ReadKeysRequest = Message<"cairn.v1.ReadKeysRequest"> & {
  */
 export const ReadKeysRequestSchema: GenMessage<ReadKeysRequest> = /*@__PURE__*/
   messageDesc(file_cairn_v1_tier_service, 6);
+
+/**
+ * @generated from message cairn.v1.ReadKeysRequest.Lease
+ */
+export type ReadKeysRequest_Lease = Message<"cairn.v1.ReadKeysRequest.Lease"> & {
+  /**
+   * Without it, `as_parts` applies.
+   *
+   * @generated from field: bool without_parts = 1;
+   */
+  withoutParts: boolean;
+
+  /**
+   * @generated from field: bool as_reader = 2;
+   */
+  asReader: boolean;
+
+  /**
+   * @generated from field: bool as_use = 3;
+   */
+  asUse: boolean;
+};
+
+/**
+ * Describes the message cairn.v1.ReadKeysRequest.Lease.
+ * Use `create(ReadKeysRequest_LeaseSchema)` to create a new message.
+ */
+export const ReadKeysRequest_LeaseSchema: GenMessage<ReadKeysRequest_Lease> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_tier_service, 6, 0);
 
 /**
  * @generated from message cairn.v1.ReadKeysResponse
@@ -266,6 +316,20 @@ export type ReadKeysResponse = Message<"cairn.v1.ReadKeysResponse"> & {
    * @generated from field: repeated cairn.v1.LfsReaders lfs_readers = 3;
    */
   lfsReaders: LfsReaders[];
+
+  /**
+   * Whether the server has applied `lease`, which 0.3 ignores.
+   *
+   * @generated from field: bool has_applied_lease = 4;
+   */
+  hasAppliedLease: boolean;
+
+  /**
+   * The positions in `values` whose blobs got no lease, although `lease` was set.
+   *
+   * @generated from field: repeated uint32 unleased = 5;
+   */
+  unleased: number[];
 };
 
 /**
@@ -327,6 +391,13 @@ export type WriteKeysRequest = Message<"cairn.v1.WriteKeysRequest"> & {
    * @generated from field: string uploader = 2;
    */
   uploader: string;
+
+  /**
+   * For the audit log: the account that asked for a deletion, then those of any tiers between it and this one.
+   *
+   * @generated from field: repeated string callers = 3;
+   */
+  callers: string[];
 };
 
 /**
@@ -373,6 +444,13 @@ export type WriteKeysResponse = Message<"cairn.v1.WriteKeysResponse"> & {
    * @generated from field: repeated cairn.v1.LfsReaders lfs_readers = 2;
    */
   lfsReaders: LfsReaders[];
+
+  /**
+   * The positions of the deletions that found no key. 0.3 reports none.
+   *
+   * @generated from field: repeated uint32 absent = 3;
+   */
+  absent: number[];
 };
 
 /**
@@ -381,6 +459,357 @@ export type WriteKeysResponse = Message<"cairn.v1.WriteKeysResponse"> & {
  */
 export const WriteKeysResponseSchema: GenMessage<WriteKeysResponse> = /*@__PURE__*/
   messageDesc(file_cairn_v1_tier_service, 10);
+
+/**
+ * @generated from message cairn.v1.KeyName
+ */
+export type KeyName = Message<"cairn.v1.KeyName"> & {
+  /**
+   * Starts with the gateway, as in `turbo/web`.
+   *
+   * @generated from field: string namespace = 1;
+   */
+  namespace: string;
+
+  /**
+   * @generated from field: string key = 2;
+   */
+  key: string;
+};
+
+/**
+ * Describes the message cairn.v1.KeyName.
+ * Use `create(KeyNameSchema)` to create a new message.
+ */
+export const KeyNameSchema: GenMessage<KeyName> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_tier_service, 11);
+
+/**
+ * Has one of `keys`, `sha256` and `blake3`.
+ *
+ * @generated from message cairn.v1.ReadValueRequest
+ */
+export type ReadValueRequest = Message<"cairn.v1.ReadValueRequest"> & {
+  /**
+   * A key, and optionally its fallback. The first hit counts. A key that the caller may not read misses.
+   *
+   * @generated from field: repeated cairn.v1.KeyName keys = 1;
+   */
+  keys: KeyName[];
+
+  /**
+   * @generated from field: bytes sha256 = 2;
+   */
+  sha256: Uint8Array;
+
+  /**
+   * @generated from field: bytes blake3 = 3;
+   */
+  blake3: Uint8Array;
+
+  /**
+   * The content to send, as far as the blob has it. Less than the whole blob is sent as a slice.
+   *
+   * @generated from field: uint64 start = 4;
+   */
+  start: bigint;
+
+  /**
+   * @generated from field: uint64 end = 5;
+   */
+  end: bigint;
+
+  /**
+   * Sends the whole blob as a slice too.
+   *
+   * @generated from field: bool as_slice = 6;
+   */
+  asSlice: boolean;
+
+  /**
+   * The BLAKE3 hashes of blobs whose content is not wanted.
+   *
+   * @generated from field: repeated bytes copies = 7;
+   */
+  copies: Uint8Array[];
+
+  /**
+   * How the blobs that a value names are leased; see StatRequest.
+   *
+   * @generated from field: bool as_reader = 8;
+   */
+  asReader: boolean;
+
+  /**
+   * @generated from field: bool as_use = 9;
+   */
+  asUse: boolean;
+};
+
+/**
+ * Describes the message cairn.v1.ReadValueRequest.
+ * Use `create(ReadValueRequestSchema)` to create a new message.
+ */
+export const ReadValueRequestSchema: GenMessage<ReadValueRequest> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_tier_service, 12);
+
+/**
+ * The first message has the result, and all later ones have only `data`.
+ *
+ * @generated from message cairn.v1.ReadValueResponse
+ */
+export type ReadValueResponse = Message<"cairn.v1.ReadValueResponse"> & {
+  /**
+   * The record of the key that hit, or an alias of the blob. Empty for a miss.
+   *
+   * @generated from field: bytes record = 1;
+   */
+  record: Uint8Array;
+
+  /**
+   * Set if `sha256` is that of a git-lfs object.
+   *
+   * @generated from field: cairn.v1.LfsReaders lfs_readers = 2;
+   */
+  lfsReaders?: LfsReaders | undefined;
+
+  /**
+   * Up to 128 of the blobs that the value names. `sha256` is empty for one that it names by BLAKE3.
+   *
+   * @generated from field: repeated cairn.v1.ReadValueResponse.Alias outputs = 3;
+   */
+  outputs: ReadValueResponse_Alias[];
+
+  /**
+   * The value names a git-lfs object, so it is not a hit for every caller. `outputs` is then empty.
+   *
+   * @generated from field: bool names_lfs_object = 4;
+   */
+  namesLfsObject: boolean;
+
+  /**
+   * @generated from field: bool has_content = 5;
+   */
+  hasContent: boolean;
+
+  /**
+   * @generated from field: bytes data = 6;
+   */
+  data: Uint8Array;
+};
+
+/**
+ * Describes the message cairn.v1.ReadValueResponse.
+ * Use `create(ReadValueResponseSchema)` to create a new message.
+ */
+export const ReadValueResponseSchema: GenMessage<ReadValueResponse> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_tier_service, 13);
+
+/**
+ * @generated from message cairn.v1.ReadValueResponse.Alias
+ */
+export type ReadValueResponse_Alias = Message<"cairn.v1.ReadValueResponse.Alias"> & {
+  /**
+   * @generated from field: bytes sha256 = 1;
+   */
+  sha256: Uint8Array;
+
+  /**
+   * @generated from field: bytes record = 2;
+   */
+  record: Uint8Array;
+};
+
+/**
+ * Describes the message cairn.v1.ReadValueResponse.Alias.
+ * Use `create(ReadValueResponse_AliasSchema)` to create a new message.
+ */
+export const ReadValueResponse_AliasSchema: GenMessage<ReadValueResponse_Alias> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_tier_service, 13, 0);
+
+/**
+ * What a new blob is stored under: `key` or `hash`.
+ *
+ * @generated from message cairn.v1.ValueName
+ */
+export type ValueName = Message<"cairn.v1.ValueName"> & {
+  /**
+   * @generated from field: cairn.v1.KeyName key = 1;
+   */
+  key?: KeyName | undefined;
+
+  /**
+   * The attributes of the key.
+   *
+   * @generated from field: map<string, string> details = 2;
+   */
+  details: { [key: string]: string };
+
+  /**
+   * No build relies on the key's value, so a cache records a use instead of a lease.
+   *
+   * @generated from field: bool is_self_contained = 3;
+   */
+  isSelfContained: boolean;
+
+  /**
+   * Fails with ALREADY_EXISTS if the key has a value.
+   *
+   * @generated from field: bool must_be_new = 4;
+   */
+  mustBeNew: boolean;
+
+  /**
+   * The blob's SHA-256, or its BLAKE3 hash, which needs no alias.
+   *
+   * @generated from field: bytes hash = 5;
+   */
+  hash: Uint8Array;
+};
+
+/**
+ * Describes the message cairn.v1.ValueName.
+ * Use `create(ValueNameSchema)` to create a new message.
+ */
+export const ValueNameSchema: GenMessage<ValueName> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_tier_service, 14);
+
+/**
+ * @generated from message cairn.v1.StoredValue
+ */
+export type StoredValue = Message<"cairn.v1.StoredValue"> & {
+  /**
+   * What is now stored under the name. Empty for a BLAKE3 hash.
+   *
+   * @generated from field: bytes record = 1;
+   */
+  record: Uint8Array;
+
+  /**
+   * @generated from field: cairn.v1.LfsReaders lfs_readers = 2;
+   */
+  lfsReaders?: LfsReaders | undefined;
+};
+
+/**
+ * Describes the message cairn.v1.StoredValue.
+ * Use `create(StoredValueSchema)` to create a new message.
+ */
+export const StoredValueSchema: GenMessage<StoredValue> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_tier_service, 15);
+
+/**
+ * @generated from message cairn.v1.WriteValuesRequest
+ */
+export type WriteValuesRequest = Message<"cairn.v1.WriteValuesRequest"> & {
+  /**
+   * At most 128.
+   *
+   * @generated from field: repeated cairn.v1.WriteValuesRequest.Value values = 1;
+   */
+  values: WriteValuesRequest_Value[];
+};
+
+/**
+ * Describes the message cairn.v1.WriteValuesRequest.
+ * Use `create(WriteValuesRequestSchema)` to create a new message.
+ */
+export const WriteValuesRequestSchema: GenMessage<WriteValuesRequest> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_tier_service, 16);
+
+/**
+ * @generated from message cairn.v1.WriteValuesRequest.Value
+ */
+export type WriteValuesRequest_Value = Message<"cairn.v1.WriteValuesRequest.Value"> & {
+  /**
+   * @generated from field: cairn.v1.ValueName name = 1;
+   */
+  name?: ValueName | undefined;
+
+  /**
+   * @generated from field: bytes content = 2;
+   */
+  content: Uint8Array;
+};
+
+/**
+ * Describes the message cairn.v1.WriteValuesRequest.Value.
+ * Use `create(WriteValuesRequest_ValueSchema)` to create a new message.
+ */
+export const WriteValuesRequest_ValueSchema: GenMessage<WriteValuesRequest_Value> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_tier_service, 16, 0);
+
+/**
+ * @generated from message cairn.v1.WriteValuesResponse
+ */
+export type WriteValuesResponse = Message<"cairn.v1.WriteValuesResponse"> & {
+  /**
+   * In request order.
+   *
+   * @generated from field: repeated cairn.v1.StoredValue values = 1;
+   */
+  values: StoredValue[];
+};
+
+/**
+ * Describes the message cairn.v1.WriteValuesResponse.
+ * Use `create(WriteValuesResponseSchema)` to create a new message.
+ */
+export const WriteValuesResponseSchema: GenMessage<WriteValuesResponse> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_tier_service, 17);
+
+/**
+ * @generated from message cairn.v1.UploadValueRequest
+ */
+export type UploadValueRequest = Message<"cairn.v1.UploadValueRequest"> & {
+  /**
+   * Only in the first message, which has nothing else.
+   *
+   * @generated from field: cairn.v1.ValueName name = 1;
+   */
+  name?: ValueName | undefined;
+
+  /**
+   * @generated from field: optional uint64 size_bytes = 2;
+   */
+  sizeBytes?: bigint | undefined;
+
+  /**
+   * @generated from field: bytes data = 3;
+   */
+  data: Uint8Array;
+
+  /**
+   * A stream that ends without it stores nothing.
+   *
+   * @generated from field: bool is_last = 4;
+   */
+  isLast: boolean;
+};
+
+/**
+ * Describes the message cairn.v1.UploadValueRequest.
+ * Use `create(UploadValueRequestSchema)` to create a new message.
+ */
+export const UploadValueRequestSchema: GenMessage<UploadValueRequest> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_tier_service, 18);
+
+/**
+ * @generated from message cairn.v1.UploadValueResponse
+ */
+export type UploadValueResponse = Message<"cairn.v1.UploadValueResponse"> & {
+  /**
+   * @generated from field: cairn.v1.StoredValue value = 1;
+   */
+  value?: StoredValue | undefined;
+};
+
+/**
+ * Describes the message cairn.v1.UploadValueResponse.
+ * Use `create(UploadValueResponseSchema)` to create a new message.
+ */
+export const UploadValueResponseSchema: GenMessage<UploadValueResponse> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_tier_service, 19);
 
 /**
  * What a tier (`cairn serve --upstream`) needs from its upstream, besides the blob services.
@@ -439,6 +868,36 @@ export const TierService: GenService<{
     methodKind: "unary";
     input: typeof WriteKeysRequestSchema;
     output: typeof WriteKeysResponseSchema;
+  },
+  /**
+   * Looks up a cache key as its gateway would, or a blob, and sends its content. Since 0.4.
+   *
+   * @generated from rpc cairn.v1.TierService.ReadValue
+   */
+  readValue: {
+    methodKind: "server_streaming";
+    input: typeof ReadValueRequestSchema;
+    output: typeof ReadValueResponseSchema;
+  },
+  /**
+   * Stores blobs together with their cache keys or aliases. Since 0.4.
+   *
+   * @generated from rpc cairn.v1.TierService.WriteValues
+   */
+  writeValues: {
+    methodKind: "unary";
+    input: typeof WriteValuesRequestSchema;
+    output: typeof WriteValuesResponseSchema;
+  },
+  /**
+   * Like WriteValues, for one blob of any size. Responds early if a hash names a blob that exists. Since 0.4.
+   *
+   * @generated from rpc cairn.v1.TierService.UploadValue
+   */
+  uploadValue: {
+    methodKind: "client_streaming";
+    input: typeof UploadValueRequestSchema;
+    output: typeof UploadValueResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_cairn_v1_tier_service, 0);

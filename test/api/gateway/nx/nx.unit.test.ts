@@ -19,7 +19,9 @@ it.each(['no_space', 'not_found'] satisfies ErrorCode[])(
       },
     };
     const { methods } = nxRoutes(failing as unknown as GatewayDeps)[0]!;
-    await expect(methods.PUT!.handle({ principal: unrestrictedPrincipal } as Exchange, '123')).rejects.toMatchObject({
+    await expect(
+      methods.PUT!.handle({ principal: unrestrictedPrincipal, header: (_name) => undefined } as Exchange, '123'),
+    ).rejects.toMatchObject({
       status: 403,
     });
   },
@@ -30,7 +32,7 @@ it.each([
   { name: 'range', error: new Refusal(new CairnError('out_of_range', 'beyond the end'), {}) },
 ])('does not treat a failed $name as a server fault', async ({ error }) => {
   const { methods } = nxRoutes({ keyRecords: { read: () => Promise.reject(error) } } as unknown as GatewayDeps)[0]!;
-  const exchange = { principal: unrestrictedPrincipal } as Exchange;
+  const exchange = { principal: unrestrictedPrincipal, header: (_name) => undefined } as Exchange;
   await expect(methods.PUT!.handle(exchange, '123')).rejects.toBeInstanceOf(Refusal);
   expect(exchange.fault).toBeUndefined();
 });

@@ -1,0 +1,86 @@
+// TierService.WriteValues and UploadValue: the uploads that a tier forwards. They run the code of the gateways, so
+// rights, quotas, write-once settings and leases apply as to a client of this server.
+
+import type { HandlerContext } from '@connectrpc/connect';
+import { concurrently } from '../../base/async/concurrently.js';
+import { type BlobHash, toHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import type { UploadValueRequest, ValueName, WriteValuesRequest } from '../../gen/cairn/v1/tier_service_pb.js';
+import { deletedAt, nameOfKey, recordKeyOf } from '../../names/cache-key/cache-key.js';
+import { isAlias } from '../../names/cache-key/target.js';
+import { allows, allowsAnywhere } from '../auth/grants.js';
+import { authorizeKey } from '../auth/key-access.js';
+import { forCaller } from '../auth/object-access.js';
+import { quotaOfName } from '../auth/write-quota.js';
+import { hasHashed, storeHashed } from '../gateway/http-cache/hashed-blobs.js';
+import { storeValue } from '../gateway/keyed-values.js';
+import { refuseTooMany } from '../rpc/blobs/missing-digests.js';
+import { principalOf } from '../rpc/call/call-state.js';
+import { untilAborted } from '../rpc/call/until-aborted.js';
+import { findLfsObjects, type RecordDeps, refuseUnserved } from './served-records.js';
+
+export async function writeValues(deps: RecordDeps, { values }: WriteValuesRequest, context: HandlerContext) {
+  refuseTooMany(values.length, limits.keyRecordsInResponseCountMax, 'values');
+  return {
+    values: await concurrently(values, limits.batchConcurrencyMax, context.signal, ({ name, content }) =>
+      store(deps, name, onePiece(content), content.length, context),
+    ),
+  };
+}
+
+/** Only a stream passes the store's admission step. */
+async function* onePiece(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
+  yield bytes;
+}
+
+export async function uploadValue(
+  deps: RecordDeps,
+  requests: AsyncIterable<UploadValueRequest>,
+  context: HandlerContext,
+) {
+  const messages = untilAborted(requests, context.signal);
+  const { value: first } = await messages.next();
+  const size = first?.sizeBytes === undefined ? undefined : Number(first.sizeBytes);
+  if ((size ?? 0) > limits.blobBytesMax)
+    throw new CairnError('too_large', `a blob must not exceed ${limits.blobBytesMax} bytes`);
+  async function* pieces() {
+    let [length, isComplete] = [0, false];
+    for await (const { data, isLast } of messages) {
+      [length, isComplete] = [length + data.length, isLast];
+      if (length > (size ?? length)) break;
+      if (data.length > 0) yield data;
+    }
+    if (length !== (size ?? length)) throw new CairnError('digest_mismatch', `expected ${size} bytes, got ${length}`);
+    if (!isComplete) throw new CairnError('invalid_argument', 'the upload ended without is_last');
+  }
+  return { value: await store(deps, first?.name, pieces(), size, context) };
+}
+
+/** Returns a `StoredValue`, which is empty unless the caller may read it. */
+async function store(
+  deps: RecordDeps,
+  name: ValueName | undefined,
+  source: AsyncIterable<Uint8Array>,
+  size: number | undefined,
+  context: HandlerContext,
+) {
+  if (name === undefined) throw new CairnError('invalid_argument', 'name is required');
+  const [principal, { signal }] = [principalOf(context), context];
+  const { key, details, mustBeNew } = name;
+  const recordAt = async (hash: BlobHash) => (await deps.keyRecords.read([hash]))[0];
+  if (key !== undefined) {
+    refuseUnserved(deps, key);
+    authorizeKey(principal, 'write', key);
+    const [quota, isValue] = [quotaOfName(principal, nameOfKey(key)), name.isSelfContained || undefined];
+    await storeValue(deps, key, source, { signal, size, quota, details, isValue, mustBeNew });
+    const record = allows(principal, 'read', nameOfKey(key)) && (await recordAt(recordKeyOf(key)));
+    return record && deletedAt(record) === undefined ? { record } : {};
+  }
+  const [hash, visible] = [toHash(new Uint8Array(name.hash)), forCaller(deps, principal)];
+  if (!(await hasHashed(visible, hash))) await storeHashed(visible, principal, hash, source, { size, signal });
+  const record = allowsAnywhere(principal, 'read') && (await recordAt(hash));
+  if (!record || !isAlias(record)) return {};
+  const [lfsReaders] = await findLfsObjects(deps, principal, [hash], [record]);
+  return { record, ...(lfsReaders && { lfsReaders }) };
+}

@@ -1,0 +1,176 @@
+// The gateways' calls that a tier forwards as a whole, and the copies that they leave.
+
+import { Interruptible } from '../base/async/interruptible.js';
+import { blobPieces } from '../base/blob-pieces.js';
+import type { BlobSource, WriteOptions } from '../base/blob-store.js';
+import { type BlobHash, type Digest, hashesEqual, hashKey, toHash } from '../base/digest.js';
+import { CairnError } from '../base/errors.js';
+import type { WholeBlobs } from '../base/whole-blobs.js';
+import type { ValueResult } from '../client/services/tier-client.js';
+import { protectionFields, storedRecord } from '../client/services/tier-client.js';
+import { digestBlob } from '../lib/blake3/hasher.js';
+import {
+  type CacheKeyName,
+  decodeCacheKey,
+  encodeCacheKey,
+  type LiveCacheKey,
+  recordKeyOf,
+} from '../names/cache-key/cache-key.js';
+import type { ForwardedCalls, KeyHit, KeyLookup, Output, ValueOptions } from '../names/cache-key/forwarded-calls.js';
+import { checkedSha256 } from '../names/cache-key/sha256-store.js';
+import { decodeTarget, encodeAlias } from '../names/cache-key/target.js';
+import type { CopyDeps } from './downloads.js';
+import { TierSha256, type TierSha256Deps } from './tier-sha256.js';
+
+export interface TierCallsDeps extends TierSha256Deps, CopyDeps {
+  readonly wholeBlobs: WholeBlobs;
+}
+
+export class TierCalls implements ForwardedCalls {
+  readonly sha256: TierSha256;
+
+  constructor(private readonly deps: TierCallsDeps) {
+    this.sha256 = new TierSha256(deps);
+  }
+
+  async findHit(keys: readonly CacheKeyName[], lookup: KeyLookup): Promise<KeyHit | 'miss' | undefined> {
+    const { reads, keyRecords, store } = this.deps;
+    const { range, asSlice, protection, readsAllObjects, copies = [] } = lookup;
+    const recordKeys = keys.map(recordKeyOf);
+    const copyOf = async (key: BlobHash) => {
+      const blob = await keyRecords.lastTarget(key);
+      return blob && (await reads.hasCopy(blob.hash)) ? [blob.hash] : [];
+    };
+    const found = await reads.values.find({
+      range,
+      asSlice,
+      // The lookups of several pull requests share their fallback.
+      name: `key ${hashKey(recordKeys.at(-1)!)}`,
+      request: { keys: [...keys], ...protectionFields(protection) },
+      copies: async () => [...copies, ...(await Promise.all(recordKeys.map(copyOf))).flat()],
+      learn: (result) => this.#learn(recordKeys, result),
+    });
+    if (found === undefined) return undefined;
+    const { result, arriving } = found;
+    if (result.record.length === 0) return 'miss';
+    if (result.namesLfsObject && !readsAllObjects) {
+      await arriving?.close();
+      return undefined;
+    }
+    const cacheKey = decodeCacheKey(result.record) as LiveCacheKey;
+    return {
+      cacheKey,
+      outputs: result.namesLfsObject ? undefined : outputsOf(result),
+      blobs: {
+        stat: async () => [{ size: cacheKey.blob.size }],
+        open: (hash) => store.open(hash, { range, asSlice, arriving }),
+      },
+    };
+  }
+
+  /** The keys before the hit have missed, so an outage must not bring them back. */
+  async #learn(keys: readonly BlobHash[], result: ValueResult): Promise<void> {
+    const { reads, keyRecords } = this.deps;
+    const { value } = storedRecord(result);
+    const hitKey = value && recordKeyOf(decodeCacheKey(value)!);
+    const hitIndex = hitKey ? keys.findIndex((key) => hashesEqual(key, hitKey)) : keys.length;
+    const records = keys
+      .slice(0, hitIndex + 1)
+      .map((key, index) => ({ key, value: index === hitIndex ? value : undefined }));
+    for (const { blob, sha256 } of outputsOf(result)) {
+      if (sha256 === undefined) reads.confirm(blob);
+      else records.push({ key: sha256, value: encodeAlias(blob) });
+    }
+    await keyRecords.learn(records);
+  }
+
+  async putValue(
+    key: CacheKeyName,
+    value: BlobSource,
+    { signal, size, quota, ...naming }: ValueOptions = {},
+  ): Promise<void> {
+    const { store, wholeBlobs } = this.deps;
+    const name = { key, ...naming };
+    const putting = wholeBlobs.receive(value, { signal, size }, async (bytes) => {
+      const [result] = await store.writeMany([{ digest: digestBlob(bytes), bytes }], { names: [name], packs: true });
+      if (result instanceof CairnError) throw result;
+    });
+    await (putting ?? store.write(value, { signal, size, quota, name }));
+  }
+
+  async putHashed(hash: BlobHash, source: AsyncIterable<Uint8Array>, options: WriteOptions): Promise<Digest> {
+    return (await this.deps.store.write(source, { ...options, name: { hash } })).digest;
+  }
+
+  async deleteKey(name: CacheKeyName, callers: readonly string[]): Promise<boolean> {
+    const { upstream, keyRecords } = this.deps;
+    const key = recordKeyOf(name);
+    const bytes = encodeCacheKey({ ...name, blob: undefined, details: {}, writtenAt: 0 });
+    const existed = await upstream.call(async ({ tier, hasValueCalls }) => {
+      const mayExist = hasValueCalls || (await tier.readKeys([key])).records[0]!.value !== undefined;
+      return (await tier.deleteKey({ key, bytes }, callers)) && mayExist;
+    });
+    await keyRecords.learn([{ key, value: undefined }]);
+    return existed;
+  }
+
+  async split(digest: Digest, isBlake3: boolean): Promise<Digest[] | undefined> {
+    const { upstream, reads, keyRecords } = this.deps;
+    const chunks = await upstream.call(({ backgroundStorage }) => backgroundStorage.split(digest, isBlake3));
+    const [whole, ...copies] = await this.#copiesOf([digest, ...chunks], isBlake3);
+    // The chunks would cross the link, although the tier has their bytes.
+    if (whole !== undefined && copies.includes(undefined)) return undefined;
+    for (const [index, copy] of copies.entries()) {
+      if (copy && isBlake3) reads.confirm(copy);
+      else if (copy) keyRecords.confirmAlias(chunks[index]!.hash, copy);
+    }
+    return chunks;
+  }
+
+  async splice(digest: Digest, chunks: readonly Digest[], isBlake3: boolean, signal: AbortSignal): Promise<void> {
+    const { upstream, local, keyRecords, copyBytesMax, onLocalFailure } = this.deps;
+    // The lookup shows whether the blob is a git-lfs object, whose alias gets no copy.
+    const [[known]] = await Promise.all([
+      keyRecords.read(isBlake3 ? [] : [digest.hash], { provesAbsence: true }),
+      upstream.call(({ storage }, linked) => storage.splice(digest, chunks, isBlake3, linked), signal),
+    ]);
+    const copies = await this.#copiesOf(chunks, isBlake3);
+    if (digest.size > copyBytesMax || copies.includes(undefined)) return;
+    async function* pieces() {
+      for (const copy of copies) {
+        const handle = await local.open(copy!.hash);
+        if (handle === undefined) throw new CairnError('not_found', 'the copy of a chunk is gone');
+        try {
+          yield* blobPieces(handle);
+        } finally {
+          await handle.close();
+        }
+      }
+    }
+    const copy = async () => {
+      if (isBlake3) return void (await local.write(pieces(), { expect: digest, signal }));
+      const written = await local.write(checkedSha256(new Interruptible(pieces()), digest), {
+        size: digest.size,
+        signal,
+      });
+      if (known === undefined) await keyRecords.learn([{ key: digest.hash, value: encodeAlias(written.digest) }]);
+      await keyRecords.keepVerified([{ sha256: digest.hash, blob: written.digest }]);
+    };
+    await copy().catch(onLocalFailure);
+  }
+
+  #copiesOf(digests: readonly Digest[], isBlake3: boolean): Promise<(Digest | undefined)[]> {
+    const copyOf = async (digest: Digest) => {
+      if (!isBlake3) return this.sha256.copyOf(digest.hash);
+      return (await this.deps.reads.hasCopy(digest.hash)) ? digest : undefined;
+    };
+    return Promise.all(digests.map(copyOf));
+  }
+}
+
+function outputsOf({ outputs }: ValueResult): Output[] {
+  return outputs.map(({ sha256, record }) => ({
+    blob: decodeTarget(record),
+    sha256: sha256.length > 0 ? toHash(sha256) : undefined,
+  }));
+}
