@@ -139,12 +139,12 @@ export function decodeState(value: Uint8Array): IndexState {
 }
 
 /** Uses the oldest version that holds the totals, which older releases can read. Tombstones are not counted. */
-export function encodeUsage(usage: SegmentUsage): Uint8Array {
+export function encodeUsage(usage: SegmentUsage, otherEntries: readonly Uint8Array[] = []): Uint8Array {
   const segments = usage.segmentIds().filter((id) => usage.blobBytes(id) > 0);
   const usageVersion = usage.savedBytes + usage.chunkBytes > 0 ? 3 : usage.keyRecords > 0 ? 2 : 1;
   const totals = usageTotals[usageVersion - 1]!;
   const headBytes = usageHeadBytes + 8 * totals.length;
-  const value = Buffer.alloc(headBytes + usageEntryBytes * segments.length + 4);
+  const value = Buffer.alloc(headBytes + usageEntryBytes * segments.length);
   value[0] = usageVersion;
   value.writeUInt32LE(usage.damaged, 4);
   writeUint64(value, 8, usage.blobs);
@@ -155,24 +155,45 @@ export function encodeUsage(usage: SegmentUsage): Uint8Array {
     value.writeUInt32LE(id, at);
     writeUint64(value, at + 4, usage.blobBytes(id));
   }
-  return seal(usageKey, value);
+  return seal(usageKey, Buffer.concat([value, ...otherEntries, Buffer.alloc(4)]));
 }
 
 export function decodeUsage(value: Uint8Array): SegmentUsage {
+  const usage = new SegmentUsage();
+  const entries = addTotals(usage, value);
+  for (let at = 0; at < entries.length; at += usageEntryBytes) {
+    usage.addBlobBytes(entries.readUInt32LE(at), readUint64(entries, at + 4));
+  }
+  return usage;
+}
+
+/** Adds a change, which it consumes, to an encoded usage. Only copies the other segments, of which a bucket has very many. */
+export function addToUsage(value: Uint8Array, change: SegmentUsage): Uint8Array {
+  const entries = addTotals(change, value);
+  const unchanged: Uint8Array[] = [];
+  let start = 0;
+  for (let at = 0; at < entries.length; at += usageEntryBytes) {
+    const id = entries.readUInt32LE(at);
+    if (change.blobBytes(id) === 0) continue;
+    change.addBlobBytes(id, readUint64(entries, at + 4));
+    if (at > start) unchanged.push(entries.subarray(start, at));
+    start = at + usageEntryBytes;
+  }
+  return encodeUsage(change, [...unchanged, entries.subarray(start)]);
+}
+
+/** Returns the entries of the segments. */
+function addTotals(usage: SegmentUsage, value: Uint8Array): Buffer {
   const usageVersion = usageTotals[value[0]! - 1] === undefined ? version : value[0]!;
   const totals = usageTotals[usageVersion - 1]!;
   const headBytes = usageHeadBytes + 8 * totals.length;
   if (value.length < headBytes + 4 || (value.length - headBytes - 4) % usageEntryBytes !== 0) throw damaged('sum');
   const bytes = unseal(usageKey, value, value.length, usageVersion);
-  const usage = new SegmentUsage();
-  usage.damaged = bytes.readUInt32LE(4);
-  usage.blobs = readUint64(bytes, 8);
-  usage.bytes = readUint64(bytes, 16);
-  for (const [index, name] of totals.entries()) usage[name] = readUint64(bytes, usageHeadBytes + 8 * index);
-  for (let at = headBytes; at + 4 < bytes.length; at += usageEntryBytes) {
-    usage.addBlobBytes(bytes.readUInt32LE(at), readUint64(bytes, at + 4));
-  }
-  return usage;
+  usage.damaged += bytes.readUInt32LE(4);
+  usage.blobs += readUint64(bytes, 8);
+  usage.bytes += readUint64(bytes, 16);
+  for (const [index, name] of totals.entries()) usage[name] += readUint64(bytes, usageHeadBytes + 8 * index);
+  return bytes.subarray(headBytes, -4);
 }
 
 /** Puts the checksum at the end of a value. */

@@ -14,6 +14,7 @@ import type { LogPosition } from '../../../lib/log/record.js';
 import type { BlobRow } from './blob-table.js';
 import type { IndexChange, IndexDb, IndexEntry, IndexHome } from './index-db.js';
 import {
+  addToUsage,
   decodeRow,
   decodeRowKey,
   decodeState,
@@ -131,7 +132,8 @@ export class LevelIndex implements IndexDb {
 
   async #applyRows(set: SetRow, changes: readonly IndexChange[], position: LogPosition | undefined): Promise<void> {
     let { count, sum } = await readState(this.#db);
-    const usage = await readUsage(this.#db);
+    const [usage] = await this.#db.getMany([usageKey]);
+    const change = new SegmentUsage();
     const inBatch = new Map<string, Uint8Array | undefined>();
     for (let i = 0; i < changes.length; i += limits.indexStepRowsMax) {
       const step = changes.slice(i, i + limits.indexStepRowsMax);
@@ -142,15 +144,15 @@ export class LevelIndex implements IndexDb {
         const name = hashKey(hash);
         const old = inBatch.has(name) ? inBatch.get(name) : stored[k];
         const value = row && encodeRow(key, row);
-        if (old !== undefined) usage.removeBlob(decodeRow(key, old));
-        if (row !== undefined) usage.addBlob(row);
+        if (old !== undefined) change.removeBlob(decodeRow(key, old));
+        if (row !== undefined) change.addBlob(row);
         count += (value === undefined ? 0 : 1) - (old === undefined ? 0 : 1);
         sum += (value === undefined ? 0 : rowChecksum(value)) - (old === undefined ? 0 : rowChecksum(old));
         set(key, value);
         inBatch.set(name, value);
       }
     }
-    set(usageKey, encodeUsage(usage));
+    set(usageKey, usage === undefined ? encodeUsage(change) : addToUsage(usage, change));
     set(stateKey, encodeState({ position, count, sum: modulo32(sum) }));
   }
 
