@@ -112,8 +112,9 @@ export class Packer {
 
   /** Drops obsolete remarks if enough have accumulated. Packing continues during the scan. */
   async dropRemarks(): Promise<void> {
-    const { rows, remarksMin } = this.deps;
-    if (rows.catalog.isLoading) return;
+    const { commitLog, rows, remarksMin } = this.deps;
+    // With lost objects, each scan would list the bucket only to give up.
+    if (rows.catalog.isLoading || commitLog.difference.missing > 0) return;
     const count = await this.#countRemarks();
     this.#remarksKept = Math.min(this.#remarksKept, count);
     const isDue = count - this.#remarksKept >= Math.max(remarksMin, remarksFractionMin * rows.catalog.usage.rows);
