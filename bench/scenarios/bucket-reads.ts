@@ -65,7 +65,7 @@ export async function bucketReads(directory: string, mebibytes: number, effort: 
       const subjects = [
         ...baselines,
         { ...get('GET of a blob', blob.path), ...(baselines.length > 0 && { budget: 0.8 }) },
-        get('GET of a file', `/api/v1/files/${fileId}`),
+        { ...get('GET of a file', `/api/v1/files/${fileId}`), ...(baselines.length > 0 && { budget: 0.8 }) },
       ];
       const reads = await compare(
         {

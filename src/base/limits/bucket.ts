@@ -150,10 +150,10 @@ export const bucketLimits = {
   /** Prefetch requests in flight. Below `objectConnectionsCountMax`, so that commits and small reads do not queue. */
   prefetchConcurrencyMax: 48,
   /** How far a sequential read is prefetched. */
-  prefetchWindowBytes: { first: 4 * mib, most: 32 * mib },
-  /** The window is fetched in this many spans, of at least this size. */
-  prefetchSpansCount: 8,
-  prefetchSpanBytes: mib,
+  prefetchWindowBytes: { first: 4 * mib, most: 64 * mib },
+  /** The window is fetched in this many spans, within these sizes. A request costs about as much CPU time as a MiB. */
+  prefetchSpansCount: 4,
+  prefetchSpanBytes: { least: mib, most: 8 * mib },
   /** Chunks that are prefetched per span. */
   prefetchChunksCountMax: 4096,
   /** Prefetched pages wait this long in memory for their reader. Afterwards only the cache file has them. */

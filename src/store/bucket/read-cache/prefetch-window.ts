@@ -67,9 +67,10 @@ export class PrefetchWindow implements Prefetch {
 
   #fill(position: number): void {
     this.#next = Math.max(this.#next, position);
-    const spanBytes = Math.max(prefetchSpanBytes, this.#windowBytes / limits.prefetchSpansCount);
     // No reader is further ahead than the free memory, so concurrent readers converge on equal shares.
     const aheadBytesMax = Math.min(this.#windowBytes, this.deps.cache.prefetchFreeBytes);
+    const { least, most } = prefetchSpanBytes;
+    const spanBytes = Math.max(least, Math.min(most, aheadBytesMax / limits.prefetchSpansCount));
     while (this.#next < this.range.end && this.#next - position < aheadBytesMax) {
       const start = this.#next;
       this.#next = Math.min(this.range.end, Math.ceil((start + spanBytes) / blockBytes) * blockBytes);

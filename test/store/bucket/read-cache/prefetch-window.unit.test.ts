@@ -10,7 +10,7 @@ import { ManualClock } from '../../../support/manual-clock.js';
 
 const mib = 2 ** 20;
 const objectBytes = 1024 * mib;
-const zeros = new Uint8Array(4 * mib);
+const zeros = new Uint8Array(limits.prefetchSpanBytes.most);
 /** The requests in flight. Each ends when the test says so, or is canceled. */
 const pending = new Set<{ readonly bytes: number; end(error?: CairnError): void }>();
 let requestedBytes: number;
