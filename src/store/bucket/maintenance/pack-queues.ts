@@ -54,7 +54,9 @@ export class PackQueues {
   constructor(mergesFullCommits: boolean) {
     const ratio = limits.bucketPackObjectsCountMin;
     const fills = [1 / ratio ** 2, 1 / ratio, ...(mergesFullCommits ? [1 / 2] : [])];
-    this.#tiers = fills.flatMap((fillMax) => [false, true].map((ofRemarks) => ({ fillMax, ofRemarks, queue: new Map() })));
+    this.#tiers = fills.flatMap((fillMax) =>
+      [false, true].map((ofRemarks) => ({ fillMax, ofRemarks, queue: new Map() })),
+    );
   }
 
   get remarksCount(): number {
