@@ -165,21 +165,24 @@ export class BackupRepository {
 
   /** Checks that no chunk, and no file of a local repository, is missing. Returns all damaged blobs, also known ones. */
   async verifyFiles(signal: AbortSignal): Promise<Digest[]> {
-    const withoutFile = await this.#withoutFile(allBlobs(this.store), signal);
-    await this.deps.savings?.check(signal);
-    return [...(await this.#knownDamaged()), ...withoutFile];
+    const unreadable = await this.#withoutFile(allBlobs(this.store), signal);
+    await this.deps.savings?.check(signal, (blob) => unreadable.push(blob));
+    return [...(await this.#knownDamaged()), ...unreadable];
   }
 
   /** Returns the blobs known to be damaged, after applying the damage and the repair of chunks to their blobs. */
   async recheckDamaged(signal: AbortSignal): Promise<Digest[]> {
     if ((await this.#knownDamaged()).length === 0) return [];
-    await this.deps.savings?.check(signal);
+    // `verifyFiles` reports disk errors.
+    await this.deps.savings?.check(signal, () => {});
     return this.#knownDamaged();
   }
 
-  /** See `OfflineSavings.convertLike`. */
-  async convertLike({ forms }: CopySource, wanted: Pick<HashSet, 'has'>, signal: AbortSignal): Promise<void> {
-    if (forms !== undefined) await this.deps.savings?.convertLike(forms, wanted, signal);
+  /** See `OfflineSavings.convertLike`. Returns the blobs that the disk has failed to read. */
+  async convertLike({ forms }: CopySource, wanted: Pick<HashSet, 'has'>, signal: AbortSignal): Promise<Digest[]> {
+    const skipped: Digest[] = [];
+    if (forms !== undefined) await this.deps.savings?.convertLike(forms, wanted, signal, (blob) => skipped.push(blob));
+    return verifyBlobs({ store: this.store, signal }, skipped);
   }
 
   /**

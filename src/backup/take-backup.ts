@@ -56,7 +56,7 @@ export interface TakeBackupDeps {
 }
 
 export async function takeBackup(deps: TakeBackupDeps): Promise<NamedTree> {
-  const { source, repository, clock, host, signal, onDamaged, onLoss } = deps;
+  const { source, repository, clock, host, signal, onLoss } = deps;
   const cluster = Buffer.from((await source.kv.get(textKey('cluster/id')))?.value ?? []).toString();
   await repository.belongTo(cluster);
   await repository.begin();
@@ -64,15 +64,19 @@ export async function takeBackup(deps: TakeBackupDeps): Promise<NamedTree> {
   // Damaged blobs may belong to older snapshots, and only a full backup copies those again.
   const reused = damaged.length > 0 ? undefined : await reuseSnapshot(deps, clock.now());
   if (reused !== undefined) return repository.add({ ...reused, host });
-  const allDamaged = [...damaged, ...(await repository.verifyFiles(signal))];
-  for (const blob of new Map(allDamaged.map((blob) => [hashKey(blob.hash), blob])).values()) onDamaged?.(blob);
+  const reported = new HashSet();
+  const onDamaged = (blob: Digest) => {
+    if (!reported.has(blob.hash)) deps.onDamaged?.(blob);
+    reported.add(blob.hash);
+  };
+  for (const blob of [...damaged, ...(await repository.verifyFiles(signal))]) onDamaged(blob);
   for (let round = 1; ; round++) {
     let isHeld = true;
     const release = await source.holdAll(() => {
       isHeld = false;
     });
     try {
-      const { losses, ...copied } = await copySnapshot(deps, cluster);
+      const { losses, ...copied } = await copySnapshot({ ...deps, onDamaged }, cluster);
       if (isHeld) {
         for (const loss of losses) onLoss(loss);
         return await repository.add({ ...copied, host });
@@ -159,7 +163,7 @@ async function copySnapshot(deps: TakeBackupDeps, cluster: string): Promise<Copi
 
 /** Returns the blobs that were not copied, and those of them that the server has failed to read. */
 async function copyListed(
-  { source, repository, signal, progress }: TakeBackupDeps,
+  { source, repository, signal, progress, onDamaged }: TakeBackupDeps,
   blobs: AsyncIterable<Digest>,
   listed: HashSet,
 ) {
@@ -172,7 +176,7 @@ async function copyListed(
   };
   const copy = { from: source, to: repository.target, collectable: true, signal, progress, onLost } as const;
   await copyBlobs(copy, blobs);
-  await repository.convertLike(source, listed, signal);
+  for (const blob of await repository.convertLike(source, listed, signal)) onDamaged?.(blob);
   // Both steps read older copies, and may have found them damaged.
   const findBroken = async () => (await repository.recheckDamaged(signal)).filter(({ hash }) => listed.has(hash));
   const broken = await findBroken();

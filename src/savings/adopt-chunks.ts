@@ -13,6 +13,7 @@ import type { ChunkedWrite } from '../store/cas/encoding/encodable-store.js';
 import { verifyChunks } from './check-chunked.js';
 import type { ChunkClaims } from './chunk-claims.js';
 import type { SavingsBackend } from './savings-backend.js';
+
 export interface AdoptChunksDeps {
   readonly backend: Pick<SavingsBackend, 'store' | 'chunks'>;
   readonly claims: ChunkClaims;

@@ -26,11 +26,15 @@ import { ChunkClaims } from './chunk-claims.js';
 import type { Claim } from './claim-rows.js';
 import { allClaims } from './claim-rows.js';
 import type { SavingsBackend } from './savings-backend.js';
+
 export interface OfflineSavingsDeps {
   readonly store: BlobStore;
   readonly kv: KvStore;
   readonly backend: SavingsBackend;
 }
+
+/** Takes a blob that is skipped because of a disk error, which the store does not mark as damage. */
+type OnDiskError = (blob: Digest) => void;
 
 /** Such a store needs no GC barrier. */
 export function soleWriterRetention(kv: KvStore): Retention {
@@ -81,25 +85,30 @@ export class OfflineSavings {
   }
 
   /** Marks the chunked blobs that lack a chunk as damaged, clears the marks of whole ones, and writes lost claims again. */
-  async check(signal?: AbortSignal): Promise<void> {
+  async check(signal?: AbortSignal, onDiskError?: OnDiskError): Promise<void> {
     const { backend, store } = this.deps;
     const deps = { backend, blobs: store, claims: this.#claims, trust: { state: 'trusted' } } as const;
     for await (const blobs of this.#pages(true)) {
-      await concurrently(blobs, limits.backupLookupsCountMax, signal, ({ hash }) =>
-        checkChunked(deps, hash, () => yieldTurn(signal)),
+      await concurrently(blobs, limits.backupLookupsCountMax, signal, (blob) =>
+        checkChunked(deps, blob.hash, () => yieldTurn(signal)).catch(reporting(blob, onDiskError)),
       );
     }
   }
 
   /** Converts the wanted blobs that the source has converted since they were copied. Their chunks must be stored. */
-  async convertLike(source: StoredForms, wanted: Pick<HashSet, 'has'>, signal: AbortSignal): Promise<void> {
+  async convertLike(
+    source: StoredForms,
+    wanted: Pick<HashSet, 'has'>,
+    signal: AbortSignal,
+    onDiskError: OnDiskError,
+  ): Promise<void> {
     const { store } = this.deps.backend;
     const { storedBytes } = store.space;
     for await (const page of this.#pages()) {
       const blobs = page.filter((blob) => isConvertible(blob) && wanted.has(blob.hash));
       const forms = blobs.length === 0 ? [] : await source.describe(blobs);
       await concurrently(blobs, limits.smallCompressionsConcurrencyMax, signal, (blob, at) =>
-        this.#convert(blob, forms[at], signal),
+        this.#convert(blob, forms[at], signal).catch(reporting(blob, onDiskError)),
       );
     }
     if (store.space.storedBytes < storedBytes) await store.reclaim();
@@ -164,6 +173,13 @@ export class OfflineSavings {
       after = next;
     } while (after !== undefined);
   }
+}
+
+function reporting(blob: Digest, onDiskError: OnDiskError | undefined) {
+  return (error: unknown) => {
+    if (onDiskError === undefined || errorCode(error) !== 'storage') throw error;
+    onDiskError(blob);
+  };
 }
 
 function isConvertible({ size, encoding, isChunk }: StoredBlob): boolean {

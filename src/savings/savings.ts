@@ -224,8 +224,15 @@ export class Savings implements NodeSavings {
     }
     // A replica that got the blob after the others would miss the conversion.
     const copiesMin = backend.replicas()?.required;
-    const pieces = blobPieces(new ChunkedBlob({ digest, manifest, chunks }));
-    await this.splice(pieces, lengths, { ...options, expect: digest, copiesMin });
+    const read = () => blobPieces(new ChunkedBlob({ digest, manifest, chunks }));
+    try {
+      await this.splice(read(), lengths, { ...options, expect: digest, copiesMin });
+    } catch (error) {
+      if (copiesMin === undefined || !['replication_failed', 'too_few_replicas', 'no_node'].includes(errorCode(error)))
+        throw error;
+      // A replica has just failed. A quorum is enough for a whole blob.
+      await this.deps.store.write(read(), { ...options, expect: digest });
+    }
   };
 
   /** For a backfill: stores this node's replica. No obstacle to conversions applies, since no other copy is given up. */

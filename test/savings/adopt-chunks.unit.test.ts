@@ -1,4 +1,5 @@
 import { expect, it, vi } from 'vitest';
+import { CairnError } from '../../src/base/errors.js';
 import { putClaim } from '../../src/savings/claim-rows.js';
 import { named, readBlob, writeChunks } from '../support/converted-blobs.js';
 import { listClaims } from '../support/saving-server.js';
@@ -45,4 +46,17 @@ it('releases its claim if the chunks form another blob', async () => {
   await expect(savings.storeChunkedReplica(other, manifest, {})).rejects.toMatchObject({ code: 'corrupt' });
   await pass(1);
   expect([await writers(), local.has(other.hash)]).toEqual([['other'], false]);
+});
+
+it('stores a restored blob whole if it cannot reach all replicas', async () => {
+  const replicas = { required: 3, others: [], holdersOf: () => [], drop: async () => {} };
+  const { store, savings, holds } = await runServer({
+    adaptBackend: (backend) => ({ ...backend, replicas: () => replicas }),
+  });
+  const release = holds.begin(true);
+  const manifest = await writeChunks(store, parts.map(named));
+  vi.spyOn(store, 'write').mockRejectedValueOnce(new CairnError('replication_failed', 'one replica has failed'));
+  await savings.storeChunked(digest, manifest, {});
+  release();
+  expect(await readBlob(store, digest.hash)).toEqual(bytes);
 });

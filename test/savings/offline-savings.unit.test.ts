@@ -202,3 +202,32 @@ it('resumes after an interruption between the chunks and their record', async ()
   expect(await backUp()).toMatchObject({ copiedBytes: 0, losses: [] });
   await restore(all);
 });
+
+it.each(['chunk', 'manifest', 'plain blob'] as const)('continues after a disk error in an old %s', async (what) => {
+  const { server, store, repository, convert, backUp, restore } = await start();
+  const plain = named(parts[0]!.subarray(1));
+  await convert(first);
+  await server.store.write(plain.bytes);
+  await backUp();
+  await convert(second);
+  const [victim, damaged] = (
+    {
+      chunk: [sharedChunk.digest.hash, []],
+      manifest: [(await store.encodings.manifestOf(first.digest.hash))!.root, [first.digest]],
+      'plain blob': [plain.digest.hash, [plain.digest]],
+    } as const
+  )[what];
+  const failing =
+    (open: LocalStore['open']): LocalStore['open'] =>
+    async (hash) => {
+      const handle = await open(hash);
+      if (hashHex(hash) === hashHex(victim))
+        handle!.read = () => Promise.reject(new CairnError('storage', 'I/O error'));
+      return handle;
+    };
+  store.open = failing(store.open.bind(store));
+  store.encodings.openStored = failing(store.encodings.openStored.bind(store.encodings));
+  repository.verifySome = async () => [];
+  expect(await backUp()).toMatchObject({ losses: [], damaged });
+  await restore([second, small]);
+});

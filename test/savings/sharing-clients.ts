@@ -81,9 +81,13 @@ export class SharingClients {
     const check = () => this.#alone(blob, () => this.#check(node, blob));
     const share = () => savings.shareBlob(digest.hash, lengths);
     const expand = async () => {
-      await local.paths.keep(digest.hash).catch((error: unknown) => {
-        // An old copy of a disk may have the record of a blob that was deleted since, together with its chunks.
+      await local.paths.keep(digest.hash).catch(async (error: unknown) => {
         if (this.world.deletesAreFinal || errorCode(error) !== 'corrupt') throw error;
+        // A replica that missed a delete has a record without a claim. Only such a record may lose its chunks.
+        const isClaimed = (await savings.claims.of(digest.hash)).some(
+          ({ writer }) => writer === local.encodings.writer,
+        );
+        if (isClaimed && local.encodings.findStored(digest.hash)?.isDamaged) throw error;
       });
       await local.paths.forget(digest.hash);
     };

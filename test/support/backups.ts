@@ -7,7 +7,7 @@ import { allBlobs, BackupSnapshot } from '../../src/backup/snapshot.js';
 import { type BackupSource, takeBackup } from '../../src/backup/take-backup.js';
 import type { BlobStore } from '../../src/base/blob-store.js';
 import { systemClock } from '../../src/base/clock.js';
-import { hashHex } from '../../src/base/digest.js';
+import { type Digest, hashHex } from '../../src/base/digest.js';
 import { systemRandom } from '../../src/base/random.js';
 import { ensureClusterId } from '../../src/cluster/cluster-id.js';
 import { everyKey } from '../../src/meta/keys.js';
@@ -46,7 +46,7 @@ export interface BackUpOptions {
   readonly signal?: AbortSignal;
 }
 
-/** Returns the backup, the number of bytes copied, and the reported losses. */
+/** Returns the backup, the number of bytes copied, and the reported losses and damage. */
 export async function backUp(
   original: Pick<Original, 'kv' | 'holds'> & { readonly plain: BlobStore },
   repository: BackupRepository,
@@ -55,6 +55,7 @@ export async function backUp(
   const { adapt = (source) => source, signal = new AbortController().signal } = options;
   const { plain, kv, holds } = original;
   const losses: string[] = [];
+  const damaged: Digest[] = [];
   let copiedBytes = 0;
   const listKeyRecords = async (after: unknown) => {
     const { value: row } = await keyRecordsOf(original).next();
@@ -82,9 +83,10 @@ export async function backUp(
         copiedBytes += bytes;
       },
     },
+    onDamaged: (blob) => damaged.push(blob),
     onLoss: ({ message }) => losses.push(message),
   });
-  return { taken, copiedBytes, losses };
+  return { taken, copiedBytes, losses, damaged };
 }
 
 /** Yields one key record, if the store has a blob. */

@@ -11,6 +11,7 @@ import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import type { CopySource } from '../../store/copy/copy-source.js';
 import type { CopyTarget } from '../../store/copy/copy-target.js';
 import { inferredForms, withFallback } from '../../store/copy/stored-forms.js';
+
 export async function sourceAt(client: CairnClient, signal: AbortSignal): Promise<CopySource> {
   const store = new RemoteStore({ client, durability: 'disk' });
   let manifests: Promise<ReadonlyMap<string, Manifest>> | undefined;

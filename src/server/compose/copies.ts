@@ -5,6 +5,7 @@ import type { Savings } from '../../savings/savings.js';
 import { localForms } from '../../store/copy/local-forms.js';
 import { clusterForms } from '../../store/replicated/read/cluster-forms.js';
 import type { Foundation } from './foundation.js';
+
 /** The capability of a node that takes its replicas as frames. */
 export const takesFrames = 'takes-frames';
 

@@ -12,6 +12,7 @@ import type { Spooled } from '../cas/writes/spool.js';
 import { spooledSize } from '../cas/writes/spool.js';
 import type { BlobItem } from './format/log-object.js';
 import type { BlobItems } from './write/blob-items.js';
+
 /** `spooled` comes from a `FrameSpool`. */
 export async function framesItem(
   items: Pick<BlobItems, 'compressLarge'>,

@@ -20,6 +20,7 @@ import { copyCompressed, copyPlain } from './copy-content.js';
 import type { CopySource, Loss } from './copy-source.js';
 import { lossIn } from './copy-source.js';
 import type { StoredForm } from './stored-forms.js';
+
 export interface CopyDeps extends TransferDeps {
   /** Stores the blobs as collectable rather than standalone. */
   readonly collectable: true | undefined;
@@ -132,6 +133,8 @@ async function copyChunked(deps: CopyDeps, { digests, manifest, collectable }: B
     try {
       return await to.storeChunked!(digest, manifest!, { collectable, signal });
     } catch (error) {
+      // The target cannot read one of its chunks, which nevertheless counts as present.
+      if (errorCode(error) === 'storage') break;
       if (!['corrupt', 'conflict', 'digest_mismatch'].includes(errorCode(error))) throw error;
     }
   }

@@ -10,6 +10,7 @@ import { lossIn, readBatch } from './copy-source.js';
 import type { CopyTarget, FramedBlob } from './copy-target.js';
 import { storeAll } from './copy-target.js';
 import type { BlobPiece } from './stored-forms.js';
+
 export interface TransferDeps {
   readonly from: CopySource;
   readonly to: CopyTarget;

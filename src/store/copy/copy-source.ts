@@ -9,6 +9,7 @@ import { formatHash } from '../../base/digest.js';
 import type { ErrorCode } from '../../base/errors.js';
 import { CairnError } from '../../base/errors.js';
 import type { StoredForms } from './stored-forms.js';
+
 /** Why a blob could not be read: undefined if it is missing, otherwise the read error. */
 export type Loss = CairnError | undefined;
 

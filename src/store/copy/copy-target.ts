@@ -6,6 +6,7 @@ import type { Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
+
 /** A blob as one zstd frame for each block. */
 export interface FramedBlob {
   readonly digest: Digest;

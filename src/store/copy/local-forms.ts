@@ -8,6 +8,7 @@ import type { EncodableStore } from '../cas/encoding/encodable-store.js';
 import { lossIn } from './copy-source.js';
 import type { BlobPiece, PieceFrames, StoredForms } from './stored-forms.js';
 import { pieceEnd } from './stored-forms.js';
+
 export type FormRecords = Pick<EncodableStore, 'findStored' | 'manifestOf' | 'openStored'>;
 
 export function localForms(store: Pick<BlobStore, 'stat'>, records: FormRecords): StoredForms {

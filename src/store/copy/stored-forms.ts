@@ -8,6 +8,7 @@ import type { CairnError } from '../../base/errors.js';
 import { errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
+
 export interface StoredForm {
   readonly isCompressed: boolean;
   /** The server has cut this blob from a larger one. */

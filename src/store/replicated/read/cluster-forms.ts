@@ -6,6 +6,7 @@ import type { StoredForms } from '../../copy/stored-forms.js';
 import { isUnreachable } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { partitionAt } from '../quorum/replica-set.js';
+
 export interface ClusterFormsDeps {
   readonly map: ClusterMap;
   readonly local: StoredForms;

@@ -32,13 +32,24 @@ export function isStaleCopy({ map }: Pick<HideDeletedDeps, 'map'>, { hash, nodeI
   return !map.withPreexistingBlobs.includes(nodeId) && !hashesEqual(hash, emptyDigest.hash);
 }
 
-/** Returns the `hashKey` of each deleted blob, or none if the metadata is unreachable. */
-export async function findDeleted(deps: HideDeletedDeps, hashes: readonly BlobHash[]): Promise<ReadonlySet<string>> {
+/** Returns the `hashKey` of each deleted blob. Calls `onUndecided` if an outage may have hidden one. */
+export async function findDeleted(
+  deps: HideDeletedDeps,
+  hashes: readonly BlobHash[],
+  onUndecided = () => {},
+): Promise<ReadonlySet<string>> {
   const { map, tombstones } = deps;
   const { placement } = map;
   const deleted = new Set<string>();
-  if (!map.isCurrent) return deleted;
-  const recorded = new Map<string, number>(await tombstones.find(hashes).catch(ignoreUnreachable));
+  const giveUp = (error: unknown) => {
+    onUndecided();
+    return ignoreUnreachable(error);
+  };
+  if (!map.isCurrent) {
+    onUndecided();
+    return deleted;
+  }
+  const recorded = new Map<string, number>(await tombstones.find(hashes).catch(giveUp));
   const statesOf = new Map<number, Promise<ReplicaState[]>>();
   const check = async (hash: BlobHash) => {
     const index = partitionOf(placement, hash);
@@ -51,10 +62,11 @@ export async function findDeleted(deps: HideDeletedDeps, hashes: readonly BlobHa
     );
     const verdict = weighTombstone(partition, responses.flat(), recorded.get(hashKey(hash))!);
     if (verdict === 'deleted' || verdict === 'probably deleted') deleted.add(hashKey(hash));
+    else if (verdict === 'unknown') onUndecided();
   };
   const semaphore = new Semaphore(limits.copiesConcurrencyMax);
   const doubtful = hashes.filter((hash) => recorded.has(hashKey(hash)));
-  await Promise.all(doubtful.map((hash) => semaphore.run(() => check(hash)).catch(ignoreUnreachable)));
+  await Promise.all(doubtful.map((hash) => semaphore.run(() => check(hash)).catch(giveUp)));
   return deleted;
 }
 

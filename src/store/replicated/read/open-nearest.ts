@@ -36,13 +36,18 @@ export async function openNearest(
   if (search.isOpen) await search.query(away);
   const first = search.end();
   if (first === undefined) return undefined;
-  if (stale.includes(first.nodeId) && (await findDeleted(deps, [hash])).size > 0) {
+  let mayBeDeleted = false;
+  const onUndecided = () => {
+    mayBeDeleted = true;
+  };
+  if (stale.includes(first.nodeId) && (await findDeleted(deps, [hash], onUndecided)).size > 0) {
     await first.handle.close();
     return undefined;
   }
   return new ReplicatedHandle({
     self: map.self,
     first,
+    mayBeDeleted,
     others: readers.filter((nodeId) => nodeId !== first.nodeId),
     openAt: (nodeId) => nodes.call(nodeId, (store) => store.open(hash)),
     hedges,

@@ -12,6 +12,8 @@ import type { Hedges } from '../peers/hedges.js';
 export interface ReplicatedHandleDeps {
   readonly self: string;
   readonly first: { readonly nodeId: string; readonly handle: BlobHandle };
+  /** The first replica may have missed a delete. Its chunks may then be gone, which is no damage. */
+  readonly mayBeDeleted: boolean;
   /** The other nodes that may have the blob, nearest first. */
   readonly others: readonly string[];
   openAt(nodeId: string): Promise<BlobHandle | undefined>;
@@ -70,8 +72,12 @@ export class ReplicatedHandle implements BlobHandle {
       // A later read reopens the blob, since the node may have recovered.
       if (this.#handles.get(nodeId) === opening) this.#handles.delete(nodeId);
       this.#spent.push(opening);
-      if (errorCode(error) === 'corrupt') this.deps.onLost(nodeId);
-      throw error;
+      if (errorCode(error) !== 'corrupt') throw error;
+      this.deps.onLost(nodeId);
+      if (!this.deps.mayBeDeleted) throw error;
+      throw new CairnError('unavailable', `${nodeId} cannot read a blob that may have been deleted: try again`, {
+        cause: error,
+      });
     }
   }
 

@@ -53,23 +53,23 @@ export async function fetchBlobs(
 ): Promise<Digest[]> {
   const isDeleted = ({ hash }: Digest) => recording.deleted.has(hashKey(hash));
   const isWanted = ({ digest }: HeldBlob) => !isDeleted(digest) && !recording.written.has(hashKey(digest.hash));
+  // A cluster-wide delete may have overtaken a transfer, also one that failed halfway.
+  const dropDeleted = async (sent: readonly HeldBlob[]) => {
+    const gone = sent.filter(({ digest }) => isDeleted(digest)).map(({ digest }) => digest.hash);
+    if (gone.length > 0) await deps.local.delete(gone);
+  };
   let hasFailed = false;
   const copy = async (batch: Batch) => {
     throwIfCanceled(signal);
     if (hasFailed) return [];
+    const wanted = batch.blobs.filter(isWanted);
     try {
-      const wanted = batch.blobs.filter(isWanted);
-      const copied = await copyBatch(deps, { ...batch, blobs: wanted }, signal);
-      // A cluster-wide delete may have overtaken the transfer, also one that failed halfway.
-      const gone = wanted
-        .map(({ digest }) => digest)
-        .filter(isDeleted)
-        .map(({ hash }) => hash);
-      if (gone.length > 0) await deps.local.delete(gone);
-      return copied;
+      return await copyBatch(deps, { ...batch, blobs: wanted }, signal);
     } catch (error) {
       hasFailed = true;
       throw error;
+    } finally {
+      await dropDeleted(wanted);
     }
   };
   const isCollectable = (hash: BlobHash) => !standalone.has(hashKey(hash)) || undefined;

@@ -1,6 +1,7 @@
 // What readers see of the blobs on a stale replica.
 
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
+import { CairnError } from '../../../../src/base/errors.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.js';
 
@@ -37,5 +38,26 @@ it.each([
     await handle?.close();
     expect([stat !== undefined, handle !== undefined]).toEqual([want, want]);
   }
+  await cluster.close();
+});
+
+it.each([
+  { isDeleted: true, code: 'unavailable' },
+  { isDeleted: false, code: 'corrupt' },
+])('reports an unreadable copy as $code in an outage (deleted: $isDeleted)', async ({ isDeleted, code }) => {
+  const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
+  await cluster.staleMarks.mark(() => [{ nodeId: 'c', partition: 0 }]);
+  if (isDeleted) await cluster.tombstones.record([hash], 'deleted');
+  await cluster.readBehind();
+  vi.spyOn(cluster.staleMarks, 'staleSince').mockRejectedValue(new CairnError('unavailable', 'no leader'));
+  vi.spyOn(cluster.stores.get('c')!, 'open').mockResolvedValue({
+    digest: digestBlob(bytes),
+    localPath: undefined,
+    read: () => Promise.reject(new CairnError('corrupt', 'a chunk is missing')),
+    close: async () => {},
+  });
+  const handle = await cluster.storeAt('a').open(hash);
+  await expect(handle!.read({ start: 0, end: 1 })).rejects.toMatchObject({ code });
+  await handle!.close();
   await cluster.close();
 });

@@ -2,6 +2,7 @@
 
 import { expect, it } from 'vitest';
 import { hashHex } from '../../../../src/base/digest.js';
+import { CairnError } from '../../../../src/base/errors.js';
 import { limits } from '../../../../src/base/limits.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { backfillPartition } from '../../../../src/store/replicated/repair/backfill.js';
@@ -334,5 +335,22 @@ it('repairs a stale replica at full speed while a rebalance is throttled', async
   const throttle = () => Promise.reject(new Error('a repair was throttled'));
   for await (const _ of backfillPartition({ ...cluster.moveDepsAt('a'), throttle }, 0));
   expect(await cluster.stores.get('a')!.stat([digestBlob(bytes).hash])).toEqual([{ size: bytes.length }]);
+  await cluster.close();
+});
+
+it('drops a blob whose delete overtook its transfer, also if the rest of the batch fails', async () => {
+  const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
+  const deleted = Buffer.from('deleted');
+  const { hash, size } = digestBlob(deleted);
+  const sources = ['b', 'c'].map((name) => cluster.stores.get(name)!);
+  for (const source of sources) for (const bytes of [deleted, Buffer.from('unreadable')]) await source.write(bytes);
+  const deps = cluster.moveDepsAt('a');
+  deps.readMany = async (_, digests) => {
+    await deps.local.delete([hash]);
+    for (const source of sources) source.open = () => Promise.reject(new CairnError('unavailable', 'no response'));
+    return digests.map((digest) => (digest.size === size ? deleted : undefined));
+  };
+  await expect(backfillPartition(deps, 0).next()).rejects.toMatchObject({ code: 'unavailable' });
+  expect(await deps.local.stat([hash])).toEqual([undefined]);
   await cluster.close();
 });
