@@ -1,11 +1,23 @@
 // The metrics of a server that runs as a cache: its limit, its leases, and what it has evicted and refused.
 
 import type { MetricObject } from 'prom-client';
+import { resultWithin } from '../../base/async/result-within.js';
+import type { Clock } from '../../base/clock.js';
+import { limits } from '../../base/limits.js';
 import { idleSecondsBounds } from '../../store/gc/eviction-counts.js';
 import type { Evictor } from '../../store/gc/evictor.js';
 import { histogramValues, metric } from './counters.js';
 
-export type MeteredCache = Pick<Evictor, 'bytesMax' | 'counts' | 'leasedBytes'>;
+export interface MeteredCache extends Pick<Evictor, 'bytesMax' | 'counts'> {
+  /** Undefined if it is unknown. */
+  leasedBytes(): Promise<number | undefined>;
+}
+
+/** A listing of a bucket waits for a database that hangs, and a scrape must not. */
+export function meteredCache(cache: MeteredCache, clock: Clock): MeteredCache {
+  const leasedBytes = () => resultWithin(clock, limits.healthStaleMilliseconds, cache.leasedBytes());
+  return { bytesMax: cache.bytesMax, counts: cache.counts, leasedBytes };
+}
 
 export async function cacheMetrics(cache: MeteredCache, canList: boolean): Promise<MetricObject[]> {
   // A store that cannot be listed must not cost the other metrics.

@@ -51,6 +51,8 @@ function summary(info: ServerClusterInfo): string {
   // On a partitioned node the other numbers are stale.
   if (codes.includes('cut_off')) return head;
   const online = onlineNodes - codes.filter((code) => code === 'node_unreachable').length;
+  // The sums would count a shared bucket once for each node.
+  if (health?.parts.bucket !== undefined) return `${head}, ${online} online; the blobs are in an object store`;
   const space = `${formatBytes(usedBytes)} of ${formatBytes(capacityBytes)} used${totalNodes > 1 ? ' on all nodes' : ''}`;
   // Servers before 0.3.0 report no health condition for stale replicas.
   const stale =

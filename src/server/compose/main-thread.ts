@@ -4,6 +4,7 @@
 
 import type { Accounts } from '../../api/auth/accounts.js';
 import { ServingState } from '../../api/common/serving-state.js';
+import { meteredCache } from '../../api/metrics/cache-metrics.js';
 import { EngineTallies } from '../../api/metrics/counters.js';
 import { connectionsIn, createMetrics, type Snapshot } from '../../api/metrics/metrics.js';
 import { TransportTokens } from '../../api/rpc/call/transport-tokens.js';
@@ -167,7 +168,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       engines,
       usage: () => backend.nodeStore.usage(),
       scrub: () => scrub.scrubber.state,
-      cache: cache?.evictor,
+      cache: cache && meteredCache(cache.evictor, clock),
       isUsageUnknown: backend.isUsageUnknown,
       namespaces: () => cacheKeys.usage(),
       health: () => health.localReport(),

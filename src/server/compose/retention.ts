@@ -33,7 +33,7 @@ import type { Cache } from '../backend/open-cache.js';
 import { writeSpace } from '../backend/write-space.js';
 import { engineOf } from '../config/config.js';
 import { dataKinds } from '../data-kinds.js';
-import { collectionCheck, trustCheck, unclassifiedCheck } from '../health/retention-checks.js';
+import { brokenNamesCheck, collectionCheck, trustCheck, unclassifiedCheck } from '../health/retention-checks.js';
 import { version } from '../version.js';
 import type { Foundation } from './foundation.js';
 import { composeSavings, olderNodes } from './savings.js';
@@ -182,6 +182,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     released.add((referrer) => collector.release(referrer));
     collector.start();
     monitor.add(collectionCheck(collector));
+    if (gc.areSomeDeleted !== undefined) monitor.add(brokenNamesCheck(byMetadata));
     closers.add(() => collector.close());
     savings?.start();
     const collect: RetentionCalls['collect'] = (options) =>

@@ -3,6 +3,7 @@
 import type { UnclassifiedBlobs } from '../../names/cache-key/unclassified-blobs.js';
 import type { Collector } from '../../store/gc/collector.js';
 import type { Evictor } from '../../store/gc/evictor.js';
+import type { Reachability } from '../../store/gc/reachability.js';
 import type { StoreTrust } from '../../store/trust/store-trust.js';
 import type { Finding, HealthCheck } from './health-monitor.js';
 
@@ -39,6 +40,19 @@ export function collectionCheck(collector: Pick<Collector, 'persistentFailure'>)
       const message = `garbage collection keeps failing, so deleted data still uses space: ${failure.message}`;
       const advice = 'fix the cause, then run `cairn gc` against this node';
       return [{ code: 'gc_fails', state: 'degraded', message, advice }];
+    },
+  };
+}
+
+/** For a backend whose GC continues past such names, and so does not report them as its failure. */
+export function brokenNamesCheck(reachability: Pick<Reachability, 'findBrokenName'>): HealthCheck {
+  return {
+    part: 'gc',
+    async read() {
+      const name = await reachability.findBrokenName();
+      if (name === undefined) return [];
+      const advice = 'restore it from a backup, store it again, or delete it; `cairn fsck` finds all lost data';
+      return [{ code: 'broken_names', state: 'degraded', message: `${name} has lost its data`, advice }];
     },
   };
 }

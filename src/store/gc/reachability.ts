@@ -14,6 +14,7 @@ import { currentRevision } from '../../meta/current-revision.js';
 import { keyText } from '../../meta/keys.js';
 import type { KeyValue, KvEvent, KvStore } from '../../meta/kv.js';
 import { MarkedGroups } from './marked-groups.js';
+import { CallbackMarks } from './marks.js';
 import type { Root, RootKind } from './root.js';
 import { type RootRowsOptions, rootRows } from './root-rows.js';
 
@@ -117,6 +118,21 @@ export class Reachability {
   /** Approximate, and 0 while the marks are incomplete. May be read at any time. */
   get marksCount(): number {
     return this.#revision === undefined || this.#isForgotten ? 0 : this.#marked.marksCount;
+  }
+
+  /** Describes a name that a query has found unreadable, and that still is. May be called at any time. */
+  async findBrokenName(): Promise<string | undefined> {
+    const groups = [...this.#marked.unreadable.keys()].map(
+      (group) => [this.#marked.kindOf(group), this.#marked.prefixOf(group)] as const,
+    );
+    for (const [kind, prefix] of groups.filter(([{ holder }]) => holder !== undefined)) {
+      const marks = new CallbackMarks(() => {});
+      for await (const items of rootRows(this.deps.kv, prefix)) {
+        for (const root of items.map((item) => kind.root(item)))
+          if (!(await root.mark(marks))) return root.describe(emptyDigest.hash);
+      }
+    }
+    return undefined;
   }
 
   /** Yields arguments for `refresh`. May be advanced at any time. */

@@ -39,6 +39,11 @@ it('names the error with which eviction fails', () => {
   expect(check.read(true)).toMatchObject([{ code: 'eviction_fails', message: expect.stringContaining('"docs"') }]);
 });
 
+it('names the pause after a crash, instead of advising a larger cache', () => {
+  const check = cacheCheck({ trouble: { state: 'overfull', obstacle: { cause: 'use' } } }, () => 42);
+  expect(check.read(true)).toMatchObject([{ code: 'eviction_paused', message: expect.stringContaining('42 s') }]);
+});
+
 it('reports a small cache only once it refuses blobs, and stays ready', () =>
   withDirectory(async (data) => {
     const { server, url } = await serve(undefined, { data, cache: { bytesMax: 4 * 2 ** 20, keepSeconds: 3600 } });

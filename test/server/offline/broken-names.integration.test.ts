@@ -24,13 +24,15 @@ it('is listed by a rebuild, and does not stop garbage collection', () =>
       bucket: { url: 's3://test', cacheBytesMax: 2 ** 24, objects: new MemoryObjectStore(objects) },
     });
     const rebuild = (purge: boolean) => rebuildBucket(serverConfig({ ...settings(), logLevel: 'silent' }), { purge });
-    const withServer = async <T>(work: (files: FileClient, gc: () => Promise<void>) => Promise<T>) => {
+    const withServer = async <T>(
+      work: (files: FileClient, gc: () => Promise<void>, status: () => Promise<string>) => Promise<T>,
+    ) => {
       const { url, server } = await serve(undefined, settings());
       const files = new FileClient({ addresses: [url] });
       const gc = async () =>
         expect(await runCairn(['gc', '--trust-metadata'], { server: url })).toMatchObject({ code: 0 });
       try {
-        return await work(files, gc);
+        return await work(files, gc, async () => (await runCairn(['status'], { server: url })).stdout);
       } finally {
         files.close();
         await server.close();
@@ -48,9 +50,12 @@ it('is listed by a rebuild, and does not stop garbage collection', () =>
 
     const restored = await rebuild(false);
     expect(restored.broken).toEqual(['version 1 of the file "broken"']);
-    await withServer(async (files, gc) => {
+    await withServer(async (files, gc, status) => {
       await files.delete(later!).then(gc);
       expect((await files.download(kept!)).equals(contentOf('kept'))).toBe(true);
+      await expect.poll(status).toContain('"broken" has lost its data');
+      await files.delete(broken!);
+      await expect.poll(status).not.toContain('has lost its data');
     });
     expect((await rebuild(false)).bytes).toBeLessThanOrEqual(restored.bytes - 3_000_000);
   }));
