@@ -33,11 +33,12 @@ function workloadOf(count: number, kibibytes: number, budget: number) {
 /** `scale` is the share of the full amount of work. */
 export async function tier(directory: string, scale: number, effort: Effort): Promise<string> {
   const program = findProgram(bazelProgram);
-  if (program === undefined) return `## Tier\n\n${describeMissing(bazelProgram)}\n`;
   const workloads = [
     workloadOf(Math.ceil(100 * scale), 4, 1),
     workloadOf(Math.ceil(12 * scale), Math.ceil(8192 * scale), 3),
   ];
+  if (program === undefined)
+    return workloads.map(({ title }) => `## ${title}\n\n${describeMissing(bazelProgram)}\n`).join('\n');
   const opened: { close(): unknown }[] = [];
   const closedLater = <T extends { close(): unknown }>(resource: T): T => {
     opened.unshift(resource);

@@ -182,7 +182,7 @@ export interface DeleteOptions {
   readonly force?: boolean | undefined;
   /** Fails with `permission_denied` if data in a write-once namespace needs one of the blobs. */
   readonly protectsWriteOnce?: boolean | undefined;
-  /** The accounts that asked, first the client's and then those of tiers. A tier reports them to its upstream. */
+  /** The authenticated account, then those that it claims to act for. A tier reports them to its upstream. */
   readonly callers?: readonly string[] | undefined;
   /** Skips standalone blobs. */
   readonly collectableOnly?: true | undefined;

@@ -16,6 +16,7 @@ import {
   type ResponseStream,
   type StreamedCall,
 } from './grpc/grpc-connection.js';
+import type { SessionOptions } from './grpc/http2-session.js';
 import { readRange, readSlice } from './grpc/read-range.js';
 import { closedError } from './pending-calls.js';
 import { type Address, addressOf, urlOf } from './transport/address.js';
@@ -41,7 +42,7 @@ export interface ClientTransport extends BlobConnection, GrpcCalls {
 /** `urls` are in order of preference. */
 export function openNodeTransport(
   urls: string | readonly string[],
-  options: ConnectOptions = {},
+  options: SessionOptions = {},
   clock: Clock = systemClock,
   random: Random = systemRandom,
 ): ClientTransport {
@@ -121,10 +122,10 @@ class Server {
   readonly lease: TransportLease;
   readonly link: Link;
 
-  constructor(address: Address, clock: Clock, options: ConnectOptions) {
+  constructor(address: Address, clock: Clock, options: SessionOptions) {
     this.link = new Link(options.compression);
     const known: KnownServer = { protocol: 'grpc', link: this.link };
-    this.calls = new GrpcConnection(address, clock, options, known);
+    this.calls = new GrpcConnection(address, clock, { ...options, retiresWhenFull: false }, known);
     this.transfers = new GrpcConnection(address, clock, options, known);
     this.lease = new TransportLease(this.calls.call, clock);
   }

@@ -180,6 +180,8 @@ export class TierReads {
     this.counts.misses++;
     const blob = isArriving ? found : new RemoteBlob(this.#remote, found);
     try {
+      // Every store has the empty blob, and no read would check this one.
+      if (blob.digest.size === 0) throw damagedContent(`the upstream reports ${formatHash(hash)} as empty`);
       if (!options.asSlice && coversBlob(options.range ?? fullRange, blob.digest.size)) await blob.begin();
       else if (upstream.failure !== undefined) throw upstream.failure;
       return blob;

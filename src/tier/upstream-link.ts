@@ -31,7 +31,11 @@ export class UpstreamLink {
     private readonly clock: Clock,
   ) {
     // `Upstream` retries, after it has checked that the server still responds.
-    const transport = openNodeTransport(url, { ...credentials, retryCount: 0, delta: false }, clock);
+    const transport = openNodeTransport(
+      url,
+      { ...credentials, retryCount: 0, delta: false, retiresWhenFull: true },
+      clock,
+    );
     this.blobs = new CairnClient(transport);
     this.tier = new TierClient(transportOver(transport));
     this.storage = new RemoteStorageClient(transportOver(transport));

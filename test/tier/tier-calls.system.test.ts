@@ -1,6 +1,7 @@
 // What the calls of build tools cost on the link between a tier and its upstream, and what holds on the way.
 
 import { hash, randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { request } from 'node:http';
 import { join } from 'node:path';
@@ -18,8 +19,10 @@ import {
   Capabilities,
   ContentAddressableStorage,
 } from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
+import { BlobService } from '../../src/gen/cairn/v1/blob_service_pb.js';
 import { ByteStream } from '../../src/gen/google/bytestream/bytestream_pb.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
+import { encodeCacheKey, recordKeyOf } from '../../src/names/cache-key/cache-key.js';
 import { lowerLimits } from '../support/lower-limits.js';
 import { everything, TeamCaller } from '../support/teams.js';
 import { directoryWithAccounts, startTier, startTiers, type TiersOptions, testDirectory } from '../support/tiers.js';
@@ -214,6 +217,21 @@ it('sends an upload while it receives it, and stores nothing of one that is inte
   expect(await central.get('/cache/web/key')).toBe(404);
 });
 
+it('looks keys up while paused uploads hold all streams of a connection', async () => {
+  lowerLimits({ streamsPerSessionCountMax: 4 });
+  const { central, tier } = await start();
+  await central.put('/cache/web/key', 'value');
+  const uploadValue = vi.spyOn(TierClient.prototype, 'uploadValue');
+  const uploads = [1, 2, 3, 4].map((index) => request(`${tier.url}/cache/web/${index}`, { method: 'PUT' }));
+  const statuses = uploads.map(async (upload) => (await once(upload, 'response'))[0].resume().statusCode);
+  for (const upload of uploads) upload.write(randomBytes(300_000));
+  await expect.poll(() => uploadValue.mock.calls.length).toBe(uploads.length);
+  expect(await tier.get('/cache/web/key')).toBe('value');
+  for (const upload of uploads) upload.end();
+  expect(await Promise.all(statuses)).toEqual([200, 200, 200, 200]);
+  expect(uploadValue).toHaveBeenCalledTimes(uploads.length);
+});
+
 it('fetches only the range of a blob, until the ranges have cost as much as a copy', async () => {
   const { central, tier, inOneRoundTrip, expectBytes } = await start();
   const [value, plain] = [randomBytes(1_000_000), randomBytes(1_000_000)];
@@ -304,6 +322,13 @@ it("applies quotas and write-once settings, and names the caller of a deletion i
   expect(await tier.status('/cache/web/main/key', { method: 'DELETE', token })).toBe(204);
   const { digest } = await tier.client(writer).put('blob');
   await tier.client(writer).delete([digest]);
+  // The log cuts long lists, which must not hide the real caller.
+  const callers = Array<string>(100).fill('root');
+  const tombstone = { namespace: 'http/web', key: 'key', blob: undefined, details: {}, writtenAt: 0 };
+  await tier.tierClient(writer).deleteKey({ key: recordKeyOf(tombstone), bytes: encodeCacheKey(tombstone) }, callers);
+  await bazelAt(tier, writer)
+    .caller.rpc(BlobService)
+    .delete({ hashes: [digest.hash], callers });
   expect(await tier.get('/cache/web/main/key', 'wrong')).toBe(401);
   const lines = async () =>
     (await readFile(auditLog, 'utf8'))
@@ -315,6 +340,7 @@ it("applies quotas and write-once settings, and names the caller of a deletion i
     .toMatchObject([
       { outcome: 'ok', callers: ['ci'], keys: [{ namespace: 'http/web', key: 'main/key' }] },
       { outcome: 'ok', callers: ['ci'], hashes: [hashHex(digest.hash)] },
+      ...Array(2).fill({ callers: expect.toSatisfy(([first]: string[]) => first === 'ci') }),
     ]);
   await expect
     .poll(lines)

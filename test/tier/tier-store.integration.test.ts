@@ -2,6 +2,7 @@
 
 import { expect, it, onTestFinished, vi } from 'vitest';
 import type { BlobHandle } from '../../src/base/blob-store.js';
+import { emptyDigest, toDigest } from '../../src/base/digest.js';
 import { CairnError } from '../../src/base/errors.js';
 import { TierClient } from '../../src/client/services/tier-client.js';
 import { sha256Digest } from '../../src/names/cache-key/sha256-store.js';
@@ -73,6 +74,19 @@ it.each([2 ** 30, 1])(
     expect([counts.fetchedBytes, await temporaryFiles()]).toEqual([bytes.length, []]);
   },
 );
+
+it('serves no blob as empty but the empty one', async () => {
+  const { store, client } = await opened();
+  const { hash } = (await client.put(bytes)).digest;
+  expect((await store.open(emptyDigest.hash))?.digest.size).toBe(0);
+  const { readValue } = TierClient.prototype;
+  vi.spyOn(TierClient.prototype, 'readValue').mockImplementation(async function* (this: TierClient) {
+    for await (const result of readValue.call(this, { blake3: hash }))
+      yield { ...result, record: encodeAlias(toDigest(hash, 0)) };
+  });
+  for (const options of [{ asSlice: true }, {}])
+    await expect(store.open(hash, options)).rejects.toMatchObject({ code: 'corrupt' });
+});
 
 /** Changes the last byte of each message with content. */
 function damageResponses(): void {

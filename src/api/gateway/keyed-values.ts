@@ -152,7 +152,7 @@ export function deleteValue(
   callers: readonly string[] = [],
 ): Promise<boolean> {
   authorizeKey(principal, 'delete', name);
-  return forwarded?.deleteKey(name, [...callers, principal.name]) ?? keyWriter.delete(name);
+  return forwarded?.deleteKey(name, [principal.name, ...callers]) ?? keyWriter.delete(name);
 }
 
 /**

@@ -10,7 +10,7 @@ import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Address } from '../transport/address.js';
 import type { Call } from '../transport/blob-connection.js';
-import { authorizationOf, type ConnectOptions } from '../transport/connect-options.js';
+import { authorizationOf } from '../transport/connect-options.js';
 import { Link } from '../transport/link.js';
 import {
   carriesDelta,
@@ -23,7 +23,7 @@ import {
 import { ClientCall } from './client-call.js';
 import { type CallCompression, gzipCompression, noCompression, zstdCompression } from './compressed-envelope.js';
 import { Http1Session } from './http1-session.js';
-import { Http2Session } from './http2-session.js';
+import { Http2Session, type SessionOptions } from './http2-session.js';
 import type { RequestEnvelopes } from './request-envelopes.js';
 import type { Session } from './session.js';
 
@@ -60,7 +60,7 @@ export class GrpcConnection implements GrpcCalls {
   constructor(
     private readonly address: Address,
     private readonly clock: Clock,
-    private readonly options: ConnectOptions = {},
+    private readonly options: SessionOptions = {},
     private readonly known: KnownServer = { protocol: 'grpc', link: new Link(options.compression) },
   ) {
     const authorization = authorizationOf(options);

@@ -13,6 +13,11 @@ import type { CallStream, Session } from './session.js';
 
 const noCommonProtocol = 'ERR_SSL_TLSV1_ALERT_NO_APPLICATION_PROTOCOL';
 
+export interface SessionOptions extends ConnectOptions {
+  /** Once the server's limit of streams is reached, later calls get a new session instead of waiting. */
+  readonly retiresWhenFull?: boolean;
+}
+
 export class Http2Session implements Session {
   failure: Error | undefined;
   readonly #session: ClientHttp2Session;
@@ -22,12 +27,14 @@ export class Http2Session implements Session {
   #hasSettings = false;
   #takesStreams = true;
   #streamsCount = 0;
+  #streamsCountMax: number = limits.streamsPerSessionCountMax;
+  #wasFull = false;
   #canceledCount = 0;
 
   constructor(
     readonly address: Address,
     clock: Clock,
-    options: ConnectOptions,
+    private readonly options: SessionOptions,
     onClose: () => void,
   ) {
     this.#clock = clock;
@@ -57,8 +64,9 @@ export class Http2Session implements Session {
       session.setLocalWindowSize(limits.clientSessionWindowBytes);
       this.#watch();
     });
-    session.once('remoteSettings', () => {
+    session.once('remoteSettings', ({ maxConcurrentStreams = this.#streamsCountMax }) => {
       this.#hasSettings = true;
+      this.#streamsCountMax = Math.min(maxConcurrentStreams, this.#streamsCountMax);
     });
     session.on('error', (error) => {
       this.failure = error;
@@ -73,7 +81,7 @@ export class Http2Session implements Session {
 
   get takesStreams(): boolean {
     // Node emits `close` some time after a session breaks.
-    return this.#takesStreams && !this.#session.closed && !this.#session.destroyed;
+    return this.#takesStreams && !this.#wasFull && !this.#session.closed && !this.#session.destroyed;
   }
 
   /** True if the call failed because the server or its proxy supports only HTTP/1.1. */
@@ -87,8 +95,11 @@ export class Http2Session implements Session {
     this.#windows.opened(stream);
     // An idle session must not keep the process running.
     if (this.#streamsCount++ === 0) this.#session.ref();
+    if (this.options.retiresWhenFull && this.#streamsCount >= this.#streamsCountMax) this.#wasFull = true;
     stream.once('close', () => {
-      if (--this.#streamsCount === 0) this.#session.unref();
+      if (--this.#streamsCount > 0) return;
+      this.#session.unref();
+      if (this.#wasFull) this.#session.close();
     });
     return stream;
   }

@@ -5,6 +5,7 @@ import type { Authorizer } from '../../api/auth/authorizer.js';
 import type { GatewayChunks, GatewayDeps, GatewayReading, GatewayRpcDeps } from '../../api/gateway/gateway-deps.js';
 import { enabledGateways } from '../../api/gateway/gateways.js';
 import { isHit } from '../../api/gateway/is-hit.js';
+import { storeValue } from '../../api/gateway/keyed-values.js';
 import { packingStore } from '../../api/gateway/packing-store.js';
 import type { Route } from '../../api/http/router.js';
 import type { RpcService } from '../../api/rpc/call/rpc-service.js';
@@ -32,12 +33,10 @@ import { capacityOf } from '../../store/gc/evictor.js';
 import type { ServerConfig } from '../config/config.js';
 import type { SharedGateways } from '../threads/worker-services.js';
 import type { Foundation } from './foundation.js';
+import { olderNodes } from './savings.js';
 
 /** The capability of a node whose GC retains collectable blobs that cache keys reference. */
 export const keepsKeyValues = 'keeps-key-values';
-
-import { storeValue } from '../../api/gateway/keyed-values.js';
-import { olderNodes } from './savings.js';
 
 export interface GatewaysDeps extends Foundation, Pick<CacheKeyWriterDeps, 'retention'> {
   readonly keyQuotas: KeyQuotas;

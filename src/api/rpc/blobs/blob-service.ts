@@ -55,7 +55,7 @@ export function blobService(deps: BlobServiceDeps): ServiceImpl<typeof BlobServi
         deleted: await store.delete(hashesOf(request), {
           force,
           protectsWriteOnce,
-          callers: [...request.callers, principalOf(context).name],
+          callers: [principalOf(context).name, ...request.callers],
           collectableOnly: partsOnly || undefined,
         }),
       };

@@ -393,7 +393,7 @@ export type WriteKeysRequest = Message<"cairn.v1.WriteKeysRequest"> & {
   uploader: string;
 
   /**
-   * For the audit log: the account that asked for a deletion, then those of any tiers between it and this one.
+   * For the audit log: the account that asked the tier for a deletion, then the `callers` of that request.
    *
    * @generated from field: repeated string callers = 3;
    */
