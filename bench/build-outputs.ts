@@ -2,6 +2,7 @@
 
 import { createHash, randomBytes, randomInt } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import { nodeCodePath } from '../test/support/node-code.js';
 import { type GrpcCall, grpcCall } from './grpc-load.js';
 import { byteStreamWrite, type Sha256Digest, writeMessages } from './peers/remote-execution.js';
 
@@ -14,10 +15,8 @@ export interface BuildOutput extends Sha256Digest {
 
 let loaded: Buffer | undefined;
 
-/** Some builds of Node have their code in a library. */
 export function nodeExecutable(): Buffer {
-  const library = () => /\/.*\/libnode\.so.*/.exec(readFileSync('/proc/self/maps', 'utf8'))?.[0];
-  loaded ??= readFileSync((process.platform === 'linux' && library()) || process.execPath);
+  loaded ??= readFileSync(nodeCodePath());
   return loaded;
 }
 

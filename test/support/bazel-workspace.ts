@@ -6,6 +6,7 @@ import { execFile } from 'node:child_process';
 import { mkdir, readdir, realpath, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
+import { nodeCodePath } from './node-code.js';
 
 /** The package's `bazel` is a script that forces batch mode, and hides the exit code of this program. */
 export const bazelProgram = 'bazel-real';
@@ -71,9 +72,10 @@ export interface BazelBuild {
 
 /** Returns a command that prints the salt, and about `size` bytes that depend on `index`. */
 export async function printSlice(index: number, size: number): Promise<string> {
-  const { size: available } = await stat(process.execPath);
+  const path = nodeCodePath();
+  const { size: available } = await stat(path);
   const offset = Math.floor(((index * Math.SQRT2) % 1) * Math.max(0, available - size));
-  return `{ echo "$SALT ${index}"; tail -c +${offset + 1} '${process.execPath}' | head -c ${size}; }`;
+  return `{ echo "$SALT ${index}"; tail -c +${offset + 1} '${path}' | head -c ${size}; }`;
 }
 
 /** The flags for a cache at this URL, over gRPC. */
