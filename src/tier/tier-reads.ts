@@ -150,7 +150,8 @@ export class TierReads {
       else if (intent !== undefined) this.#present.set(hash, stat.size);
     }
     if (isRead) await this.forget(hashes.filter((_, index) => stats[index] === undefined));
-    return stats;
+    // A farther tier that is cut off reports its copies without a lease, and they must not replace a write either.
+    return options.precedesWrite ? stats.map((stat) => (stat?.isUnleased ? undefined : stat)) : stats;
   }
 
   readNow(hash: BlobHash, target: Uint8Array): number | undefined {

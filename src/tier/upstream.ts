@@ -151,7 +151,7 @@ export class Upstream {
         link ??= new UpstreamLink(url, await credentials(), clock);
         if (this.#isClosed) return;
         this.#trying = link;
-        const contact = await this.#contactOver(link);
+        const contact = await (link === current ? this.#contactAgain(link) : this.#contactOver(link));
         if (this.#isClosed) return;
         [this.#contact, this.#link, this.#failure] = [contact, link, undefined];
         if (link !== current) current?.close();
@@ -169,6 +169,14 @@ export class Upstream {
     if (!isStillRefused) this.#failure = failure;
     this.#link = undefined;
     current?.close();
+  }
+
+  /** A reset connection is no outage, and the link opens another. */
+  #contactAgain(link: UpstreamLink): Promise<Contact> {
+    return this.#contactOver(link).catch((error: unknown) => {
+      if (errorCode(error) !== 'unavailable' || this.#isClosed) throw error;
+      return this.#contactOver(link);
+    });
   }
 
   async #contactOver(link: UpstreamLink): Promise<Contact> {

@@ -340,8 +340,14 @@ it("applies quotas and write-once settings, and names the caller of a deletion i
     .toMatchObject([
       { outcome: 'ok', callers: ['ci'], keys: [{ namespace: 'http/web', key: 'main/key' }] },
       { outcome: 'ok', callers: ['ci'], hashes: [hashHex(digest.hash)] },
-      ...Array(2).fill({ callers: expect.toSatisfy(([first]: string[]) => first === 'ci') }),
+      ...['not_found', 'ok'].map((outcome) => ({
+        outcome,
+        callers: expect.toSatisfy(([first]: string[]) => first === 'ci'),
+      })),
     ]);
+  expect(await lines()).toContainEqual(
+    expect.objectContaining({ event: 'refused', keys: [{ namespace: 'http/web', key: 'once/10' }] }),
+  );
   await expect
     .poll(lines)
     .toContainEqual(expect.objectContaining({ event: 'refused', outcome: 'unauthenticated', tier: 'office' }));

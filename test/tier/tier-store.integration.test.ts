@@ -4,6 +4,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import type { BlobHandle } from '../../src/base/blob-store.js';
 import { emptyDigest, toDigest } from '../../src/base/digest.js';
 import { CairnError } from '../../src/base/errors.js';
+import { CairnClient } from '../../src/client/cairn-client.js';
 import { TierClient } from '../../src/client/services/tier-client.js';
 import { sha256Digest } from '../../src/names/cache-key/sha256-store.js';
 import { encodeAlias } from '../../src/names/cache-key/target.js';
@@ -38,6 +39,24 @@ it('reads from the upstream where its copy is damaged', async () => {
   const read = () => Promise.reject(new CairnError('corrupt', 'damaged'));
   vi.spyOn(local, 'open').mockResolvedValue({ digest, localPath: undefined, read, close: async () => {} });
   expect(await (await store.open(digest.hash))!.read({ start: 5, end: 70_000 })).toEqual(bytes.subarray(5, 70_000));
+});
+
+it('does not skip a write for the copy of a farther tier that is cut off', async () => {
+  const { store } = await opened();
+  const { digest } = await store.write(bytes);
+  const lookUp = () => store.stat([digest.hash], { intent: 'keep', precedesWrite: true });
+  expect(await lookUp()).toEqual([{ size: bytes.length }]);
+  vi.spyOn(CairnClient.prototype, 'stat').mockResolvedValue([{ size: bytes.length, isUnleased: true }]);
+  expect(await lookUp()).toEqual([undefined]);
+});
+
+it('continues when a reset connection fails both a call and a probe', async () => {
+  const { store } = await opened();
+  const { digest } = await store.write(bytes);
+  const reset = new CairnError('unavailable', 'reset');
+  vi.spyOn(CairnClient.prototype, 'stat').mockRejectedValueOnce(reset);
+  vi.spyOn(TierClient.prototype, 'info').mockRejectedValueOnce(reset);
+  expect(await store.stat([digest.hash], { intent: 'keep' })).toEqual([{ size: bytes.length }]);
 });
 
 it('never deletes a collectable blob of the upstream as garbage', async () => {

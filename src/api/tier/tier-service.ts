@@ -161,6 +161,8 @@ async function writeKeys(deps: TierServiceDeps, request: WriteKeysRequest, { val
     if (!(await deleteValue(deps, principal, cacheKey, callers))) absent.push(index);
     return undefined;
   });
+  if (call?.audit && absent.length === records.length)
+    call.audit = { ...call.audit, details: { ...call.audit.details, outcome: 'not_found' } };
   const keys = records.map(({ key }) => key);
   const findObjects = () => findLfsObjects(deps, principal, keys, written);
   // An alias has the blob's BLAKE3 hash, which is as good as its bytes.

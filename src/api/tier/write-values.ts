@@ -9,6 +9,7 @@ import { limits } from '../../base/limits.js';
 import type { UploadValueRequest, ValueName, WriteValuesRequest } from '../../gen/cairn/v1/tier_service_pb.js';
 import { deletedAt, nameOfKey, recordKeyOf } from '../../names/cache-key/cache-key.js';
 import { isAlias } from '../../names/cache-key/target.js';
+import { refusalMark } from '../audit/audit-entry.js';
 import { allows, allowsAnywhere } from '../auth/grants.js';
 import { authorizeKey } from '../auth/key-access.js';
 import { forCaller } from '../auth/object-access.js';
@@ -16,7 +17,7 @@ import { quotaOfName } from '../auth/write-quota.js';
 import { hasHashed, storeHashed } from '../gateway/http-cache/hashed-blobs.js';
 import { storeValue } from '../gateway/keyed-values.js';
 import { refuseTooMany } from '../rpc/blobs/missing-digests.js';
-import { principalOf } from '../rpc/call/call-state.js';
+import { callStateKey, principalOf } from '../rpc/call/call-state.js';
 import { untilAborted } from '../rpc/call/until-aborted.js';
 import { findLfsObjects, type RecordDeps, refuseUnserved } from './served-records.js';
 
@@ -73,7 +74,13 @@ async function store(
     refuseUnserved(deps, key);
     authorizeKey(principal, 'write', key);
     const [quota, isValue] = [quotaOfName(principal, nameOfKey(key)), name.isSelfContained || undefined];
-    await storeValue(deps, key, source, { signal, size, quota, details, isValue, mustBeNew });
+    await storeValue(deps, key, source, { signal, size, quota, details, isValue, mustBeNew }).catch(
+      (error: unknown) => {
+        const call = context.values.get(callStateKey);
+        if (call) call.audit ??= refusalMark(error, { keys: [{ namespace: key.namespace, key: key.key }] });
+        throw error;
+      },
+    );
     const record = allows(principal, 'read', nameOfKey(key)) && (await recordAt(recordKeyOf(key)));
     return record && deletedAt(record) === undefined ? { record } : {};
   }
