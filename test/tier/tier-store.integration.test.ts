@@ -46,7 +46,9 @@ it('does not skip a write for the copy of a farther tier that is cut off', async
   const { digest } = await store.write(bytes);
   const lookUp = () => store.stat([digest.hash], { intent: 'keep', precedesWrite: true });
   expect(await lookUp()).toEqual([{ size: bytes.length }]);
-  vi.spyOn(CairnClient.prototype, 'stat').mockResolvedValue([{ size: bytes.length, isUnleased: true }]);
+  vi.spyOn(CairnClient.prototype, 'stat').mockResolvedValue([
+    { size: bytes.length, checkedSince: undefined, isUnleased: true },
+  ]);
   expect(await lookUp()).toEqual([undefined]);
 });
 
