@@ -46,6 +46,8 @@ it('is equivalent to the flags, for every flag', async () => {
     'scrub-interval': '30d',
     'cache-size': '1GiB',
     'commit-window': '500ms',
+    'keep-deleted': '2d',
+    'outage-grace': '0',
     gateway: 'bazel,turbo',
     chunking: 'fixed:1MiB',
     advertise: '10.0.0.1:9000',
