@@ -48,6 +48,8 @@ export const metadataLimits = {
   postgresMigrationLockMillisecondsMax: 500,
   /** Interval between polls for other servers' changes: right after a change, and when the metadata is quiet. */
   postgresPollMilliseconds: { first: 10, most: 100 },
+  /** After this long with no change but heartbeats, the server polls only this often. */
+  postgresIdleMilliseconds: { after: 30_000, poll: 500 },
   /** A server whose poll has had no response for this long stops relying on its watches, and fails new calls. */
   postgresCutOffMilliseconds: 5000,
   /** Delay between a failed commit and the empty one that checks for recovery. */

@@ -50,6 +50,8 @@ export interface PostgresKvOptions extends EngineObserver {
   readonly readPassword?: (() => string) | undefined;
   /** Sorts the keys into a few kinds, for `mayHaveLost`. */
   readonly kindOf?: (key: Uint8Array) => string;
+  /** Whether the key also changes while all servers are idle. */
+  readonly isHeartbeat?: (key: Uint8Array) => boolean;
   /** The schema of Cairn's tables. Nothing outside it is read or changed. */
   readonly schema: string;
   readonly clock: Clock;
@@ -92,7 +94,12 @@ export class PostgresKv implements KvStore {
     readonly location: string,
   ) {
     this.#lastChanges = new LastChanges(client, options.kindOf ?? (() => ''));
-    this.#watches = new PostgresWatches(client, options.clock, (key) => this.#lastChanges.record(key));
+    this.#watches = new PostgresWatches(
+      client,
+      options.clock,
+      (key) => this.#lastChanges.record(key),
+      options.isHeartbeat,
+    );
   }
 
   /** Throws `invalid_argument` for a setting, `failed_precondition` for an unsuitable database, or `unavailable`. */

@@ -24,11 +24,14 @@ export class PostgresWatches {
   /** The reads in flight, by their first revision. */
   readonly #reading = new SingleFlight<HistoryPage>();
   #cutOff: CairnError | undefined;
+  /** When a watch last read a change other than a heartbeat, on the monotonic clock. */
+  #activeAt = 0;
 
   constructor(
     private readonly client: PostgresClient,
     private readonly clock: Clock,
     private readonly onChanged: (key: Uint8Array) => void,
+    private readonly isHeartbeat: (key: Uint8Array) => boolean = () => false,
   ) {}
 
   /** Why no poll has succeeded for several seconds; undefined while the watches are current. */
@@ -39,6 +42,8 @@ export class PostgresWatches {
   /** Polls until the client is closed, more often after a change. Never rejects. */
   async poll(): Promise<void> {
     const { client, clock } = this;
+    const idle = limits.postgresIdleMilliseconds;
+    this.#activeAt = clock.monotonic();
     let quietPolls = 0;
     client.onState.add(() => {
       quietPolls = 0;
@@ -46,7 +51,8 @@ export class PostgresWatches {
     });
     while (!client.closing.aborted) {
       await this.#pollUntilResponse();
-      await sleep(clock, backoff(quietPolls++, limits.postgresPollMilliseconds), client.closing);
+      const isIdle = clock.monotonic() - this.#activeAt >= idle.after;
+      await sleep(clock, isIdle ? idle.poll : backoff(quietPolls++, limits.postgresPollMilliseconds), client.closing);
     }
     this.#wakers.emit();
   }
@@ -125,7 +131,9 @@ export class PostgresWatches {
 
   async #read(from: number): Promise<HistoryPage> {
     const page = decodeChanges((await this.client.call('read_changes', { after: from - 1 })).result);
-    for (const { events } of page) for (const event of events) this.onChanged(keyOf(event));
+    const keys = page.flatMap(({ events }) => events.map(keyOf));
+    for (const key of keys) this.onChanged(key);
+    if (!keys.every(this.isHeartbeat)) this.#activeAt = this.clock.monotonic();
     if (page.at(-1)?.revision !== from + page.length - 1) {
       throw new CairnError('corrupt', `the history in PostgreSQL has a gap after revision ${from - 1}`);
     }

@@ -157,6 +157,7 @@ async function openPostgres({ config, clock, onEngineRequest }: MetadataDeps): P
     variables: process.env,
     readPassword,
     kindOf: rowKindOf,
+    isHeartbeat: (key) => rowKindOf(key) === 'liveness',
     clock,
     random: systemRandom,
     onEngineRequest,

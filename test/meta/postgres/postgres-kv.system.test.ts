@@ -149,6 +149,28 @@ describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) 
     });
   });
 
+  it('polls less often while only heartbeats change', async () => {
+    const idle = limits.postgresIdleMilliseconds;
+    let [now, pause] = [0, 0];
+    const after: Clock['after'] = (milliseconds, ...rest) => {
+      if (milliseconds <= idle.poll) pause = milliseconds;
+      return clock.after(milliseconds, ...rest);
+    };
+    const kv = await postgres.open({
+      clock: { ...clock, monotonic: () => now, after },
+      isHeartbeat: (each) => keyText(each) === 'beat',
+    });
+    const changes = iterate(kv.watch(everyKey, { from: 2 }));
+    now += idle.after;
+    for (const name of ['beat', 'other']) {
+      await putOne(kv, textKey(name));
+      await changes.next();
+      pause = 0;
+      await expect.poll(() => pause).toBeGreaterThan(0);
+      expect(pause === idle.poll).toBe(name === 'beat');
+    }
+  });
+
   it('finds a key after its table was rewritten', async () => {
     const kv = await postgres.open();
     const names = ['a', 'b', 'c', 'd'];
