@@ -1,6 +1,7 @@
 // An `ObjectStore` on S3 or a compatible server. By default it uses only features that all of them have: no conditional
 // writes or versioning, and `Content-MD5` as the checksum.
 
+import { concurrently } from '../../../base/async/concurrently.js';
 import { assert } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { ByteRange } from '../../../base/range.js';
@@ -71,10 +72,7 @@ export class S3ObjectStore implements ObjectStore {
   }
 
   async #deleteEach(names: readonly string[]): Promise<void> {
-    const step = limits.objectDeletesConcurrencyMax;
-    for (let start = 0; start < names.length; start += step) {
-      await Promise.all(names.slice(start, start + step).map((name) => this.#deleteOne(name)));
-    }
+    await concurrently(names, limits.objectDeletesConcurrencyMax, undefined, (name) => this.#deleteOne(name));
   }
 
   async #deleteOne(name: string): Promise<void> {
