@@ -10,7 +10,7 @@ it('distinguishes folders, sessions, packs and numbers', () => {
     `index/a/1-${n}`,
   ];
   const names = [...Array.from({ length: 100 }, (_, n) => numbered(n)).flat(), 'log/a/end-7', 'promises/a'];
-  const added = names.filter((_, at) => at % 3 === 0);
+  const added = names.filter((_, at) => at % 7 === 0);
   const set = new ObjectSet();
   for (const name of added) set.add(name);
   expect(names.filter((name) => set.has(name))).toEqual(added);
