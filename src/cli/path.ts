@@ -13,7 +13,7 @@ export function addPathCommand(program: Command): void {
     summary: 'print the local file path of blobs',
     details: [
       'Works for blobs larger than 64 KiB on a server on this machine. Do not modify these files.',
-      'A compressed or chunked blob is expanded first. The file then stays until the blob is deleted, or `cairn gc --forget-paths` runs.',
+      'A compressed or chunked blob is expanded first. The file then stays until the blob is deleted, or "cairn gc --forget-paths" runs.',
     ],
     examples: ['cairn path 3f7a9c21'],
   })

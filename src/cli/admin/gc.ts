@@ -31,11 +31,11 @@ export function addGcCommand(program: Command): void {
     )
     .option(
       '--evict-unclassified',
-      'allow a cache to evict blobs that version 0.2.0 stored under a SHA-256, including git-lfs objects not pushed since',
+      'allow a cache to evict the unclassified blobs that an upgrade left, including git-lfs objects not pushed since',
     )
     .option(
       '--forget-paths',
-      'also convert large blobs that `cairn path` has named, or that a version before 0.3.0 stored; their paths become invalid',
+      'also convert large blobs that `cairn path` has named, or may have named before an upgrade; their paths become invalid',
     )
     .action(withContext(gc));
 }
