@@ -84,6 +84,9 @@ export interface ErrorSubject {
   readonly id: string;
   /** Set if only this version of the file is missing. */
   readonly version?: number | undefined;
+  /** What a refused account presented, and its CI run. Only the server's audit log gets these. */
+  readonly credential?: string | undefined;
+  readonly run?: string | undefined;
 }
 
 interface ErrorDetails {

@@ -15,6 +15,8 @@ export interface NamespaceSettings {
   readonly isWriteOnce?: boolean | undefined;
   /** Callers without credentials may read. */
   readonly isPublic?: boolean | undefined;
+  /** The audit log gets a line for each write. */
+  readonly logsWrites?: boolean | undefined;
   /** In logical bytes. */
   readonly quotaBytes?: number | undefined;
 }

@@ -19,6 +19,7 @@ import { addKeepOptions, type KeepFlags, keepRuleOf, pruneHelp } from './command
 import { parseRange, rangeHelp } from './command/range-argument.js';
 import { addReplicasOption, minReplicasOf } from './command/replicas-option.js';
 import { withFileClient } from './command/with-service.js';
+import { type WriterFlags, writerColumn, writerOption } from './command/writer-option.js';
 import { addDeltaOption, likeOf } from './delta/delta-options.js';
 import { TransferMeter } from './delta/transfer-meter.js';
 import { warnChanged } from './files/changed-file.js';
@@ -175,13 +176,15 @@ export function addFileCommand(program: Command): void {
     examples: ['cairn file versions report.pdf'],
   })
     .argument('<file>', fileHelp)
-    .action((id: string, _: object, command: Command) =>
+    .addOption(writerOption())
+    .action((id: string, flags: WriterFlags, command: Command) =>
       run(command, async (client, context) => {
         const fileId = await idOf(client, id);
         for (let page = 1; ; page++) {
           const found = await client.versions(fileId, { page, pageSize: limits.filesPageCountMax });
           for (const each of found.versions) {
-            show(context, each, `${each.version}\t${each.file_size}\t${each.modified_at}`);
+            const columns = [each.version, each.file_size, each.modified_at, ...writerColumn(flags, each.writer)];
+            show(context, each, columns.join('\t'));
           }
           await context.output.ready();
           if (page * found.page_size >= found.total) return;

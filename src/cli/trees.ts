@@ -12,6 +12,7 @@ import { addKeepOptions, type KeepFlags, keepRuleOf, pruneHelp } from './command
 import { readTree } from './command/read-tree.js';
 import { resolveTree, treeHelp } from './command/tree-argument.js';
 import { withFileClient, withService } from './command/with-service.js';
+import { type WriterFlags, writerColumn, writerOption } from './command/writer-option.js';
 import { folderHelp, folderPrefix } from './folder/folder-argument.js';
 import { count, formatPath, parseCount } from './terminal/format.js';
 
@@ -36,11 +37,12 @@ export function addTreesCommand(program: Command): void {
     { isDefault: true },
   )
     .argument('[name]', 'list all versions of this name, newest first')
+    .addOption(writerOption())
     .action(
-      withNames(async (names, context, name: string | undefined) => {
+      withNames(async (names, context, name: string | undefined, flags: WriterFlags) => {
         const { signal, output } = context;
         for await (const tree of name === undefined ? names.list({ signal }) : names.versions(name, { signal })) {
-          show(context, tree);
+          show(context, tree, flags);
           await output.ready();
         }
       }),
@@ -136,11 +138,12 @@ async function prune(
   }
 }
 
-function show({ output, json, log }: CommandContext, version: NamedTree): void {
+function show({ output, json, log }: CommandContext, version: NamedTree, flags: WriterFlags = {}): void {
   const { name, storedAt, fileBytes, host } = version;
   const tree = formatHash(version.tree);
   const time = formatTime(storedAt);
+  const columns = [formatPath(`${name}@${version.version}`), time, fileBytes, formatPath(host), tree];
   if (json) output.line(JSON.stringify({ ...version, tree, storedAt: time }));
-  else output.line([formatPath(`${name}@${version.version}`), time, fileBytes, formatPath(host), tree].join('\t'));
+  else output.line([...columns, ...writerColumn(flags, version.writer)].join('\t'));
   if (!json && version.omissions?.incomplete) log(`warning: ${formatPath(`${name}@${version.version}`)} is incomplete`);
 }

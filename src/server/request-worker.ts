@@ -116,6 +116,7 @@ async function run(start: WorkerStart): Promise<void> {
         clock,
         logger,
         anonymous: composition.anonymous,
+        proxies: composition.proxies,
       });
       const listener = createProtocolListener({
         ...tracedListeners(composition.listenersFor(address, forwarder), tracer),

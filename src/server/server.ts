@@ -24,7 +24,7 @@ import { StartupListeners } from './health/startup-listeners.js';
 import { RequestWorkers } from './request-workers.js';
 import { type ForwardingSockets, openForwardingSockets } from './threads/forwarding-sockets.js';
 
-export interface RunningServer {
+export interface RunningServer extends Pick<Composition, 'followIssuers'> {
   /** The bound addresses with their actual ports, in the order of the configuration. */
   readonly listeners: readonly { readonly protocol: Protocol; readonly url: string }[];
   /**
@@ -129,6 +129,7 @@ export async function startServer(config: ServerConfig, open: OpenStorage = open
   return {
     listeners: bindings,
     failed,
+    followIssuers: composition.followIssuers,
     reloadCertificates: async () => {
       await tls?.files.reload();
       await started.workers?.reloadCertificates();

@@ -13,6 +13,7 @@ import {
   type CacheKeyName,
   decodeCacheKey,
   encodeCacheKey,
+  type KeyWrite,
   type LiveCacheKey,
   recordKeyOf,
 } from '../names/cache-key/cache-key.js';
@@ -85,7 +86,7 @@ export class TierCalls implements ForwardedCalls {
   }
 
   async putValue(
-    key: CacheKeyName,
+    key: KeyWrite,
     value: BlobSource,
     { signal, size, quota, ...naming }: ValueOptions = {},
   ): Promise<void> {

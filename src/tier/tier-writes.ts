@@ -8,11 +8,12 @@ import { type BlobHash, type Digest, hashesEqual, toDigest } from '../base/diges
 import { CairnError } from '../base/errors.js';
 import { checkExpected } from '../base/expected-blob.js';
 import { limits } from '../base/limits.js';
+import { writerProperty } from '../base/writer.js';
 import { RemoteStore } from '../client/remote-store.js';
 import type { UpstreamRecord, ValueName } from '../client/services/tier-client.js';
 import { inRunsOf } from '../client/transport/wire.js';
 import { createHasher } from '../lib/blake3/hasher.js';
-import { type CacheKeyName, encodeCacheKey, recordKeyOf } from '../names/cache-key/cache-key.js';
+import { encodeCacheKey, type KeyWrite, recordKeyOf } from '../names/cache-key/cache-key.js';
 import { keyExists, type ValueOptions } from '../names/cache-key/forwarded-calls.js';
 import { encodeAlias } from '../names/cache-key/target.js';
 import type { CopyDeps } from './downloads.js';
@@ -33,7 +34,7 @@ export interface TierWritesDeps extends CopyDeps {
 /** A SHA-256 or BLAKE3 hash that the caller verifies, or a cache key. */
 export type BlobName =
   | { readonly hash: BlobHash }
-  | ({ readonly key: CacheKeyName } & Pick<ValueOptions, 'details' | 'isValue' | 'mustBeNew'>);
+  | ({ readonly key: KeyWrite } & Pick<ValueOptions, 'details' | 'isValue' | 'mustBeNew'>);
 
 /** The store stack passes these on unchanged. */
 export interface TierWriteOptions extends WriteOptions {
@@ -222,5 +223,5 @@ function keyOf(name: BlobName): BlobHash {
 function messageOf(name: BlobName): ValueName {
   if ('hash' in name) return name;
   const { key, details = {}, isValue = false, mustBeNew = false } = name;
-  return { key, details, isSelfContained: isValue, mustBeNew };
+  return { key, details, isSelfContained: isValue, mustBeNew, ...writerProperty(key.writer) };
 }

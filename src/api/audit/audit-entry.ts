@@ -1,6 +1,9 @@
 // What the audit log records, and how a finished call becomes an entry.
 
+import { boundedMap } from '../../base/bounded-map.js';
+import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
 import type { AuditMark, CallObserver } from '../common/call-log.js';
 
 export interface AuditEntry extends AuditMark {
@@ -12,18 +15,40 @@ export interface AuditEntry extends AuditMark {
 
 export type RecordAudit = (entry: AuditEntry) => void;
 
-/** Undefined unless the error refuses the caller. */
+/** Undefined unless the error refuses the caller. A refusal may be disguised as `not_found`, of which it is the cause. */
 export function refusalMark(error: unknown, details: AuditMark['details'] = {}): AuditMark | undefined {
   if (!(error instanceof CairnError)) return undefined;
+  if (error.code === 'not_found') return refusalMark(error.cause, details);
   if (!['unauthenticated', 'permission_denied'].includes(error.code) && error.reason !== 'write_once') return undefined;
-  const account = error.subject?.kind === 'account' ? error.subject.id : undefined;
-  return { event: 'refused', account, details: { ...details, reason: error.message } };
+  const { id: account, credential, run } = error.subject?.kind === 'account' ? error.subject : {};
+  return { event: 'refused', account, credential, run, details: { ...details, reason: error.message } };
 }
 
-export function auditObserver(record: RecordAudit): CallObserver {
-  return ({ audit, account, peer, method, code }) => {
-    if (audit === undefined) return;
+/** Each thread has its own. */
+export function auditObserver(record: RecordAudit, clock: Pick<Clock, 'monotonic'>): CallObserver {
+  /** When each use was last logged. */
+  const uses = boundedMap<string, number>(limits.auditCallersCountMax);
+  const isNewUse = (use: string) => {
+    const now = clock.monotonic();
+    const isNew = now - (uses.peek(use) ?? Number.NEGATIVE_INFINITY) >= limits.auditUseMilliseconds;
+    if (isNew) uses.set(use, now);
+    return isNew;
+  };
+  return ({ audit, account, caller: { credential, run, writes } = {}, peer, method, code }) => {
+    if (audit === undefined && credential === undefined) return;
     const address = peer.replace(/^\[|\]?:\d+$/g, '');
-    record({ ...audit, account: account || audit.account, address, method, outcome: code });
+    // The calls of tiers succeed, and have the outcome for their own caller among the details.
+    const log = (mark: AuditMark) =>
+      record({
+        ...mark,
+        ...(account !== '' && { account, credential, run }),
+        address,
+        method,
+        outcome: `${mark.details.outcome ?? code}`,
+      });
+    if (account !== '' && credential && isNewUse(`${credential} ${address} ${account}`))
+      log({ event: 'use', details: {} });
+    for (const name of writes ?? []) log({ event: 'write', details: { name } });
+    if (audit !== undefined) log(audit);
   };
 }

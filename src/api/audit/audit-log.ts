@@ -1,7 +1,9 @@
-// Appends audit entries to a file, one JSON object per line. Each kind of entry has its own rate limit, so a flood of one
-// kind neither fills the disk nor hides another. What is dropped is counted in a line of its own. The file is opened for
-// each write, so it can be rotated by renaming it. A failing disk never fails or delays a request.
+// Appends audit entries to a file, one JSON object per line. Each account has a rate limit for each kind of entry, so a
+// flood hides neither another account nor another kind. Repeated refusals and dropped entries are counted in lines of
+// their own. The file is opened for each write, so it can be rotated by renaming it. A failing disk never fails or
+// delays a request.
 
+import { boundedMap } from '../../base/bounded-map.js';
 import { type Clock, formatTime } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
@@ -14,11 +16,19 @@ export interface AuditLogDeps {
   readonly logger: Logger;
 }
 
+/** Entries that have these fields in common. */
+interface Tally {
+  readonly fields: object;
+  count: number;
+}
+
 export class AuditLog {
-  /** Token buckets, by kind. `at` is in monotonic time. */
-  readonly #buckets = new Map<string, { readonly count: number; readonly at: number }>();
-  /** The dropped entries that are not reported yet, by kind. */
-  readonly #dropped = new Map<string, number>();
+  /** Token buckets, by kind and account. `at` is in monotonic time. */
+  readonly #buckets = boundedMap<string, { readonly count: number; readonly at: number }>(limits.auditCallersCountMax);
+  /** The entries that were dropped since the last report, by kind and account. */
+  readonly #dropped = new Map<string, Tally>();
+  /** The refusals since the last report, by caller and method. The first `auditRepeatsCountMax` have their own lines. */
+  readonly #refusals = new Map<string, Tally>();
   #waiting: string[] = [];
   #writing: Promise<void> | undefined;
   #cancelReport: (() => void) | undefined;
@@ -31,15 +41,21 @@ export class AuditLog {
     return this.#isFailing;
   }
 
-  record({ event, account, address, method, outcome, details }: AuditEntry): void {
-    // Anyone can cause these, so refusals of known callers have a limit of their own.
-    const isFailedLogin = event === 'login' && outcome !== 'ok';
-    const kind = isFailedLogin ? 'failed login' : event === 'refused' && !account ? 'refused anonymous' : event;
-    const perSecond =
-      isFailedLogin || event === 'refused' ? limits.auditRefusalsPerSecondMax : limits.auditChangesPerSecondMax;
-    if (this.#waiting.length < limits.auditWaitingCountMax && this.#take(kind, perSecond)) {
-      this.#write({ event, account: account || undefined, address, method, outcome, ...details });
-    } else this.#drop(kind, 1);
+  record({ event, account, credential, run, address, method, outcome, details }: AuditEntry): void {
+    const fields = { event, account: account || undefined, credential, run, address, method, outcome };
+    const kind = kindOf(fields);
+    const isRefusal = event === 'refused' || kind === 'failed login';
+    const repeated = isRefusal ? this.#refusals.get(JSON.stringify(fields)) : undefined;
+    const ofOthers = event === 'write' ? limits.auditWritesPerSecondMax : limits.auditChangesPerSecondMax;
+    if (repeated !== undefined && repeated.count >= limits.auditRepeatsCountMax) {
+      repeated.count++;
+    } else if (this.#take(`${kind}/${account ?? ''}`, isRefusal ? limits.auditRefusalsPerSecondMax : ofOthers)) {
+      this.#write({ ...fields, ...details });
+      if (isRefusal && this.#refusals.size < limits.auditCallersCountMax) this.#count(this.#refusals, fields, 1);
+    } else {
+      const named = this.#dropped.size < limits.auditCallersCountMax ? fields.account : undefined;
+      this.#count(this.#dropped, { kind, account: named }, 1);
+    }
   }
 
   /** Resolves when all entries are written. */
@@ -49,23 +65,29 @@ export class AuditLog {
     this.#cancelReport?.();
   }
 
-  #take(kind: string, perSecond: number): boolean {
+  #take(bucket: string, perSecond: number): boolean {
+    if (this.#waiting.length >= limits.auditWaitingCountMax) return false;
     const now = this.deps.clock.monotonic();
-    const { count, at } = this.#buckets.get(kind) ?? { count: limits.auditBurstCountMax, at: now };
+    const { count, at } = this.#buckets.get(bucket) ?? { count: limits.auditBurstCountMax, at: now };
     const available = Math.min(limits.auditBurstCountMax, count + (perSecond * (now - at)) / 1000);
-    if (available >= 1) this.#buckets.set(kind, { count: available - 1, at: now });
+    if (available >= 1) this.#buckets.set(bucket, { count: available - 1, at: now });
     return available >= 1;
   }
 
-  #drop(kind: string, count: number): void {
-    this.#dropped.set(kind, (this.#dropped.get(kind) ?? 0) + count);
+  #count(tallies: Map<string, Tally>, fields: object, count: number): void {
+    const key = JSON.stringify(fields);
+    tallies.set(key, { fields, count: (tallies.get(key)?.count ?? 0) + count });
     this.#cancelReport ??= this.deps.clock.after(limits.auditDroppedReportMilliseconds, () => this.#report());
   }
 
   #report(): void {
     this.#cancelReport?.();
     this.#cancelReport = undefined;
-    for (const [kind, count] of this.#dropped) this.#write({ event: 'dropped', kind, count });
+    for (const { fields, count } of this.#refusals.values()) {
+      if (count > limits.auditRepeatsCountMax) this.#write({ ...fields, count: count - limits.auditRepeatsCountMax });
+    }
+    for (const { fields, count } of this.#dropped.values()) this.#write({ event: 'dropped', ...fields, count });
+    this.#refusals.clear();
     this.#dropped.clear();
   }
 
@@ -84,13 +106,22 @@ export class AuditLog {
         await this.deps.append(lines.join(''));
         this.#isFailing = false;
       } catch (err) {
+        if (!this.#isFailing) this.deps.logger.error({ err }, 'writing the audit log failed');
         this.#isFailing = true;
-        if (!this.#dropped.has('unwritten')) this.deps.logger.error({ err }, 'writing the audit log failed');
-        this.#drop('unwritten', lines.length);
+        this.#count(this.#dropped, { kind: 'unwritten' }, lines.length);
       }
     }
     this.#writing = undefined;
   }
+}
+
+/** Strangers can fail to log in to an account, and may hold its links and old tokens. Those lines have their own budgets. */
+function kindOf({ event, account, credential, outcome }: Omit<AuditEntry, 'details'>): string {
+  if (event === 'login' && outcome !== 'ok') return 'failed login';
+  if (credential?.startsWith('link:')) return `${event} link`;
+  if (event !== 'refused') return event;
+  if (!account) return 'refused anonymous';
+  return outcome === 'unauthenticated' ? 'refused token' : event;
 }
 
 function bounded(_key: string, value: unknown): unknown {

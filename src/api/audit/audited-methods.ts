@@ -1,7 +1,9 @@
 // The RPCs that the audit log records, each with the fields that it may copy. Secrets stay out because they are not listed.
 
 import { type DescMessage, type DescMethod, type JsonObject, type Message, toJson } from '@bufbuild/protobuf';
+import type { CreateLinkResponse } from '../../gen/cairn/v1/access_service_pb.js';
 import type { AuditEvent, AuditMark } from '../common/call-log.js';
+import { tokenId } from './token-id.js';
 
 /** The event, and the fields of the request and of the response. */
 type Audited = readonly [event: AuditEvent, request: readonly string[], response?: readonly string[]];
@@ -18,7 +20,10 @@ const auditedMethods: Readonly<Record<string, Audited>> = {
   'AccountService/CreateScopedToken': ['account', ['username'], ['token']],
   'AccountService/RevokeToken': ['account', ['username', 'id']],
   'AccountService/RotateSigningKey': ['account', ['overlap_seconds']],
-  'AccessService/SetNamespace': ['account', ['namespace', 'fallback', 'write_once', 'is_public', 'quota_bytes']],
+  'AccessService/SetNamespace': [
+    'account',
+    ['namespace', 'fallback', 'write_once', 'is_public', 'quota_bytes', 'logs_writes'],
+  ],
   'AccessService/CreateLink': ['link', ['blob', 'file', 'tree', 'tree_name', 'upload'], ['expires_at_ms']],
   'BlobService/Delete': ['delete', ['hashes', 'force', 'callers']],
   'TreeService/DeleteNamedTree': ['delete', ['name']],
@@ -52,8 +57,13 @@ export function auditMarkOf(method: DescMethod, request: Message, response?: Mes
   const details = {
     ...pick(method.input, request, ofRequest),
     ...(response && pick(method.output, response, ofResponse)),
+    ...(event === 'link' && response && { link: linkCredential(response as CreateLinkResponse) }),
   };
   return { event, details };
+}
+
+function linkCredential({ path }: CreateLinkResponse): string {
+  return `link:${tokenId(path.split('/')[1]!)}`;
 }
 
 function pick(schema: DescMessage, message: Message, names: readonly string[]): object {

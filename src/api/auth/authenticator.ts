@@ -4,6 +4,7 @@
 // entries from before such an outage still admit the reads that need no metadata.
 
 import { createHash, createHmac } from 'node:crypto';
+import { decodeJwt } from 'jose';
 import { resultWithin } from '../../base/async/result-within.js';
 import { SingleFlight } from '../../base/async/single-flight.js';
 import { boundedMap } from '../../base/bounded-map.js';
@@ -17,7 +18,8 @@ import type { Account, AccountStore, LongLivedToken } from './account-store.js';
 import { type Caller, parseAuthorization } from './credentials.js';
 import { allows, commonGrants, type Grant, ownRights } from './grants.js';
 import type { LoginStore } from './login-store.js';
-import { type Issuers, oidcPrincipal } from './oidc/issuers.js';
+import type { Issuers } from './oidc/issuers.js';
+import { loginDetails } from './oidc/token-claims.js';
 import type { CheckPassword } from './password-check.js';
 import {
   anonymousPrincipal,
@@ -27,15 +29,16 @@ import {
   type Permission,
   type Principal,
   type Session,
+  subjectOf,
 } from './principal.js';
-import { type SignedTokens, tokenFormOf } from './signed-tokens.js';
+import { credentialOf, type SignedTokens, tokenFormOf } from './signed-tokens.js';
 
 export interface AuthenticatorDeps {
   readonly accountStore: AccountStore;
   readonly logins: LoginStore;
   readonly signed: SignedTokens;
   readonly checkPassword: CheckPassword;
-  readonly issuers: Pick<Issuers, 'authenticate' | 'withStamp'>;
+  readonly issuers: Pick<Issuers, 'authenticate' | 'confirm'>;
   /** The settings of all namespaces. Call `forgetAll` when they change. */
   namespaces(): readonly NamespaceSettings[];
   readonly audit?: RecordAudit | undefined;
@@ -118,6 +121,14 @@ export class Authenticator {
     this.#inFlight.forgetAll();
   }
 
+  /** Call it when the settings of the issuers have changed. */
+  forgetOidc(): void {
+    this.expireAll();
+    for (const [key, { principal }] of [...this.#known.entries()]) if (principal.issuerStamp) this.#known.delete(key);
+    for (const [key, { issuerStamp }] of this.#outage?.verified ?? [])
+      if (issuerStamp) this.#outage?.verified.delete(key);
+  }
+
   /** Enables caching. Set only while `forget` is called for every change, including those of other servers. */
   setFollowing(isFollowing: boolean): void {
     if (isFollowing) this.#outage = undefined;
@@ -170,7 +181,7 @@ export class Authenticator {
       if (account === undefined) {
         throw new CairnError('unauthenticated', 'the client certificate does not name an account of this server');
       }
-      return { principal: principalOf(account, undefined), until: soon };
+      return { principal: { ...principalOf(account, undefined), credential: 'certificate' }, until: soon };
     }
     const credentials = parseAuthorization(authorization);
     if (credentials.scheme === 'bearer') {
@@ -178,13 +189,15 @@ export class Authenticator {
       return tokenFormOf(token) === 'foreign' ? this.#lookUpOidc(token, address, soon) : this.#lookUpToken(token, soon);
     }
     const account = await this.deps.checkPassword(credentials.name, credentials.password, address);
-    return { principal: { ...principalOf(account, undefined), accountStamp: passwordStamp(account) }, until: soon };
+    const presented = { credential: 'password', accountStamp: passwordStamp(account) };
+    return { principal: { ...principalOf(account, undefined), ...presented }, until: soon };
   }
 
   async #lookUpOidc(token: string, address: string, soon: number): Promise<CacheEntry> {
     const principal = await this.deps.issuers.authenticate(token);
-    const details = { grants: principal.grants };
-    this.deps.audit?.({ event: 'login', account: principal.name, address, method: 'oidc', outcome: 'ok', details });
+    const { name: account, credential, run, grants } = principal;
+    const details = { ...loginDetails(decodeJwt(token)), grants };
+    this.deps.audit?.({ event: 'login', account, credential, run, address, method: 'oidc', outcome: 'ok', details });
     return { principal, until: Math.min(soon, principal.expiresAt!) };
   }
 
@@ -192,12 +205,21 @@ export class Authenticator {
     const claims = await this.deps.signed.verify(text, ['access', 'token', 'scoped', 'exchanged']);
     const { kind, name, id, expiresAt } = claims;
     if (kind === 'exchanged') {
-      const principal = { ...oidcPrincipal(name, id, claims.data as Grant[], 1000 * expiresAt!), isLimited: true };
-      return { principal: this.#confirmOidc(principal), until: Math.min(soon, 1000 * expiresAt!) };
+      const principal = this.deps.issuers.confirm({
+        ...anonymousPrincipal,
+        ...claims.origin,
+        name,
+        credential: credentialOf(kind, id, text),
+        grants: claims.data as Grant[],
+        issuerStamp: id,
+        isLimited: true,
+        expiresAt: 1000 * expiresAt!,
+      });
+      return { principal, until: Math.min(soon, principal.expiresAt!) };
     }
     const { principal, until } = await this.#lookUpSession(name, { kind: kind === 'access' ? 'login' : 'token', id });
     const ends = Math.min(until, (expiresAt ?? Number.POSITIVE_INFINITY) * 1000);
-    if (ends <= this.deps.clock.now()) throw ended();
+    if (ends <= this.deps.clock.now()) throw ended(principal);
     return {
       principal: { ...principal, ...(Number.isFinite(ends) && { expiresAt: ends }) },
       until: Math.min(soon, ends),
@@ -213,8 +235,9 @@ export class Authenticator {
     ]);
     const record = login ?? token;
     const until = record?.expiresAt ?? Number.POSITIVE_INFINITY;
-    if (account === undefined || record === undefined || until <= clock.now()) throw ended();
-    return { principal: principalOf(account, session, token), until };
+    const credential = `${session.kind}:${session.id}`;
+    if (account === undefined || record === undefined || until <= clock.now()) throw ended({ name, credential });
+    return { principal: { ...principalOf(account, session, token), credential }, until };
   }
 
   /**
@@ -226,14 +249,8 @@ export class Authenticator {
     for (const verified of this.#outage?.verified.values() ?? []) {
       if (hasSameCredentials(verified, principal) && this.#isInGrace(verified, permission)) return verified;
     }
-    const current = principal.issuerStamp ? this.#confirmOidc(principal) : await this.#lookUpAgain(principal);
+    const current = principal.issuerStamp ? this.deps.issuers.confirm(principal) : await this.#lookUpAgain(principal);
     return withNamespaces(current, this.deps.namespaces());
-  }
-
-  #confirmOidc(principal: Principal): Principal {
-    const { issuers, clock } = this.deps;
-    if (principal.expiresAt! <= clock.now() || issuers.withStamp(principal.issuerStamp!) === undefined) throw ended();
-    return principal;
   }
 
   async #lookUpAgain({ name, session, accountStamp }: Principal): Promise<Principal> {
@@ -245,8 +262,8 @@ export class Authenticator {
   }
 }
 
-function ended(): CairnError {
-  return new CairnError('unauthenticated', 'the token was revoked or has expired');
+function ended(caller: Pick<Principal, 'name' | 'credential'>): CairnError {
+  return new CairnError('unauthenticated', 'the token was revoked or has expired', { subject: subjectOf(caller) });
 }
 
 /** False for OIDC callers, whose confirmation needs no metadata. */
@@ -302,7 +319,9 @@ function withNamespaces(principal: Principal, all: readonly NamespaceSettings[])
   const isConcerned = (settings: NamespaceSettings) =>
     principal.operations.size > 0 ||
     grants.some(({ namespace }) => covers(namespace, settings.namespace) || matchedNamespace(settings, namespace));
-  const settings = all.filter((each) => (each.fallback || each.isWriteOnce || each.quotaBytes) && isConcerned(each));
+  const settings = all.filter(
+    (each) => (each.fallback || each.isWriteOnce || each.quotaBytes || each.logsWrites) && isConcerned(each),
+  );
   const { grants: _grants, settings: _settings, ...rest } = principal;
   return { ...rest, ...(grants.length > 0 && { grants }), ...(settings.length > 0 && { settings }) };
 }

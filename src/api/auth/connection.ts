@@ -1,9 +1,11 @@
 // The address and client certificate of a connection's peer, cached per socket because Node's getters are slow.
 
+import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import ipaddr from 'ipaddr.js';
 import type { Caller } from './credentials.js';
+import type { TrustedProxies } from './trusted-proxies.js';
 
 export interface Connection extends Omit<Caller, 'authorization'> {
   /** `ip:port`, or `[ip]:port` for IPv6; empty if the connection is closed. */
@@ -23,6 +25,25 @@ export function connectionOf(socket: PeerSocket): Connection {
     if (connection !== gone) known.set(socket, connection);
   }
   return connection;
+}
+
+export interface ProxyDeps {
+  readonly proxies?: TrustedProxies | undefined;
+}
+
+interface ClientRequest {
+  readonly socket: PeerSocket;
+  readonly headers: IncomingHttpHeaders;
+}
+
+/** Like `connectionOf`, but behind a trusted proxy it has the address of the proxy's client, and the port 0. */
+export function clientOf({ proxies }: ProxyDeps, { socket, headers }: ClientRequest): Connection {
+  const connection = connectionOf(socket);
+  const forwardedFor = headers['x-forwarded-for'];
+  if (forwardedFor === undefined || proxies === undefined) return connection;
+  const address = proxies.clientAddress(connection.address, String(forwardedFor));
+  if (address === connection.address) return connection;
+  return { ...connection, address, peer: address.includes(':') ? `[${address}]:0` : `${address}:0` };
 }
 
 function readConnection(socket: PeerSocket): Connection {

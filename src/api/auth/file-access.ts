@@ -54,6 +54,11 @@ export async function authorizeUpload(
 }
 
 function authorizeFound(principal: Principal, operation: DataOperation, name: string, missing: () => CairnError): void {
-  if (!allows(principal, 'read', name) && !allows(principal, operation, name)) throw missing();
-  authorizeName(principal, operation, name);
+  try {
+    authorizeName(principal, operation, name);
+  } catch (cause) {
+    if (allows(principal, 'read', name) || allows(principal, operation, name)) throw cause;
+    // Only the audit log reads the cause.
+    throw Object.assign(missing(), { cause });
+  }
 }

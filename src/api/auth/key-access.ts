@@ -6,7 +6,8 @@ import { allows, type DataOperation } from './grants.js';
 import { authorizeName, type Principal } from './principal.js';
 
 export function authorizeKey(principal: Principal, operation: DataOperation, key: CacheKeyName): void {
-  authorizeName(principal, operation === 'write' ? 'cache' : operation, nameOfKey(key));
+  const logged = principal.writes && `${key.namespace} ${key.key}`;
+  authorizeName(principal, operation === 'write' ? 'cache' : operation, nameOfKey(key), logged);
 }
 
 /**

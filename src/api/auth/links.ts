@@ -2,12 +2,20 @@
 // checks the signature, and then that the maker's credentials still allow the request.
 
 import type { Clock } from '../../base/clock.js';
-import { CairnError, errorCode } from '../../base/errors.js';
+import { CairnError, type ErrorSubject, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { covers } from '../../base/namespace.js';
 import type { Accounts } from './accounts.js';
 import { type Grant, isGranted, ownRights } from './grants.js';
-import { authorize, authorizeName, type Permission, type Principal, unrestrictedPrincipal } from './principal.js';
+import {
+  authorize,
+  authorizeName,
+  type Permission,
+  type Principal,
+  subjectOf,
+  unrestrictedPrincipal,
+} from './principal.js';
+import { credentialOf } from './signed-tokens.js';
 
 /** Hashes are in hex. `name` is the name that the maker needed the right to read. */
 export type LinkTarget =
@@ -16,7 +24,7 @@ export type LinkTarget =
   | { readonly kind: 'file'; readonly fileId: string; readonly version: number }
   | { readonly kind: 'upload'; readonly hash: string; readonly size: number };
 
-interface LinkData extends Pick<Principal, 'session' | 'accountStamp' | 'issuerStamp' | 'grants'> {
+interface LinkData extends Pick<Principal, 'session' | 'accountStamp' | 'issuerStamp' | 'job' | 'grants'> {
   readonly target: LinkTarget;
 }
 
@@ -45,7 +53,7 @@ export class Links {
       const days = limits.linkSecondsMax / (24 * 3600);
       throw new CairnError('invalid_argument', `the lifetime of a link must be from 1 second to ${days} days`);
     }
-    const { name, session, accountStamp, issuerStamp } = maker;
+    const { name, session, accountStamp, issuerStamp, job } = maker;
     // A login outlives its access token.
     const last = (session?.kind === 'login' ? undefined : maker.expiresAt) ?? Number.POSITIVE_INFINITY;
     const expiresAt = Math.min(Math.ceil(this.deps.clock.now() / 1000) + seconds, Math.floor(last / 1000));
@@ -57,7 +65,7 @@ export class Links {
       session,
       ...(accountStamp && { accountStamp }),
       // An OIDC caller has no record, so the link carries the one grant that it needs.
-      ...(issuerStamp && { issuerStamp, grants: ownRights(maker).grants.filter(isEnough).slice(0, 1) }),
+      ...(issuerStamp && { issuerStamp, job, grants: ownRights(maker).grants.filter(isEnough).slice(0, 1) }),
     };
     const token = await this.deps.accounts.signed.sign({ kind: 'link', name, id: '', turn: 0, expiresAt, data });
     return { token, expiresAt: 1000 * expiresAt };
@@ -70,18 +78,21 @@ export class Links {
   async open(token: string): Promise<{ readonly target: LinkTarget; readonly maker: Principal }> {
     const { accounts } = this.deps;
     let reason = 'the link is invalid or has expired';
+    let subject: ErrorSubject | undefined;
     try {
       const { name, data, expiresAt } = await accounts.signed.verify(token, ['link']);
       const { target, ...credentials } = data as LinkData;
+      const credential = credentialOf('link', '', token);
       reason = endedLink;
+      subject = subjectOf({ name, credential });
       const signer = { ...credentials, name, roles: [], operations: new Set([]), expiresAt: 1000 * expiresAt! };
       const maker = accounts.exist() ? await accounts.authenticator.reauthenticate(signer) : unrestrictedPrincipal;
       authorize(maker, permissionOfLink(target));
       if (target.kind === 'tree' && target.name !== undefined) authorizeName(maker, 'read', target.name);
-      return { target, maker };
+      return { target, maker: { ...maker, credential } };
     } catch (cause) {
       if (!['unauthenticated', 'permission_denied'].includes(errorCode(cause))) throw cause;
-      throw new CairnError('permission_denied', reason, { cause });
+      throw new CairnError('permission_denied', reason, { cause, subject: subject ?? (cause as CairnError).subject });
     }
   }
 }

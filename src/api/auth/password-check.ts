@@ -22,7 +22,15 @@ export function passwordCheck({ accountStore, hasher, failures, audit }: Passwor
   return async (name, password, address) => {
     // An unknown name is not recorded, because it may be a password in the wrong field.
     const record = (outcome: string, known?: Account) =>
-      audit?.({ event: 'login', account: known?.name, address, method: 'password', outcome, details: {} });
+      audit?.({
+        event: 'login',
+        account: known?.name,
+        credential: 'password',
+        address,
+        method: 'password',
+        outcome,
+        details: {},
+      });
     const report = await failures.attempt(name, address).catch((error: unknown) => {
       record(errorCode(error));
       throw error;

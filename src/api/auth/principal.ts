@@ -1,8 +1,9 @@
 // The permission model. An account has roles, which allow operations on the whole store, and grants, which allow them in
 // namespaces. A token may have less. `authorize` and `authorizeName` make the decisions for all protocols.
 
-import { CairnError } from '../../base/errors.js';
+import { CairnError, type ErrorSubject } from '../../base/errors.js';
 import { matchedNamespace, type NamespaceSettings } from '../../base/namespace.js';
+import type { AuditedCaller } from '../common/call-log.js';
 import {
   allows,
   allowsAnywhere,
@@ -12,6 +13,7 @@ import {
   namespacesOf,
   widened,
 } from './grants.js';
+import type { Claims } from './oidc/issuer-settings.js';
 
 /** `admin` covers managing accounts and the server. `node` covers calls between the nodes of a cluster. */
 export const operations = ['read', 'write', 'delete', 'admin', 'node'] as const;
@@ -50,7 +52,16 @@ export interface Session {
   readonly id: string;
 }
 
-export interface Principal {
+/** What changed rules need to know of an OIDC caller. Tokens and links carry it under these property names. */
+interface OidcJob {
+  readonly issuer: string;
+  readonly audience: string;
+  readonly claims: Claims;
+  /** When the OIDC token was exchanged, in Unix milliseconds. */
+  readonly exchangedAt?: number;
+}
+
+export interface Principal extends AuditedCaller {
   /** The account's name, or `oidc:` and the subject. Empty for a caller without credentials. */
   readonly name: string;
   readonly roles: readonly Role[];
@@ -58,10 +69,12 @@ export interface Principal {
   readonly operations: ReadonlySet<Operation>;
   /** What the caller may do in namespaces, in addition. */
   readonly grants?: readonly Grant[] | undefined;
-  /** The fallbacks, quotas and write-once settings that concern the caller, by name. They reach workers and tiers this way. */
+  /** The settings of namespaces that concern the caller, by name. They reach workers and tiers this way. */
   readonly settings?: readonly NamespaceSettings[] | undefined;
   /** Identifies the issuer of an OIDC caller, and its settings. */
   readonly issuerStamp?: string;
+  /** Undefined also for the tokens and links of 0.3.0, which end when their issuer's settings change. */
+  readonly job?: OidcJob | undefined;
   /** Undefined for a caller that presented a password or a certificate. */
   readonly session: Session | undefined;
   /** The caller presented a token that was restricted to some operations, and `admin` is not among them. */
@@ -128,14 +141,34 @@ export function authorize(principal: Principal, permission: Permission): void {
   throw refusal(principal, operation, isGranted ? ' for the whole store' : '');
 }
 
-/** Like `authorize`, for an operation on one name. */
-export function authorizeName(principal: Principal, operation: GrantOperation, name: string): void {
+/** The principal for one request. If a namespace logs writes, it is a copy in which `authorizeName` lists them. */
+export function forRequest(principal: Principal): Principal {
+  return principal.settings?.some(({ logsWrites }) => logsWrites) ? { ...principal, writes: new Set() } : principal;
+}
+
+/** Like `authorize`, for an operation on one name. `logged` is what the audit log calls the target of a write. */
+export function authorizeName(principal: Principal, operation: GrantOperation, name: string, logged = name): void {
   if (!needsName(principal, widened(operation))) return;
   if (!allows(principal, operation, name)) throw refusal(principal, widened(operation), ` for ${JSON.stringify(name)}`);
+  if (principal.writes && widened(operation) === 'write' && logsWrite(principal, operation, name))
+    principal.writes.add(logged);
   if (operation !== 'delete' || principal.operations.has('admin')) return;
   if (!principal.settings?.some((each) => each.isWriteOnce && matchedNamespace(each, name) !== undefined)) return;
   const message = `${JSON.stringify(name)} is in a write-once namespace, where only an admin can delete`;
-  throw new CairnError('permission_denied', message, { subject: { kind: 'account', id: principal.name } });
+  throw new CairnError('permission_denied', message, { subject: subjectOf(principal) });
+}
+
+/** A write to a folder also reaches the namespaces below it. */
+function logsWrite({ settings = [] }: Principal, operation: GrantOperation, name: string): boolean {
+  const isFolder = operation === 'write' && (name === '' || name.endsWith('/'));
+  return settings.some(
+    (each) => each.logsWrites && (matchedNamespace(each, name) || (isFolder && each.namespace.startsWith(name))),
+  );
+}
+
+/** Names the caller in an error that refuses it. */
+export function subjectOf({ name, credential, run }: Pick<Principal, 'name' | 'credential' | 'run'>): ErrorSubject {
+  return { kind: 'account', id: name, credential, run };
 }
 
 /** Whether some namespace is write-once, and the caller may not delete its data. */
@@ -143,8 +176,9 @@ export function isBoundByWriteOnce({ operations: granted, settings }: Principal)
   return !granted.has('admin') && settings?.some(({ isWriteOnce }) => isWriteOnce) === true;
 }
 
-/** Whether `authorizeName` may refuse. If not, the name need not be looked up. */
-export function needsName({ operations: granted, settings }: Principal, operation: DataOperation): boolean {
+/** Whether `authorizeName` may refuse or log. If not, the name need not be looked up. */
+export function needsName({ operations: granted, settings, writes }: Principal, operation: DataOperation): boolean {
+  if (operation === 'write' && writes !== undefined) return true;
   return !granted.has(operation) || (operation === 'delete' && settings !== undefined);
 }
 
@@ -160,5 +194,5 @@ function refusal(principal: Principal, operation: Operation, target: string): Ca
   const own = target === '' ? [] : namespacesOf(principal, operation as DataOperation)!;
   const hint = own.length === 0 ? '' : `; it has that only in ${own.join(', ')}`;
   const message = `${holder}${JSON.stringify(name)} lacks the "${operation}" permission${target}${hint}`;
-  return new CairnError('permission_denied', message, { subject: { kind: 'account', id: name } });
+  return new CairnError('permission_denied', message, { subject: subjectOf(principal) });
 }

@@ -61,8 +61,8 @@ export class RevocationWatch {
         continue;
       }
       const { principal, permission } = call;
-      const { name, session, accountStamp, issuerStamp, expiresAt, operations, grants } = principal;
-      const credentials = session?.id ?? accountStamp ?? [issuerStamp, expiresAt];
+      const { name, session, accountStamp, issuerStamp, job, expiresAt, operations, grants } = principal;
+      const credentials = session?.id ?? accountStamp ?? [issuerStamp, job, expiresAt];
       const key = JSON.stringify([name, credentials, permission, [...operations], grants]);
       const check = checks.get(key) ?? this.readmit(principal, permission);
       checks.set(key, check);

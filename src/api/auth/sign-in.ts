@@ -30,6 +30,11 @@ export interface Registration {
   readonly address: string;
 }
 
+interface EndedLogin {
+  readonly name: string;
+  readonly id: string;
+}
+
 export class SignIn {
   constructor(private readonly deps: SignInDeps) {}
 
@@ -61,16 +66,18 @@ export class SignIn {
   }
 
   /** Revokes the login of a refresh token, even a used one. Throws `unauthenticated` if it is invalid or expired. */
-  async logout(refreshToken: string): Promise<void> {
+  async logout(refreshToken: string): Promise<EndedLogin> {
     const { signed, logins } = this.deps.accounts;
     const { name, id } = await signed.verify(refreshToken, ['refresh']);
     await logins.end(name, id);
+    return { name, id };
   }
 
   /** Revokes the principal's login. Throws `failed_precondition` if it authenticated in another way. */
-  async logoutOf({ name, session }: Principal): Promise<void> {
+  async logoutOf({ name, session }: Principal): Promise<EndedLogin> {
     if (session?.kind !== 'login') throw new CairnError('failed_precondition', 'these credentials are not a login');
     await this.deps.accounts.logins.end(name, session.id);
+    return { name, id: session.id };
   }
 
   async #begin(account: Account): Promise<IssuedTokens> {

@@ -6,6 +6,8 @@ import { decodeJwt, errors, jwtVerify, SignJWT } from 'jose';
 import { type Clock, dateAt } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { tokenId } from '../audit/token-id.js';
+import type { Principal } from './principal.js';
 import type { SigningKeys } from './signing-keys.js';
 
 /**
@@ -26,6 +28,8 @@ export interface TokenClaims {
   readonly expiresAt: number | undefined;
   /** JSON that a token without a record carries. Its holder can read it. */
   readonly data?: unknown;
+  /** Of an exchanged token. It is not in `data`, which 0.3.0 reads as a list of grants. */
+  readonly origin?: Pick<Principal, 'job' | 'run'>;
 }
 
 const issuer = 'cairn';
@@ -44,6 +48,12 @@ export function tokenFormOf(text: string): 'own' | 'foreign' | undefined {
   }
 }
 
+/** See `Writer.credential`. `id` is that of the claims. */
+export function credentialOf(kind: TokenKind, id: string, text: string): string {
+  if (kind === 'access' || kind === 'refresh') return `login:${id}`;
+  return kind === 'token' || kind === 'scoped' ? `token:${id}` : `${kind}:${tokenId(text)}`;
+}
+
 export class SignedTokens {
   #keys: KeySource;
   readonly #clock: Pick<Clock, 'now'>;
@@ -57,9 +67,9 @@ export class SignedTokens {
     this.#keys = keys;
   }
 
-  async sign({ kind, name, id, turn, expiresAt, data }: TokenClaims): Promise<string> {
+  async sign({ kind, name, id, turn, expiresAt, data, origin }: TokenClaims): Promise<string> {
     const { current } = await this.#presentKeys();
-    const jwt = new SignJWT({ kind, sid: id, data, ...(kind === 'refresh' && { turn }) })
+    const jwt = new SignJWT({ kind, sid: id, data, origin, ...(kind === 'refresh' && { turn }) })
       .setProtectedHeader({ alg: algorithm, typ: 'JWT' })
       .setIssuer(issuer)
       .setSubject(name)
@@ -90,14 +100,31 @@ export class SignedTokens {
   async #verifyBy(key: Uint8Array, text: string, kinds: readonly TokenKind[]): Promise<TokenClaims | undefined> {
     try {
       const options = { issuer, algorithms: [algorithm], currentDate: dateAt(this.#clock.now()) };
-      const { sub, kind, sid, turn = 0, exp, data } = (await jwtVerify(text, key, options)).payload;
+      const { sub, kind, sid, turn = 0, exp, data, origin } = (await jwtVerify(text, key, options)).payload;
       const known = kinds.find((each) => each === kind);
       if (known === undefined || typeof sub !== 'string' || typeof sid !== 'string') throw invalidToken();
       if (typeof turn !== 'number') throw invalidToken();
-      return { kind: known, name: sub, id: sid, turn, expiresAt: exp, ...(data !== undefined && { data }) };
+      return {
+        kind: known,
+        name: sub,
+        id: sid,
+        turn,
+        expiresAt: exp,
+        ...(data !== undefined && { data }),
+        ...(origin ? { origin } : {}),
+      };
     } catch (error) {
       if (error instanceof errors.JWSSignatureVerificationFailed) return undefined;
-      if (error instanceof errors.JWTExpired) throw new CairnError('unauthenticated', 'the token has expired');
+      if (error instanceof errors.JWTExpired) {
+        // The signature has been verified.
+        const { sub = '', kind, sid } = error.payload;
+        const subject = {
+          kind: 'account',
+          id: sub,
+          credential: credentialOf(kind as TokenKind, `${sid}`, text),
+        } as const;
+        throw new CairnError('unauthenticated', 'the token has expired', { subject });
+      }
       if (error instanceof errors.JOSEError) throw invalidToken();
       throw error;
     }

@@ -4,10 +4,29 @@ import type { ErrorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 
 /** `account` covers passwords, grants, tokens and the settings of namespaces. */
-export type AuditEvent = 'login' | 'refused' | 'account' | 'cluster' | 'delete' | 'move' | 'link';
+export type AuditEvent =
+  | 'login'
+  | 'logout'
+  | 'use'
+  | 'write'
+  | 'refused'
+  | 'account'
+  | 'cluster'
+  | 'delete'
+  | 'move'
+  | 'link';
+
+/** The part of a principal that the audit log reads. */
+export interface AuditedCaller {
+  /** See `Writer`. Undefined for a node, and for a caller without credentials. */
+  readonly credential?: string | undefined;
+  readonly run?: string | undefined;
+  /** What the request has been authorized to write, in namespaces that log writes. */
+  readonly writes?: Set<string>;
+}
 
 /** What a handler adds to the record of a call that is audited. Details must never include secrets. */
-export interface AuditMark {
+export interface AuditMark extends Omit<AuditedCaller, 'writes'> {
   readonly event: AuditEvent;
   /** The caller, if the call was refused before it was admitted. */
   readonly account?: string | undefined;
@@ -21,6 +40,7 @@ export interface CallRecord {
   readonly peer: string;
   /** The caller's account; empty if the call needed none or was refused. */
   readonly account: string;
+  readonly caller?: AuditedCaller | undefined;
   readonly protocol: 'connect' | 'grpc' | 'grpc-web';
   /** `package.Service/Method`. */
   readonly method: string;
@@ -58,7 +78,7 @@ export interface SlowCallLogger {
 /** Logs every call at debug level. */
 export function callLogger(logger: DebugLogger): CallObserver {
   return (call) => {
-    if (logger.isLevelEnabled('debug')) logger.debug({ ...call, audit: undefined }, 'call');
+    if (logger.isLevelEnabled('debug')) logger.debug({ ...call, audit: undefined, caller: undefined }, 'call');
   };
 }
 
@@ -72,7 +92,7 @@ export function slowCallLogger(logger: SlowCallLogger, milliseconds: number): Ca
     if (call.milliseconds <= milliseconds) return;
     const transferMilliseconds = (1000 * (call.bytesIn + call.bytesOut)) / limits.slowTransferBytes;
     if (call.milliseconds - transferMilliseconds > milliseconds && !longCalls.test(call.method)) {
-      logger.info({ ...call, audit: undefined }, 'slow call');
+      logger.info({ ...call, audit: undefined, caller: undefined }, 'slow call');
     }
   };
 }

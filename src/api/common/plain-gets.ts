@@ -12,7 +12,8 @@ export interface PlainGet {
   readonly hash: BlobHash;
   /** As requested, so it may exceed the blob. Undefined for the whole blob. */
   readonly range: ByteRange | undefined;
-  readonly authorization: string | undefined;
+  /** Without the range. */
+  readonly headers: IncomingHttpHeaders;
 }
 
 export interface GetListener {
@@ -23,7 +24,7 @@ export interface GetListener {
 }
 
 /** The header lines of a connection's last request, without its range. */
-interface AdmittedHeaders extends Pick<PlainGet, 'authorization'> {
+interface AdmittedHeaders extends Pick<PlainGet, 'headers'> {
   readonly lines: string;
 }
 
@@ -75,8 +76,8 @@ export class PlainGets {
         leave();
         return;
       }
-      const { authorization } = admitted;
-      const serving = this.listener.serve({ hash: parseHash(hex), range, authorization }, socket);
+      const { headers } = admitted;
+      const serving = this.listener.serve({ hash: parseHash(hex), range, headers }, socket);
       if (serving === true) return;
       giveBack(piece);
       if (serving === false) leave();
@@ -124,7 +125,7 @@ export class PlainGets {
   #admit(lines: string): AdmittedHeaders | undefined {
     const headers = lines.length <= limits.plainHeadersBytesMax ? parseHeaders(lines) : undefined;
     if (headers === undefined || !this.listener.admits(headers)) return undefined;
-    return { lines, authorization: headers.authorization };
+    return { lines, headers };
   }
 
   /** Closes each connection after its current response. */

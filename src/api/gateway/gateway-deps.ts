@@ -8,7 +8,7 @@ import type { LfsAccess } from '../../base/lfs-access.js';
 import type { Random } from '../../base/random.js';
 import type { WholeBlobs } from '../../base/whole-blobs.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
-import type { CacheKeyName } from '../../names/cache-key/cache-key.js';
+import type { KeyWrite } from '../../names/cache-key/cache-key.js';
 import type { CacheKeyWriter } from '../../names/cache-key/cache-key-writer.js';
 import type { ForwardedCalls } from '../../names/cache-key/forwarded-calls.js';
 import type { LfsLocks } from '../../names/cache-key/lfs-locks.js';
@@ -32,7 +32,7 @@ export interface GatewayReading {
   readonly keyRecords: KeyRecordStore;
   countLookup(namespace: string, isHit: boolean): void;
   /** As `CacheKeyWriter.put`, for a value that is in memory. */
-  putValue(name: CacheKeyName, value: Uint8Array): Promise<void>;
+  putValue(name: KeyWrite, value: Uint8Array): Promise<void>;
   /** The resumable uploads of this thread, and those of all threads. */
   readonly uploads: Uploads;
 }

@@ -6,6 +6,7 @@ import { limits } from '../../base/limits.js';
 import {
   type CacheKey,
   type CacheKeyName,
+  type KeyWrite,
   type LiveCacheKey,
   nameOfKey,
   readCacheKey,
@@ -14,6 +15,7 @@ import { type KeyHit, type KeyLookup, keyExists, type ValueOptions } from '../..
 import { authorizeKey, keysToRead } from '../auth/key-access.js';
 import { needsName, type Principal } from '../auth/principal.js';
 import { quotaOfName } from '../auth/write-quota.js';
+import { writtenBy } from '../auth/writers.js';
 import type { Exchange } from '../http/exchange.js';
 import { expectedRange, serveBlob } from '../http/read-blob.js';
 import { type HttpResponse, Refusal, type ResponseHeaders } from '../http/response.js';
@@ -128,13 +130,19 @@ export async function writeValue(
   const { size, pieces } = uploadedValue(exchange);
   const isValue = !linkedKey.test(`${name.namespace}/${name.key}`) || undefined;
   const quota = quotaOfName(exchange.principal, nameOfKey(name));
-  await storeValue(deps, name, pieces, { ...options, signal: exchange.signal, size, quota, isValue });
+  await storeValue(deps, writtenBy(exchange.principal, name), pieces, {
+    ...options,
+    signal: exchange.signal,
+    size,
+    quota,
+    isValue,
+  });
 }
 
 /** The caller must be authorized. */
 export async function storeValue(
   deps: GatewayDeps,
-  name: CacheKeyName,
+  name: KeyWrite,
   value: BlobSource,
   options: ValueOptions = {},
 ): Promise<void> {

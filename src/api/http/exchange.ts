@@ -11,7 +11,7 @@ import { refusalMark } from '../audit/audit-entry.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { protectionFor } from '../auth/blob-protection.js';
 import { challengeFor } from '../auth/challenge.js';
-import { anonymousPrincipal, type Permission, type Principal } from '../auth/principal.js';
+import { anonymousPrincipal, forRequest, type Permission, type Principal } from '../auth/principal.js';
 import type { AuditMark } from '../common/call-log.js';
 import { httpStatus, isServerFault, publicMessage, reasonHeaders, toLumeoError } from '../common/error-map.js';
 import { lingerOver } from '../common/linger.js';
@@ -95,7 +95,7 @@ export class Exchange {
   /** Records the admitted caller, and aborts the exchange if it loses the permission. */
   admitted(authorizer: Pick<Authorizer, 'watch'>, principal: Principal, need: Permission): void {
     this.account = principal.name;
-    this.principal = principal;
+    this.principal = forRequest(principal);
     this.protection = protectionFor(principal, (name) => this.header(name));
     if (this.#isClosed) return;
     this.#stopWatching = authorizer.watch(principal, need, () => {

@@ -6,8 +6,7 @@ import { limits } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
 import { type AnonymousRequests, markAnonymous } from '../auth/anonymous-requests.js';
 import type { Authorizer } from '../auth/authorizer.js';
-import type { Connection } from '../auth/connection.js';
-import { connectionOf } from '../auth/connection.js';
+import { type Connection, clientOf, type ProxyDeps } from '../auth/connection.js';
 import { anonymousPrincipal, operationOf, type Permission } from '../auth/principal.js';
 import type { AuditMark, CallObserver } from '../common/call-log.js';
 import { failResponse } from '../common/contain-errors.js';
@@ -23,7 +22,7 @@ import { type RoutesDeps, routes } from './routes.js';
 import { saveRoute } from './save-route.js';
 import { sendResponse } from './send-response.js';
 
-export interface HttpDeps extends ExchangeDeps, RoutesDeps {
+export interface HttpDeps extends ExchangeDeps, RoutesDeps, ProxyDeps {
   /** Consulted before any request body is read. */
   readonly authorizer: Authorizer;
   /** Limits the requests of callers without valid credentials. */
@@ -64,11 +63,23 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
     const id = deps.nextCallId();
     const call = ended(deps, exchange, address, handle).then(() => {
       inFlight.delete(call);
-      const { account, code, bytesIn, bytesOut, fault } = exchange;
+      const { account, principal: caller, code, bytesIn, bytesOut, fault } = exchange;
       if (fault !== undefined) deps.logger.error({ err: fault, code, method: name, call: id }, 'call failed');
       const milliseconds = deps.clock.monotonic() - started;
       const audit = auditMarkOf(exchange, need);
-      deps.onCall({ id, peer, account, protocol: 'http', method: name, code, bytesIn, bytesOut, milliseconds, audit });
+      deps.onCall({
+        id,
+        peer,
+        account,
+        caller,
+        protocol: 'http',
+        method: name,
+        code,
+        bytesIn,
+        bytesOut,
+        milliseconds,
+        audit,
+      });
     });
     inFlight.add(call);
   }
@@ -93,7 +104,7 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
         exchange.header('accept'),
       );
       if (describeError !== undefined) exchange.describeError = describeError;
-      const connection = connectionOf(request.socket);
+      const connection = clientOf(deps, request);
       run(exchange, connection, {
         name,
         need,
@@ -123,7 +134,7 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
     },
     refuse(request, response, error) {
       const exchange = new Exchange(request, response, deps);
-      run(exchange, connectionOf(request.socket), {
+      run(exchange, clientOf(deps, request), {
         name: 'refused',
         need: 'public',
         handle() {

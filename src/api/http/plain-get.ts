@@ -10,14 +10,14 @@ import { hashHex } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import type { ByteRange } from '../../base/range.js';
 import type { Authorizer } from '../auth/authorizer.js';
-import { connectionOf } from '../auth/connection.js';
+import { clientOf, type ProxyDeps } from '../auth/connection.js';
 import { type Principal, unrestrictedPrincipal } from '../auth/principal.js';
 import type { CallObserver, OtherCall } from '../common/call-log.js';
 import type { PlainGet } from '../common/plain-gets.js';
 import { contentRange } from './byte-ranges.js';
 import { blobVary, immutableCaching } from './read-blob.js';
 
-export interface PlainGetDeps {
+export interface PlainGetDeps extends ProxyDeps {
   readonly store: Pick<BlobStore, 'readNow' | 'open'>;
   readonly authorizer: Pick<Authorizer, 'isOpen' | 'admit' | 'watch'>;
   readonly clock: Clock;
@@ -49,8 +49,8 @@ export function servePlainGet(deps: PlainGetDeps, get: PlainGet, socket: Socket)
   const started = deps.clock.monotonic();
   const serve = (principal: Principal | undefined) => {
     if (principal === undefined) return false;
-    const { hash, range, authorization } = get;
-    const request = { hash, range, authorization, socket, principal, started };
+    const { hash, range, headers } = get;
+    const request = { hash, range, headers, socket, principal, started };
     return range === undefined ? serveWhole(deps, request) : serveRange(deps, request, range);
   };
   const admitted = admit(deps, get, socket);
@@ -61,10 +61,12 @@ export function servePlainGet(deps: PlainGetDeps, get: PlainGet, socket: Socket)
  * Calls the authorizer for every request, as the general handler does; nothing is cached per connection. Only bearer tokens
  * are tried: the general handler checks a declined request again, so a wrong password would count as two failed logins.
  */
-function admit({ authorizer }: PlainGetDeps, { authorization }: PlainGet, socket: Socket) {
+function admit(deps: PlainGetDeps, { headers }: PlainGet, socket: Socket) {
+  const { authorizer } = deps;
+  const { authorization } = headers;
   if (authorizer.isOpen()) return unrestrictedPrincipal;
   if (authorization === undefined || !bearer.test(authorization)) return undefined;
-  const { address, certificateName } = connectionOf(socket);
+  const { address, certificateName } = clientOf(deps, { socket, headers });
   try {
     return authorizer.admit({ authorization, address, certificateName }, 'read:blob');
   } catch {
@@ -134,13 +136,14 @@ function send(deps: PlainGetDeps, request: Admitted, { size, memory, pool, body 
   let stopWatching: (() => void) | undefined;
   socket.write(memory.subarray(start, body.end), (error) => {
     stopWatching?.();
-    const { peer } = connectionOf(socket);
+    const { peer } = clientOf(deps, request);
     const code = error ? failure : 'ok';
     const milliseconds = clock.monotonic() - started;
     deps.onCall({
       id,
       peer,
       account: principal.name,
+      caller: principal,
       protocol: 'http',
       method,
       code,

@@ -5,19 +5,19 @@ import { concatBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Authorizer } from '../auth/authorizer.js';
-import { connectionOf } from '../auth/connection.js';
+import { clientOf, type ProxyDeps } from '../auth/connection.js';
 import type { Exchange } from './exchange.js';
 import { readBody } from './request-body.js';
 import type { Found, Route } from './router.js';
 import { dispositionOf } from './v1/download-file.js';
 
-export interface SaveRouteDeps {
+export interface SaveRouteDeps extends ProxyDeps {
   readonly authorizer: Authorizer;
   /** Routes a GET of this path. */
   find(path: string): Found;
 }
 
-export function saveRoute({ authorizer, find }: SaveRouteDeps): Route {
+export function saveRoute({ authorizer, find, proxies }: SaveRouteDeps): Route {
   return {
     path: '/save',
     methods: {
@@ -29,7 +29,7 @@ export function saveRoute({ authorizer, find }: SaveRouteDeps): Route {
           const [path = '', token = '', name = ''] = ['path', 'token', 'name'].map((field) => form.get(field) ?? '');
           exchange.becomeGet(path);
           const { need, handle } = find(exchange.path);
-          const { address, certificateName } = connectionOf(exchange.request.socket);
+          const { address, certificateName } = clientOf({ proxies }, exchange.request);
           const caller = { authorization: `Bearer ${token}`, address, certificateName };
           exchange.admitted(authorizer, await authorizer.admit(caller, need), need);
           const { headers, ...response } = await handle(exchange);

@@ -9,6 +9,7 @@ import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import type { Principal } from '../auth/principal.js';
 import { toLumeoError } from '../common/error-map.js';
 import { HeldBytes } from '../flow/held-bytes.js';
 import type { Codec } from './codec.js';
@@ -37,8 +38,8 @@ export interface LmofCall {
 
 /** Authorizes and executes the requests of one peer. */
 export interface LmofSession {
-  /** The most recently authorized account; empty before that, and on a server without accounts. */
-  readonly account: string;
+  /** The most recently admitted caller; anonymous before that. */
+  readonly caller: Principal;
   /** Called before a request's body is read. Throws if the peer lacks the required permission. */
   admit(action: Action): Promise<void>;
   /** Whether the server has accounts and this peer has not presented valid credentials yet. */

@@ -38,7 +38,20 @@ export function lmofHandler(deps: LmofHandlerDeps): (socket: Socket) => LmofConn
         }
         const deleted = fileId === undefined ? undefined : ({ event: 'delete', details: { file_id: fileId } } as const);
         const audit = refusalMark(fault, deleted?.details) ?? deleted;
-        onCall({ ...call, audit, id, peer: connection.peer, account: session.account, protocol: 'lmof', method, code });
+        const { caller } = session;
+        onCall({
+          ...call,
+          audit,
+          id,
+          peer: connection.peer,
+          account: caller.name,
+          caller,
+          protocol: 'lmof',
+          method,
+          code,
+        });
+        // The next request keeps this principal if it is public or refused.
+        caller.writes?.clear();
       },
     });
   };

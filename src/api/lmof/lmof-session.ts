@@ -12,7 +12,8 @@ import type { Authorizer } from '../auth/authorizer.js';
 import type { Connection } from '../auth/connection.js';
 import { authorizeFile, openFileAs } from '../auth/file-access.js';
 import { namespacesOf } from '../auth/grants.js';
-import { anonymousPrincipal, authorizeName, isAnonymous, type Permission } from '../auth/principal.js';
+import { anonymousPrincipal, authorizeName, forRequest, isAnonymous, type Permission } from '../auth/principal.js';
+import { writerOf } from '../auth/writers.js';
 import { chunkData, listedFileData, pageOf, storedFileData } from '../http/v1/file-shapes.js';
 import type { LmofSession } from './lmof-connection.js';
 import type { AnyRequest, AnyResponse, AuthRequest, Replica, Requests, Responses } from './lmof-messages.js';
@@ -44,7 +45,7 @@ export function lmofSession(deps: LmofSessionDeps, connection: Connection, socke
   const admit = async (need: Permission, presented = authorization) => {
     const principal = await authorizer.admit({ ...connection, authorization: presented }, need);
     if (need === 'public') return principal;
-    caller = principal;
+    caller = forRequest(principal);
     stopWatching();
     if (!socket.destroyed)
       stopWatching = authorizer.watch(principal, isAnonymous(principal) ? need : 'account', () => socket.destroy());
@@ -58,6 +59,7 @@ export function lmofSession(deps: LmofSessionDeps, connection: Connection, socke
       const stored = await files.upload(file_name, content, {
         ifExists: ifExistsOf(if_exists),
         contentType: content_type,
+        writer: writerOf(caller),
         expectedSize: isSizeExact ? file_size : undefined,
         signal,
       });
@@ -104,8 +106,8 @@ export function lmofSession(deps: LmofSessionDeps, connection: Connection, socke
   };
 
   return {
-    get account() {
-      return caller.name;
+    get caller() {
+      return caller;
     },
     isAnonymous: () => authorization === undefined && caller.name === '' && !authorizer.isOpen(),
     async admit(action) {

@@ -12,9 +12,9 @@ import { DeltaService } from '../../gen/cairn/v1/delta_service_pb.js';
 import { auditedMethod, auditMarkOf } from '../audit/audited-methods.js';
 import { markAnonymous } from '../auth/anonymous-requests.js';
 import { authorizationOf, challengeFor } from '../auth/challenge.js';
-import { connectionOf } from '../auth/connection.js';
+import { clientOf } from '../auth/connection.js';
 import { permissionOfMethod } from '../auth/method-permissions.js';
-import { anonymousPrincipal, type Principal } from '../auth/principal.js';
+import { anonymousPrincipal, forRequest, type Principal } from '../auth/principal.js';
 import type { CallRecord } from '../common/call-log.js';
 import { failResponse } from '../common/contain-errors.js';
 import type { NodeRequest, NodeResponse, RequestListener } from '../common/request-listener.js';
@@ -86,7 +86,7 @@ async function serve(
     code: undefined,
     held,
   };
-  const connection = connectionOf(request.socket);
+  const connection = clientOf(deps, request);
   const record = callRecorder(deps, call, { peer: connection.peer, protocol: protocolOf(request) });
   const values = createContextValues().set(nodeRequestKey, request).set(callStateKey, call);
   let received: UniversalServerRequest;
@@ -128,7 +128,8 @@ async function serve(
     const admitted = deps.admit(call.method, received.header, caller, sessionOf(request));
     const principal = admitted instanceof Promise ? await admitted : admitted;
     call.account = principal.name;
-    values.set(principalKey, principal);
+    call.caller = forRequest(principal);
+    values.set(principalKey, call.caller);
     if (principal === anonymousPrincipal) countAnonymous();
     if (handler.method.methodKind !== 'unary' && !received.signal.aborted)
       endWhenRevoked(deps, call, principal, response);

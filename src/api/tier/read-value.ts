@@ -21,6 +21,7 @@ import { protectionIn } from '../auth/blob-protection.js';
 import { allows } from '../auth/grants.js';
 import { forCaller, mayReadObject } from '../auth/object-access.js';
 import type { Principal } from '../auth/principal.js';
+import { visibleRecord } from '../auth/writers.js';
 import { SlicePieces, type SlicePiecesDeps } from '../flow/slice-pieces.js';
 import { isComplete } from '../gateway/is-hit.js';
 import { lookupOf } from '../gateway/keyed-values.js';
@@ -154,7 +155,7 @@ async function findKey(deps: RecordReading, request: ReadValueRequest, call: Cal
 
 async function openHit({ cacheKey, blobs, outputs }: KeyHit, call: Call): Promise<Found | undefined> {
   const result = {
-    record: encodeCacheKey(cacheKey),
+    record: visibleRecord(call.principal, encodeCacheKey(cacheKey)),
     namesLfsObject: outputs === undefined,
     outputs: (outputs ?? []).map(({ blob, sha256 }) => ({ record: encodeAlias(blob), ...(sha256 && { sha256 }) })),
   };

@@ -21,6 +21,7 @@ import { allows, allowsAnywhere, type DataOperation } from '../auth/grants.js';
 import { authorizeKey } from '../auth/key-access.js';
 import { isUploaderId, mayReadObject, recordUploads } from '../auth/object-access.js';
 import { needsName, operations, type Principal } from '../auth/principal.js';
+import { visibleRecord, writtenBy } from '../auth/writers.js';
 import type { SlicePiecesDeps } from '../flow/slice-pieces.js';
 import { deleteValue } from '../gateway/keyed-values.js';
 import { refuseTooMany } from '../rpc/blobs/missing-digests.js';
@@ -76,9 +77,11 @@ export function tierService(deps: TierServiceDeps, flow: SlicePiecesDeps): RpcSe
           certificateName: undefined,
         };
         const found = await authorizer.admit(caller, authorization === '' ? 'read:name' : 'account');
-        const { name, roles, session, grants, settings = [], expiresAt = 0 } = found;
+        const { name, roles, session, grants, settings = [], expiresAt = 0, credential = '', run = '' } = found;
         return {
           account: name,
+          credential,
+          run,
           roles: [...roles],
           operations: [...found.operations],
           expiresAtMs: BigInt(expiresAt),
@@ -128,7 +131,7 @@ async function readKeys(deps: TierServiceDeps, { keys, lease }: ReadKeysRequest,
   ).values();
   const stats = live.map((record) => record && present.next().value);
   return {
-    values: live.map((record, index) => (stats[index] ? record! : none)),
+    values: live.map((record, index) => (stats[index] ? visibleRecord(principal, record!) : none)),
     isCutOff,
     lfsReaders: objects.filter(({ index }) => live[index] !== undefined),
     hasAppliedLease: lease !== undefined,
@@ -193,7 +196,7 @@ async function writeKey(
   authorizeKey(principal, 'write', cacheKey);
   const stat = await holdBlob(blobs, blob.hash);
   if (stat?.size !== blob.size) throw new CairnError('not_found', `blob ${hashHex(blob.hash)} not found`);
-  await keyWriter.set(cacheKey, blob, details);
+  await keyWriter.set(writtenBy(principal, cacheKey, cacheKey.writer), blob, details);
   const [stored] = await keyRecords.read([key]);
   return stored && deletedAt(stored) === undefined ? stored : undefined;
 }

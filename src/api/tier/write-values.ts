@@ -14,6 +14,7 @@ import { allows, allowsAnywhere } from '../auth/grants.js';
 import { authorizeKey } from '../auth/key-access.js';
 import { forCaller } from '../auth/object-access.js';
 import { quotaOfName } from '../auth/write-quota.js';
+import { writtenBy } from '../auth/writers.js';
 import { hasHashed, storeHashed } from '../gateway/http-cache/hashed-blobs.js';
 import { storeValue } from '../gateway/keyed-values.js';
 import { refuseTooMany } from '../rpc/blobs/missing-digests.js';
@@ -74,7 +75,8 @@ async function store(
     refuseUnserved(deps, key);
     authorizeKey(principal, 'write', key);
     const [quota, isValue] = [quotaOfName(principal, nameOfKey(key)), name.isSelfContained || undefined];
-    await storeValue(deps, key, source, { signal, size, quota, details, isValue, mustBeNew }).catch(
+    const written = writtenBy(principal, key, name.writer);
+    await storeValue(deps, written, source, { signal, size, quota, details, isValue, mustBeNew }).catch(
       (error: unknown) => {
         const call = context.values.get(callStateKey);
         if (call) call.audit ??= refusalMark(error, { keys: [{ namespace: key.namespace, key: key.key }] });

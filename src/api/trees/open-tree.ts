@@ -8,6 +8,7 @@ import { type BlobHash, type Digest, hashesEqual } from '../../base/digest.js';
 import { CairnError, lostContent } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { overwriteRefusal, rowCost } from '../../base/namespace.js';
+import type { Writer } from '../../base/writer.js';
 import type { FileItem, TreeItem } from '../../format/tree/tree-item.js';
 import { TreeReader } from '../../format/tree/tree-reader.js';
 import type { FileInfo } from '../../names/file/file-info.js';
@@ -23,6 +24,7 @@ export interface TreeOpening {
   readonly prefix: string;
   /** Whether a file with other content gets a new version. If not, it causes `already_exists`. */
   readonly overwrite: boolean;
+  readonly writer?: Writer | undefined;
   readonly signal: AbortSignal;
   /** Called for each file that has been written. */
   onWritten(): void;
@@ -111,7 +113,7 @@ async function writeFile(deps: ConversionDeps, request: TreeOpening, change: Cha
 
 async function upload(
   { store, files }: ConversionDeps,
-  { overwrite, signal }: TreeOpening,
+  { overwrite, writer, signal }: TreeOpening,
   change: Change,
 ): Promise<FileInfo> {
   const { name, digest } = change;
@@ -122,6 +124,7 @@ async function upload(
     return await files.upload(name, source, {
       ifExists: overwrite ? 'version' : 'fail',
       expectedSize: digest.size,
+      writer,
       signal,
     });
   } finally {

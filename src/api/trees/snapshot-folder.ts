@@ -9,6 +9,7 @@ import { TaskGroup } from '../../base/async/task-group.js';
 import { type Digest, hashKey } from '../../base/digest.js';
 import { CairnError, damagedContent, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import type { Writer } from '../../base/writer.js';
 import { buildTree, type TreeRoot } from '../../format/tree/build-tree.js';
 import { FolderPaths } from '../../format/tree/folder-paths.js';
 import type { FileItem } from '../../format/tree/tree-item.js';
@@ -23,6 +24,7 @@ import { refuseIncomplete } from './refuse-incomplete.js';
 export interface FolderSnapshot {
   readonly prefix: string;
   readonly name: string;
+  readonly writer?: Writer | undefined;
   readonly signal: AbortSignal;
 }
 
@@ -45,7 +47,7 @@ export async function snapshotFolder(deps: ConversionDeps, request: FolderSnapsh
     const { digest, itemCount, fileBytes } = await storeTree(deps, request);
     if (itemCount === 0) throw folderNotFound(prefix);
     const tree = digest.hash;
-    return await deps.treeNames.set({ name, tree, host: '', itemCount, fileBytes }, () =>
+    return await deps.treeNames.set({ name, tree, host: '', writer: request.writer, itemCount, fileBytes }, () =>
       refuseIncomplete(deps, tree, signal),
     );
   } finally {

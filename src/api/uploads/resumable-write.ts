@@ -28,7 +28,12 @@ export interface Resumption {
 
 /** Has no slash, so no ByteStream resource has this name. */
 function nameOf({ principal, digest, collectable, copiesMin }: UploadIdentity): string {
-  const caller = [principal.name, principal.accountStamp, principal.issuerStamp, principal.session?.id];
+  const caller = [
+    principal.name,
+    principal.accountStamp,
+    principal.job?.issuer ?? principal.issuerStamp,
+    principal.session?.id,
+  ];
   return encodeURIComponent(JSON.stringify([caller, hashHex(digest.hash), digest.size, collectable, copiesMin || 0]));
 }
 

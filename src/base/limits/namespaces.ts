@@ -38,14 +38,32 @@ export const namespaceLimits = {
   /** The lifetime of a token that was created with an OIDC token, unless the issuer's settings give another. */
   exchangedTokenSeconds: 3600,
   exchangedTokenSecondsMax: 24 * 3600,
-  /** Lines of each kind that the audit log takes in a burst. */
+  /** Such a token must also fit into `credentialCharactersMax` as a Basic password. */
+  exchangedTokenCharactersMax: 6000,
+  /** The JSON of the claims that such a token carries. */
+  carriedClaimsBytesMax: 1024,
+  /** How often the file of `--oidc` is read, and how long a change must last before it applies. */
+  issuersPollMilliseconds: 5000,
+  issuersSettleMilliseconds: 500,
+  /** Each text of the writer that is stored with a key or a version. */
+  writerTextCharactersMax: 256,
+  /** The parsed addresses of `X-Forwarded-For` that a thread remembers. */
+  forwardedAddressesCountMax: 4096,
+  /** The budgets, and the uses of credentials, that the audit log remembers. */
+  auditCallersCountMax: 10_000,
+  /** How often the use of one credential from one address is logged. */
+  auditUseMilliseconds: 10 * 60_000,
+  /** Refusals of one caller and method that get a line each, between two reports. */
+  auditRepeatsCountMax: 10,
+  /** Lines of one kind and account that the audit log takes in a burst. */
   auditBurstCountMax: 1000,
-  /** Lines per second after that: of refusals and failed logins, which anyone can cause, and of each other kind. */
+  /** Lines per second after that: of refusals and failed logins, which anyone can cause, of writes, and of each other kind. */
   auditRefusalsPerSecondMax: 2,
+  auditWritesPerSecondMax: 2000,
   auditChangesPerSecondMax: 200,
   /** Lines that wait for the disk. */
   auditWaitingCountMax: 10_000,
-  /** How soon dropped lines are reported. */
+  /** How soon dropped and repeated lines are reported. */
   auditDroppedReportMilliseconds: 10_000,
   auditTextCharactersMax: 512,
   auditListCountMax: 64,

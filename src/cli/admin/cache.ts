@@ -7,6 +7,7 @@ import { CairnError, errorReason } from '../../base/errors.js';
 import type { RetentionClient } from '../../client/services/retention-client.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { addCommand } from '../command/help.js';
+import { type WriterFlags, writerColumn, writerOption } from '../command/writer-option.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
 
 const namespaceHelp = 'gateway and namespace, such as bazel/main, http/gradle or http/web/pr/7';
@@ -43,10 +44,13 @@ export function addCacheCommand(program: Command): void {
     { isDefault: true },
   )
     .argument('[namespace]', namespaceHelp)
+    .addOption(writerOption())
     .action(
-      withRetention((retention, context, namespace: string | undefined) =>
-        namespace === undefined ? listNamespaces(retention, context) : listKeys(retention, context, namespace),
-      ),
+      withRetention((retention, context, namespace: string | undefined, flags: WriterFlags) => {
+        if (namespace !== undefined) return listKeys(retention, context, namespace, flags);
+        if (flags.writer) throw new CairnError('invalid_argument', '--writer needs a namespace');
+        return listNamespaces(retention, context);
+      }),
     );
   addClientCommand(cache, 'clear', {
     summary: 'delete all keys of a namespace',
@@ -83,14 +87,20 @@ async function listNamespaces(retention: RetentionClient, { signal, output, json
   }
 }
 
-async function listKeys(retention: RetentionClient, context: CommandContext, namespace: string): Promise<void> {
+async function listKeys(
+  retention: RetentionClient,
+  context: CommandContext,
+  namespace: string,
+  flags: WriterFlags,
+): Promise<void> {
   const { signal, output, json } = context;
   let isEmpty = true;
-  for await (const { key, value, writtenAt } of retention.cacheKeys(namespace, { signal })) {
+  for await (const { key, value, writtenAt, writer } of retention.cacheKeys(namespace, { signal })) {
     isEmpty = false;
     const time = formatTime(writtenAt);
-    if (json) output.line(JSON.stringify({ key, writtenAt: time, size: value.size, digest: formatHash(value.hash) }));
-    else output.line([time, value.size, formatPath(key)].join('\t'));
+    if (json)
+      output.line(JSON.stringify({ key, writtenAt: time, size: value.size, digest: formatHash(value.hash), writer }));
+    else output.line([time, value.size, formatPath(key), ...writerColumn(flags, writer)].join('\t'));
     await output.ready();
   }
   if (isEmpty) throw noKeys(namespace);

@@ -14,6 +14,7 @@ interface SetFlags {
   readonly fallback?: string | false;
   readonly writeOnce?: boolean;
   readonly public?: boolean;
+  readonly logWrites?: boolean;
   readonly quota?: number | false;
 }
 
@@ -52,6 +53,8 @@ export function addNamespaceCommand(program: Command): void {
       parseQuota,
     )
     .option('--no-quota', 'remove the quota')
+    .option('--log-writes', 'record each write in the audit log')
+    .option('--no-log-writes', 'stop recording them')
     .action(withContext(set));
 }
 
@@ -61,14 +64,18 @@ async function set(context: CommandContext, namespace: string, flags: SetFlags):
     isWriteOnce: flags.writeOnce,
     quotaBytes: flags.quota === false ? 0 : flags.quota,
     isPublic: flags.public,
+    logsWrites: flags.logWrites,
   };
   if (Object.values(changes).every((value) => value === undefined)) {
-    throw new CairnError('invalid_argument', 'name a setting: --fallback, --write-once, --public or --quota');
+    throw new CairnError(
+      'invalid_argument',
+      'name a setting: --fallback, --write-once, --public, --quota or --log-writes',
+    );
   }
   const access = await context.client.access();
   show(context, await access.setNamespace({ namespace, ...changes }, context));
   // Listing may scan the cache keys, and only turning a setting off can have less effect than it seems to.
-  if (![flags.fallback, flags.writeOnce, flags.public, flags.quota].includes(false)) return;
+  if (![flags.fallback, flags.writeOnce, flags.public, flags.quota, flags.logWrites].includes(false)) return;
   for (const other of await access.namespaces(context)) {
     if (other.namespace === namespace) continue;
     if (matchedNamespace(other, namespace)) context.log(`still in effect from ${other.namespace}: ${describe(other)}`);
@@ -104,6 +111,7 @@ function describe(info: NamespaceInfo): string {
     fallback && `falls back to ${fallback}`,
     isWriteOnce && 'write-once',
     isPublic && 'public',
+    info.logsWrites && 'logs writes',
   ];
   return settings.filter(Boolean).join(', ') || 'no settings';
 }

@@ -60,7 +60,10 @@ export function addTokenCommand(program: Command): void {
         if (json) output.line(JSON.stringify({ ...tokenJson(made), token: made.token }));
         else {
           output.line(made.token);
-          log(made.id === '' ? `valid until ${formatTime(made.expiresAt!)}` : `token ${made.id}`);
+          if (made.id !== '') log(`token ${made.id}`);
+          if (made.parentId === undefined && expires === undefined && made.expiresAt !== undefined) {
+            log(`valid until ${formatTime(made.expiresAt)}`);
+          }
           if (made.parentId !== undefined) {
             const latest = made.expiresAt === undefined ? '' : `, at the latest on ${formatTime(made.expiresAt)}`;
             log(

@@ -1,8 +1,12 @@
 // Reads the TOML file of `--oidc`. A mistake in it could admit strangers, so anything unknown or too wide is refused.
 
+import { createPublicKey } from 'node:crypto';
+import { readFileSync, statSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
 import { type Static, Type } from '@sinclair/typebox';
 import { Value, ValueErrorType } from '@sinclair/typebox/value';
 import { InvalidArgumentError } from 'commander';
+import type { JSONWebKeySet } from 'jose';
 import { parse } from 'smol-toml';
 import { checkedGrants } from '../../api/auth/grants.js';
 import {
@@ -12,6 +16,7 @@ import {
   placeholder,
 } from '../../api/auth/oidc/issuer-settings.js';
 import { namesOwner, ownerClaimsOf } from '../../api/auth/oidc/rule-owner.js';
+import { decodeText } from '../../base/decode-text.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { parseDuration } from '../command/duration.js';
@@ -25,6 +30,7 @@ const issuerTable = Type.Object(
     url: Type.String(),
     audience: Type.String({ minLength: 1 }),
     'token-lifetime': Type.Optional(Type.String()),
+    jwks: Type.Optional(Type.String({ minLength: 1 })),
     rule: Type.Array(ruleTable, { minItems: 1 }),
   },
   strict,
@@ -44,12 +50,16 @@ export function readOidcFile(path: string): IssuerSettings[] {
     }
     const { issuer: issuers } = table as Static<typeof fileTable>;
     if (new Set(issuers.map(({ url }) => url)).size < issuers.length) throw invalid('two issuers have the same url');
-    return issuers.map((issuer, index) => within(`issuer ${index + 1}`, () => issuerOf(issuer)));
+    return issuers.map((issuer, index) => within(`issuer ${index + 1}`, () => issuerOf(issuer, dirname(path))));
   });
 }
 
-function issuerOf({ url, audience, rule, 'token-lifetime': lifetime }: Static<typeof issuerTable>): IssuerSettings {
-  if (!isTrustedUrl(url)) throw invalid(`url must start with https://, got ${JSON.stringify(url)}`);
+function issuerOf(
+  { url, audience, rule, jwks, 'token-lifetime': lifetime }: Static<typeof issuerTable>,
+  directory: string,
+): IssuerSettings {
+  if (jwks === undefined && !isTrustedUrl(url))
+    throw invalid(`url must start with https://, got ${JSON.stringify(url)}`);
   const tokenSeconds = lifetime
     ? within('token-lifetime', () => parseDuration(lifetime))
     : limits.exchangedTokenSeconds;
@@ -59,7 +69,29 @@ function issuerOf({ url, audience, rule, 'token-lifetime': lifetime }: Static<ty
     audience,
     tokenSeconds,
     rules: rule.map((each, index) => within(`rule ${index + 1}`, () => ruleOf(url, each))),
+    ...(jwks !== undefined && { jwks: within('jwks', () => keysOf(jwks, directory)) }),
   };
+}
+
+/** Returns a URL as it is, and reads a file. */
+function keysOf(source: string, directory: string): JSONWebKeySet | string {
+  if (isTrustedUrl(source)) return source;
+  if (source.includes('://')) throw invalid(`expected a file or an https:// URL, got ${JSON.stringify(source)}`);
+  const path = resolve(directory, source);
+  try {
+    const stats = statSync(path);
+    if (!stats.isFile() || stats.size > limits.issuerResponseBytesMax)
+      throw new Error('it is too long, or no regular file');
+    const { keys } = JSON.parse(decodeText(readFileSync(path))) as JSONWebKeySet;
+    if (!Array.isArray(keys) || keys.length === 0) throw new Error('it has no list of "keys"');
+    if (keys.some((key) => key.d !== undefined)) throw new Error('it has a private key');
+    for (const key of keys) createPublicKey({ key: { ...key }, format: 'jwk' });
+    return { keys };
+  } catch (error) {
+    // The parser's message would quote the file, which may be a secret.
+    const cause = error instanceof SyntaxError ? 'it is not JSON' : (error as Error).message;
+    throw invalid(`${path} is not a set of public JSON Web Keys: ${cause}`);
+  }
 }
 
 function ruleOf(url: string, { claims, grants }: Static<typeof ruleTable>): IssuerRule {
@@ -70,10 +102,11 @@ function ruleOf(url: string, { claims, grants }: Static<typeof ruleTable>): Issu
       `it would match anyone's jobs: name your repository or organization in one of ${ownerClaims.join(', ')}`,
     );
   }
-  const names = patterns.flatMap((pattern) => [...pattern.matchAll(placeholder)].map(([name]) => name));
+  const namesIn = (text: string) => [...text.matchAll(placeholder)].map(([, name]) => `{${name}}`);
+  const names = patterns.flatMap(namesIn);
   if (new Set(names).size < names.length) throw invalid('its claims use a placeholder twice');
   const listed = Object.entries(grants).map(([namespace, text]) => {
-    const unknown = namespace.match(placeholder)?.find((name) => !names.includes(name));
+    const unknown = namesIn(namespace).find((name) => !names.includes(name));
     if (unknown !== undefined) throw invalid(`none of its claims has the placeholder ${unknown}`);
     return { namespace, operations: text.split(',').map((operation) => operation.trim()) };
   });

@@ -1,6 +1,7 @@
 // cairn serve: runs the server until SIGTERM or Ctrl-C, then drains requests in flight. A second signal exits
 // immediately.
 
+import { statSync } from 'node:fs';
 import { MessageChannel } from 'node:worker_threads';
 import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
@@ -12,6 +13,7 @@ import type { RunningServer } from '../../server/server.js';
 import { addCommand } from '../command/help.js';
 import { loadServer } from '../command/load-server.js';
 import { exitCodeFor, exitCodes } from '../terminal/exit-codes.js';
+import { readOidcFile } from './oidc-file.js';
 import { addServerFlags, configOf } from './server-flags.js';
 
 export function addServeCommand(program: Command): void {
@@ -30,14 +32,14 @@ export function addServeCommand(program: Command): void {
   command.action(async (_flags: object, serve: Command) => {
     const release = keepProcessAlive();
     try {
-      await run(configOf(serve));
+      await run(configOf(serve), serve.getOptionValue('oidc'));
     } finally {
       release();
     }
   });
 }
 
-async function run(config: ServerConfig): Promise<void> {
+async function run(config: ServerConfig, oidcFile: string | undefined): Promise<void> {
   const signal = stopSignal();
   let server: RunningServer | undefined;
   // A node that is still waiting for its Raft peers has nothing to drain.
@@ -54,8 +56,13 @@ async function run(config: ServerConfig): Promise<void> {
     process.exit(error.code === 'unavailable' ? exitCodes.failed : exitCodeFor(error));
   }
   if (config.cache !== undefined) await keepHeapsSmall();
-  // Without TLS, SIGHUP keeps its default meaning and terminates the process.
+  // With nothing to reload, SIGHUP keeps its default meaning and terminates the process.
   if (config.tls !== undefined) process.on('SIGHUP', () => void server.reloadCertificates());
+  // A pipe can be read only once.
+  if (oidcFile !== undefined && statSync(oidcFile, { throwIfNoEntry: false })?.isFile() !== false) {
+    const reloadIssuers = server.followIssuers(() => readOidcFile(oidcFile));
+    process.on('SIGHUP', () => void reloadIssuers());
+  }
   for (const { url } of server.listeners) process.stdout.write(`listening on ${url}\n`);
   process.stderr.write(hint(server, config));
   const failure = await Promise.race([signal, server.failed]);

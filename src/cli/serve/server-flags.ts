@@ -3,6 +3,7 @@
 import { isIP } from 'node:net';
 import { isatty } from 'node:tty';
 import { type Command, InvalidArgumentError, Option } from 'commander';
+import { parseProxyRange } from '../../api/auth/trusted-proxies.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import {
@@ -47,6 +48,7 @@ interface ServeFlags
   tlsKey?: string;
   tlsClientCa?: string;
   corsOrigin?: readonly string[];
+  trustedProxy?: readonly string[];
   allowHost?: readonly string[];
   drainSeconds?: number;
   slowCalls?: number;
@@ -212,7 +214,10 @@ export function addServerFlags(command: Command): void {
     'while etcd or PostgreSQL is unreachable, how long verified credentials keep reading blobs and metrics (default: 2m)',
     durationOrZero,
   );
-  command.option('--oidc <file>', 'accept the OIDC tokens of CI jobs, with the issuers and rules in this TOML file');
+  command.option(
+    '--oidc <file>',
+    'accept the OIDC tokens of CI jobs, with the issuers and rules in this TOML file, which is reloaded when it changes',
+  );
   command.option(
     '--audit-log <file>',
     'append logins, refusals, deletions and changes of access to this file, as JSON lines',
@@ -226,6 +231,11 @@ export function addServerFlags(command: Command): void {
     '--allow-host <name>',
     'also accept this Host header on loopback, as behind a reverse proxy; repeatable',
     (text) => text,
+  );
+  repeated(
+    '--trusted-proxy <cidr>',
+    "take the client's address from X-Forwarded-For if a request comes from this address or range; repeatable",
+    parseProxyRange,
   );
   choice(
     '--transport-tokens <use>',
@@ -404,6 +414,7 @@ function readFlags(flags: ServeFlags): ServerConfig {
     ...(gateway && { gateways: gateway }),
     ...(corsOrigin && { corsOrigins: corsOrigin }),
     ...(allowHost && { allowedHosts: allowHost }),
+    ...(flags.trustedProxy && { trustedProxies: flags.trustedProxy }),
     ...(maxSize !== undefined && {
       cache: { bytesMax: maxSize, keepSeconds: keep ?? parseDuration(defaultKeep), whenFull },
     }),

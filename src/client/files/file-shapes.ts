@@ -1,5 +1,6 @@
 // Response types of the file API, with its field names.
 
+import type { Writer } from '../../base/writer.js';
 export interface FileEntry {
   readonly file_id: string;
   readonly file_name: string;
@@ -16,6 +17,8 @@ export interface FileDetails extends FileEntry {
   readonly content_type: string | null;
   /** The digest of the chunk list, used to verify and to pin the version. 0.1.0 servers omit it. */
   readonly manifest?: string;
+  /** Only in the list of a file's versions, and if one was recorded. */
+  readonly writer?: Writer;
 }
 
 export interface FolderEntries {

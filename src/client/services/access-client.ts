@@ -2,6 +2,7 @@
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { isHashText } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
 import type { NamespaceSettings, QuotaEvictions } from '../../base/namespace.js';
 import { AccessService, type NamespaceSettings as SettingsMessage } from '../../gen/cairn/v1/access_service_pb.js';
 import { type DigestInput, digestArgument, type HashInput, hashArgument, wrongType } from '../arguments.js';
@@ -46,15 +47,20 @@ export class AccessClient {
 
   /** Changes the settings that are given; an empty text, false and 0 turn one off. Needs an admin. */
   async setNamespace(changes: NamespaceSettings, { signal }: CallOptions = {}): Promise<NamespaceSettings> {
-    const { namespace, fallback, isWriteOnce, isPublic, quotaBytes } = changes;
+    const { namespace, fallback, isWriteOnce, isPublic, quotaBytes, logsWrites } = changes;
     const request = {
       namespace,
       ...(fallback !== undefined && { fallback }),
       ...(isWriteOnce !== undefined && { writeOnce: isWriteOnce }),
       ...(isPublic !== undefined && { isPublic }),
+      ...(logsWrites !== undefined && { logsWrites }),
       ...(quotaBytes !== undefined && { quotaBytes: BigInt(quotaBytes) }),
     };
-    return fromSettingsMessage((await called(this.#service.setNamespace(request, signal && { signal }))).settings!);
+    const { settings } = await called(this.#service.setNamespace(request, signal && { signal }));
+    if (logsWrites && !settings!.logsWrites) {
+      throw new CairnError('unimplemented', 'this server is too old to log writes', { reason: 'old_server' });
+    }
+    return fromSettingsMessage(settings!);
   }
 
   /** The namespaces that have settings and concern the caller, by name. */
@@ -94,12 +100,13 @@ function targetMessage(target: LinkTarget) {
 }
 
 export function fromSettingsMessage(message: SettingsMessage): NamespaceSettings {
-  const { namespace, fallback, writeOnce, isPublic, quotaBytes } = message;
+  const { namespace, fallback, writeOnce, isPublic, quotaBytes, logsWrites } = message;
   return {
     namespace,
     isWriteOnce: writeOnce,
     isPublic,
     fallback: fallback || undefined,
     quotaBytes: Number(quotaBytes) || undefined,
+    ...(logsWrites && { logsWrites }),
   };
 }

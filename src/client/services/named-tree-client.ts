@@ -6,6 +6,7 @@ import { errorCode } from '../../base/errors.js';
 import type { KeepRule } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
 import { copyOmissions, omissionsProperty, type TreeOmissions } from '../../base/tree-omissions.js';
+import { type Writer, writerProperty } from '../../base/writer.js';
 import { type NamedTree as Message, TreeService } from '../../gen/cairn/v1/tree_service_pb.js';
 import { type HashInput, hashArgument, stringArgument } from '../arguments.js';
 import { called } from '../transport/called.js';
@@ -21,6 +22,8 @@ export interface NamedTree {
   readonly storedAt: number;
   /** The host that the tree came from, or empty if none was given. */
   readonly host: string;
+  /** Absent if none was recorded. */
+  readonly writer?: Writer;
   /** The number of files, symlinks and empty directories. */
   readonly itemCount: number;
   readonly fileBytes: number;
@@ -137,7 +140,17 @@ async function* paged(
   } while (pageToken !== '');
 }
 
-function decode({ name, version, tree, storedAtMs, host, itemCount, fileBytes, omissions }: Message): NamedTree {
+function decode({
+  name,
+  version,
+  tree,
+  storedAtMs,
+  host,
+  itemCount,
+  fileBytes,
+  omissions,
+  writer,
+}: Message): NamedTree {
   return {
     name,
     host,
@@ -147,6 +160,7 @@ function decode({ name, version, tree, storedAtMs, host, itemCount, fileBytes, o
     itemCount: Number(itemCount),
     fileBytes: Number(fileBytes),
     ...omissionsProperty(omissions),
+    ...writerProperty(writer),
   };
 }
 

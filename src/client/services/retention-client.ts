@@ -4,6 +4,7 @@ import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { type BlobHash, type Digest, toHash } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { type Writer, writerProperty } from '../../base/writer.js';
 import {
   type ExplainBlobResponse,
   MeasureNamesResponse_Name_Kind as Kind,
@@ -123,6 +124,8 @@ export interface CacheKey {
   readonly value: Digest;
   /** In Unix milliseconds. */
   readonly writtenAt: number;
+  /** Absent if none was recorded. */
+  readonly writer?: Writer;
 }
 
 export class RetentionClient {
@@ -234,8 +237,8 @@ export class RetentionClient {
   async *cacheKeys(namespace: string, { signal }: CallOptions = {}): AsyncGenerator<CacheKey> {
     const request = { namespace: stringArgument(namespace, 'namespace') };
     for await (const { keys } of streamed((options) => this.#service.listCacheKeys(request, options), signal)) {
-      for (const { key, value, writtenAtMs } of keys)
-        yield { key, value: decodeDigest(value!), writtenAt: Number(writtenAtMs) };
+      for (const { key, value, writtenAtMs, writer } of keys)
+        yield { key, value: decodeDigest(value!), writtenAt: Number(writtenAtMs), ...writerProperty(writer) };
     }
   }
 

@@ -42,6 +42,9 @@ export interface UpstreamInfo {
 /** See `GetCallerResponse`. */
 export interface UpstreamCaller {
   readonly account: string;
+  /** See `Writer`. */
+  readonly credential?: string | undefined;
+  readonly run?: string | undefined;
   readonly roles: readonly string[];
   readonly operations: readonly string[];
   readonly grants?: readonly GrantInfo[];
@@ -99,6 +102,8 @@ export class TierClient {
     const session = kind === 'login' || kind === 'token' ? ({ kind, id } as const) : undefined;
     return {
       account,
+      credential: found.credential || undefined,
+      run: found.run || undefined,
       roles,
       operations,
       session,

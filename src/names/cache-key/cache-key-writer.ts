@@ -18,6 +18,7 @@ import {
   type CacheKeyName,
   encodeCacheKey,
   findCacheKey,
+  type KeyWrite,
   type LiveCacheKey,
   nameOfKey,
   readCacheKey,
@@ -66,7 +67,7 @@ export class CacheKeyWriter {
   constructor(private readonly deps: CacheKeyWriterDeps) {}
 
   /** Stores a value, and points the key to it. */
-  put(name: CacheKeyName, value: BlobSource, options: PutOptions = {}): Promise<void> {
+  put(name: KeyWrite, value: BlobSource, options: PutOptions = {}): Promise<void> {
     return this.#counted(name, () => this.#put(name, value, options));
   }
 
@@ -83,7 +84,7 @@ export class CacheKeyWriter {
   }
 
   async #put(
-    name: CacheKeyName,
+    name: KeyWrite,
     value: BlobSource,
     { details, isValue: isSelfContained, ...options }: PutOptions,
   ): Promise<void> {
@@ -104,7 +105,7 @@ export class CacheKeyWriter {
    * a miss. A key that has a record, or another writer, is written only after its value is durable.
    */
   async #putWhole(
-    name: CacheKeyName,
+    name: KeyWrite,
     bytes: Uint8Array,
     details: CacheKey['details'],
     { collectable, isValue }: WriteOptions,
@@ -144,7 +145,7 @@ export class CacheKeyWriter {
   }
 
   /** Resolves when the cache key is durable. Throws `not_found` if the blob is missing, and `already_exists` for a write-once key with another value. */
-  set(name: CacheKeyName, blob: Digest, details: CacheKey['details'] = {}, isValue?: true): Promise<void> {
+  set(name: KeyWrite, blob: Digest, details: CacheKey['details'] = {}, isValue?: true): Promise<void> {
     const set = () => this.#set(name, blob, details, isValue).then(() => this.#onWritten(name, blob));
     if (!this.deps.rules.isWriteOnce(nameOfKey(name))) return this.#counted(name, set);
     return this.#locks.hold(textOf(name), async () => {
@@ -158,7 +159,7 @@ export class CacheKeyWriter {
     this.deps.rules.onWritten({ namespace, key, blob, details: {}, writtenAt: this.deps.clock.now() });
   }
 
-  async #set(name: CacheKeyName, blob: Digest, details: CacheKey['details'], isValue?: true): Promise<void> {
+  async #set(name: KeyWrite, blob: Digest, details: CacheKey['details'], isValue?: true): Promise<void> {
     const { keyRecords, retention, isShared } = this.deps;
     const checkBlobs = () => this.#checkBlob(blob, isValue);
     const write = async () =>
@@ -187,13 +188,13 @@ export class CacheKeyWriter {
   }
 
   #record(
-    { namespace, key }: CacheKeyName,
+    { namespace, key, writer }: KeyWrite,
     replaced: CacheKey | undefined,
     blob: Digest | undefined,
     details: CacheKey['details'],
   ): KeyRecord {
     const writtenAt = Math.max(this.deps.clock.now(), (replaced?.writtenAt ?? 0) + 1);
-    const bytes = encodeCacheKey({ namespace, key, blob, details, writtenAt });
+    const bytes = encodeCacheKey({ namespace, key, blob, details, writtenAt, writer: blob && writer });
     return { key: recordKeyOf({ namespace, key }), bytes };
   }
 }

@@ -8,6 +8,7 @@ import { CairnError } from '../../base/errors.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
 import { smallBytes } from '../../base/small-bytes.js';
+import { decodeWriter, encodeWriter, type Writer } from '../../base/writer.js';
 import { decodeTarget, encodeTarget, targetBytes } from './target.js';
 
 export interface CacheKeyName {
@@ -15,7 +16,12 @@ export interface CacheKeyName {
   readonly key: string;
 }
 
-export interface CacheKey extends CacheKeyName {
+/** A key, and the caller that writes it. */
+export interface KeyWrite extends CacheKeyName {
+  readonly writer?: Writer | undefined;
+}
+
+export interface CacheKey extends KeyWrite {
   /** Undefined in a tombstone. */
   readonly blob: Digest | undefined;
   /** Milliseconds since the Unix epoch. */
@@ -28,6 +34,8 @@ export interface LiveCacheKey extends CacheKey {
   readonly blob: Digest;
 }
 
+type KeyJson = Pick<CacheKey, 'namespace' | 'key' | 'details'> & { readonly by?: unknown };
+
 const textDecoder = new TextDecoder();
 const headBytes = targetBytes + 8;
 const nowhere = toDigest(toHash(new Uint8Array(hashLength)), 0);
@@ -38,8 +46,8 @@ export function recordKeyOf({ namespace, key }: CacheKeyName): BlobHash {
 }
 
 /** Throws `invalid_argument` if the record would exceed `keyRecordBytesMax`. */
-export function encodeCacheKey({ blob = nowhere, writtenAt, namespace, key, details }: CacheKey): Uint8Array {
-  const text = Buffer.from(JSON.stringify({ namespace, key, details }));
+export function encodeCacheKey({ blob = nowhere, writtenAt, namespace, key, details, writer }: CacheKey): Uint8Array {
+  const text = Buffer.from(JSON.stringify({ namespace, key, details, by: encodeWriter(writer) }));
   if (headBytes + text.length > limits.keyRecordBytesMax) {
     throw new CairnError(
       'invalid_argument',
@@ -56,9 +64,9 @@ export function encodeCacheKey({ blob = nowhere, writtenAt, namespace, key, deta
 /** Returns undefined if the record is an alias. */
 export function decodeCacheKey(bytes: Uint8Array): CacheKey | undefined {
   if (!isCacheKey(bytes.length)) return undefined;
-  const { namespace, key, details } = JSON.parse(textDecoder.decode(bytes.subarray(headBytes))) as CacheKey;
+  const { namespace, key, details, by } = JSON.parse(textDecoder.decode(bytes.subarray(headBytes))) as KeyJson;
   const blob = deletedAt(bytes) === undefined ? decodeTarget(bytes) : undefined;
-  return { blob, writtenAt: timeOf(bytes), namespace, key, details };
+  return { blob, writtenAt: timeOf(bytes), namespace, key, details, writer: decodeWriter(by) };
 }
 
 /** Returns a tombstone's timestamp, or undefined for any other record. */

@@ -4,7 +4,7 @@
 import type { BlobSource, NamedBlobs, OpenOptions, Protection, WriteOptions } from '../../base/blob-store.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import type { CacheKey, CacheKeyName, LiveCacheKey } from './cache-key.js';
+import type { CacheKey, CacheKeyName, KeyWrite, LiveCacheKey } from './cache-key.js';
 
 export interface KeyLookup extends Pick<OpenOptions, 'range' | 'asSlice'> {
   /** For the blobs that the value names. */
@@ -45,7 +45,7 @@ export interface ForwardedCalls {
   readonly sha256: NamedBlobs;
   /** Finds the first key that hits. Undefined if the gateway must check the keys step by step, as in an outage. */
   findHit(keys: readonly CacheKeyName[], lookup: KeyLookup): Promise<KeyHit | 'miss' | undefined>;
-  putValue(name: CacheKeyName, value: BlobSource, options?: ValueOptions): Promise<void>;
+  putValue(name: KeyWrite, value: BlobSource, options?: ValueOptions): Promise<void>;
   /** `hash` is a SHA-256 or BLAKE3 hash, and the source must fail instead of ending unless it matches. */
   putHashed(hash: BlobHash, source: AsyncIterable<Uint8Array>, options: WriteOptions): Promise<Digest>;
   /** Returns whether the key existed. See `DeleteOptions.callers`. */

@@ -93,12 +93,16 @@ export class FileCatalog {
   }
 
   /** Adds a version with the content of an earlier one. Throws `not_found` if there is no such file or version. */
-  async restore(fileId: string, version: number, when?: Condition): Promise<FileInfo> {
+  async restore(
+    fileId: string,
+    version: number,
+    { when, writer }: Pick<NewVersion, 'when' | 'writer'> = {},
+  ): Promise<FileInfo> {
     return this.#adder.change(async () => {
       const found = await this.#readById(fileId);
       this.#condition(found.row.name, when)?.(fileInfo(found.row, found.row.latest));
       const { manifest, contentType } = await this.#version(found.row, version);
-      const row = nextVersion(this.deps.clock, found.row, { manifest, contentType });
+      const row = nextVersion(this.deps.clock, found.row, { manifest, contentType, writer });
       const { kv } = this.deps;
       const { succeeded } = await this.#rules.charge(row.name, rowCost(manifest.bytes), () =>
         putVersions(kv, kv, [{ before: found, row }]),

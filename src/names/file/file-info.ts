@@ -2,6 +2,7 @@
 
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import type { Writer } from '../../base/writer.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import type { PlacedChunk } from '../../format/chunk/manifest-reader.js';
 
@@ -23,6 +24,7 @@ export interface FileInfo {
   readonly createdAt: number;
   /** When this version was stored. */
   readonly modifiedAt: number;
+  readonly writer?: Writer | undefined;
 }
 
 export function manifestOfFile({ manifest, size, chunkCount }: FileInfo): Manifest {

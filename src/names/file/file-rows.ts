@@ -3,6 +3,7 @@
 
 import { type BlobHash, formatHash, parseHash } from '../../base/digest.js';
 import { assert } from '../../base/errors.js';
+import { decodeWriter, encodeWriter, type Writer } from '../../base/writer.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
 import { textKey } from '../../meta/keys.js';
@@ -15,6 +16,7 @@ export interface VersionRow {
   readonly contentType: string | undefined;
   /** Milliseconds since the Unix epoch. */
   readonly storedAt: number;
+  readonly writer?: Writer | undefined;
   /** The hash of the whole content, once `FileDigests` has saved it. Only the version's own row has it. */
   readonly hash?: BlobHash | undefined;
 }
@@ -61,7 +63,7 @@ function hex16(version: number): string {
 }
 
 export function fileInfo({ fileId, name, createdAt }: FileRow, version: VersionRow): FileInfo {
-  const { manifest, contentType, storedAt } = version;
+  const { manifest, contentType, storedAt, writer } = version;
   return {
     fileId,
     name,
@@ -72,6 +74,7 @@ export function fileInfo({ fileId, name, createdAt }: FileRow, version: VersionR
     manifest: manifest.root,
     createdAt,
     modifiedAt: storedAt,
+    writer,
   };
 }
 
@@ -82,6 +85,7 @@ interface VersionJson {
   readonly chunks: number;
   readonly type?: string | undefined;
   readonly stored: number;
+  readonly by?: unknown;
   readonly digest?: string | undefined;
 }
 
@@ -96,7 +100,7 @@ interface FileJson {
   readonly bytes: number;
 }
 
-function versionJson({ version, manifest, contentType, storedAt, hash }: VersionRow): VersionJson {
+function versionJson({ version, manifest, contentType, storedAt, writer, hash }: VersionRow): VersionJson {
   const { root, bytes, chunkCount } = manifest;
   return {
     version,
@@ -105,14 +109,22 @@ function versionJson({ version, manifest, contentType, storedAt, hash }: Version
     chunks: chunkCount,
     type: contentType,
     stored: storedAt,
+    by: encodeWriter(writer),
     digest: hash && formatHash(hash),
   };
 }
 
-function versionOf({ version, manifest, bytes, chunks, type, stored, digest }: VersionJson): VersionRow {
+function versionOf({ version, manifest, bytes, chunks, type, stored, by, digest }: VersionJson): VersionRow {
   const root = parseHash(manifest);
   const hash = digest === undefined ? undefined : parseHash(digest);
-  return { version, manifest: { root, bytes, chunkCount: chunks }, contentType: type, storedAt: stored, hash };
+  return {
+    version,
+    manifest: { root, bytes, chunkCount: chunks },
+    contentType: type,
+    storedAt: stored,
+    writer: decodeWriter(by),
+    hash,
+  };
 }
 
 export function encodeVersionRow(row: VersionRow): Uint8Array {

@@ -14,6 +14,7 @@ import type { KeepRule, PruneVersionsOptions } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
 import { type QuotaReservation, rowCost, type Within, type WriteRules } from '../../base/namespace.js';
 import type { Random } from '../../base/random.js';
+import type { Writer } from '../../base/writer.js';
 import { type Chunk, digestChunk } from '../../format/chunk/chunk.js';
 import { type Chunking, uncutBytesMax } from '../../format/chunk/chunking.js';
 import { type Manifest, ManifestBuilder } from '../../format/chunk/manifest-builder.js';
@@ -70,6 +71,7 @@ export interface UploadOptions {
   /** A precondition on the existing file, checked before reading the source and again before the commit. */
   readonly when?: Condition | undefined;
   readonly contentType?: string | undefined;
+  readonly writer?: Writer | undefined;
   /** The upload fails with `invalid_argument` if its size differs. */
   readonly expectedSize?: number | undefined;
   /** The minimum number of replicas of every chunk; see `WriteOptions`. */
@@ -110,8 +112,9 @@ export class FileService {
   async upload(
     name: string,
     source: Uint8Array | AsyncIterable<Uint8Array>,
-    { ifExists = 'version', when, contentType, expectedSize, copiesMin, skipsIfEqualAfter, signal }: UploadOptions = {},
+    { ifExists = 'version', ...options }: UploadOptions = {},
   ): Promise<StoredFile> {
+    const { when, contentType, writer, expectedSize, copiesMin, skipsIfEqualAfter, signal } = options;
     checkFileName(name);
     checkContentType(contentType);
     await this.#catalog.checkNew({ name, ifExists, when });
@@ -129,7 +132,7 @@ export class FileService {
       // List the chunks before the commit. A failure after it would make the client retry an upload that succeeded.
       const chunks = await firstChunksOfNew(store, manifest, builder);
       throwIfCanceled(signal);
-      const added = { name, manifest, contentType, ifExists, when, deletedCount, skipsIfEqualAfter };
+      const added = { name, manifest, contentType, writer, ifExists, when, deletedCount, skipsIfEqualAfter };
       const info = await (reservation?.commit(() => this.#catalog.addCharged(added)) ?? this.#catalog.add(added));
       return { chunks, ...info };
     } catch (error) {
@@ -152,6 +155,7 @@ export class FileService {
       ifExists = 'version',
       when,
       contentType,
+      writer,
       signal,
     }: Omit<UploadOptions, 'expectedSize' | 'copiesMin' | 'skipsIfEqualAfter'> = {},
   ): Promise<FileInfo> {
@@ -160,7 +164,16 @@ export class FileService {
     const { store, retention } = this.deps;
     const { deletedCount } = retention;
     const manifest = await storedManifest(store, root, signal);
-    return this.#catalog.add({ name, manifest, contentType, ifExists, when, deletedCount, skipsIfEqualAfter: 0 });
+    return this.#catalog.add({
+      name,
+      manifest,
+      contentType,
+      writer,
+      ifExists,
+      when,
+      deletedCount,
+      skipsIfEqualAfter: 0,
+    });
   }
 
   /** Resolves when all chunks and the manifest are durable. */
@@ -270,12 +283,8 @@ export class FileService {
   }
 
   /** Adds a version with the content of an earlier one. Throws `not_found` if there is no such file or version. */
-  restore(
-    fileId: string,
-    version: number,
-    { when }: { readonly when?: Condition | undefined } = {},
-  ): Promise<FileInfo> {
-    return this.#catalog.restore(fileId, version, when);
+  restore(fileId: string, version: number, options?: Pick<UploadOptions, 'when' | 'writer'>): Promise<FileInfo> {
+    return this.#catalog.restore(fileId, version, options);
   }
 
   /** The chunks of a version, in order. Throws `not_found` if there is no such file or version. */

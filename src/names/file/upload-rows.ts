@@ -33,6 +33,8 @@ export interface UploadRow {
   readonly metadata?: UploadMetadata | undefined;
   /** The minimum number of replicas; see `WriteOptions`. */
   readonly copiesMin?: number | undefined;
+  /** The encoded writer that created the session. */
+  readonly by?: unknown;
   readonly chunking: Chunking;
   readonly createdAt: number;
   /** Extended by every part. */

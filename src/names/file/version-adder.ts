@@ -15,6 +15,7 @@ import { CairnError } from '../../base/errors.js';
 import { nextVersionTime } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
+import type { Writer } from '../../base/writer.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
 import type { KvStore } from '../../meta/kv.js';
@@ -37,6 +38,7 @@ export interface NewVersion {
   readonly name: string;
   readonly manifest: Manifest;
   readonly contentType: string | undefined;
+  readonly writer?: Writer | undefined;
   /** What to do if the name is taken: add a version, or fail with `already_exists`. */
   readonly ifExists: 'version' | 'fail';
   readonly when?: Condition | undefined;
@@ -200,9 +202,9 @@ export class VersionAdder {
     const { clock } = this.deps;
     const { extra } = added;
     if (before !== undefined) return { before, row: nextVersion(clock, before.row, added), extra };
-    const { name, manifest, contentType } = added;
+    const { name, manifest, contentType, writer } = added;
     const now = clock.now();
-    const latest: VersionRow = { version: 1, manifest, contentType, storedAt: now };
+    const latest: VersionRow = { version: 1, manifest, contentType, writer, storedAt: now };
     const row: FileRow = {
       fileId: `f_${idStart}${this.#randomHex(7)}`,
       name,
@@ -242,10 +244,10 @@ function refuseTaken({ ifExists, when }: Pick<NewVersion, 'ifExists' | 'when'>, 
 export function nextVersion(
   clock: Pick<Clock, 'now'>,
   row: FileRow,
-  { manifest, contentType }: Pick<NewVersion, 'manifest' | 'contentType'>,
+  { manifest, contentType, writer }: Pick<NewVersion, 'manifest' | 'contentType' | 'writer'>,
 ): FileRow {
   const storedAt = nextVersionTime(clock.now(), row.latest.storedAt);
-  const latest: VersionRow = { version: row.latest.version + 1, manifest, contentType, storedAt };
+  const latest: VersionRow = { version: row.latest.version + 1, manifest, contentType, writer, storedAt };
   const chunks = row.chunks + manifest.chunkCount;
   return { ...row, latest, versions: row.versions + 1, chunks, bytes: row.bytes + manifest.bytes };
 }

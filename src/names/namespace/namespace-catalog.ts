@@ -19,6 +19,7 @@ const settingsRow = Type.Object({
   fallback: Type.Optional(Type.String()),
   isWriteOnce: Type.Optional(Type.Boolean()),
   isPublic: Type.Optional(Type.Boolean()),
+  logsWrites: Type.Optional(Type.Boolean()),
   quotaBytes: Type.Optional(Type.Integer({ minimum: 1 })),
 });
 
@@ -115,6 +116,7 @@ function changed(before: NamespaceSettings | undefined, changes: NamespaceSettin
     fallback: (changes.fallback ?? before?.fallback) || undefined,
     isWriteOnce: (changes.isWriteOnce ?? before?.isWriteOnce) || undefined,
     isPublic: (changes.isPublic ?? before?.isPublic) || undefined,
+    logsWrites: (changes.logsWrites ?? before?.logsWrites) || undefined,
     quotaBytes: (changes.quotaBytes ?? before?.quotaBytes) || undefined,
   };
   const { fallback, isPublic, quotaBytes } = settings;

@@ -3,6 +3,7 @@
 
 import { type BlobHash, formatHash, parseHash } from '../../base/digest.js';
 import { omissionsProperty, type TreeOmissions } from '../../base/tree-omissions.js';
+import { decodeWriter, encodeWriter, type Writer } from '../../base/writer.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
 import { textKey } from '../../meta/keys.js';
 import { keySegment, segmentRanges } from './tree-reference.js';
@@ -22,6 +23,7 @@ export interface NamedTree {
   /** Sum of the files' sizes. */
   readonly fileBytes: number;
   readonly omissions?: TreeOmissions | undefined;
+  readonly writer?: Writer | undefined;
 }
 
 export interface TreeNameRow {
@@ -53,6 +55,7 @@ interface VersionJson {
   readonly entries: number;
   readonly bytes: number;
   readonly omissions?: TreeOmissions;
+  readonly by?: unknown;
 }
 
 interface NameJson {
@@ -60,7 +63,17 @@ interface NameJson {
   readonly last: number;
 }
 
-function versionJson({ name, version, tree, storedAt, host, itemCount, fileBytes, omissions }: NamedTree): VersionJson {
+function versionJson({
+  name,
+  version,
+  tree,
+  storedAt,
+  host,
+  itemCount,
+  fileBytes,
+  omissions,
+  writer,
+}: NamedTree): VersionJson {
   return {
     name,
     version,
@@ -69,11 +82,12 @@ function versionJson({ name, version, tree, storedAt, host, itemCount, fileBytes
     host,
     entries: itemCount,
     bytes: fileBytes,
+    by: encodeWriter(writer),
     ...omissionsProperty(omissions),
   };
 }
 
-function versionOf({ name, version, tree, stored, host, entries, bytes, omissions }: VersionJson): NamedTree {
+function versionOf({ name, version, tree, stored, host, entries, bytes, omissions, by }: VersionJson): NamedTree {
   return {
     name,
     version,
@@ -82,6 +96,7 @@ function versionOf({ name, version, tree, stored, host, entries, bytes, omission
     host,
     itemCount: entries,
     fileBytes: bytes,
+    writer: decodeWriter(by),
     ...omissionsProperty(omissions),
   };
 }

@@ -7,6 +7,7 @@ import { AnonymousRequests } from '../../api/auth/anonymous-requests.js';
 import { Links } from '../../api/auth/links.js';
 import { NodeAuthorizer } from '../../api/auth/node-tokens.js';
 import { SignIn } from '../../api/auth/sign-in.js';
+import { TrustedProxies } from '../../api/auth/trusted-proxies.js';
 import { callIds } from '../../api/common/call-log.js';
 import type { RequestListener, RequestListeners } from '../../api/common/request-listener.js';
 import { historyRoute } from '../../api/http/history-route.js';
@@ -89,6 +90,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   setMaxListeners(0, shutdown.signal);
   const calls = {
     anonymous: new AnonymousRequests(),
+    proxies: new TrustedProxies(config.trustedProxies),
     messageBudget: new ByteBudget(limits.messageBudgetBytes, numbers.messageBytes),
     ...callObservers(deps, callIds()),
   };
@@ -131,7 +133,8 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   });
   const { catalog, rules: nameQuotas } = deps.namespaces;
   const keyUsage = async () => deps.keyQuotas.usage();
-  const access = { catalog, nameQuotas, keyUsage, authorizer, links, store, files, treeNames };
+  const isAudited = deps.audit !== undefined;
+  const access = { isAudited, catalog, nameQuotas, keyUsage, authorizer, links, store, files, treeNames };
   const copies = composeCopies(deps, deps.retention.savings);
   const rpcDeps: RpcDeps & ServiceDeps = {
     ...rpcDepsOf(deps),

@@ -17,8 +17,9 @@ import { DeleteVoter, type OpenStorage } from '../backend/open-storage.js';
 import { openThisNode } from '../backend/this-node.js';
 import { accessWarnings } from '../config/access-warnings.js';
 import type { ServerConfig } from '../config/config.js';
+import { followIssuers, type ReadIssuers } from '../config/follow-issuers.js';
 import { newTaskRunner, type Runtime } from '../config/runtime.js';
-import { accessCheck, credentialsCheck } from '../health/access-check.js';
+import { accessCheck, credentialsCheck, issuersReloadCheck } from '../health/access-check.js';
 import { HealthMonitor } from '../health/health-monitor.js';
 import { quotaCheck } from '../health/quota-check.js';
 import { newSharedNumbers } from '../threads/shared-numbers.js';
@@ -56,6 +57,8 @@ export interface Composition extends Pick<Handlers, 'http' | 'shutdown' | 'liste
   /** The state and services for workers. Undefined if the backend does not support workers. */
   readonly sharing: Sharing | undefined;
   readonly accounts: Pick<Accounts, 'exist'>;
+  /** Polls the settings of the OIDC issuers from now on. The result reloads them immediately, and never rejects. */
+  followIssuers(read: ReadIssuers): () => Promise<void>;
   /** Joins the cluster. Call it once the node is reachable at `url`. */
   join(url: string): Promise<void>;
   readonly serving: ServingState;
@@ -280,6 +283,12 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       gateways: gateways.shared,
       unrecord: cache?.unrecord,
       cluster: replication && { replication, kv, nodeToken: () => nodeView.token.text() },
+    },
+    followIssuers(read) {
+      const reload = followIssuers({ ...common, accounts }, read);
+      closers.add(() => reload.close());
+      monitor.add(issuersReloadCheck(reload));
+      return () => reload.runNow();
     },
     async join(url) {
       await retention.beforeJoin();

@@ -25,10 +25,14 @@ export interface CallObserversDeps extends Pick<Runtime, 'logger'> {
   readonly config: Pick<ServerConfig, 'slowCallMilliseconds'>;
   readonly metrics: Pick<Metrics, 'observeCall'>;
   readonly tracer: CallTracer | undefined;
+  readonly clock: Runtime['clock'];
   readonly audit: RecordAudit | undefined;
 }
 
-export function callObservers({ config, logger, metrics, tracer, audit }: CallObserversDeps, nextId: () => string) {
+export function callObservers(
+  { config, clock, logger, metrics, tracer, audit }: CallObserversDeps,
+  nextId: () => string,
+) {
   return {
     nextCallId: tracer?.callIds(nextId) ?? nextId,
     onCall: observeAll([
@@ -36,7 +40,7 @@ export function callObservers({ config, logger, metrics, tracer, audit }: CallOb
       callLogger(logger),
       slowCallLogger(logger, config.slowCallMilliseconds),
       ...(tracer === undefined ? [] : [tracer.callFinished]),
-      ...(audit === undefined ? [] : [auditObserver(audit)]),
+      ...(audit === undefined ? [] : [auditObserver(audit, clock)]),
     ]),
   };
 }

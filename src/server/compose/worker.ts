@@ -10,6 +10,7 @@ import { NodeAuthorizer } from '../../api/auth/node-tokens.js';
 import { unrestrictedPrincipal } from '../../api/auth/principal.js';
 import { type Readmit, RevocationWatch } from '../../api/auth/revocation-watch.js';
 import { TokenCache } from '../../api/auth/token-cache.js';
+import { TrustedProxies } from '../../api/auth/trusted-proxies.js';
 import { callIds } from '../../api/common/call-log.js';
 import type { NodeRequest, RequestListeners } from '../../api/common/request-listener.js';
 import { ServingState } from '../../api/common/serving-state.js';
@@ -86,6 +87,7 @@ export interface WorkerComposition {
   readonly serving: ServingState;
   readonly metrics: Metrics;
   readonly anonymous: AnonymousRequests;
+  readonly proxies: TrustedProxies;
   readonly shutdown: AbortController;
   /** Resolves when the writes that requests have started are finished. */
   settled(): Promise<void>;
@@ -111,9 +113,13 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   setMaxListeners(0, shutdown.signal);
   const ids = callIds();
   const audit = config.auditLog === undefined ? undefined : channel.notifier('audit').record;
-  const { nextCallId, onCall } = callObservers({ config, logger, metrics, tracer, audit }, () => `${name}.${ids()}`);
+  const { nextCallId, onCall } = callObservers(
+    { config, clock, logger, metrics, tracer, audit },
+    () => `${name}.${ids()}`,
+  );
   const budget = new ByteBudget(limits.streamBudgetBytes, numbers.budgetBytes, shares.budgetBytes);
   const anonymous = new AnonymousRequests();
+  const proxies = new TrustedProxies(config.trustedProxies);
   const hasAccounts = () => Atomics.load(numbers.needsCredentials, 0) !== 0;
   const auth = channel.proxy('auth');
   const readmit: Readmit = async (principal, permission) => {
@@ -142,6 +148,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     logger,
     serving,
     anonymous,
+    proxies,
     nextCallId,
     onCall,
     keptUntil: keptUntil(clock, numbers.leases),
@@ -231,6 +238,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     serving,
     metrics,
     anonymous,
+    proxies,
     shutdown,
     async settled() {
       await Promise.all([unreplicated.http.settled(), replicated?.http.settled()]);

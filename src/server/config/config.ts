@@ -166,6 +166,8 @@ export interface ServerConfig {
   readonly corsOrigins: readonly string[];
   /** Additional host names that a server on loopback accepts, as it needs to behind a proxy. */
   readonly allowedHosts: readonly string[];
+  /** The CIDR ranges of the proxies whose `X-Forwarded-For` names the client. */
+  readonly trustedProxies: readonly string[];
   /** The certificates for serving TLS on all listeners. If undefined, the listeners use plaintext. */
   readonly tls: TlsFiles | undefined;
   /** The role of self-registered accounts. If undefined, registration is disabled. */
@@ -239,6 +241,7 @@ export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig
     advertise: undefined,
     corsOrigins: [],
     allowedHosts: [],
+    trustedProxies: [],
     tls: undefined,
     registrationRole: undefined,
     issuers: [],

@@ -4,6 +4,7 @@ import type { AuditLog } from '../../api/audit/audit-log.js';
 import type { Accounts } from '../../api/auth/accounts.js';
 import type { Issuers } from '../../api/auth/oidc/issuers.js';
 import { limits } from '../../base/limits.js';
+import type { Task } from '../../base/tasks/task.js';
 import type { Finding, HealthCheck } from './health-monitor.js';
 
 export function accessCheck(
@@ -27,6 +28,15 @@ export function accessCheck(
       }
       return found;
     },
+  };
+}
+
+export function issuersReloadCheck(reload: Pick<Task, 'isRetrying'>): HealthCheck {
+  const message = 'the file of --oidc is invalid or missing: the earlier rules stay in effect';
+  const advice = "correct the file; the server's log has the cause";
+  return {
+    part: 'server',
+    read: () => (reload.isRetrying ? [{ code: 'oidc_file_invalid', state: 'degraded', message, advice }] : []),
   };
 }
 

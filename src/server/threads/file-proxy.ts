@@ -31,7 +31,7 @@ export interface FilesService extends Listings {
   upload(
     name: string,
     bytes: ArrayBuffer,
-    options: Pick<UploadOptions, 'ifExists' | 'contentType' | 'copiesMin'>,
+    options: Pick<UploadOptions, 'ifExists' | 'contentType' | 'copiesMin' | 'writer'>,
   ): Promise<readonly [SentInfo, SentChunk[]]>;
 }
 
@@ -94,10 +94,10 @@ export function filesProxy(
     },
     listAfter: remote.listAfter,
     folder: remote.folder,
-    async upload(name, source, { ifExists, when, contentType, copiesMin } = {}) {
+    async upload(name, source, { ifExists, when, contentType, copiesMin, writer } = {}) {
       assert(when === undefined, 'only the main thread checks preconditions');
       const bytes = new Uint8Array(source instanceof Uint8Array ? source : await buffer(source));
-      const [info, chunks] = await remote.upload(name, bytes.buffer, { ifExists, contentType, copiesMin });
+      const [info, chunks] = await remote.upload(name, bytes.buffer, { ifExists, contentType, copiesMin, writer });
       return { chunks: chunks.map(receivedChunk), ...receivedInfo(info) };
     },
   };

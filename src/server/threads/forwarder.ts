@@ -12,7 +12,7 @@ import {
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } from 'node:http2';
 import type { Socket } from 'node:net';
 import { type AnonymousRequests, anonymousHeader } from '../../api/auth/anonymous-requests.js';
-import { connectionOf } from '../../api/auth/connection.js';
+import { clientOf, type ProxyDeps } from '../../api/auth/connection.js';
 import { http10DefaultHost } from '../../api/common/authority.js';
 import { contained } from '../../api/common/contain-errors.js';
 import type { Http2Request, Http2Response } from '../../api/common/http2-request.js';
@@ -29,7 +29,7 @@ import { connectToMainThread } from './forwarding-sockets.js';
  */
 const hopByHop = new Set(['connection', 'keep-alive', 'proxy-connection', 'upgrade', 'trailer', anonymousHeader]);
 
-export interface ForwarderDeps {
+export interface ForwarderDeps extends ProxyDeps {
   /** The path of the main thread's forwarding socket. */
   readonly path: string;
   readonly clock: Clock;
@@ -102,8 +102,8 @@ export class Forwarder {
     return upstream;
   }
 
-  #countAnonymous({ socket }: NodeRequest, response: NodeResponse): void {
-    this.deps.anonymous.enterUntilClosed(connectionOf(socket).address, response);
+  #countAnonymous(request: NodeRequest, response: NodeResponse): void {
+    this.deps.anonymous.enterUntilClosed(clientOf(this.deps, request).address, response);
   }
 
   #sessionFor(client: Socket): ClientHttp2Session {

@@ -15,7 +15,7 @@ import { Listeners } from '../../base/async/listeners.js';
 import type { BlobStore, WriteResult } from '../../base/blob-store.js';
 import type { Cluster } from '../../cluster/cluster.js';
 import type { KvStore } from '../../meta/kv.js';
-import type { CacheKeyName } from '../../names/cache-key/cache-key.js';
+import type { KeyWrite } from '../../names/cache-key/cache-key.js';
 import type { TreeNames } from '../../names/tree/tree-names.js';
 import type { SharedBucket } from '../../store/bucket/workers/bucket-calls.js';
 import type { BucketShare } from '../../store/bucket/workers/share-bucket.js';
@@ -53,7 +53,7 @@ interface MainThreadServices {
   /** Exists only with an audit log. */
   readonly audit: { record: RecordAudit };
   /** This and the next two services exist only with gateways. */
-  readonly values: { put(name: CacheKeyName, value: Uint8Array): Promise<void> };
+  readonly values: { put(name: KeyWrite, value: Uint8Array): Promise<void> };
   readonly uploads: UploadHolder;
   readonly lfs: Omit<GatewayReading['lfsAccess'], 'mayBeRecorded'>;
   /** Exists only in a cache. */

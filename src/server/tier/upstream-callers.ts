@@ -145,11 +145,13 @@ export class UpstreamCallers {
   }
 
   #remember(entry: Omit<Entry, 'principal'>): Principal {
-    const { account, session, expiresAt, grants = [], settings = [], ...granted } = entry.caller;
+    const { account, credential, run, session, expiresAt, grants = [], settings = [], ...granted } = entry.caller;
     const isAllowed = (operation: Operation) =>
       granted.operations.includes(operation) && !exceedsTier(this.deps.upstream, operation);
     const principal: Principal = {
       name: account,
+      credential,
+      run,
       session,
       ...(expiresAt !== undefined && { expiresAt }),
       roles: roles.filter((role) => granted.roles.includes(role)),

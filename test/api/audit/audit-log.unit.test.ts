@@ -32,7 +32,7 @@ function open(failuresCount = 0) {
 
 it('counts what it drops of a flood, and still takes the other kinds', async () => {
   const { log, clock, close } = open();
-  for (let count = 0; count < 5000; count++) log.record(refusal);
+  for (let count = 0; count < 5000; count++) log.record({ ...refusal, address: `::${count + 2}` });
   log.record({ ...refusal, account: 'ann' });
   log.record({ ...refusal, event: 'delete', outcome: 'ok' });
   clock.pass(1000);
@@ -42,6 +42,29 @@ it('counts what it drops of a flood, and still takes the other kinds', async () 
     { event: 'delete' },
     { event: 'refused' },
     { event: 'dropped', kind: 'refused anonymous', count: 5000 - limits.auditBurstCountMax },
+  ]);
+});
+
+it('gives each account a budget, which its links and revoked tokens do not share', async () => {
+  const { log, close } = open();
+  const denied = { ...refusal, account: 'ci', outcome: 'permission_denied' };
+  for (let count = 0; count < 2000; count++) log.record({ ...denied, address: `::${count + 2}` });
+  const others = [{ account: 'ann' }, { credential: 'link:1' }, { outcome: 'unauthenticated' }];
+  for (const other of others) log.record({ ...denied, ...other });
+  expect((await close()).slice(limits.auditBurstCountMax)).toMatchObject([
+    ...others,
+    { event: 'dropped', kind: 'refused', account: 'ci', count: 2000 - limits.auditBurstCountMax },
+  ]);
+});
+
+it('counts repeated refusals in one line', async () => {
+  const { log, close } = open();
+  const caller = { account: 'ci', credential: 'token:1' };
+  for (let key = 0; key < 2000; key++) log.record({ ...refusal, ...caller, details: { path: `/${key}` } });
+  log.record({ ...refusal, ...caller, method: 'DELETE /' });
+  expect((await close()).slice(limits.auditRepeatsCountMax)).toMatchObject([
+    { method: 'DELETE /' },
+    { event: 'refused', ...caller, method: 'GET /', count: 2000 - limits.auditRepeatsCountMax },
   ]);
 });
 

@@ -3,6 +3,7 @@ import { connect as http2Connect } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterEach, describe, expect, it } from 'vitest';
+import { anonymousPrincipal } from '../../../src/api/auth/principal.js';
 import type { RequestListener } from '../../../src/api/common/request-listener.js';
 import {
   createProtocolListener,
@@ -57,7 +58,7 @@ const lmof = (socket: Socket) =>
     budget: new ByteBudget(1000),
     enterAnonymous: () => () => {},
     session: {
-      account: '',
+      caller: anonymousPrincipal,
       isAnonymous: () => false,
       admit: async () => {},
       perform: async () => ({ action: 'DELETE', response: {} }),

@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect as connectTcp, createServer, type Server, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
+import { anonymousPrincipal } from '../../../src/api/auth/principal.js';
 import { type LmofCall, LmofConnection } from '../../../src/api/lmof/lmof-connection.js';
 import type { AnyRequest, AnyResponse } from '../../../src/api/lmof/lmof-messages.js';
 import { type Action, messageTypes } from '../../../src/api/lmof/message-types.js';
@@ -34,7 +35,12 @@ async function connect(perform: (request: AnyRequest, signal: AbortSignal) => Pr
       clock,
       budget,
       enterAnonymous: () => () => {},
-      session: { account: '', isAnonymous: () => false, admit: async (action) => admit(action), perform },
+      session: {
+        caller: anonymousPrincipal,
+        isAnonymous: () => false,
+        admit: async (action) => admit(action),
+        perform,
+      },
       onCall: (call) => calls.push(call),
     });
     ended = connection.run();

@@ -55,6 +55,7 @@ it('is equivalent to the flags, for every flag', async () => {
     'peer-listen': '127.0.0.1:3',
     peers: 'm1=a:1,m2=b:2',
     join: ['a:1', 'b:2'],
+    'trusted-proxy': ['10.0.0.0/8', '::1'],
     'cors-origin': ['https://a', 'https://b'],
     'negotiate-concurrency': 3,
     'recommended-concurrency': 4,

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { grantsOfClaims } from '../../../src/api/auth/oidc/issuer-settings.js';
 import { readOidcFile } from '../../../src/cli/serve/oidc-file.js';
+import { signingKey } from '../../support/signing-key.js';
 import { readProjectFile } from '../../support/source-tree.js';
 import { testDirectory } from '../../support/tiers.js';
 
@@ -11,9 +12,10 @@ const examples = [...readProjectFile('docs/operating/oidc.md').matchAll(/^```tom
 );
 const [github, gitlab] = examples as [string, string];
 
-async function read(text: string) {
+async function read(text: string, keys = '') {
   const path = join(await testDirectory(), 'oidc.toml');
   await writeFile(path, text);
+  await writeFile(join(path, '../cluster-keys.json'), keys);
   return readOidcFile(path);
 }
 
@@ -28,8 +30,14 @@ it.each([
   ],
   [0, { repository: 'acme/web', event_name: 'pull_request_target', ref: 'refs/heads/main' }, 'web/main=read'],
   [0, { repository: 'fork/web', event_name: 'push', ref: 'refs/heads/main' }, ''],
-  [1, { ...ofGitlab, ref: 'main', ref_protected: 'true' }, 'mobile/main=read,write'],
-  [1, { ...ofGitlab, ref: 'fix', ref_protected: 'false' }, 'mobile/branches=read,write mobile/main=read'],
+  [1, { ...ofGitlab, ref: 'main', ref_protected: 'true' }, 'mobile/branch/main=read,write mobile/main=read,write'],
+  [1, { ...ofGitlab, ref: 'feature/login' }, 'mobile/branch/feature..login=read,write mobile/main=read'],
+  [1, { ...ofGitlab, ref: 'c++' }, 'mobile/main=read'],
+  [
+    1,
+    { ...ofGitlab, ref_type: 'tag', ref: 'main', ref_protected: 'true' },
+    'mobile/main=read mobile/tag/main=read,write',
+  ],
 ])("the manual's issuer %i maps %j", async (index, claims, expected) => {
   const { rules } = (await read(`\ufeff${github}${gitlab}`.replaceAll('\n', '\r\n')))[index]!;
   expect(
@@ -50,6 +58,15 @@ it.each([
 ])('refuses %j changed to %j', (before, after, message) =>
   expect(read(github.replace(before, after))).rejects.toThrow(message),
 );
+
+it('reads the keys of `jwks` from beside the file, and refuses all but public ones', async () => {
+  const [, text = ''] = /^```toml\n(.*?)^```/ms.exec(readProjectFile('docs/reference/oidc.md'))!;
+  const { jwk } = signingKey();
+  expect(await read(text, JSON.stringify({ keys: [jwk] }))).toMatchObject([{ jwks: { keys: [jwk] } }]);
+  for (const keys of [undefined, [], [{ ...jwk, d: jwk.x }], [{ kty: 'oct', k: 'AA' }]])
+    await expect(read(text, JSON.stringify({ keys }))).rejects.toMatchObject({ code: 'invalid_argument' });
+  await expect(read(text.replace('cluster-keys.json', 'http://issuer.invalid/keys'))).rejects.toThrow('https://');
+});
 
 const withClaims = (example: string, claims: string) => example.replace(/^claims = .*/m, `claims = { ${claims} }`);
 

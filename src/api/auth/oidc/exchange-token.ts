@@ -4,6 +4,7 @@
 import type { Clock } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import { tokenId } from '../../audit/token-id.js';
 import type { LongLivedToken } from '../account-store.js';
 import type { Accounts } from '../accounts.js';
 import { type TokenRequest, tokenRights } from '../mint-token.js';
@@ -13,10 +14,11 @@ import type { Principal } from '../principal.js';
 export async function exchangeToken(
   { issuers, signed }: Pick<Accounts, 'issuers' | 'signed'>,
   clock: Pick<Clock, 'now'>,
-  creator: Principal,
+  caller: Principal,
   request: TokenRequest,
 ): Promise<{ readonly text: string; readonly token: LongLivedToken }> {
-  const { name, issuerStamp, isLimited } = creator;
+  const creator = issuers.confirm(caller);
+  const { name, issuerStamp, isLimited, job, run } = creator;
   const { tokenSeconds } = issuers.withStamp(issuerStamp!)!;
   if (request.seconds < 0 || request.seconds > tokenSeconds) {
     throw new CairnError('invalid_argument', `the token-lifetime of this issuer is ${tokenSeconds} seconds`);
@@ -25,12 +27,21 @@ export async function exchangeToken(
   const createdAt = clock.now();
   const wanted = createdAt + 1000 * (request.seconds || tokenSeconds);
   const expiresAt = Math.floor((isLimited ? Math.min(wanted, creator.expiresAt!) : wanted) / 1000);
-  const text = await signed.sign({ kind: 'exchanged', name, id: issuerStamp!, turn: 0, expiresAt, data: grants });
-  if (text.length > limits.credentialCharactersMax / 2) {
+  const origin = { run, job: job && { exchangedAt: createdAt, ...job } };
+  const text = await signed.sign({
+    kind: 'exchanged',
+    name,
+    id: issuerStamp!,
+    turn: 0,
+    expiresAt,
+    data: grants,
+    origin,
+  });
+  if (text.length > limits.exchangedTokenCharactersMax) {
     throw new CairnError('too_large', 'the token would be too long: limit it to some namespaces');
   }
   return {
     text,
-    token: { id: '', label: request.label, operations: [], grants, createdAt, expiresAt: 1000 * expiresAt },
+    token: { id: tokenId(text), label: request.label, operations: [], grants, createdAt, expiresAt: 1000 * expiresAt },
   };
 }

@@ -1,16 +1,27 @@
-// The public keys of one OIDC issuer, found through its discovery document. Known keys never wait for the network: they
+// The public keys of one OIDC issuer, which are configured or fetched. Known keys never wait for the network: they
 // are refreshed on a timer, and stay in use for a day while the issuer is away. Only a token with an unknown key
 // waits for a fetch, which all such tokens share, and which happens at most every few seconds.
 
-import { createLocalJWKSet, errors, type JSONWebKeySet, type JWTVerifyGetKey } from 'jose';
+import {
+  createLocalJWKSet,
+  decodeProtectedHeader,
+  errors,
+  type JSONWebKeySet,
+  type JWTPayload,
+  type JWTVerifyGetKey,
+  type JWTVerifyOptions,
+  jwtVerify,
+} from 'jose';
 import type { Clock } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { Logger } from '../../../base/logger.js';
-import { isTrustedUrl } from './issuer-settings.js';
+import type { Network } from '../../../base/node/network.js';
+import { fetchKeys } from './fetch-keys.js';
+import type { IssuerSettings } from './issuer-settings.js';
 
-export interface IssuerKeysDeps {
-  readonly url: string;
+export interface IssuerKeysDeps extends Pick<IssuerSettings, 'url' | 'jwks'> {
+  readonly network: Network;
   readonly clock: Pick<Clock, 'now' | 'after'>;
   readonly logger: Logger;
 }
@@ -26,23 +37,30 @@ export class IssuerKeys {
 
   constructor(private readonly deps: IssuerKeysDeps) {}
 
-  /** Throws `unavailable` if the key is unknown and the issuer is away, and otherwise jose's errors. */
-  readonly find: JWTVerifyGetKey = async (header, token) => {
-    const { clock, url } = this.deps;
-    const known = async () => {
-      if (clock.now() - this.#fetchedAt > limits.issuerKeysMillisecondsMax) throw new errors.JWKSNoMatchingKey();
-      return this.#keys!(header, token);
-    };
-    if (clock.now() - this.#fetchedAt > limits.issuerKeysRefreshMilliseconds) void this.#refresh();
+  /** Throws `unavailable` if the key is unknown and the issuer cannot be asked now, and otherwise jose's errors. */
+  async verify(token: string, options: JWTVerifyOptions): Promise<JWTPayload> {
+    const { clock, url, jwks } = this.deps;
+    if (typeof jwks === 'object') {
+      this.#keys ??= keySetOf(jwks);
+      return verifyWith(this.#keys, token, options);
+    }
+    const age = clock.now() - this.#fetchedAt;
+    const tried = this.#keys;
+    if (age > limits.issuerKeysRefreshMilliseconds) void this.#refresh();
     try {
-      return await known();
+      if (age <= limits.issuerKeysMillisecondsMax) return await verifyWith(tried!, token, options);
     } catch (error) {
-      if (!(error instanceof errors.JWKSNoMatchingKey)) throw error;
+      if (!mayHaveNewKey(token, error)) throw error;
     }
     await this.#refresh();
-    if (this.#fetchedAt >= this.#triedAt) return known();
-    throw new CairnError('unavailable', `the keys of ${url} cannot be fetched; the server's log has the cause`);
-  };
+    if (this.#keys !== tried) return verifyWith(this.#keys!, token, options);
+    throw new CairnError(
+      'unavailable',
+      this.#fetchedAt < this.#triedAt
+        ? `the keys of ${url} cannot be fetched; the server's log has the cause`
+        : `the token's key is not among those just fetched from ${url}: retry in a few seconds`,
+    );
+  }
 
   /** Whether the last fetch failed. If so, starts another, so that the result recovers without a caller. */
   checkUnreachable(): boolean {
@@ -63,11 +81,11 @@ export class IssuerKeys {
   }
 
   #fetch(): void {
-    const { clock, logger, url } = this.deps;
+    const { clock, logger, url, jwks, network } = this.deps;
     this.#cancelTimer();
-    this.#fetching ??= fetchKeys(url)
+    this.#fetching ??= fetchKeys(url, typeof jwks === 'string' ? jwks : undefined, network)
       .then((keys) => {
-        this.#keys = createLocalJWKSet(keys);
+        this.#keys = keySetOf(keys);
         this.#fetchedAt = clock.now();
         this.#triedAt = this.#fetchedAt;
       })
@@ -82,24 +100,31 @@ export class IssuerKeys {
   }
 }
 
-async function fetchKeys(url: string): Promise<JSONWebKeySet> {
-  const signal = AbortSignal.timeout(limits.issuerFetchMillisecondsMax);
-  const discovery = `${url.replace(/\/$/, '')}/.well-known/openid-configuration`;
-  const { issuer, jwks_uri: keysUrl } = (await fetchJson(discovery, signal)) as Record<string, unknown>;
-  if (issuer !== url) throw new Error(`${discovery} names the issuer ${JSON.stringify(issuer)}`);
-  if (typeof keysUrl !== 'string' || !isTrustedUrl(keysUrl)) throw new Error(`${discovery} has no https jwks_uri`);
-  return (await fetchJson(keysUrl, signal)) as JSONWebKeySet;
+/** `EdDSA` and `Ed25519` name the same algorithm for a key of that curve, and a token may have the other name. */
+function keySetOf({ keys }: JSONWebKeySet): JWTVerifyGetKey {
+  return createLocalJWKSet({
+    keys: keys.map(({ alg, ...key }) => (alg === undefined || key.crv === 'Ed25519' ? key : { ...key, alg })),
+  });
 }
 
-async function fetchJson(url: string, signal: AbortSignal): Promise<unknown> {
-  const response = await fetch(url, { signal, redirect: 'error', headers: { accept: 'application/json' } });
-  const pieces: Uint8Array[] = [];
-  let bytes = 0;
-  for await (const piece of response.body ?? []) {
-    bytes += piece.length;
-    if (bytes > limits.issuerResponseBytesMax) throw new Error(`the response of ${url} is too long`);
-    pieces.push(piece);
+/** Tries each key that fits a token without a `kid`. */
+async function verifyWith(keys: JWTVerifyGetKey, token: string, options: JWTVerifyOptions): Promise<JWTPayload> {
+  try {
+    return (await jwtVerify(token, keys, options)).payload;
+  } catch (error) {
+    if (!(error instanceof errors.JWKSMultipleMatchingKeys)) throw error;
+    for await (const key of error) {
+      try {
+        return (await jwtVerify(token, key, options)).payload;
+      } catch (failure) {
+        if (!(failure instanceof errors.JWSSignatureVerificationFailed)) throw failure;
+      }
+    }
+    throw new errors.JWSSignatureVerificationFailed();
   }
-  if (!response.ok) throw new Error(`${url} responded with ${response.status}`);
-  return JSON.parse(Buffer.concat(pieces).toString());
+}
+
+function mayHaveNewKey(token: string, error: unknown): boolean {
+  if (error instanceof errors.JWKSNoMatchingKey) return true;
+  return error instanceof errors.JWSSignatureVerificationFailed && decodeProtectedHeader(token).kid === undefined;
 }

@@ -57,6 +57,8 @@ export function ownerClaimsOf(issuerUrl: string): string[] | undefined {
 /** An unknown issuer may be a private installation of a known one, or have a subject for each caller. */
 export function namesOwner(issuerUrl: string, patterns: Readonly<Record<string, string>>): boolean {
   const known = publicIssuers.get(issuerUrl);
-  const candidates: OwnerClaims[] = known ? [known] : [...publicIssuers.values(), { sub: exact }];
+  const candidates: OwnerClaims[] = known
+    ? [known]
+    : [...publicIssuers.values(), { sub: exact, '/kubernetes.io/namespace': exact }];
   return candidates.some((claims) => Object.entries(claims).some(([name, form]) => form.test(patterns[name] ?? '')));
 }

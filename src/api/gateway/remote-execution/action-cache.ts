@@ -14,6 +14,7 @@ import { type CacheKeyName, type LiveCacheKey, readCacheKey } from '../../../nam
 import { authorizeKey, keysToRead } from '../../auth/key-access.js';
 import { forCaller } from '../../auth/object-access.js';
 import type { Principal } from '../../auth/principal.js';
+import { writtenBy } from '../../auth/writers.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { lookupOf } from '../keyed-values.js';
 import { readWhole } from '../read-whole.js';
@@ -94,7 +95,7 @@ export async function updateActionResult(
     const inlined = inlinedBlobs(actionResult);
     const written = inlined.length === 0 ? [] : await store.writeMany(inlined);
     for (const outcome of written) if (outcome instanceof CairnError) throw outcome;
-    await deps.putValue(name, result);
+    await deps.putValue(writtenBy(principal, name), result);
   };
   await orFinalRefusal(storeAll());
   return result;

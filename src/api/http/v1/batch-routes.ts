@@ -8,6 +8,7 @@ import type { FileService } from '../../../names/file/file-service.js';
 import { refusalMark } from '../../audit/audit-entry.js';
 import { openFileAs } from '../../auth/file-access.js';
 import { authorizeName } from '../../auth/principal.js';
+import { writerOf } from '../../auth/writers.js';
 import { isServerFault, toLumeoError } from '../../common/error-map.js';
 import { blobTag } from '../conditions.js';
 import type { Exchange } from '../exchange.js';
@@ -140,7 +141,8 @@ async function uploadOne(
   try {
     if (field !== 'file') throw noSuchPart('file');
     authorizeName(exchange.principal, 'write', fileName);
-    const file = await files.upload(fileName, content, { ifExists, contentType, signal: exchange.signal });
+    const writer = writerOf(exchange.principal);
+    const file = await files.upload(fileName, content, { ifExists, contentType, writer, signal: exchange.signal });
     return { file_name: fileName, code: 0, message: 'success', data: storedFileData(file) };
   } catch (error) {
     return { file_name: fileName, ...errorOfItem(exchange, error) };

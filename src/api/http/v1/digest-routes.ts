@@ -5,6 +5,7 @@ import { concurrently } from '../../../base/async/concurrently.js';
 import { formatHash } from '../../../base/digest.js';
 import { errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import { refusalMark } from '../../audit/audit-entry.js';
 import { openFileAs } from '../../auth/file-access.js';
 import type { Exchange } from '../exchange.js';
 import { type ApiRoute, apiRoute } from './api-route.js';
@@ -16,13 +17,15 @@ import { count, version, versionQuery } from './schemas.js';
 const fileVersion = Type.Object({ file_id: Type.String(), ...versionQuery.properties });
 
 export function digestRoutes({ files }: Pick<FileRoutesDeps, 'files'>): ApiRoute[] {
-  async function intactDigestOf({ principal, signal }: Exchange, wanted: Static<typeof fileVersion>) {
+  async function intactDigestOf(exchange: Exchange, wanted: Static<typeof fileVersion>) {
+    const { principal, signal } = exchange;
     try {
       const { info } = await openFileAs(files, principal, wanted.file_id, wanted);
       const found = await files.digests.ofIntact(info, signal);
       return found === undefined ? null : formatHash(found.hash);
     } catch (error) {
       if (errorCode(error) !== 'not_found') throw error;
+      exchange.refusal ??= refusalMark(error);
       return null;
     }
   }

@@ -4,6 +4,7 @@ import { Type } from '@sinclair/typebox';
 import { parseHash } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
 import type { Random } from '../../../base/random.js';
+import { writerProperty } from '../../../base/writer.js';
 import type { Cluster } from '../../../cluster/cluster.js';
 import { fileNotFound } from '../../../names/file/file-info.js';
 import type { FileService } from '../../../names/file/file-service.js';
@@ -11,6 +12,7 @@ import type { Condition } from '../../../names/file/version-adder.js';
 import { authorizeFile, openFileAs } from '../../auth/file-access.js';
 import { type DataOperation, namespacesOf } from '../../auth/grants.js';
 import { authorizeName } from '../../auth/principal.js';
+import { visibleWriter, writerOf } from '../../auth/writers.js';
 import { type ApiCall, type ApiRoute, apiRoute } from './api-route.js';
 import { invalidParameter } from './check-shape.js';
 import { fileContentRoute } from './file-content-route.js';
@@ -130,7 +132,13 @@ function collectionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
       async handle({ body, checkTag, exchange: { signal, principal } }) {
         authorizeName(principal, 'write', body.file_name);
         cluster.refuseWrites();
-        const options = { ifExists: body.if_exists, when: whenFile(checkTag), contentType: body.content_type, signal };
+        const options = {
+          ifExists: body.if_exists,
+          when: whenFile(checkTag),
+          contentType: body.content_type,
+          writer: writerOf(principal),
+          signal,
+        };
         const info = await files.addStored(body.file_name, parseHash(body.manifest), options);
         return fileDetailsData(info, cluster.replicasMin());
       },
@@ -227,7 +235,11 @@ function versionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
         const { fileId, when } = await accessTo(files, call, 'read');
         const found = await files.versions(fileId, { page, pageSize });
         when(found.items[0]);
-        return { ...pageOf(found), versions: found.items.map((info) => fileDetailsData(info, cluster.replicasMin())) };
+        const versions = found.items.map((info) => ({
+          ...fileDetailsData(info, cluster.replicasMin()),
+          ...writerProperty(visibleWriter(call.exchange.principal, info)),
+        }));
+        return { ...pageOf(found), versions };
       },
     }),
     apiRoute({
@@ -242,7 +254,8 @@ function versionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
         cluster.refuseWrites();
         const number = /^\d{1,15}$/.test(path('version')) ? Number(path('version')) : 0;
         if (number === 0) throw invalidParameter('version', 'must be a positive integer');
-        return fileDetailsData(await files.restore(fileId, number, { when }), cluster.replicasMin());
+        const writer = writerOf(exchange.principal);
+        return fileDetailsData(await files.restore(fileId, number, { when, writer }), cluster.replicasMin());
       },
     }),
     apiRoute({

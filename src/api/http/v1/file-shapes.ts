@@ -41,6 +41,11 @@ export const storedFile = Type.Object(
   { $id: 'StoredFile' },
 );
 
+const writer = Type.Object(
+  { account: Type.String(), credential: Type.String(), run: Type.String() },
+  { description: "Only in the list of a file's versions, and for a caller with credentials" },
+);
+
 export const fileDetails = Type.Object(
   {
     ...shared,
@@ -48,6 +53,7 @@ export const fileDetails = Type.Object(
     replica_count: count,
     content_type: Type.Union([Type.String(), Type.Null()]),
     manifest: digest,
+    writer: Type.Optional(writer),
   },
   { $id: 'FileInfo' },
 );

@@ -6,6 +6,7 @@ import { limits } from '../../../base/limits.js';
 import type { Cluster } from '../../../cluster/cluster.js';
 import type { FileService } from '../../../names/file/file-service.js';
 import { authorizeName } from '../../auth/principal.js';
+import { writerOf } from '../../auth/writers.js';
 import { changeConditions } from '../conditions.js';
 import { wantedReplicas } from '../write-blob.js';
 import { type ApiRoute, apiRoute } from './api-route.js';
@@ -36,7 +37,8 @@ export function fileUploadRoute({ files, cluster }: FileUploadDeps): ApiRoute {
       const { fileName, contentType, whole, body, close } = await readOnlyFilePart(exchange, 'file');
       // Once the whole body has arrived, store the file even if the client disconnects.
       const signal = whole === undefined ? exchange.signal : undefined;
-      const options = { ifExists: query.if_exists, when: whenFile(checkTag), contentType, copiesMin, signal };
+      const writer = writerOf(exchange.principal);
+      const options = { writer, ifExists: query.if_exists, when: whenFile(checkTag), contentType, copiesMin, signal };
       try {
         authorizeName(exchange.principal, 'write', fileName);
         return storedFileData(await files.upload(fileName, whole ?? body, options));

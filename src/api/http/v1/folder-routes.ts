@@ -7,6 +7,7 @@ import { limits } from '../../../base/limits.js';
 import { count as countOf } from '../../../base/quantities.js';
 import { parseTreeReference } from '../../../names/tree/tree-reference.js';
 import { authorize, authorizeName, type Principal } from '../../auth/principal.js';
+import { writerOf } from '../../auth/writers.js';
 import { publicMessage } from '../../common/error-map.js';
 import type { ConversionDeps } from '../../trees/conversion-deps.js';
 import { openTree } from '../../trees/open-tree.js';
@@ -92,7 +93,7 @@ function conversionRoutes(deps: FolderRoutesDeps): ApiRoute[] {
       async handle({ exchange: { principal, signal }, body: { prefix, tree_name: name } }) {
         authorizeName(principal, 'read', prefix);
         authorizeName(principal, 'write', name);
-        const stored = await convert(() => snapshotFolder(deps, { prefix, name, signal }));
+        const stored = await convert(() => snapshotFolder(deps, { prefix, name, writer: writerOf(principal), signal }));
         return {
           name,
           version: stored.version,
@@ -114,10 +115,11 @@ function conversionRoutes(deps: FolderRoutesDeps): ApiRoute[] {
         authorizeName(principal, 'write', prefix);
         const tree = await findTree(deps, principal, reference);
         const treeName = isHashText(reference) ? undefined : reference;
+        const writer = writerOf(principal);
         let written = 0;
         try {
           const { skippedPaths, ...counts } = await convert(() =>
-            openTree(deps, { tree, treeName, prefix, overwrite, signal, onWritten: () => written++ }),
+            openTree(deps, { tree, treeName, prefix, overwrite, writer, signal, onWritten: () => written++ }),
           );
           return { ...counts, unchanged: counts.count - written, skipped_paths: skippedPaths };
         } catch (error) {

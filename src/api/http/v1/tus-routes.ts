@@ -7,6 +7,7 @@ import { CairnError, type ErrorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { authorizeUpload } from '../../auth/file-access.js';
 import { authorizeName, type Principal } from '../../auth/principal.js';
+import { writerOf } from '../../auth/writers.js';
 import type { Exchange } from '../exchange.js';
 import { readBody } from '../request-body.js';
 import { type HttpResponse, Refusal } from '../response.js';
@@ -36,6 +37,7 @@ export function tusRoutes({ uploads, cluster }: UploadRoutesDeps): Route[] {
     allowedOrigins: () => false,
     async onUploadCreate(request, upload) {
       authorizeName(callers.get(request)!, 'write', fileNameOf(upload));
+      store.writers.set(upload, writerOf(callers.get(request)!));
       return {};
     },
     onUploadFinish: async (_request, { id }) => ({ headers: { 'X-File-Id': (await uploads.complete(id)).fileId } }),

@@ -7,6 +7,7 @@ import { DataStore, Upload } from '@tus/server';
 import { formatTime } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import type { Writer } from '../../../base/writer.js';
 import type { UploadInfo, UploadSessions } from '../../../names/file/session/upload-sessions.js';
 
 /** The metadata key that carries the minimum number of replicas. It is removed before the metadata is stored. */
@@ -24,6 +25,8 @@ export function fileNameOf({ id, metadata }: Upload): string {
 }
 
 export class TusStore extends DataStore {
+  /** Set before `create`, to which the library passes no request. */
+  readonly writers = new WeakMap<Upload, Writer | undefined>();
   readonly #uploads: UploadSessions;
 
   constructor(uploads: UploadSessions) {
@@ -36,6 +39,7 @@ export class TusStore extends DataStore {
     const { filetype, type } = upload.metadata ?? {};
     const { [replicasMetadataKey]: replicas, ...metadata } = upload.metadata ?? {};
     const options = {
+      writer: this.writers.get(upload),
       contentType: filetype ?? type ?? undefined,
       metadata: upload.metadata && metadata,
       copiesMin: replicas ? Number(replicas) : undefined,

@@ -10,6 +10,7 @@ import type { UploadInfo, UploadSessions } from '../../../names/file/session/upl
 import { authorizeUpload } from '../../auth/file-access.js';
 import { type DataOperation, namespacesOf } from '../../auth/grants.js';
 import { authorizeName, operationOf } from '../../auth/principal.js';
+import { writerOf } from '../../auth/writers.js';
 import { isEncoded } from '../decoded-body.js';
 import type { Exchange } from '../exchange.js';
 import { declaredBytes } from '../request-body.js';
@@ -93,7 +94,9 @@ function sessionRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
         const { file_name, file_size, chunk_size, content_type, if_exists, sender } = body;
         const copiesMin = wantedReplicas(exchange);
         const options = { partBytesMax: chunk_size, contentType: content_type, ifExists: if_exists, sender, copiesMin };
-        return sessionData(await uploads.create(file_name, file_size, options));
+        return sessionData(
+          await uploads.create(file_name, file_size, { ...options, writer: writerOf(exchange.principal) }),
+        );
       },
     }),
     apiRoute({

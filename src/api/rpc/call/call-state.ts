@@ -14,6 +14,7 @@ export interface CallState {
   readonly method: string;
   /** The caller's account, once it is authenticated. */
   account: string;
+  caller?: Principal;
   /** `ok` or a Connect code's name, once it is known. */
   code: string | undefined;
   /** The memory that is charged to the call. */

@@ -5,6 +5,7 @@ import type { Clock } from '../../../base/clock.js';
 import type { Logger } from '../../../base/logger.js';
 import type { AnonymousRequests } from '../../auth/anonymous-requests.js';
 import type { Authorizer } from '../../auth/authorizer.js';
+import type { ProxyDeps } from '../../auth/connection.js';
 import type { Caller } from '../../auth/credentials.js';
 import type { Principal } from '../../auth/principal.js';
 import type { CallRecord } from '../../common/call-log.js';
@@ -17,7 +18,7 @@ export type Admission = (
   session: object | undefined,
 ) => Principal | Promise<Principal>;
 
-export interface RpcDeps {
+export interface RpcDeps extends ProxyDeps {
   readonly logger: Logger;
   readonly clock: Clock;
   readonly admit: Admission;

@@ -17,6 +17,7 @@ import { createHasher } from '../../../lib/blake3/hasher.js';
 import type { FileService } from '../../../names/file/file-service.js';
 import { authorizeName, type Principal } from '../../auth/principal.js';
 import { quotaOfCaller } from '../../auth/write-quota.js';
+import { writerOf } from '../../auth/writers.js';
 import { fromDigestMessage } from '../blobs/digest-message.js';
 import { refuseTooMany } from '../blobs/missing-digests.js';
 import { refuseExcess, refuseOversized, type UploadDeps, writeUpload } from '../blobs/upload.js';
@@ -60,6 +61,7 @@ export async function assemble(
     copiesMin,
     expectedSize: digest.size,
     contentType: file.contentType,
+    writer: writerOf(principal),
     ifExists: file.failIfExists ? 'fail' : 'version',
     skipsIfEqualAfter: Number(file.knownVersion),
   });

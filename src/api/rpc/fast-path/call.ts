@@ -10,7 +10,7 @@ import type { ResponseCompression } from '../../../base/envelope.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { protectionFor } from '../../auth/blob-protection.js';
-import { anonymousPrincipal, type Principal } from '../../auth/principal.js';
+import { anonymousPrincipal, forRequest, type Principal } from '../../auth/principal.js';
 import type { AuditMark } from '../../common/call-log.js';
 import type { ErrorContext } from '../../common/error-map.js';
 import { callerStalled } from '../../flow/cut-off.js';
@@ -108,7 +108,8 @@ export class FastPathCall implements CallSignal {
 
   admitted(principal: Principal): void {
     this.#isAdmitted = true;
-    this.principal = principal;
+    this.principal = forRequest(principal);
+    this.#state.caller = this.principal;
     this.#state.account = principal.name;
     this.protection = protectionFor(principal, (name) => this.#exchange.headers[name]);
   }

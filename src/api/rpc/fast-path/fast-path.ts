@@ -77,7 +77,7 @@ export class FastPath {
     const method = this.#methods.get(headers[':path'] ?? '');
     const protocol = method && protocolOf(method, headers);
     if (protocol === undefined || !isPlainPost(headers[':method'], headers, headers[':authority'])) return undefined;
-    return (extraHeaders) => this.#serve(method!, protocol, new Http2Exchange(stream, extraHeaders));
+    return (extraHeaders) => this.#serve(method!, protocol, new Http2Exchange(this.deps, stream, extraHeaders));
   }
 
   /** Returns a function that serves the HTTP/1.1 request, or undefined to decline it. */
@@ -87,7 +87,7 @@ export class FastPath {
     const protocol = protocolOf(method, request.headers);
     if (protocol === undefined || protocol.needsHttp2 || !isPlainPost(request.method, request.headers))
       return undefined;
-    return () => this.#serve(method, protocol, new Http1Exchange(request, response));
+    return () => this.#serve(method, protocol, new Http1Exchange(this.deps, request, response));
   }
 
   #serve(method: FastPathMethod, protocol: RpcProtocol, exchange: FastPathExchange): void {

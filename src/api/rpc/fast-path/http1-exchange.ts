@@ -2,7 +2,7 @@
 
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import type { Clock } from '../../../base/clock.js';
-import { type Connection, connectionOf } from '../../auth/connection.js';
+import { type Connection, clientOf, type ProxyDeps } from '../../auth/connection.js';
 import { lingerOver, refusedStatus } from '../../common/linger.js';
 import type { ResponseEnd } from '../call/protocols.js';
 import type { ExchangeListener, FastPathExchange, WholeResponse } from './exchange.js';
@@ -14,11 +14,11 @@ export class Http1Exchange implements FastPathExchange {
   readonly #source: IncomingMessage;
   readonly #sink: ServerResponse;
 
-  constructor(source: IncomingMessage, sink: ServerResponse) {
+  constructor(deps: ProxyDeps, source: IncomingMessage, sink: ServerResponse) {
     this.#source = source;
     this.#sink = sink;
     this.headers = source.headers;
-    this.connection = connectionOf(source.socket);
+    this.connection = clientOf(deps, source);
     // `close` follows every error, and is all that matters here.
     sink.on('error', () => {});
     source.on('error', () => {});

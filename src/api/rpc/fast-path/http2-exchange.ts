@@ -4,7 +4,7 @@ import type { Clock } from '../../../base/clock.js';
 import { HeaderBlock } from '../../../lib/http2/header-block.js';
 import { errorCodes } from '../../../lib/http2/protocol.js';
 import type { ServerStream } from '../../../lib/http2/server-stream.js';
-import { type Connection, connectionOf } from '../../auth/connection.js';
+import { type Connection, clientOf, type ProxyDeps } from '../../auth/connection.js';
 import { linger } from '../../common/linger.js';
 import type { ResponseEnd } from '../call/protocols.js';
 import type { ExchangeListener, FastPathExchange, WholeResponse } from './exchange.js';
@@ -24,10 +24,10 @@ export class Http2Exchange implements FastPathExchange {
   #pausedBytes = 0;
   #cancelLinger: (() => void) | undefined;
 
-  constructor(stream: ServerStream, extraHeaders: Readonly<Record<string, string>>) {
+  constructor(deps: ProxyDeps, stream: ServerStream, extraHeaders: Readonly<Record<string, string>>) {
     this.#stream = stream;
     this.#extraHeaders = extraHeaders;
-    this.connection = connectionOf(stream.socket);
+    this.connection = clientOf(deps, stream);
   }
 
   get headers(): ServerStream['headers'] {

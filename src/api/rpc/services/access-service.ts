@@ -28,6 +28,7 @@ export interface AccessServiceDeps {
   /** See `KeyQuotas.usage`. */
   keyUsage(): Promise<ReadonlyMap<string, KeyUsage> | undefined>;
   readonly authorizer: Pick<Authorizer, 'isOpen'>;
+  readonly isAudited?: boolean;
   readonly links: Pick<Links, 'sign'>;
   readonly store: BlobStore;
   readonly files: Pick<FileService, 'info' | 'findByName'>;
@@ -37,9 +38,12 @@ export interface AccessServiceDeps {
 export function accessService(deps: AccessServiceDeps): ServiceImpl<typeof AccessService> {
   const { catalog, nameQuotas, links } = deps;
   return {
-    async setNamespace({ namespace, fallback, writeOnce, isPublic, quotaBytes }) {
+    async setNamespace({ namespace, fallback, writeOnce, isPublic, quotaBytes, logsWrites }) {
       if (deps.authorizer.isOpen()) {
         throw new CairnError('failed_precondition', 'this server allows every request: create an account first');
+      }
+      if (logsWrites && !deps.isAudited) {
+        throw new CairnError('failed_precondition', 'this server has no audit log: start it with --audit-log FILE');
       }
       const quota = quotaBytes === undefined ? undefined : Number(quotaBytes);
       const settings = await catalog.change({
@@ -48,6 +52,7 @@ export function accessService(deps: AccessServiceDeps): ServiceImpl<typeof Acces
         isWriteOnce: writeOnce,
         isPublic,
         quotaBytes: quota,
+        logsWrites,
       });
       return { settings: toSettingsMessage(settings) };
     },
@@ -83,13 +88,21 @@ export function accessService(deps: AccessServiceDeps): ServiceImpl<typeof Acces
   };
 }
 
-export function toSettingsMessage({ namespace, fallback, isWriteOnce, isPublic, quotaBytes }: NamespaceSettings) {
+export function toSettingsMessage({
+  namespace,
+  fallback,
+  isWriteOnce,
+  isPublic,
+  quotaBytes,
+  logsWrites,
+}: NamespaceSettings) {
   return {
     namespace,
     fallback: fallback ?? '',
     quotaBytes: BigInt(quotaBytes ?? 0),
     writeOnce: isWriteOnce === true,
     isPublic: isPublic === true,
+    logsWrites: logsWrites === true,
   };
 }
 

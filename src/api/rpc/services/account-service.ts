@@ -18,7 +18,7 @@ import { exchangeToken } from '../../auth/oidc/exchange-token.js';
 import { refuseWeak } from '../../auth/password-check.js';
 import { authorize, type Principal } from '../../auth/principal.js';
 import type { SignIn } from '../../auth/sign-in.js';
-import { callerKey, principalKey, principalOf } from '../call/call-state.js';
+import { callerKey, callStateKey, principalKey, principalOf } from '../call/call-state.js';
 import { shortPageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
 import {
@@ -53,8 +53,12 @@ export function accountService(deps: AccountServiceDeps): ServiceImpl<typeof Acc
       return { ...tokens, expiresIn: BigInt(expiresIn) };
     },
     async logout({ refreshToken }, context) {
-      if (refreshToken !== '') await signIn.logout(refreshToken);
-      else await signIn.logoutOf(await accounts.authorizer.admit(context.values.get(callerKey), 'account'));
+      const { name, id } =
+        refreshToken === ''
+          ? await signIn.logoutOf(await accounts.authorizer.admit(context.values.get(callerKey), 'account'))
+          : await signIn.logout(refreshToken);
+      const call = context.values.get(callStateKey);
+      if (call) call.audit = { event: 'logout', account: name, credential: `login:${id}`, details: {} };
       return {};
     },
     async getUser(_, context) {

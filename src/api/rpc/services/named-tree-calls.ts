@@ -5,6 +5,7 @@ import { toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { omissionsProperty } from '../../../base/tree-omissions.js';
+import { writerProperty } from '../../../base/writer.js';
 import { TreeReader } from '../../../format/tree/tree-reader.js';
 import type {
   ListNamedTreesRequest,
@@ -17,6 +18,7 @@ import type { NamedTree } from '../../../names/tree/tree-name-rows.js';
 import type { TreeNames } from '../../../names/tree/tree-names.js';
 import { type DataOperation, namespacesOf } from '../../auth/grants.js';
 import { authorizeName } from '../../auth/principal.js';
+import { visibleWriter, writerOf } from '../../auth/writers.js';
 import { refuseIncomplete, type TreeCheckDeps } from '../../trees/refuse-incomplete.js';
 import { callNodes } from '../../trees/tree-nodes.js';
 import { principalOf } from '../call/call-state.js';
@@ -49,20 +51,22 @@ export function namedTreeCalls(deps: TreeServiceDeps): Pick<ServiceImpl<typeof T
   };
   return {
     setNamedTree: async (request, context) => ({
-      tree: message(await setNamedTree(deps, namesFor(context, 'write', request.name), request, context)),
+      tree: message(context, await setNamedTree(deps, namesFor(context, 'write', request.name), request, context)),
     }),
     async checkTreeQuota({ name, fileBytes }, context) {
       const bytes = fileBytes === undefined ? undefined : Number(fileBytes);
       return { hasQuota: await namesFor(context, 'write', name).checkQuota(name, bytes) };
     },
-    getNamedTree: async ({ name }, context) => ({ tree: message(await namesFor(context, 'read', name).find(name)) }),
-    listNamedTrees: (request, context) => listNamedTrees(names(), request, namespacesOf(principalOf(context), 'read')),
-    listTreeVersions: (request, context) => listTreeVersions(namesFor(context, 'read', request.name), request),
+    getNamedTree: async ({ name }, context) => ({
+      tree: message(context, await namesFor(context, 'read', name).find(name)),
+    }),
+    listNamedTrees: (request, context) => listNamedTrees(names(), request, context),
+    listTreeVersions: (request, context) => listTreeVersions(namesFor(context, 'read', request.name), request, context),
     async deleteNamedTree({ name }, context) {
       await namesFor(context, 'delete', name).remove(name);
       return {};
     },
-    pruneNamedTree: (request, context) => pruneNamedTree(namesFor(context, 'delete', request.name), request),
+    pruneNamedTree: (request, context) => pruneNamedTree(namesFor(context, 'delete', request.name), request, context),
   };
 }
 
@@ -70,13 +74,15 @@ async function setNamedTree(
   deps: TreeServiceDeps,
   names: TreeNames,
   request: SetNamedTreeRequest,
-  { signal }: HandlerContext,
+  context: HandlerContext,
 ) {
+  const { signal } = context;
+  const writer = writerOf(principalOf(context));
   const { name, host, expectedVersion, omissions } = request;
   const tree = toHash(request.tree);
   const { itemCount, fileBytes } = await TreeReader.open(callNodes(deps.store, signal), tree);
   const expected = expectedVersion === undefined ? undefined : Number(expectedVersion);
-  return names.set({ name, tree, host, itemCount, fileBytes, omissions, expectedVersion: expected }, () =>
+  return names.set({ name, tree, host, itemCount, fileBytes, omissions, writer, expectedVersion: expected }, () =>
     refuseIncomplete(deps, tree, signal),
   );
 }
@@ -84,17 +90,22 @@ async function setNamedTree(
 async function listNamedTrees(
   names: TreeNames,
   { pageSize, pageToken }: ListNamedTreesRequest,
-  within: string[] | undefined,
+  context: HandlerContext,
 ) {
+  const within = namespacesOf(principalOf(context), 'read');
   const list = 'cairn.v1.TreeService/ListNamedTrees';
   const after = pageToken === '' ? undefined : Buffer.from(decodePageToken(list, pageToken)).toString();
   const limit = shortPageCount(pageSize);
   // Fetch one extra entry to detect whether another page follows.
   const [found, total] = await Promise.all([names.list({ after, limit: limit + 1, within }), names.count({ within })]);
-  return page(list, found, limit, total, ({ name }) => name);
+  return page(context, list, found, limit, total, ({ name }) => name);
 }
 
-async function listTreeVersions(names: TreeNames, { name, pageSize, pageToken }: ListTreeVersionsRequest) {
+async function listTreeVersions(
+  names: TreeNames,
+  { name, pageSize, pageToken }: ListTreeVersionsRequest,
+  context: HandlerContext,
+) {
   const list = `cairn.v1.TreeService/ListTreeVersions/${name}`;
   const before = versionOf(list, pageToken);
   const limit = shortPageCount(pageSize);
@@ -102,10 +113,10 @@ async function listTreeVersions(names: TreeNames, { name, pageSize, pageToken }:
     names.versions(name, { before, limit: limit + 1 }),
     names.countVersions(name),
   ]);
-  return page(list, found, limit, total, ({ version }) => `${version}`);
+  return page(context, list, found, limit, total, ({ version }) => `${version}`);
 }
 
-async function pruneNamedTree(names: TreeNames, request: PruneNamedTreeRequest) {
+async function pruneNamedTree(names: TreeNames, request: PruneNamedTreeRequest, context: HandlerContext) {
   const { name, dryRun } = request;
   const rule = {
     last: Number(request.keepLast),
@@ -118,7 +129,7 @@ async function pruneNamedTree(names: TreeNames, request: PruneNamedTreeRequest) 
   const pruned = await names.prune(name, rule, { before, isDryRun: dryRun });
   const isAll = pruned.length < limits.prunedPerTxnCountMax;
   return {
-    trees: pruned.map(message),
+    trees: pruned.map((each) => message(context, each)),
     nextPageToken: isAll ? '' : encodePageToken(list, Buffer.from(`${pruned.at(-1)!.version}`)),
   };
 }
@@ -129,6 +140,7 @@ function versionOf(list: string, pageToken: string): number | undefined {
 }
 
 function page(
+  context: HandlerContext,
   list: string,
   found: readonly NamedTree[],
   limit: number,
@@ -138,14 +150,15 @@ function page(
   const trees = found.slice(0, limit);
   const last = trees.at(-1);
   return {
-    trees: trees.map(message),
+    trees: trees.map((each) => message(context, each)),
     nextPageToken:
       last !== undefined && found.length > limit ? encodePageToken(list, Buffer.from(positionOf(last))) : '',
     totalCount: BigInt(total),
   };
 }
 
-function message({ name, version, tree, storedAt, host, itemCount, fileBytes, omissions }: NamedTree) {
+function message(context: HandlerContext, named: NamedTree) {
+  const { name, version, tree, storedAt, host, itemCount, fileBytes, omissions } = named;
   return {
     name,
     tree,
@@ -155,5 +168,6 @@ function message({ name, version, tree, storedAt, host, itemCount, fileBytes, om
     itemCount: BigInt(itemCount),
     fileBytes: BigInt(fileBytes),
     ...omissionsProperty(omissions),
+    ...writerProperty(visibleWriter(principalOf(context), named)),
   };
 }

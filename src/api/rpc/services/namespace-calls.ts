@@ -5,6 +5,7 @@ import type { Clock } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { isWithin } from '../../../base/namespace.js';
+import { writerProperty } from '../../../base/writer.js';
 import type { RetentionService } from '../../../gen/cairn/v1/retention_service_pb.js';
 import { keyNamed, nameOfKey } from '../../../names/cache-key/cache-key.js';
 import type { CacheKeyWriter } from '../../../names/cache-key/cache-key-writer.js';
@@ -71,10 +72,11 @@ export function namespaceCalls({
     async *listCacheKeys({ namespace }, { signal }) {
       for await (const page of keysOf(namespace).namespaces.keys(namespace, { signal })) {
         yield {
-          keys: page.map(({ key, blob, writtenAt }) => ({
+          keys: page.map(({ key, blob, writtenAt, writer }) => ({
             key,
             value: toDigestMessage(blob),
             writtenAtMs: BigInt(writtenAt),
+            ...writerProperty(writer),
           })),
         };
       }

@@ -4,8 +4,8 @@
 import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { assert, CairnError } from '../../../base/errors.js';
 import { copyShared } from '../../../base/node/copy-shared.js';
+import type { Route } from '../../../base/node/route.js';
 import { FailedAttempt } from './attempts.js';
-import type { Route } from './route.js';
 
 /** A body too large for memory. It is read again for each attempt. */
 export interface ReadableBody {

@@ -7,15 +7,15 @@ import { formatTime, parseTime } from '../../../base/clock.js';
 import type { EngineObserver, EngineRequest } from '../../../base/engine-request.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import type { Network } from '../../../base/node/network.js';
+import { openRoute, type Route } from '../../../base/node/route.js';
 import type { AccessKeys, RenewedKeys } from './access-keys.js';
 import { type AttemptDeps, FailedAttempt, withRetries } from './attempts.js';
 import type { BucketAddress } from './bucket-address.js';
 import { ConnectionPool } from './connection-pool.js';
 import { exchange, type HttpBody, type S3Response, sizeOf } from './exchange.js';
 import { type IntegrityHeaders, integrityHeaders } from './integrity-headers.js';
-import type { Network } from './network.js';
 import { type Refusal, RefusedCall, refusalError, refusalIn } from './refusal.js';
-import { openRoute, type Route } from './route.js';
 import type { Checksum } from './upload-options.js';
 
 export interface S3Deps extends AttemptDeps, EngineObserver {

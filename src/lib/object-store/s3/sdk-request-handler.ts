@@ -2,11 +2,11 @@
 
 import { buildQueryString, type HttpRequest, HttpResponse } from '@smithy/core/protocols';
 import { limits } from '../../../base/limits.js';
+import type { Network } from '../../../base/node/network.js';
+import { openRoute } from '../../../base/node/route.js';
 import { type AttemptDeps, withRetries } from './attempts.js';
 import { exchange } from './exchange.js';
-import type { Network } from './network.js';
 import { refusalError, refusalIn } from './refusal.js';
-import { openRoute } from './route.js';
 
 export interface SdkRequestDeps extends AttemptDeps {
   readonly network: Network;

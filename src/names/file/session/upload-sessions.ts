@@ -11,6 +11,7 @@ import { isWithin, rowCost, type Within } from '../../../base/namespace.js';
 import { uniqueName } from '../../../base/random.js';
 import type { Task } from '../../../base/tasks/task.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
+import { decodeWriter, encodeWriter, type Writer } from '../../../base/writer.js';
 import { prefixRange } from '../../../meta/keys.js';
 import type { Operation } from '../../../meta/kv.js';
 import { rowsIn } from '../../../meta/within-ranges.js';
@@ -50,13 +51,15 @@ import {
 export interface UploadSessionsDeps extends FileServiceDeps, Pick<UploadWriterDeps, 'staging' | 'isShared'> {}
 
 /** A session as clients see it. The next part starts at `offset`. */
-export type UploadInfo = Required<Omit<UploadRow, 'chunking' | 'tail'>>;
+export type UploadInfo = Required<Omit<UploadRow, 'by' | 'chunking' | 'tail'>>;
 
 export interface CompletedUpload extends StoredFile {
   readonly metadata: UploadMetadata | undefined;
 }
 
 export interface CreateUploadOptions {
+  /** Becomes the writer of the version. */
+  readonly writer?: Writer | undefined;
   readonly partBytesMax?: number | undefined;
   readonly contentType?: string | undefined;
   /** What to do if the name is taken. Checked when the session is created, and again when it is completed. */
@@ -128,6 +131,7 @@ export class UploadSessions {
       sender,
       metadata,
       copiesMin,
+      by: encodeWriter(options.writer),
       chunking,
       createdAt,
       expiresAt,
@@ -280,7 +284,8 @@ export class UploadSessions {
         throw error;
       });
       const extra = this.#endOf(held);
-      const info = await this.#catalog.addCharged({ name, manifest, contentType, ifExists, when, extra, deletedCount });
+      const added = { name, manifest, contentType, ifExists, when, extra, deletedCount };
+      const info = await this.#catalog.addCharged({ ...added, writer: decodeWriter(held.row.by) });
       if (tail !== undefined) await staging.remove(tail.name);
       return { ...info, chunks: await firstChunks(store, manifest), metadata };
     } finally {

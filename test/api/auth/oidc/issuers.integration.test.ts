@@ -8,6 +8,8 @@ import { basic } from '../../../support/accounts.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 import { formHeaders, formOf } from '../../../support/multipart.js';
 import { startIssuer, type TestIssuer } from '../../../support/oidc-provider.js';
+import { startScriptedServer } from '../../../support/scripted-server.js';
+import { signingKey } from '../../../support/signing-key.js';
 import { startTeams } from '../../../support/teams.js';
 import { testDirectory } from '../../../support/tiers.js';
 
@@ -30,11 +32,12 @@ beforeEach(async () => {
   ] as const;
   settings = [{ url: issuer.url, audience, tokenSeconds: 7200, rules }];
   passed = 0;
+  const started = Date.now();
   timers = new ManualClock();
   const logger = { error: () => {}, warn: () => {} };
   issuers = new Issuers({
     settings,
-    clock: { now: () => Date.now() + passed, after: timers.after.bind(timers) },
+    clock: { now: () => started + passed, after: timers.after.bind(timers) },
     logger,
   });
 });
@@ -73,7 +76,7 @@ it('refuses another audience, issuer, algorithm or key, and an expired token', a
     await expect(issuers.authenticate(token)).rejects.toMatchObject({ code: 'unauthenticated' });
   expect(stranger.discoveriesCount).toBe(0);
   await issuers.authenticate(good);
-  passed = 3601_000;
+  passed = 7200_000;
   await expect(issuers.authenticate(good)).rejects.toThrow('it has expired');
 });
 
@@ -81,9 +84,34 @@ it('follows a rotation of the keys', async () => {
   const before = await issuer.token(audience, pullRequest);
   await issuers.authenticate(before);
   await issuer.rotate();
+  await expect(grantsOf(pullRequest)).rejects.toMatchObject({ code: 'unavailable' });
   passed = limits.issuerFetchPauseMilliseconds;
   expect(await grantsOf(pullRequest)).toContain('web/pr/7');
+  passed *= 2;
   await expect(issuers.authenticate(before)).rejects.toMatchObject({ code: 'unauthenticated' });
+});
+
+it('keeps the fetched keys when the rules change, and stops fetching for a removed issuer', async () => {
+  await grantsOf(pullRequest);
+  issuers.replace([{ ...settings[0]!, rules: settings[0]!.rules.slice(1) }]);
+  expect([await grantsOf(pullRequest), issuer.discoveriesCount]).toEqual([['web/pr/7'], 1]);
+  issuers.replace([]);
+  expect(timers.waiting).toBe(0);
+});
+
+it('tries each key on a token without a kid, and fetches again if none fits', async () => {
+  const [first, second, third] = [signingKey(), signingKey(), signingKey()];
+  let keys = [first.jwk, second.jwk];
+  const server = await startScriptedServer(() => ({ body: JSON.stringify({ keys }) }));
+  onTestFinished(server.close);
+  issuers.replace([{ ...settings[0]!, url: 'test', audience: 'cairn', jwks: `${server.url}/keys` }]);
+  const present = async ({ sign }: typeof first) => issuers.authenticate(await sign(pullRequest));
+  await present(second);
+  keys = [third.jwk];
+  passed += limits.issuerFetchPauseMilliseconds;
+  await present(third);
+  passed += limits.issuerFetchPauseMilliseconds;
+  await expect(present(second)).rejects.toMatchObject({ code: 'unauthenticated' });
 });
 
 it('drops a withdrawn key although no token arrives, and stops fetching when it is closed', async () => {
@@ -92,7 +120,7 @@ it('drops a withdrawn key although no token arrives, and stops fetching when it 
   await issuer.rotate();
   timers.advance(limits.issuerKeysRefreshMilliseconds);
   await expect.poll(() => timers.waiting).toBe(1);
-  await expect(issuers.authenticate(token)).rejects.toMatchObject({ code: 'unauthenticated' });
+  await expect(issuers.authenticate(token)).rejects.toMatchObject({ code: 'unavailable' });
   issuers.close();
   expect(timers.waiting).toBe(0);
 });

@@ -14,7 +14,7 @@ it('reopens the window only by what a slow consumer has taken', () => {
       creditedBytes += bytes;
     },
   };
-  const exchange = new Http2Exchange(stream as unknown as ServerStream, {});
+  const exchange = new Http2Exchange({}, stream as unknown as ServerStream, {});
   const envelopes = new RequestEnvelopes(exchange, dataMessage, undefined);
   exchange.listen({ data: (piece) => envelopes.take(piece), end() {}, closed() {} });
   envelopes.nextHead();

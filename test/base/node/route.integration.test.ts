@@ -5,14 +5,19 @@ import { createServer, type IncomingMessage } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
+import { createSecureContext } from 'node:tls';
 import { inspect } from 'node:util';
-import { expect, it, onTestFinished } from 'vitest';
-import { FailedAttempt } from '../../../../src/lib/object-store/s3/attempts.js';
-import { exchange } from '../../../../src/lib/object-store/s3/exchange.js';
-import { readNetwork } from '../../../../src/lib/object-store/s3/network.js';
-import { openRoute } from '../../../../src/lib/object-store/s3/route.js';
-import { useAuthority } from '../../../support/certificates.js';
-import { type Script, startScriptedServer } from '../../../support/scripted-server.js';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { fetchKeys } from '../../../src/api/auth/oidc/fetch-keys.js';
+import { Issuers } from '../../../src/api/auth/oidc/issuers.js';
+import { openRoute } from '../../../src/base/node/route.js';
+import { FailedAttempt } from '../../../src/lib/object-store/s3/attempts.js';
+import { exchange } from '../../../src/lib/object-store/s3/exchange.js';
+import { readNetwork } from '../../../src/lib/object-store/s3/network.js';
+import { useAuthority } from '../../support/certificates.js';
+import { ManualClock } from '../../support/manual-clock.js';
+import { type Script, startScriptedServer } from '../../support/scripted-server.js';
+import { signingKey } from '../../support/signing-key.js';
 
 const authority = useAuthority();
 const login = `Basic ${btoa('me:very@secret')}`;
@@ -100,4 +105,19 @@ it('times out if the proxy, or the store behind it, is silent', async () => {
     const get = await open('https://store.test', { HTTPS_PROXY: (await startProxy(target)).url });
     expect(await get(500)).toBeInstanceOf(FailedAttempt);
   }
+});
+
+it('fetches the keys of an OIDC issuer through HTTPS_PROXY', async () => {
+  const issuer = await startStore(() => ({ body: '{"keys":[]}' }));
+  const proxy = await startProxy(issuer.url);
+  const jwks = 'https://store.test/keys';
+  const network = { proxyFor: () => new URL(proxy.url), secureContext: createSecureContext({ ca: authority.trusted }) };
+  expect(await fetchKeys('test', jwks, network)).toEqual({ keys: [] });
+  // A server reads the variable, and does not trust the test's CA.
+  vi.stubEnv('https_proxy', proxy.url).stubEnv('no_proxy', 'other.test');
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const settings = [{ url: 'test', audience: 'cairn', tokenSeconds: 60, rules: [], jwks }];
+  const issuers = new Issuers({ settings, clock: new ManualClock(), logger: { warn() {}, error() {} } });
+  await expect(issuers.authenticate(await signingKey().sign({}))).rejects.toMatchObject({ code: 'unavailable' });
+  expect(proxy.seen).toEqual(['store.test:443', 'store.test:443']);
 });

@@ -1,0 +1,22 @@
+// The `--writer` option of the commands that list keys and versions.
+
+import { Option } from 'commander';
+import type { Writer } from '../../base/writer.js';
+import { formatPath } from '../terminal/format.js';
+
+export interface WriterFlags {
+  readonly writer?: boolean;
+}
+
+export function writerOption(): Option {
+  return new Option('--writer', 'add a column with the account, credential and CI run that wrote each, or "-"');
+}
+
+/** No column without the option. */
+export function writerColumn(flags: WriterFlags, writer: Writer | undefined): string[] {
+  return flags.writer ? [writer ? formatPath(describe(writer)) : '-'] : [];
+}
+
+function describe({ account, credential, run, caller }: Writer): string {
+  return [account, credential, run && `run ${run}`, caller && `for ${describe(caller)}`].filter(Boolean).join(' ');
+}
