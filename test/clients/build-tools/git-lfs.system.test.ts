@@ -4,10 +4,13 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { limits } from '../../../src/base/limits.js';
+import { connect } from '../../../src/client/connect.js';
+import { password } from '../../support/accounts.js';
 import { RaftProcesses } from '../../support/raft-processes.js';
 import { describeWith } from '../../support/shared.js';
+import { startTestServer } from '../../support/tiers.js';
 import { installed } from '../toolchains.js';
-import { openWorkbench, type Workbench } from './workbench.js';
+import { createTokens, openWorkbench, type Workbench } from './workbench.js';
 
 describeWith('git-lfs', 'git-lfs', installed('git-lfs'), () => {
   let bench: Workbench;
@@ -17,13 +20,13 @@ describeWith('git-lfs', 'git-lfs', installed('git-lfs'), () => {
   afterAll(() => bench.close());
 
   /** A repository in which `ci` has pushed `a.psd`. */
-  async function repository(name: string) {
+  async function repository(name: string, { url, tokens }: Pick<Workbench, 'url' | 'tokens'> = bench) {
     const origin = await bench.workspace();
     await origin.run('git', ['init', '-q', '--bare', '-b', 'main', '.']);
     const clone = async (account: keyof Workbench['tokens']) => {
       const home = await bench.workspace({
-        '.gitconfig': `[user]\nname = ${account}\nemail = a@example.org\n[credential]\nhelper = store\n[lfs]\nurl = ${bench.url}/lfs/${name}\nlocksverify = true\n`,
-        '.git-credentials': `http://token:${bench.tokens[account]}@${new URL(bench.url).host}\n`,
+        '.gitconfig': `[user]\nname = ${account}\nemail = a@example.org\n[credential]\nhelper = store\n[lfs]\nurl = ${url}/lfs/${name}\nlocksverify = true\n`,
+        '.git-credentials': `http://token:${tokens[account]}@${new URL(url).host}\n`,
       });
       const place = await bench.workspace();
       const env = { HOME: home.path, XDG_CONFIG_HOME: home.path, GIT_TERMINAL_PROMPT: '0' };
@@ -73,6 +76,23 @@ describeWith('git-lfs', 'git-lfs', installed('git-lfs'), () => {
     expect(await developer.git('lfs', 'locks')).toBe('');
     await developer.git('pull', '-q');
     expect(await developer.read()).toBe('second');
+  });
+
+  it('recognizes its own lock from a fresh clone of a public repository', async () => {
+    const admin = connect(bench.url, { user: 'root', password });
+    await (await admin.access()).setNamespace({ namespace: 'open', isPublic: true }).finally(() => admin.close());
+    const { ci, clone } = await repository('open/art');
+    await ci.git('lfs', 'lock', 'a.psd');
+    const fresh = await clone('ci');
+    await fresh.commit('second');
+    expect(await fresh.git('push')).toContain('Consider unlocking your own locked files');
+  });
+
+  it('reports a lock from before the server had accounts', async () => {
+    const { url, status } = await startTestServer({ gateways: ['lfs'] });
+    const headers = { 'content-type': 'application/vnd.git-lfs+json' };
+    expect(await status('/lfs/art/locks', { method: 'POST', headers, body: '{"path":"a.psd"}' })).toBe(201);
+    await expect(repository('art', { url, tokens: await createTokens(url) })).rejects.toThrow('a.psd - (no account)');
   });
 
   it('lists and verifies more locks than fit in a page', async () => {

@@ -62,7 +62,7 @@ export async function openWorkbench(): Promise<Workbench> {
   };
 }
 
-async function createTokens(url: string): Promise<Workbench['tokens']> {
+export async function createTokens(url: string): Promise<Workbench['tokens']> {
   const open = connect(url);
   await (await open.accounts()).addAccount({ name: 'root', roles: ['admin'], password });
   open.close();

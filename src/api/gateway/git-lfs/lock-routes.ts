@@ -34,7 +34,8 @@ export function lockRoutes(locks: LfsLocks): Route[] {
     },
     {
       path: '/lfs/{repository...}/locks/verify',
-      methods: { POST: { need: 'read:name', handle: (exchange, repository) => verify(locks, exchange, repository) } },
+      // git-lfs sends credentials only after a 401, and without them its user's own locks would count as another's.
+      methods: { POST: { need: 'write:name', handle: (exchange, repository) => verify(locks, exchange, repository) } },
     },
     {
       path: '/lfs/{repository...}/locks/{id}/unlock',
@@ -98,6 +99,7 @@ function lockedBy({ path, owner }: LfsLock): string {
   return `${JSON.stringify(path)} is locked${owner === '' ? '' : ` by ${JSON.stringify(owner)}`}`;
 }
 
+/** The API makes the owner optional, but git-lfs crashes without one. */
 function describeLock({ id, path, owner, lockedAt }: LfsLock): object {
-  return { id, path, locked_at: formatTime(lockedAt), ...(owner !== '' && { owner: { name: owner } }) };
+  return { id, path, locked_at: formatTime(lockedAt), owner: { name: owner || '(no account)' } };
 }
