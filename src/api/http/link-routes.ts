@@ -14,6 +14,7 @@ import type { TreeNames } from '../../names/tree/tree-names.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { allows } from '../auth/grants.js';
 import { endedLink, type Links, type LinkTarget, permissionOfLink } from '../auth/links.js';
+import { contentTypeOf } from './content-type.js';
 import { isEncoded } from './decoded-body.js';
 import type { Exchange } from './exchange.js';
 import { linkErrorPage } from './link-error-page.js';
@@ -91,7 +92,7 @@ async function read(
     case 'file': {
       const file = await deps.files.open(target.fileId, target);
       if (!allows(exchange.principal, 'read', file.info.name)) throw new CairnError('permission_denied', endedLink);
-      return downloadFile(exchange, deps.random, file);
+      return downloadFile(exchange, deps.random, file, contentTypeOf(file.info.name));
     }
     case 'tree':
       if (path === '') return { status: 308, headers: { location: `./${token}/` } };

@@ -9,6 +9,7 @@ import type { FileService } from '../../names/file/file-service.js';
 import { openFileAs } from '../auth/file-access.js';
 import { allows, namespacesOf } from '../auth/grants.js';
 import { authorizeName } from '../auth/principal.js';
+import { contentTypeOf } from './content-type.js';
 import type { Exchange } from './exchange.js';
 import { htmlIndex, type IndexEntry } from './html-index.js';
 import type { HttpResponse } from './response.js';
@@ -40,7 +41,7 @@ async function serveName({ files, random }: NamedFileDeps, exchange: Exchange, p
   if (found !== undefined) {
     const file =
       version === undefined ? files.openVersion(found) : await openFileAs(files, principal, found.fileId, { version });
-    const response = await downloadFile(exchange, random, file);
+    const response = await downloadFile(exchange, random, file, contentTypeOf(name));
     // The URL has the name. rclone would take one in this header for the whole path, and skip the files of subfolders.
     return { ...response, headers: { ...response.headers, 'content-disposition': 'attachment' } };
   }

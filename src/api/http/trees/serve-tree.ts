@@ -4,8 +4,6 @@
 // Browsers render these files on the API's origin, so every response carries a Content-Security-Policy that forbids
 // scripts, form submissions and loads from other servers.
 
-import { extname } from 'node:path/posix';
-import { contentType } from 'mime-types';
 import { boundedMap } from '../../../base/bounded-map.js';
 import { type BlobHash, type Digest, hashHex, hashKey, parseHash, toDigest, toHash } from '../../../base/digest.js';
 import { CairnError, rethrowAsLost } from '../../../base/errors.js';
@@ -19,6 +17,7 @@ import { authorizeName } from '../../auth/principal.js';
 import { callNodes } from '../../trees/tree-nodes.js';
 import { selectedPaths } from '../archive-selection.js';
 import { respondToCondition } from '../content-response.js';
+import { contentTypeOf } from '../content-type.js';
 import type { Exchange } from '../exchange.js';
 import { generatedResponse } from '../generated-response.js';
 import { htmlIndex } from '../html-index.js';
@@ -153,11 +152,6 @@ function serveFile(
     headers,
     size,
   }).catch((error) => rethrowAsLost(error, JSON.stringify(name)));
-}
-
-function contentTypeOf(name: string): string {
-  const known = extname(name) === '' ? false : contentType(name);
-  return known === false ? 'application/octet-stream' : known;
 }
 
 function notInTree(names: readonly string[]): CairnError {

@@ -17,9 +17,13 @@ import { type HttpResponse, piecesOf } from '../response.js';
 import { throughZlib } from '../through-zlib.js';
 import { inlineManifest } from './inline-manifest.js';
 
-const contentType = 'application/octet-stream';
-
-export async function downloadFile(exchange: Exchange, random: Random, file: OpenFile): Promise<HttpResponse> {
+/** The response is an attachment, so that a browser renders no `contentType` on the server's origin. */
+export async function downloadFile(
+  exchange: Exchange,
+  random: Random,
+  file: OpenFile,
+  contentType = 'application/octet-stream',
+): Promise<HttpResponse> {
   const { info } = file;
   const tag = blobTag(info.manifest);
   const manifest = await inlineManifest(exchange, file);
