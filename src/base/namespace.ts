@@ -75,6 +75,14 @@ export interface Within {
   readonly within?: readonly string[] | undefined;
 }
 
+/** The name of Bazel's default instance in grants and settings. */
+export const defaultInstanceName = '_bazel';
+
+/** Removes the gateway from a namespace of cache keys, such as `bazel/main`. */
+export function withoutGateway(keyNamespace: string): string {
+  return keyNamespace === 'bazel/' ? defaultInstanceName : keyNamespace.slice(keyNamespace.indexOf('/') + 1);
+}
+
 export function covers(namespace: string, name: string): boolean {
   return name.startsWith(namespace) && (name.length === namespace.length || name[namespace.length] === '/');
 }
@@ -91,6 +99,10 @@ export function matchedNamespace({ namespace }: NamespaceSettings, name: string)
   if (name.length === start || !name.startsWith(namespace.slice(0, start))) return undefined;
   const end = name.indexOf('/', start);
   return end < 0 ? name : name.slice(0, end);
+}
+
+export function isWriteOnceIn(all: readonly NamespaceSettings[] | undefined, name: string): boolean {
+  return all?.some((settings) => settings.isWriteOnce && matchedNamespace(settings, name) !== undefined) === true;
 }
 
 /** The quotas that apply to a name. A namespace's own quota replaces that of its `*`, which sorts before it in `all`. */

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { createClient } from '@connectrpc/connect';
 import { createGrpcTransport } from '@connectrpc/connect-node';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { connect } from '../../src/client/connect.js';
 import { Capabilities } from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import {
   type BazelAction,
@@ -35,10 +36,18 @@ const actions: readonly BazelAction[] = [
   { name: 'linked', inputs: ['large', 'tree'], script: 'cat "$1" "$2/a" "$2/sub/b" | cksum > "$0"' },
 ];
 
+/** As for bazel-remote with `--htpasswd_file` and `--allow_unauthenticated_reads`. */
+const bazelRemoteRc = (httpHost: string, grpcHost: string) => `
+build:http --remote_cache=http://builder:top-secret@${httpHost}
+build:grpc --remote_cache=grpc://builder:top-secret@${grpcHost} --remote_cache_compression
+build:http-anonymous --remote_cache=http://${httpHost} --noremote_upload_local_results
+build:grpc-anonymous --remote_cache=grpc://${grpcHost} --noremote_upload_local_results
+`;
+
 describeWith('Bazel 9', 'Bazel from conda-forge', installed(bazelProgram), () => {
   let directory: string;
   let server: CairnServerProcess;
-  let [writer, reader] = ['', ''];
+  let [admin, writer, reader] = ['', '', ''];
   let bazel: BazelWorkspace;
 
   function startServer(...more: readonly string[]): Promise<CairnServerProcess> {
@@ -62,7 +71,7 @@ describeWith('Bazel 9', 'Bazel from conda-forge', installed(bazelProgram), () =>
       await runCairn(['user', 'add', name, '--role', role, '--no-password', ...data]);
       return (await runCairn(['token', 'create', '--account', name, ...data])).stdout.trim();
     };
-    await tokenOf('root', 'admin');
+    admin = await tokenOf('root', 'admin');
     [writer, reader] = [await tokenOf('ci', 'writer'), await tokenOf('developer', 'reader')];
     server = await startServer();
   });
@@ -143,6 +152,25 @@ describeWith('Bazel 9', 'Bazel from conda-forge', installed(bazelProgram), () =>
     });
 
     if (digestFunction !== 'sha256') return;
+
+    it('stores over each protocol and hits over the other, with a .bazelrc for bazel-remote', async () => {
+      const client = connect(server.url, { token: admin });
+      const access = await client.access();
+      onTestFinished(async () => {
+        await access.setNamespace({ namespace: '_bazel', isPublic: false });
+        client.close();
+      });
+      await (await client.accounts()).addAccount({ name: 'builder', roles: ['writer'], password: 'top-secret' });
+      const { host } = new URL(server.url);
+      await bazel.writeBazelrc(bazelRemoteRc(host, host));
+      const expectHttpResults = await store('moved HTTP', ['--config=http']);
+      const expectGrpcResults = await store('moved gRPC', ['--config=grpc']);
+      await expectHttpResults(['--config=grpc']);
+      await expectGrpcResults(['--config=http']);
+      await access.setNamespace({ namespace: '_bazel', isPublic: true });
+      await expectHttpResults(['--config=grpc-anonymous']);
+      await expectGrpcResults(['--config=http-anonymous']);
+    });
 
     it('builds as a reader without storing anything', async () => {
       for (const cache of [grpcCache, httpCache]) {

@@ -71,8 +71,10 @@ describe.each([0, 1])('with %i workers', (workers) => {
         .filter((rule) => !tried.has(rule))
         .sort(),
     ).toEqual([
-      // These two are for Nx without a namespace, and have a test below.
+      // These four are for Bazel and Nx without a namespace, and have a test below.
+      'GET /ac/{hash}',
       'GET /v1/cache/{hash}',
+      'PUT /ac/{hash}',
       'PUT /v1/cache/{hash}',
       // namespaces.system.test.ts has these two.
       'cairn.v1.AccessService/ListNamespaces',
@@ -103,8 +105,10 @@ describe.each([0, 1])('with %i workers', (workers) => {
         'SplitBlob',
       ].map((name) => `ContentAddressableStorage/${name}`),
       ...['ListChunks', 'Promote', 'ReadRanges'].map((name) => `DeltaService/${name}`),
-      ...['GET /blobs/{hash}', 'GET /v8/artifacts/status', 'MKCOL /cache/{namespace}/{key...}'],
+      ...['GET /blobs/{hash}', 'GET /cas/{hash}', 'GET /status', 'GET /v8/artifacts/status'],
+      ...['GET /{instance...}/cas/{hash}', 'MKCOL /cache/{namespace}/{key...}'],
       ...['POST /blobs', 'POST /v8/artifacts/events', 'PUT /blobs/{hash}'],
+      ...['PUT /cas/{hash}', 'PUT /{instance...}/cas/{hash}'],
       ...['RetentionService/ExtendLease', 'RetentionService/HoldParts', 'TierService/GetUpstreamInfo'],
       ...['Transport/Download', 'Transport/Upload'],
       ...['CheckTree', 'DiffTrees', 'ListTree', 'StatTree'].map((name) => `TreeService/${name}`),
@@ -182,6 +186,7 @@ describe.each([0, 1])('with %i workers', (workers) => {
     }
     expect(passed).toEqual([
       'build.bazel.remote.execution.v2.ActionCache/UpdateActionResult',
+      'PUT /{instance...}/ac/{hash}',
       'PUT /cache/{namespace}/{key...}',
       'PUT /v8/artifacts/{hash}',
       'PUT /nx/{namespace...}/v1/cache/{hash}',
@@ -196,10 +201,10 @@ describe.each([0, 1])('with %i workers', (workers) => {
     await expect(wider).rejects.toMatchObject({ code: 'permission_denied' });
   });
 
-  it('keeps the default cache of Nx for callers with a role', async () => {
+  it.each(['/v1/cache/key', `/ac/${'a'.repeat(64)}`])('keeps %s from the accounts of teams', async (path) => {
     for (const [method, body] of [['PUT', content], ['GET']]) {
-      expect(await callers['account of team-a']!.status(`${method} /v1/cache/key`, body)).toBe(403);
-      expect(await callers.writer!.status(`${method} /v1/cache/key`, body)).toBe(200);
+      expect(await callers['account of team-a']!.status(`${method} ${path}`, body)).toBe(403);
+      expect(await callers.writer!.status(`${method} ${path}`, body)).toBe(200);
     }
   });
 });

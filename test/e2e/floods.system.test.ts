@@ -17,6 +17,7 @@ const valueBytes = 500_000;
 const needRole = [
   'BlockService/Truncate',
   'EventService/SyncEvents',
+  'PUT /ac/{hash}',
   'PUT /v1/cache/{hash}',
   'StorageService/StreamWrite',
   'StorageService/Write',
@@ -27,6 +28,7 @@ const storeNoBlob = [
   'DELETE /api/v1/tus/{upload_id}',
   'MKCOL /cache/{namespace}/{key...}',
   'POST /lfs/{repository...}/locks',
+  'POST /lfs/{repository...}/locks/verify',
   'POST /lfs/{repository...}/locks/{id}/unlock',
   'TreeService/CheckTreeQuota',
 ];

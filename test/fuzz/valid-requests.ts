@@ -90,6 +90,10 @@ export function httpSamples({ fileId, manifest }: Fixtures): readonly Sample[] {
   ]
     .map((path): Sample => [`GET ${path}`])
     .concat(
+      ['/ac', '/cas', '/{instance...}/ac', '/{instance...}/cas'].flatMap((path): Sample[] => [
+        [`PUT ${path}/{hash}`, blob],
+        [`GET ${path}/{hash}`],
+      ]),
       [...blobRoutes, '/nx/{namespace...}/v1/cache/{hash}', '/v8/artifacts/{hash}?slug=web'].flatMap(
         (path): Sample[] => [
           [`PUT ${path}`, blob, { 'x-artifact-tag': 'tag', 'x-artifact-duration': '5' }],
@@ -102,6 +106,7 @@ export function httpSamples({ fileId, manifest }: Fixtures): readonly Sample[] {
         ['GET /blobs/{hash}', undefined, { range: 'bytes=1-2,5-', 'if-range': `"${hex}"` }],
         ['PUT /blobs/{hash}', blob],
         ['POST /blobs', blob],
+        ['GET /status'],
         ['GET /links/{token}.tar'],
         ['GET /links/{token}/{path...}'],
         ['PUT /links/{token}', blob],

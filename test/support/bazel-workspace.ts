@@ -125,7 +125,8 @@ export class BazelWorkspace {
     const installs = join(prefix, 'share/bazel/install');
     const install = (await readdir(installs)).find((entry) => !entry.endsWith('.lock'))!;
     return new BazelWorkspace(program, directory, [
-      '--ignore_all_rc_files',
+      '--nosystem_rc',
+      '--nohome_rc',
       `--install_base=${join(installs, install)}`,
       `--server_javabase=${join(prefix, 'lib/jvm')}`,
       `--output_user_root=${join(directory, 'root')}`,
@@ -141,6 +142,10 @@ export class BazelWorkspace {
   build({ salt, flags, targets = ['all'] }: BazelBuild): Promise<string> {
     const labels = targets.map((name) => `//:${name}`);
     return this.#run('build', '--noshow_progress', ...offline, `--action_env=SALT=${salt}`, ...flags, ...labels);
+  }
+
+  writeBazelrc(text: string): Promise<void> {
+    return writeFile(join(this.directory, 'workspace/.bazelrc'), text);
   }
 
   /** Removes all outputs, and Bazel's memory of them. */

@@ -157,6 +157,10 @@ export const floods: readonly Flood[] = [
   ),
   route('PUT /cache/{namespace}/{key...}', (name) => `/cache/${name}`),
   route('PUT /cache/{namespace}/{key...}', (name, bytes) => `/cache/${name}/cas/${hash('sha256', bytes)}`),
+  route('PUT /{instance...}/ac/{hash}', (name, bytes) => `/${name}/ac/${hash('sha256', bytes)}`),
+  flood(['PUT /cas/{hash}', 'PUT /{instance...}/cas/{hash}'], (caller, _name, bytes) =>
+    created(caller.http(`PUT /cas/${hash('sha256', bytes)}`, bytes)),
+  ),
   route('PUT /v8/artifacts/{hash}', (name) => `/v8/artifacts/key?slug=${name}`),
   route('PUT /nx/{namespace...}/v1/cache/{hash}', (name) => `/nx/${name}/v1/cache/key`),
   route('PUT /lfs/{repository...}/objects/{oid}', (name, bytes) => `/lfs/${name}/objects/${hash('sha256', bytes)}`),

@@ -490,6 +490,18 @@ const rows: readonly Row[] = [
     nothing,
     (caller, name) => allowed(aResult(caller, name)),
   ],
+  [
+    'GET /{instance...}/ac/{hash}',
+    'read',
+    aResult,
+    async (caller, name) => passed(await caller.http(`GET /${name}/ac/${oid}`)),
+  ],
+  [
+    'PUT /{instance...}/ac/{hash}',
+    'write',
+    nothing,
+    async (caller, name) => passed(await caller.http(`PUT /${name}/ac/${oid}`, content)),
+  ],
   route('GET /cache/{namespace}/{key...}', 'read', aValue(cachePath)),
   route('PROPFIND /cache/{namespace}/{key...}', 'read', aValue(cachePath)),
   route('PUT /cache/{namespace}/{key...}', 'write', nothing, content),
@@ -569,7 +581,7 @@ const rows: readonly Row[] = [
   route('POST /lfs/{repository...}/objects/batch', 'write', nothing, { operation: 'upload', objects: [] }, lfs),
   route('GET /lfs/{repository...}/locks', 'read', aLock),
   route('POST /lfs/{repository...}/locks', 'write', nothing, { path: 'a' }, lfs),
-  route('POST /lfs/{repository...}/locks/verify', 'read', aLock, {}, lfs),
+  route('POST /lfs/{repository...}/locks/verify', 'write', aLock, {}, lfs),
   route('POST /lfs/{repository...}/locks/{id}/unlock', 'delete', aLock, { force: true }, lfs),
 ];
 

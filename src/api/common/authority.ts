@@ -1,7 +1,8 @@
 // Normalizes the host of a request before anything else reads it. Node's HTTP/2 client, and therefore ours, sends IPv6
 // addresses without brackets (`::1:9000`), which is not valid in a URL. A client that takes the server for a proxy
-// sends an absolute URL.
+// sends an absolute URL. Bazel sends the `user:password@` of a gRPC URL as part of the host.
 
+import { unescape as percentDecode } from 'node:querystring';
 import { boundedMap } from '../../base/bounded-map.js';
 import { limits } from '../../base/limits.js';
 import type { NodeRequest } from './request-listener.js';
@@ -11,7 +12,10 @@ const bareIpv6 = /^([0-9a-f]*:[0-9a-f:.]*):(\d+)$/i;
 /** The default Host for HTTP/1.0, which load balancers use and browsers do not. It passes the host check. */
 export const http10DefaultHost = 'localhost';
 
-/** Adds missing IPv6 brackets to `:authority` and Host, and a default Host to HTTP/1.0 requests. */
+/**
+ * Adds missing IPv6 brackets to `:authority` and Host, and a default Host to HTTP/1.0 requests. Removes credentials from
+ * them, which become the Authorization header unless the request has one.
+ */
 export function normalizeAuthority({
   headers,
   httpVersion,
@@ -19,7 +23,12 @@ export function normalizeAuthority({
   if (httpVersion === '1.0') headers.host ??= http10DefaultHost;
   for (const name of [':authority', 'host']) {
     const value = headers[name];
-    if (typeof value === 'string' && bareIpv6.test(value)) headers[name] = value.replace(bareIpv6, '[$1]:$2');
+    if (typeof value !== 'string') continue;
+    const hostStart = value.lastIndexOf('@') + 1;
+    if (hostStart === 0 && !bareIpv6.test(value)) continue;
+    headers[name] = value.slice(hostStart).replace(bareIpv6, '[$1]:$2');
+    if (hostStart === 0) continue;
+    headers.authorization ??= `Basic ${Buffer.from(percentDecode(value.slice(0, hostStart - 1))).toString('base64')}`;
   }
 }
 

@@ -1,7 +1,7 @@
 // The interface and dependencies of gateways. A gateway implements a build tool's protocol on top of blobs and
 // cache keys.
 
-import type { NamedBlobs } from '../../base/blob-store.js';
+import type { NamedBlobs, StoreUsage } from '../../base/blob-store.js';
 import type { Digest } from '../../base/digest.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
 import type { LfsAccess } from '../../base/lfs-access.js';
@@ -52,6 +52,10 @@ export interface GatewayDeps extends GatewayReading {
   readonly wholeBlobs: WholeBlobs;
   /** The largest blob that the store can take. */
   readonly blobBytesMax: number;
+  /** Undefined unless the server is a cache. */
+  readonly cacheBytesMax: number | undefined;
+  /** What this server stores. Undefined while unknown. */
+  usage(): Promise<StoreUsage | undefined>;
   readonly keyWriter: CacheKeyWriter;
   readonly lfsObjects: LfsObjects;
   readonly lfsLocks: LfsLocks;

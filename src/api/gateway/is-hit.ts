@@ -1,6 +1,6 @@
 // Whether a lookup of a cache key would hit, whichever gateway it belongs to.
 
-import type { LiveCacheKey } from '../../names/cache-key/cache-key.js';
+import { httpResultName, type LiveCacheKey } from '../../names/cache-key/cache-key.js';
 import type { GatewayReading } from './gateway-deps.js';
 import { hasNamedBlobs } from './http-cache/named-blobs.js';
 import { isCompleteResult } from './remote-execution/action-cache.js';
@@ -8,12 +8,15 @@ import type { Cancelable } from './remote-execution/result-outputs.js';
 
 export async function isHit(deps: GatewayReading, cacheKey: LiveCacheKey): Promise<boolean> {
   const [value] = await deps.blobs.stat([cacheKey.blob.hash], { intent: 'hold' });
-  return value !== undefined && isComplete(deps, cacheKey, { signal: new AbortController().signal });
+  // The `http` gateway accepts every result that another protocol does.
+  const widest = { ...cacheKey, ...httpResultName(cacheKey) };
+  return value !== undefined && isComplete(deps, widest, { signal: new AbortController().signal });
 }
 
 /** Whether the blobs that the key's value names exist. Leases them. */
 export async function isComplete(deps: GatewayReading, cacheKey: LiveCacheKey, call: Cancelable): Promise<boolean> {
-  const { namespace, blob } = cacheKey;
-  if (namespace.startsWith('bazel/')) return isCompleteResult(deps, cacheKey, call);
-  return !namespace.startsWith('http/') || hasNamedBlobs(deps, cacheKey, blob, call);
+  const { namespace, key, blob } = cacheKey;
+  const isBazel = namespace.startsWith('bazel/');
+  if (isBazel && !key.startsWith('ac/')) return isCompleteResult(deps, cacheKey, call);
+  return !(isBazel || namespace.startsWith('http/')) || hasNamedBlobs(deps, cacheKey, blob, call);
 }

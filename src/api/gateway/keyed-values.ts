@@ -10,6 +10,7 @@ import {
   type LiveCacheKey,
   nameOfKey,
   readCacheKey,
+  storedNamesOf,
 } from '../../names/cache-key/cache-key.js';
 import { type KeyHit, type KeyLookup, keyExists, type ValueOptions } from '../../names/cache-key/forwarded-calls.js';
 import { authorizeKey, keysToRead } from '../auth/key-access.js';
@@ -19,6 +20,7 @@ import { writtenBy } from '../auth/writers.js';
 import type { Exchange } from '../http/exchange.js';
 import { expectedRange, serveBlob } from '../http/read-blob.js';
 import { type HttpResponse, Refusal, type ResponseHeaders } from '../http/response.js';
+import { firstHit } from './first-hit.js';
 import type { GatewayDeps, GatewayReading } from './gateway-deps.js';
 import { uploadedValue } from './uploaded-value.js';
 
@@ -51,17 +53,16 @@ export async function readValue(
       // The key may be overwritten.
       headers: { 'cache-control': 'no-cache', ...headersOf(details) },
       size: undefined,
-    });
-  const find = async (key: CacheKeyName): Promise<HttpResponse> => {
-    const cacheKey = await readCacheKey(deps.keyRecords, key);
-    if (cacheKey === undefined || !(await isUsable(cacheKey))) throw new CairnError('not_found', 'key not found');
-    return serve(cacheKey, deps.blobs);
-  };
-  return countedLookup(deps, exchange, name.namespace, async () => {
+    }).catch(missIfGone);
+  const open = async (cacheKey: LiveCacheKey) =>
+    (await isUsable(cacheKey).catch(missIfGone)) ? serve(cacheKey, deps.blobs) : undefined;
+  return countedLookup(deps, exchange, storedNamesOf(name)[0].namespace, async () => {
     const hit =
       deps.forwarded && (await deps.forwarded.findHit(keys, { ...lookupOf(exchange), range: expectedRange(exchange) }));
-    if (hit === 'miss') throw new CairnError('not_found', 'key not found');
-    return hit ? firstFound([hit.cacheKey], () => serve(hit.cacheKey, hit.blobs)) : firstFound(keys, find);
+    const response =
+      hit !== 'miss' && (await (hit ? serve(hit.cacheKey, hit.blobs) : firstHit(deps, exchange.principal, keys, open)));
+    if (!response) throw new CairnError('not_found', 'key not found');
+    return response;
   });
 }
 
@@ -86,16 +87,9 @@ export async function readStoredKeys(
   return found.map((cacheKey) => cacheKey && stats.next().value && cacheKey);
 }
 
-/** Tries the keys of `keysToRead` until one is a hit. A value that a tier cannot fetch in an outage is a miss. */
-async function firstFound<T>(keys: readonly CacheKeyName[], find: (key: CacheKeyName) => Promise<T>): Promise<T> {
-  try {
-    return await find(keys[0]!);
-  } catch (error) {
-    const isAway = errorReason(error) === 'upstream_away';
-    if (!isAway && errorCode(error) !== 'not_found') throw error;
-    if (keys.length === 1) throw isAway ? new CairnError('not_found', 'key not found', { cause: error }) : error;
-    return firstFound(keys.slice(1), find);
-  }
+/** A value that a tier cannot fetch in an outage is a miss too. */
+function missIfGone(error: unknown): undefined {
+  if (errorReason(error) !== 'upstream_away' && errorCode(error) !== 'not_found') throw error;
 }
 
 /** Counts a GET as a hit or a miss. */

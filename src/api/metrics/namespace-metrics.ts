@@ -2,7 +2,7 @@
 
 import type { MetricObject, MetricObjectWithValues, MetricValue } from 'prom-client';
 import { limits } from '../../base/limits.js';
-import { isWithin } from '../../base/namespace.js';
+import { isWithin, withoutGateway } from '../../base/namespace.js';
 import { type NamespacesUsage, otherNamespaces } from '../../names/cache-key/namespace-tally.js';
 import { metric } from './counters.js';
 
@@ -91,8 +91,8 @@ export function metricsWithin(text: string, within: readonly string[] | undefine
   if (within === undefined) return text;
   const isVisible = (line: string) => {
     // A label is a gateway, a slash and a name. Escapes in it can only follow the namespace, which has none.
-    const name = /^\w+\{namespace="\w+\/((?:[^"\\]|\\.)*)"/.exec(line)?.[1];
-    return name !== undefined && isWithin(within, name);
+    const name = /^\w+\{namespace="(\w+\/(?:[^"\\]|\\.)*)"/.exec(line)?.[1];
+    return name !== undefined && isWithin(within, withoutGateway(name));
   };
   const families = text.split(/^(?=# HELP )/m).map((family) => family.split('\n'));
   return families

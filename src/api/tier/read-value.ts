@@ -13,7 +13,7 @@ import {
   ReadValueResponseSchema,
   TierService,
 } from '../../gen/cairn/v1/tier_service_pb.js';
-import { encodeCacheKey, type LiveCacheKey, nameOfKey, readCacheKey } from '../../names/cache-key/cache-key.js';
+import { encodeCacheKey, type LiveCacheKey, nameOfKey } from '../../names/cache-key/cache-key.js';
 import type { KeyHit, Output } from '../../names/cache-key/forwarded-calls.js';
 import { findAliased } from '../../names/cache-key/sha256-store.js';
 import { encodeAlias } from '../../names/cache-key/target.js';
@@ -23,6 +23,7 @@ import { forCaller, mayReadObject } from '../auth/object-access.js';
 import type { Principal } from '../auth/principal.js';
 import { visibleRecord } from '../auth/writers.js';
 import { SlicePieces, type SlicePiecesDeps } from '../flow/slice-pieces.js';
+import { firstHit } from '../gateway/first-hit.js';
 import { isComplete } from '../gateway/is-hit.js';
 import { lookupOf } from '../gateway/keyed-values.js';
 import type { Cancelable } from '../gateway/remote-execution/result-outputs.js';
@@ -144,13 +145,10 @@ async function findKey(deps: RecordReading, request: ReadValueRequest, call: Cal
   const keys = request.keys.filter((key) => allows(call.principal, 'read', nameOfKey(key)));
   const forwarded = keys.length === 0 ? 'miss' : await deps.forwarded?.findHit(keys, { ...call, ...lookupOf(call) });
   if (forwarded !== undefined) return forwarded === 'miss' ? undefined : openHit(forwarded, call);
-  for (const key of keys) {
-    const cacheKey = await readCacheKey(deps.keyRecords, key);
-    const hit = cacheKey && (await checkOutputs(deps, cacheKey, call));
-    const found = hit && (await openHit(hit, call));
-    if (found !== undefined) return found;
-  }
-  return undefined;
+  return firstHit(deps, call.principal, keys, async (cacheKey) => {
+    const hit = await checkOutputs(deps, cacheKey, call);
+    return hit && openHit(hit, call);
+  });
 }
 
 async function openHit({ cacheKey, blobs, outputs }: KeyHit, call: Call): Promise<Found | undefined> {

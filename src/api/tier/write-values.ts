@@ -3,11 +3,11 @@
 
 import type { HandlerContext } from '@connectrpc/connect';
 import { concurrently } from '../../base/async/concurrently.js';
-import { type BlobHash, toHash } from '../../base/digest.js';
+import { toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { UploadValueRequest, ValueName, WriteValuesRequest } from '../../gen/cairn/v1/tier_service_pb.js';
-import { deletedAt, nameOfKey, recordKeyOf } from '../../names/cache-key/cache-key.js';
+import { encodeCacheKey, nameOfKey } from '../../names/cache-key/cache-key.js';
 import { isAlias } from '../../names/cache-key/target.js';
 import { refusalMark } from '../audit/audit-entry.js';
 import { allows, allowsAnywhere } from '../auth/grants.js';
@@ -15,6 +15,7 @@ import { authorizeKey } from '../auth/key-access.js';
 import { forCaller } from '../auth/object-access.js';
 import { quotaOfName } from '../auth/write-quota.js';
 import { writtenBy } from '../auth/writers.js';
+import { firstHit } from '../gateway/first-hit.js';
 import { hasHashed, storeHashed } from '../gateway/http-cache/hashed-blobs.js';
 import { storeValue } from '../gateway/keyed-values.js';
 import { refuseTooMany } from '../rpc/blobs/missing-digests.js';
@@ -70,7 +71,6 @@ async function store(
   if (name === undefined) throw new CairnError('invalid_argument', 'name is required');
   const [principal, { signal }] = [principalOf(context), context];
   const { key, details, mustBeNew } = name;
-  const recordAt = async (hash: BlobHash) => (await deps.keyRecords.read([hash]))[0];
   if (key !== undefined) {
     refuseUnserved(deps, key);
     authorizeKey(principal, 'write', key);
@@ -83,12 +83,13 @@ async function store(
         throw error;
       },
     );
-    const record = allows(principal, 'read', nameOfKey(key)) && (await recordAt(recordKeyOf(key)));
-    return record && deletedAt(record) === undefined ? { record } : {};
+    const readable = allows(principal, 'read', nameOfKey(key)) ? [key] : [];
+    const record = await firstHit(deps, principal, readable, async (stored) => encodeCacheKey(stored));
+    return record ? { record } : {};
   }
   const [hash, visible] = [toHash(new Uint8Array(name.hash)), forCaller(deps, principal)];
   if (!(await hasHashed(visible, hash))) await storeHashed(visible, principal, hash, source, { size, signal });
-  const record = allowsAnywhere(principal, 'read') && (await recordAt(hash));
+  const record = allowsAnywhere(principal, 'read') && (await deps.keyRecords.read([hash]))[0];
   if (!record || !isAlias(record)) return {};
   const [lfsReaders] = await findLfsObjects(deps, principal, [hash], [record]);
   return { record, ...(lfsReaders && { lfsReaders }) };

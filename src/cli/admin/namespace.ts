@@ -40,7 +40,10 @@ export function addNamespaceCommand(program: Command): void {
     ],
     examples: ['cairn namespace set web --quota 200GiB', "cairn namespace set 'web/pr/*' --fallback web/main"],
   })
-    .argument('<namespace>', 'namespace; a last segment of * stands for each namespace directly below the others')
+    .argument(
+      '<namespace>',
+      "namespace; a last segment of * stands for each namespace directly below the others, and _bazel for Bazel's default instance",
+    )
     .option('--fallback <namespace>', 'look up missing cache keys there, for callers that may read it')
     .option('--no-fallback', 'remove the fallback')
     .option('--write-once', 'refuse to replace cache keys, files and trees, and let only admins delete')

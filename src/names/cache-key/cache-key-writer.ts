@@ -18,11 +18,13 @@ import {
   type CacheKeyName,
   encodeCacheKey,
   findCacheKey,
+  httpResultName,
   type KeyWrite,
   type LiveCacheKey,
   nameOfKey,
   readCacheKey,
   recordKeyOf,
+  storedNamesOf,
 } from './cache-key.js';
 
 export interface CacheKeyWriterDeps {
@@ -66,9 +68,15 @@ export class CacheKeyWriter {
 
   constructor(private readonly deps: CacheKeyWriterDeps) {}
 
-  /** Stores a value, and points the key to it. */
-  put(name: KeyWrite, value: BlobSource, options: PutOptions = {}): Promise<void> {
-    return this.#counted(name, () => this.#put(name, value, options));
+  /** Stores a value, and points the key to it. Deletes a record under its former name, whose value must not come back. */
+  async put(requested: KeyWrite, value: BlobSource, options: PutOptions = {}): Promise<void> {
+    const [name, formerName] = storedNamesOf(requested);
+    const former = formerName && (await readCacheKey(this.deps.keyRecords, formerName));
+    // A write-once value stays where it is, so that `set` compares the new one with it.
+    const stays = former && this.deps.rules.isWriteOnce(nameOfKey(name)) && (await this.deps.rules.isHit(former));
+    const target = stays ? requested : { ...requested, ...name };
+    await this.#counted(target, () => this.#put(target, value, options));
+    if (former && !stays) await this.#delete(requested);
   }
 
   async #counted(name: CacheKeyName, write: () => Promise<void>): Promise<void> {
@@ -148,10 +156,15 @@ export class CacheKeyWriter {
   set(name: KeyWrite, blob: Digest, details: CacheKey['details'] = {}, isValue?: true): Promise<void> {
     const set = () => this.#set(name, blob, details, isValue).then(() => this.#onWritten(name, blob));
     if (!this.deps.rules.isWriteOnce(nameOfKey(name))) return this.#counted(name, set);
-    return this.#locks.hold(textOf(name), async () => {
-      const known = await readCacheKey(this.deps.keyRecords, name);
-      if (known === undefined || !(await this.deps.rules.isHit(known))) await this.#counted(name, set);
-      else if (!hashesEqual(known.blob.hash, blob.hash)) throw overwriteRefusal('the key');
+    const names = storedNamesOf(name);
+    return this.#locks.hold(textOf(names[0]), async () => {
+      for (const each of names.toReversed()) {
+        const known = await readCacheKey(this.deps.keyRecords, each);
+        if (known === undefined || !(await this.deps.rules.isHit(known))) continue;
+        if (!hashesEqual(known.blob.hash, blob.hash)) throw overwriteRefusal('the key');
+        if (each === name) return;
+      }
+      await this.#counted(name, set);
     });
   }
 
@@ -181,6 +194,15 @@ export class CacheKeyWriter {
 
   /** Returns whether the key existed. Its blob remains at least until the next full GC scan. */
   async delete(name: CacheKeyName): Promise<boolean> {
+    const names = storedNamesOf(name);
+    let existed = false;
+    for (const each of [httpResultName(names[0]), ...names.toReversed()]) {
+      if (each !== undefined && (await this.#delete(each))) existed = true;
+    }
+    return existed;
+  }
+
+  async #delete(name: CacheKeyName): Promise<boolean> {
     const known = await findCacheKey(this.deps.keyRecords, name);
     if (known?.blob === undefined) return false;
     await this.deps.keyRecords.write([this.#record(name, known, undefined, {})]);

@@ -7,6 +7,7 @@ import { type BlobHash, type Digest, hashesEqual, hashLength, hashOfKey, toDiges
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
+import { defaultInstanceName, withoutGateway } from '../../base/namespace.js';
 import { smallBytes } from '../../base/small-bytes.js';
 import { decodeWriter, encodeWriter, type Writer } from '../../base/writer.js';
 import { decodeTarget, encodeTarget, targetBytes } from './target.js';
@@ -105,28 +106,81 @@ export async function readCacheKey(keyRecords: KeyRecordStore, name: CacheKeyNam
   return cacheKey?.blob && (cacheKey as LiveCacheKey);
 }
 
+const httpResultKey = /(?:^|\/)ac\/[0-9a-f]{64}$/;
+const grpcResultKey = /^\d+\/([0-9a-f]{64})\/\d+$/;
+
+/**
+ * The name under which a Bazel action result is stored for all protocols: `ac/HASH` in `bazel/INSTANCE`. gRPC calls it
+ * `FUNCTION/HASH/SIZE`, and the `http` gateway `INSTANCE/ac/HASH`. Releases up to 0.3.0 store it under those names.
+ * Undefined for any other key.
+ */
+export function sharedResultName({ namespace, key }: CacheKeyName): CacheKeyName | undefined {
+  if (namespace.startsWith('bazel/')) {
+    const hex = key.startsWith('ac/') ? key.slice(3) : grpcResultKey.exec(key)?.[1];
+    return hex === undefined ? undefined : resultName(withoutGateway(namespace), hex);
+  }
+  if (!namespace.startsWith('http/') || namespace === 'http/' || !httpResultKey.test(key)) return undefined;
+  const path = `${withoutGateway(namespace)}/${key}`;
+  return resultName(path.slice(0, path.lastIndexOf('/ac/')), key.slice(-2 * hashLength));
+}
+
+export function resultName(instance: string, hex: string): CacheKeyName {
+  return { namespace: instanceNamespace(instance), key: `ac/${hex}` };
+}
+
+function instanceNamespace(instance: string): string {
+  return instance === defaultInstanceName ? 'bazel/' : `bazel/${instance}`;
+}
+
+/** What the `http` gateway calls the result that has this shared name. Undefined for any other name. */
+export function httpResultName({ namespace, key }: CacheKeyName): CacheKeyName | undefined {
+  const isShared = namespace.startsWith('bazel/') && !namespace.startsWith('bazel//') && httpResultKey.test(key);
+  return isShared && key.startsWith('ac/') ? httpKeyAt(`${withoutGateway(namespace)}/${key}`) : undefined;
+}
+
+/** The names of the records that may hold a key's value. New values go to the first. */
+export function storedNamesOf(name: CacheKeyName): [current: CacheKeyName, ...former: CacheKeyName[]] {
+  const shared = sharedResultName(name);
+  return shared === undefined || (shared.key === name.key && shared.namespace === name.namespace)
+    ? [name]
+    : [shared, name];
+}
+
+function httpKeyAt(path: string): CacheKeyName {
+  const [first, ...rest] = path.split('/');
+  return { namespace: `http/${first}`, key: rest.join('/') };
+}
+
 /**
  * The name that rights and settings see. A key's own namespace is its gateway and what the tool calls an instance or a
- * team. The `http` gateway takes only one segment for that, so there the key continues the name.
+ * team. The `http` gateway takes only one segment for that, so there the key continues the name. An action result has
+ * the name of its instance in every protocol.
  */
-export function nameOfKey({ namespace, key }: CacheKeyName): string {
-  const name = namespace.slice(namespace.indexOf('/') + 1);
-  return namespace.startsWith('http/') ? `${name}/${key}` : name;
+export function nameOfKey(name: CacheKeyName): string {
+  if (!name.namespace.startsWith('http/')) return withoutGateway(name.namespace);
+  const shared = sharedResultName(name);
+  return shared ? withoutGateway(shared.namespace) : `${withoutGateway(name.namespace)}/${name.key}`;
 }
 
 /** The key of the same gateway that has this name. */
 export function keyNamed({ namespace, key }: CacheKeyName, name: string): CacheKeyName {
   const gateway = namespace.slice(0, namespace.indexOf('/') + 1);
+  if (gateway === 'bazel/') return { namespace: instanceNamespace(name), key };
   if (gateway !== 'http/') return { namespace: gateway + name, key };
-  const [first, ...rest] = name.split('/');
-  return { namespace: gateway + first, key: rest.join('/') };
+  const shared = sharedResultName({ namespace, key });
+  return httpKeyAt(shared ? `${name}/${shared.key}` : name);
 }
 
-/** The key as a listing of the namespace shows it, if it is in there: `pr/7/k` of `http/web` is `k` of `http/web/pr/7`. */
+/**
+ * The key as a listing of the namespace shows it, if it is in there: `pr/7/k` of `http/web` is `k` of `http/web/pr/7`.
+ * An action result is in the namespaces of both gateways.
+ */
 export function asKeyOf<Key extends CacheKeyName>(namespace: string, cacheKey: Key): Key | undefined {
   if (cacheKey.namespace === namespace) return cacheKey;
-  if (!namespace.startsWith('http/') || !namespace.startsWith(`${cacheKey.namespace}/`)) return undefined;
-  const folder = `${namespace.slice(cacheKey.namespace.length + 1)}/`;
-  if (!cacheKey.key.startsWith(folder)) return undefined;
-  return { ...cacheKey, namespace, key: cacheKey.key.slice(folder.length) };
+  const isHttp = namespace.startsWith('http/');
+  const name = (isHttp ? httpResultName(cacheKey) : sharedResultName(cacheKey)) ?? cacheKey;
+  if (name.namespace === namespace) return { ...cacheKey, ...name };
+  if (!isHttp || !namespace.startsWith(`${name.namespace}/`)) return undefined;
+  const folder = `${namespace.slice(name.namespace.length + 1)}/`;
+  return name.key.startsWith(folder) ? { ...cacheKey, namespace, key: name.key.slice(folder.length) } : undefined;
 }

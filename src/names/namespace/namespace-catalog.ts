@@ -5,7 +5,7 @@ import { Value } from '@sinclair/typebox/value';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { checkNamespace, covers, matchedNamespace, type NamespaceSettings } from '../../base/namespace.js';
+import { checkNamespace, covers, isWriteOnceIn, type NamespaceSettings } from '../../base/namespace.js';
 import type { Random } from '../../base/random.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
 import type { FollowedRows } from '../../meta/followed-rows.js';
@@ -52,7 +52,7 @@ export class NamespaceCatalog {
   }
 
   isWriteOnce(name: string): boolean {
-    return this.#all.some((settings) => settings.isWriteOnce && matchedNamespace(settings, name) !== undefined);
+    return isWriteOnceIn(this.#all, name);
   }
 
   /**

@@ -124,6 +124,8 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
       backend.hasOnlyCopies || config.cache === undefined
         ? limits.blobBytesMax
         : Math.min(limits.blobBytesMax, capacityOf(config.cache.bytesMax)),
+    cacheBytesMax: config.cache?.bytesMax,
+    usage: async () => (backend.isUsageUnknown?.() ? undefined : backend.nodeStore.usage()),
     lfsObjects: new LfsObjects({ keyRecords, store, retention, kv, index, rules }),
     lfsAccess,
     lfsLocks: new LfsLocks({ kv, clock, random, rules }),

@@ -48,9 +48,10 @@ function notServed(feature: string): CairnError {
 const isChange = (need: Permission) => ['write', 'delete'].includes(operationOf(need));
 
 const nxPath = /^(\/nx\/.*)?\/v1\/cache\//;
+const resultPath = /^(?!\/trees\/).*\/ac\/[0-9a-f]{64}$/;
 /** A blob below `cas/` is no key, and is never reported absent without proof. */
 const isKeyPath = (path: string) =>
-  nxPath.test(path) || /^\/(v8\/artifacts|cache(?!.*\/cas\/[0-9a-f]{64}$))\//.test(path);
+  nxPath.test(path) || resultPath.test(path) || /^\/(v8\/artifacts|cache(?!.*\/cas\/[0-9a-f]{64}$))\//.test(path);
 
 /** Lets an unknown caller read only Bazel's capabilities, which then say that it may not write. */
 function admitUnknown(method: string, error: unknown): Principal {

@@ -2,7 +2,7 @@
 
 import { useState } from 'preact/hooks';
 import { hitRate } from '../../base/history.js';
-import { covers } from '../../base/namespace.js';
+import { covers, withoutGateway } from '../../base/namespace.js';
 import type { NamespaceInfo } from '../../client/services/access-client.js';
 import type { CacheNamespace } from '../../client/services/retention-client.js';
 import { Listing } from '../components/listing.js';
@@ -46,8 +46,8 @@ export function NamespaceList({ namespaces, quotas, onCleared }: NamespaceListPr
     const { name, keys, bytes, hits, misses } = namespace;
     const rate = hitRate(hits, misses);
     // Only the row that sums the remaining namespaces has no gateway.
-    const gatewayEnd = name.indexOf('/') + 1;
-    const quota = quotas.findLast((each) => gatewayEnd > 0 && covers(each.namespace, name.slice(gatewayEnd)));
+    const hasGateway = name.includes('/');
+    const quota = quotas.findLast((each) => hasGateway && covers(each.namespace, withoutGateway(name)));
     return (
       <>
         <td>{name}</td>
@@ -61,7 +61,7 @@ export function NamespaceList({ namespaces, quotas, onCleared }: NamespaceListPr
         <td class="minor number">{quota ? texts.quotaOf(format.bytes(quota.quotaBytes!), quota.namespace) : '–'}</td>
         {may('admin') && (
           <td class="actions">
-            {gatewayEnd > 0 && (
+            {hasGateway && (
               <button type="button" class="link" onClick={() => attempt(() => clear(namespace))}>
                 {texts.clear}
                 <span class="hidden"> {name}</span>

@@ -45,7 +45,7 @@ describe('a server that the client takes for a proxy', () => {
     expect(await status(`http://${own}/healthz`, own)).toBe(200);
     expect(await status(`http://${own}/healthz`, 'evil.example')).toBe(200);
     expect(await status('http://evil.example/healthz', own)).toBe(403);
-    expect(await status('http://user@127.0.0.1/healthz', own)).toBe(403);
+    expect(await status('http://127.0.0.1@evil.example/healthz', own)).toBe(403);
   });
 
   it('refuses a request with two Hosts', async () => {

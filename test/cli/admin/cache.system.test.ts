@@ -73,7 +73,7 @@ describe.each([
 
         const bytes = 5000 + result.length;
         expect(await ok('cache')).toBe(
-          '1\t5.0 KiB\t-\tbazel/main\n1\t5.0 KiB\t-\thttp/web\n2\t100 B\t75%\thttp/gradle\n',
+          '1\t5.0 KiB\t-\tbazel/main\n1\t5.0 KiB\t-\tbazel/web\n2\t100 B\t75%\thttp/gradle\n',
         );
         const lines = async (...args: string[]) =>
           (await ok(...args, '--json'))
@@ -90,7 +90,7 @@ describe.each([
         expect((await lines('cache', 'ls', 'http/gradle')).map(({ key }) => key).sort()).toEqual(['a', 'b']);
         expect(await lines('du')).toEqual([
           { kind: 'cache', name: 'bazel/main', bytes, aloneBytes: 0 },
-          { kind: 'cache', name: 'http/web', bytes, aloneBytes: 0 },
+          { kind: 'cache', name: 'bazel/web', bytes, aloneBytes: 0 },
           { kind: 'cache', name: 'http/gradle', bytes: 100, aloneBytes: 100 },
           { kind: 'total', bytes: bytes + 100, aloneBytes: 100 },
           { kind: 'store', bytes: bytes + 100, storedBytes: bytes + 100 },

@@ -37,18 +37,19 @@ export async function serveIfPresent(
   }
 }
 
-/** Serves GET and HEAD of the blob that has this SHA-256 or BLAKE3 hash. `name` is the request's path as a key. */
+/** Serves GET and HEAD of the blob that has this SHA-256 or BLAKE3 hash. `name` is a path below `/cache` as a key. */
 export async function readHashed(
   deps: GatewayDeps,
   exchange: Exchange,
   hash: BlobHash,
-  name: CacheKeyName,
+  name?: CacheKeyName,
 ): Promise<HttpResponse> {
   const attempts = [
     () => serveIfPresent(deps, deps.sha256, exchange, hash),
     () => serveIfPresent(deps, deps.blobs, exchange, hash),
   ];
-  const findKey = async () => (name.key.startsWith('cas/') ? undefined : readCacheKey(deps.keyRecords, name));
+  const findKey = async () =>
+    name === undefined || name.key.startsWith('cas/') ? undefined : readCacheKey(deps.keyRecords, name);
   // On a tier each lookup costs a round trip, so they all start together. At most one hash function finds a blob.
   const begun = deps.forwarded && { attempts: attempts.map((attempt) => attempt()), key: findKey() };
   if (begun) void Promise.allSettled([...begun.attempts, begun.key]);

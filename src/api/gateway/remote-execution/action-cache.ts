@@ -10,11 +10,12 @@ import {
   type GetActionResultRequest,
   type UpdateActionResultRequest,
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
-import { type CacheKeyName, type LiveCacheKey, readCacheKey } from '../../../names/cache-key/cache-key.js';
+import type { CacheKeyName, LiveCacheKey } from '../../../names/cache-key/cache-key.js';
 import { authorizeKey, keysToRead } from '../../auth/key-access.js';
 import { forCaller } from '../../auth/object-access.js';
 import type { Principal } from '../../auth/principal.js';
 import { writtenBy } from '../../auth/writers.js';
+import { firstHit } from '../first-hit.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { lookupOf } from '../keyed-values.js';
 import { readWhole } from '../read-whole.js';
@@ -41,11 +42,11 @@ export async function getActionResult(
   const store = storeFor(forCaller(deps, call.principal), request.digestFunction);
   const keys = keysToRead(call.principal, name);
   const hit = deps.forwarded && (await deps.forwarded.findHit(keys, lookupOf(call)));
-  let result = hit && hit !== 'miss' ? await readWhole(hit.blobs, hit.cacheKey.blob).catch(missUnlessFault) : undefined;
-  for (const key of hit === undefined ? keys : []) {
-    const cacheKey = await readCacheKey(deps.keyRecords, key);
-    result = cacheKey && (await readComplete(deps.blobs, store, cacheKey.blob, call));
-    if (result !== undefined) break;
+  let result: Uint8Array | undefined;
+  if (hit === undefined) {
+    result = await firstHit(deps, call.principal, keys, ({ blob }) => readComplete(deps.blobs, store, blob, call));
+  } else if (hit !== 'miss') {
+    result = await readWhole(hit.blobs, hit.cacheKey.blob).catch(missUnlessFault);
   }
   deps.countLookup(name.namespace, result !== undefined);
   if (result === undefined) throw new CairnError('not_found', 'action result not found');

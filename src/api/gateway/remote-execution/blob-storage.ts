@@ -49,6 +49,9 @@ export function blobStorageService(
   };
 }
 
+/** The API cannot advertise a count, so only the size of its message limits a `FindMissingBlobs`. */
+export const anyCount = { countMax: Number.POSITIVE_INFINITY };
+
 export async function findMissingBlobs(
   deps: GatewayReading,
   lookups: Lookups,
@@ -58,7 +61,7 @@ export async function findMissingBlobs(
 ): Promise<{ missingBlobDigests: DigestMessage[] }> {
   const store = storeFor(deps, digestFunction);
   const requested = { count: blobDigests.length, at: (index: number) => fromRemoteDigest(blobDigests[index]) };
-  const missing = await missingIndexes({ ...lookups, store }, requested, signal, { protection });
+  const missing = await missingIndexes({ ...lookups, store }, requested, signal, { ...anyCount, protection });
   return { missingBlobDigests: missing.map((index) => blobDigests[index]!) };
 }
 

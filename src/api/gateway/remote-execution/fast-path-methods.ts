@@ -30,7 +30,7 @@ import { messageReader } from '../../rpc/fast-path/request-messages.js';
 import { type ChunkMessageForm, UploadChunks } from '../../rpc/fast-path/upload.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { getActionResult, updateActionResult } from './action-cache.js';
-import { batchReadBlobs, batchUpdateBlobs, findMissingBlobs, type Lookups } from './blob-storage.js';
+import { anyCount, batchReadBlobs, batchUpdateBlobs, findMissingBlobs, type Lookups } from './blob-storage.js';
 import { openResource, resourceBlocks } from './byte-stream.js';
 import { storeFor } from './remote-digest.js';
 import { RemoteDigestList } from './remote-digest-list.js';
@@ -110,7 +110,10 @@ export function remoteMethods(all: GatewayReading, lookups: Lookups): FastPathMe
         return [envelopeOf(toBinary(FindMissingBlobsResponseSchema, create(FindMissingBlobsResponseSchema, response)))];
       }
       const requested = { ...lookups, store: storeFor(deps, request.digestFunction) };
-      const missing = await missingIndexes(requested, request, call.signal, { protection: call.protection });
+      const missing = await missingIndexes(requested, request, call.signal, {
+        ...anyCount,
+        protection: call.protection,
+      });
       return [await request.encode(missing, nothing, () => lookups.lookups.take(lookupsPerStep))];
     } finally {
       messages.release();

@@ -3,6 +3,7 @@
 import { fromBinary } from '@bufbuild/protobuf';
 import { Code } from '@connectrpc/connect';
 import { limits } from '../../../base/limits.js';
+import { defaultInstanceName } from '../../../base/namespace.js';
 import {
   ActionCache,
   ActionResultSchema,
@@ -48,11 +49,10 @@ const code = Code.InvalidArgument;
 const storage = ContentAddressableStorage.method;
 const messageLimits: MessageLimitTable = new Map([
   ...limitEntries(
-    { ...limits.listMessage, code },
+    { ...limits.listMessage, fieldsCountMax: limits.requestMessageFieldsCountMax, code },
     storage.findMissingBlobs,
-    storage.batchReadBlobs,
-    storage.spliceBlob,
   ),
+  ...limitEntries({ ...limits.listMessage, code }, storage.batchReadBlobs, storage.spliceBlob),
   ...limitEntries({ ...dataMessage, code }, storage.batchUpdateBlobs, ByteStream.method.write),
   ...limitEntries({ ...dataMessage, code }, ActionCache.method.updateActionResult),
 ]);
@@ -63,7 +63,7 @@ export const remoteExecution: Gateway = {
   services: (deps, rpc) => [
     rpcService(Capabilities, {
       getCapabilities: ({ instanceName }, context) =>
-        capabilitiesOf(deps, allows(principalOf(context), 'cache', instanceName)),
+        capabilitiesOf(deps, allows(principalOf(context), 'cache', instanceName || defaultInstanceName)),
     }),
     rpcService(
       ActionCache,

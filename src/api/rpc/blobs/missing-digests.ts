@@ -32,6 +32,8 @@ export interface RequestedDigests {
 }
 
 export interface MissingOptions {
+  /** Default: `digestsPerRequestCountMax`. */
+  readonly countMax?: number;
   /** Count collectable blobs as present, and hold them for the caller. */
   readonly asParts?: boolean | undefined;
   /** Count blobs with fewer replicas as missing. */
@@ -87,17 +89,16 @@ export async function missingDigests(
 
 /**
  * Returns the ascending indexes of the missing digests, without duplicates. A blob with the right hash and another size
- * counts as missing. Throws `invalid_argument` for a malformed digest, and `too_large` above
- * `digestsPerRequestCountMax`.
+ * counts as missing. Throws `invalid_argument` for a malformed digest, and `too_large` above `countMax`.
  */
 export async function missingIndexes(
   { store, negotiateConcurrency, lookups, isTier }: LookupDeps,
   requested: RequestedDigests,
   signal: AbortSignal,
-  { asParts, copiesMin, protection, onUnleased }: MissingOptions = {},
+  { asParts, copiesMin, protection, onUnleased, countMax = limits.digestsPerRequestCountMax }: MissingOptions = {},
 ): Promise<number[]> {
   const statOptions: StatOptions = { copiesMin: copiesMin || undefined, intent: asParts ? 'hold' : 'keep', protection };
-  refuseTooMany(requested.count, limits.digestsPerRequestCountMax, 'digests');
+  refuseTooMany(requested.count, countMax, 'digests');
   // Concurrent slices share the budget of one event loop iteration.
   const sliceCount = Math.ceil(limits.lookupSliceCountMax / (isTier ? 1 : negotiateConcurrency));
   const starts: number[] = [];

@@ -4,7 +4,7 @@ import type { ServiceImpl } from '@connectrpc/connect';
 import type { Clock } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
-import { isWithin } from '../../../base/namespace.js';
+import { isWithin, withoutGateway } from '../../../base/namespace.js';
 import { writerProperty } from '../../../base/writer.js';
 import type { RetentionService } from '../../../gen/cairn/v1/retention_service_pb.js';
 import { keyNamed, nameOfKey } from '../../../names/cache-key/cache-key.js';
@@ -53,8 +53,7 @@ export function namespaceCalls({
       for await (const isDone of untilDone(measuring, clock)) if (!isDone) yield {};
       const [{ namespaces, totalBytes }, lookups] = await Promise.all([measuring, cacheKeys.lookups()]);
       const messages = namespaces.map(({ namespace: name, keys, bytes, aloneBytes }) => {
-        const { hits = 0, misses = 0 } =
-          (isWithin(within, name.slice(name.indexOf('/') + 1)) && lookups.get(name)) || {};
+        const { hits = 0, misses = 0 } = (isWithin(within, withoutGateway(name)) && lookups.get(name)) || {};
         return {
           name,
           keyCount: BigInt(keys),

@@ -361,6 +361,15 @@ export function remoteExecutionSuite({ fastPath = true, withLargeMessages = fals
     }
   });
 
+  it('finds as many missing blobs as fit a message, and refuses more with a final code', async () => {
+    const find = (length: number) =>
+      storage.findMissingBlobs({
+        blobDigests: Array.from({ length }, (_, at) => ({ hash: `${at}`.padEnd(64, 'f'), sizeBytes: 1n })),
+      });
+    expect((await find(90_000)).missingBlobDigests.length).toBe(90_000);
+    expect(await code(find(120_000))).toBe('InvalidArgument');
+  });
+
   it('reports success for a result and a directory that are larger than other responses', async () => {
     const digest = digestOf(new Uint8Array(0));
     const files = Array.from({ length: 45_000 }, () => ({ digest: { ...digest, sizeBytes: 1n << 30n } }));
