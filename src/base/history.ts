@@ -29,6 +29,8 @@ export interface History {
   readonly backend: 'local' | 'replicated' | 'bucket' | 'tier';
   /** The whole store now, with one replica of each blob; on a tier, its local copies. Undefined while unknown. */
   readonly usage?: StoreUsage | undefined;
+  /** The size of all versions of files and named trees, as last counted. Undefined while unknown. */
+  readonly namedBytes?: number | undefined;
   /** This server's size limit. Undefined unless it is a cache. */
   readonly limitBytes?: number | undefined;
   /** The upper bounds of the histograms, in seconds. */

@@ -276,7 +276,7 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
         '# Beans &amp; peas\n\n![Bed](bed.svg) [Report](report.pdf) [Run](javascript:alert(1))\n\n<img src=x onerror=alert(1)>',
       'bed.svg': picture,
       'report.pdf': await printer.pdf(),
-      'table.csv': Buffer.from('\ufeff姓名,Köln', 'utf16le'),
+      'table.csv': Buffer.from('\ufeff姓名,Köln\n1,2', 'utf16le'),
       'video.mp4': 'not a video',
     };
     await printer.close();
@@ -299,9 +299,32 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
     await page.getByText('Second sheet').waitFor();
     await expectAccessible(page);
     await link('Next').click();
-    await page.getByText('姓名,Köln').waitFor();
+    await expect.poll(() => page.locator('.sheet th').allTextContents()).toEqual(['姓名', 'Köln']);
+    await expectAccessible(page);
+    await button('Source').click();
+    expect(await page.locator('[data-line="2"]').textContent()).toBe('1,2');
     await link('Next').click();
     await page.getByText('cannot decode the file').waitFor();
+  });
+
+  it('reports a missing name, until a new folder of that name has a file', async () => {
+    await visit('named/plans');
+    await page.getByRole('alert').getByText('Not found').waitFor();
+    await visit('files');
+    await button('New folder').click();
+    await page.getByRole('dialog').getByLabel('Name').fill('..');
+    await inDialog('New folder').click();
+    await page.getByText('must not be blank').waitFor();
+    await page.getByRole('dialog').getByLabel('Name').fill('plans');
+    await inDialog('New folder').click();
+    await page.getByRole('heading', { name: 'plans' }).waitFor();
+    await page
+      .locator('input[type=file]')
+      .last()
+      .setInputFiles({ name: 'a.txt', mimeType: 'text/plain', buffer: Buffer.from('a') });
+    await expect.poll(() => files.find('plans/a.txt')).toBeDefined();
+    await visit('named/plans');
+    await expect.poll(listed).toEqual(['a.txt']);
   });
 
   it('renders only the visible rows of 100,000, and reaches all of them by keyboard and by search', async () => {

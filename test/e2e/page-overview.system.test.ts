@@ -1,7 +1,9 @@
 // The views that operate a server, in a real browser: overview, cache, blobs, tokens and passwords.
 
+import { randomBytes } from 'node:crypto';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { FileClient } from '../../src/client/files/file-client.js';
 import { formHeaders, formOf } from '../support/multipart.js';
 import { browserPath, buildPage, expectAccessible, openPage, startBrowser } from '../support/open-page.js';
 import { describeWith } from '../support/shared.js';
@@ -48,7 +50,7 @@ describeWith('the overview in Chromium', 'chromium', browserPath, (path) => {
 
     const page = await open(server.url);
     await page.getByText('75% of 4 cache key lookups').waitFor();
-    await page.getByText(/99(\.\d)?%, by compression and sharing/).waitFor();
+    await page.getByText(/99(\.\d)?%, by deduplication and compression/).waitFor();
     await page
       .getByText(/Remedy: .*cairn cluster/)
       .first()
@@ -66,6 +68,18 @@ describeWith('the overview in Chromium', 'chromium', browserPath, (path) => {
     await page.getByLabel('Language').selectOption('zh');
     await page.getByRole('figure', { name: '命中率' }).locator('canvas').waitFor();
     await expectUsable(page);
+  });
+
+  it('counts equal files and trees as saved, and shows no hit rate without a cache', async () => {
+    const server = await startTestServer({ ui: true });
+    const files = new FileClient({ addresses: [server.url] });
+    onTestFinished(() => files.close());
+    const content = randomBytes(100 * 1024);
+    for (const name of ['docs/a', 'docs/b']) await files.upload(name, content);
+    await files.snapshot('docs/', 'docs');
+    const page = await open(server.url);
+    await page.getByText(/7[45](\.\d)?%, by deduplication/).waitFor();
+    expect(await page.getByText('Hit rate').count()).toBe(0);
   });
 
   it('clears one namespace after a confirmation, and lists blobs without chunks, largest first', async () => {

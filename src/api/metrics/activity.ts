@@ -8,6 +8,14 @@ import { durationBounds, type Value } from './counters.js';
 const monitoringMethods =
   /^(grpc\.health\.|cairn\.v1\.(ClusterService\/|ScrubService\/GetScrubState)|(GET|HEAD) \/($|metrics|healthz|readyz|livez|ui\/|api\/v1\/(health|tasks|\w+\/status)$))/;
 
+/** These last as long as their client wishes, or as a job on the whole store takes, so their duration is no latency. */
+const longLivedMethods = new RegExp(
+  `^\\w+ /streams/|/(${[
+    'HoldParts|ShareHold|NegotiateBlobs|Watch\\w*|SyncEvents|MessageStream|Publish|Subscribe|ServerReflectionInfo',
+    'CollectParts|Measure\\w+|ListCacheKeys|ClearNamespace|GetFingerprints|CheckBlobs|Fill|AwaitWrites|RunSavingStep',
+  ].join('|')})$`,
+);
+
 export function activityIn(metrics: readonly MetricObject[]): Partial<Activity> {
   const valuesOf = (name: string) =>
     metrics
@@ -19,9 +27,10 @@ export function activityIn(metrics: readonly MetricObject[]): Partial<Activity> 
   const keys = valuesOf('cairn_key_lookups_total');
   const blobs = valuesOf('cairn_blob_lookups_total');
   const durations = valuesOf('cairn_call_duration_seconds');
-  const cumulative = [...durationBounds, '+Inf'].map((bound) => sum(durations, 'le', bound));
+  const latencies = durations.filter(({ labels }) => !longLivedMethods.test(String(labels.method)));
+  const cumulative = [...durationBounds, '+Inf'].map((bound) => sum(latencies, 'le', bound));
   return {
-    requests: cumulative.at(-1)!,
+    requests: sum(durations, 'le', '+Inf'),
     latency: cumulative.map((count, at) => count - (cumulative[at - 1] ?? 0)),
     receivedBytes: sum(bytes, 'direction', 'in'),
     sentBytes: sum(bytes, 'direction', 'out'),

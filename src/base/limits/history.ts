@@ -18,6 +18,9 @@ export const historyLimits = {
   historyFreeBytesMin: 64 * 1024 * 1024,
   /** How long a sample waits for the store's totals, and a shutdown for the last sample. */
   historyWaitMillisecondsMax: 5000,
+  /** How long a response waits for a new count of the named bytes, and the share of the time in which counts run. */
+  nameCountWaitMillisecondsMax: 500,
+  nameCountTimeFractionMax: 0.02,
   /** A larger difference between the wall clock's and the monotonic clock's interval is a jump or a suspension. */
   historyClockJumpMilliseconds: 2000,
 } as const;

@@ -12,6 +12,7 @@ import { limits } from '../../base/limits.js';
 import { transportOver } from '../../client/grpc/connect-transport.js';
 import { ClusterClient } from '../../client/services/cluster-client.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
+import { NamedTotal } from '../../names/namespace/named-total.js';
 import { idleSecondsBounds } from '../../store/gc/eviction-counts.js';
 import type { Scrubbing } from '../backend/backend.js';
 import type { Cache } from '../backend/open-cache.js';
@@ -97,12 +98,16 @@ export async function composeHistory(
     tasks,
   });
   closers.add(() => recorder.close());
+  const named = new NamedTotal(deps);
+  closers.add(() => named.close());
   return async (minutes) => {
+    const namedBytes = await named.read();
     const samples = await recorder.read(minutes);
     return {
       nodeId: config.nodeId,
       backend: backend.label(),
       usage: backend.replication?.isReplicated ? await usageOf(backend.blobs) : samples.at(-1)!.usage,
+      namedBytes,
       limitBytes: config.cache?.bytesMax,
       bounds: { latency: durationBounds, evictedIdle: idleSecondsBounds },
       samples,

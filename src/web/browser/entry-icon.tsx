@@ -12,6 +12,7 @@ const icons: Readonly<Record<ContentKind | 'folder' | 'symlink', IconName>> = {
   video: 'video',
   text: 'text',
   markdown: 'text',
+  table: 'text',
   pdf: 'text',
   unknown: 'file',
 };

@@ -1,17 +1,18 @@
 // Chooses a preview type from the file extension.
 
-export type ContentKind = 'image' | 'audio' | 'video' | 'text' | 'markdown' | 'pdf' | 'unknown';
+export type ContentKind = 'image' | 'audio' | 'video' | 'text' | 'markdown' | 'table' | 'pdf' | 'unknown';
 
 const extensions: Readonly<Record<Exclude<ContentKind, 'unknown'>, string>> = {
   image: 'apng avif bmp gif ico jpeg jpg png svg webp',
   audio: 'aac flac m4a mp3 oga ogg opus wav weba',
   video: 'm4v mkv mov mp4 ogv webm',
   markdown: 'markdown md',
+  table: 'csv tsv',
   pdf: 'pdf',
   text:
-    'bash c cc cfg clj conf cpp cs css csv diff env ex fish go graphql h hpp htm html ini java jl js json jsonl jsx kt less ' +
+    'bash c cc cfg clj conf cpp cs css diff env ex fish go graphql h hpp htm html ini java jl js json jsonl jsx kt less ' +
     'lock log lua m makefile mjs nix patch php pl proto ps1 py r rb rs rst sass scala scss sh sql srt svelte swift tex toml ' +
-    'ts tsv tsx txt vtt vue xml yaml yml zig zsh',
+    'ts tsx txt vtt vue xml yaml yml zig zsh',
 };
 
 const kinds = new Map(

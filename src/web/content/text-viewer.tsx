@@ -1,4 +1,4 @@
-// Previews text in any encoding, and renders Markdown. A long text is loaded in steps.
+// Previews text in any encoding, and renders Markdown and tables. A long text is loaded in steps.
 
 import { useMemo, useRef, useState } from 'preact/hooks';
 import { Choice } from '../components/choice.js';
@@ -11,16 +11,26 @@ import { useFormat } from '../state/use-format.js';
 import { type Content, readPrefix } from './content.js';
 import { decodeText, detectEncoding, encodings } from './decode-text.js';
 import { RelatedPicture } from './media-viewer.js';
+import { TextTable } from './text-table.js';
 
 const firstBytes = 64 * 2 ** 10;
 const markdownBytesMax = 256 * 2 ** 10;
 const textBytesMax = 4 * 2 ** 20;
+/** Each numbered line is an element. */
+const numberedLinesCountMax = 20_000;
 
-export function TextViewer({ content, isMarkdown }: { readonly content: Content; readonly isMarkdown: boolean }) {
+export function TextViewer({
+  content,
+  kind,
+}: {
+  readonly content: Content;
+  readonly kind: 'text' | 'markdown' | 'table';
+}) {
   const texts = useTexts();
   const format = useFormat();
-  const canRender = isMarkdown && content.size <= markdownBytesMax;
-  const [length, setLength] = useState(canRender ? content.size : Math.min(content.size, firstBytes));
+  const isMarkdown = kind === 'markdown' && content.size <= markdownBytesMax;
+  const canRender = isMarkdown || kind === 'table';
+  const [length, setLength] = useState(isMarkdown ? content.size : Math.min(content.size, firstBytes));
   const [chosen, setChosen] = useState<string>();
   const [isSource, setSource] = useState(!canRender);
   const [isWrapped, setWrapped] = useRemembered('wrap', true);
@@ -69,14 +79,11 @@ export function TextViewer({ content, isMarkdown }: { readonly content: Content;
           onChoose={setChosen}
         />
       </div>
-      {isSource ? (
-        // biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it
-        <pre class={isWrapped ? 'wrapped' : undefined} tabIndex={0}>
-          {text}
-        </pre>
-      ) : (
+      {isSource && <NumberedLines text={text} isWrapped={isWrapped} />}
+      {!isSource && isMarkdown && (
         <Markdown text={text} path={content.name} links={linksOf(content)} headingOffset={1} />
       )}
+      {!isSource && !isMarkdown && <TextTable name={content.name} text={text} isCut={bytes!.length < content.size} />}
       {length < content.size && (
         <p class="bar quiet">
           {texts.viewer.part(format.bytes(length), format.bytes(content.size))}
@@ -88,6 +95,22 @@ export function TextViewer({ content, isMarkdown }: { readonly content: Content;
         </p>
       )}
     </div>
+  );
+}
+
+/** The style sheet draws the numbers, so that a copy of the text has none. */
+function NumberedLines({ text, isWrapped }: { readonly text: string; readonly isWrapped: boolean }) {
+  const lines = useMemo(() => text.split(/(?<=\n)/, numberedLinesCountMax), [text]);
+  return (
+    // biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it
+    <pre class={isWrapped ? 'numbered wrapped' : 'numbered'} tabIndex={0}>
+      {lines.map((line, at) => (
+        <span key={at} data-line={at + 1}>
+          {line}
+        </span>
+      ))}
+      {text.slice(lines.reduce((sum, line) => sum + line.length, 0))}
+    </pre>
   );
 }
 

@@ -18,7 +18,7 @@ function Preview({ content }: { readonly content: Content }) {
   if (content.size === 0) return <p class="viewer quiet">{texts.viewer.empty}</p>;
   if ((kind === 'image' || kind === 'pdf') && content.size > previewBytesMax)
     return <p class="viewer quiet">{texts.viewer.tooLarge}</p>;
-  if (kind === 'text' || kind === 'markdown') return <TextViewer content={content} isMarkdown={kind === 'markdown'} />;
+  if (kind === 'text' || kind === 'markdown' || kind === 'table') return <TextViewer content={content} kind={kind} />;
   if (kind === 'pdf') return <PdfViewer content={content} />;
   if (kind !== 'unknown') return <MediaViewer content={content} kind={kind} />;
   return (

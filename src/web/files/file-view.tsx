@@ -96,7 +96,9 @@ function FileFacts({ info }: { readonly info: FileDetails }) {
       <Fact name={texts.files.firstStored}>
         <Time at={parseTime(info.created_at)} />
       </Fact>
-      <Fact name={texts.files.type}>{info.content_type ?? undefined}</Fact>
+      <Fact name={texts.files.type}>
+        {info.content_type === 'application/octet-stream' ? undefined : (info.content_type ?? undefined)}
+      </Fact>
       <Fact name="BLAKE3">
         <ContentDigest key={info.version} info={info} />
       </Fact>

@@ -1,6 +1,7 @@
 // A folder of files, with uploads and the actions that change it.
 
 import { useMemo } from 'preact/hooks';
+import { CairnError } from '../../base/errors.js';
 import type { Entry } from '../browser/folder.js';
 import { FolderBrowser } from '../browser/folder-browser.js';
 import { NameDialog } from '../components/name-dialog.js';
@@ -14,7 +15,7 @@ import { DropTarget } from '../uploads/drop-target.js';
 import { filesRevision, forgetInterrupted, interrupted } from '../uploads/uploads.js';
 import { DeleteEntries } from './delete-entries.js';
 import { fileFolder } from './file-folder.js';
-import { folderOf, foldersAbove, lastName } from './folders.js';
+import { asFolder, folderOf, foldersAbove, lastName } from './folders.js';
 import { Rename } from './rename.js';
 
 /** `folder` is empty or ends in a slash. */
@@ -30,6 +31,7 @@ export function FolderView({ folder }: { readonly folder: string }) {
         title={folder === '' ? texts.files.root : lastName(folder)}
         above={foldersAbove(folder, texts.files.root)}
       >
+        {mayWrite && <NewFolder parent={folder} />}
         {mayWrite && <ChooseFiles folder={folder} />}
       </PageHead>
       <InterruptedUpload />
@@ -53,6 +55,19 @@ export function FolderView({ folder }: { readonly folder: string }) {
       {mayWrite && <DropTarget folder={folder} />}
     </>
   );
+}
+
+/** The server stores no empty folder, so this only opens it. */
+function NewFolder({ parent }: { readonly parent: string }) {
+  const { files: texts, name: label } = useTexts();
+  const open = async (name: string) => {
+    const path = asFolder(name.trim());
+    const segments = path.slice(0, -1).split('/');
+    if (segments.some((each) => ['', '.', '..'].includes(each.trim())))
+      throw new CairnError('invalid_argument', texts.badFolderName);
+    goTo('files', parent + path);
+  };
+  return <NameDialog action={texts.newFolder} text={texts.newFolderText} label={label} suggested="" onSubmit={open} />;
 }
 
 function FolderActions({ folder }: { readonly folder: string }) {

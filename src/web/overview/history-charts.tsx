@@ -20,7 +20,8 @@ export function HistoryCharts({ history }: { readonly history: History }) {
   const byteRate: Unit = { ...bytes, text: (value) => texts.perSecond(format.bytes(value)) };
   const rate: Unit = { text: (value) => texts.perSecond(format.number(value, value < 10 ? 2 : 1)), topMin: 1 };
   const duration: Unit = {
-    text: (seconds) => `${format.number(1000 * seconds, seconds < 0.01 ? 2 : 1)} ms`,
+    text: (seconds) =>
+      seconds >= 1 ? `${format.number(seconds, 1)} s` : `${format.number(1000 * seconds, seconds < 0.01 ? 2 : 1)} ms`,
     topMin: 0.001,
   };
 
@@ -36,9 +37,11 @@ export function HistoryCharts({ history }: { readonly history: History }) {
   const flow = (name: string, total: (value: number) => string, of: (activity: Activity) => number) =>
     line(name, (sample) => (1000 * of(sample)) / (sample.end - sample.start), texts.total(total(of(whole))));
 
+  // Elsewhere, a blob that is missing is only one that a client is about to upload.
+  const isCache = limitBytes !== undefined || whole.keyHits + whole.keyMisses > 0;
   const hits = [
     ...level(texts.keys, percent, ({ keyHits, keyMisses }) => hitRate(keyHits, keyMisses)),
-    ...level(texts.blobs, percent, ({ blobHits, blobMisses }) => hitRate(blobHits, blobMisses)),
+    ...(isCache ? level(texts.blobs, percent, ({ blobHits, blobMisses }) => hitRate(blobHits, blobMisses)) : []),
     ...level(texts.local, percent, ({ localHits, localMisses }) => hitRate(localHits, localMisses)),
   ];
   const throughput = [
@@ -52,13 +55,15 @@ export function HistoryCharts({ history }: { readonly history: History }) {
   ];
   const sizes = [
     ...level(store.storedBytes, bytes, ({ usage }) => usage?.storedBytes ?? usage?.bytes),
-    ...level(store.bytes, bytes, ({ usage }) => usage?.bytes),
+    ...level(store.blobBytes, bytes, ({ usage }) => usage?.bytes),
   ];
   const evicted = flow(texts.evicted, format.bytes, ({ evictedBytes }) => evictedBytes);
   return (
     <>
       <div class="charts">
-        <Chart title={texts.hitRate} times={times} unit={percent} lines={hits} empty={texts.noLookups} />
+        {(isCache || hits.length > 0) && (
+          <Chart title={texts.hitRate} times={times} unit={percent} lines={hits} empty={texts.noLookups} />
+        )}
         <Chart title={texts.throughput} times={times} unit={byteRate} lines={throughput} />
         <Chart title={texts.requests} times={times} unit={rate} lines={requests} />
         <Chart title={texts.latency} times={times} unit={duration} lines={latencies} empty={texts.noRequests} />

@@ -75,12 +75,13 @@ export function OverviewView() {
   );
 }
 
-/** The hit rate of cache keys, or that of blobs if no build tool has used the server. */
+/** The hit rate of cache keys, or that of blobs on a cache that no build tool has used. */
 function HitRateTile({ history }: { readonly history: History }) {
   const { overview: texts } = useTexts();
   const format = useFormat();
   const { keyHits, keyMisses, blobHits, blobMisses } = sumOf(history.samples);
   const ofKeys = hitRate(keyHits, keyMisses);
+  if (ofKeys === undefined && history.limitBytes === undefined) return null;
   const rate = ofKeys ?? hitRate(blobHits, blobMisses);
   const basis = ofKeys === undefined ? texts.ofBlobs(blobHits + blobMisses) : texts.ofKeys(keyHits + keyMisses);
   return (

@@ -118,6 +118,8 @@ export const englishOperations = {
   store: {
     bytes: 'Logical size',
     inBlobs: (count: number) => `in ${many(count, 'blob', 'blobs')}`,
+    inNames: (count: number) => `of files and trees, in ${many(count, 'blob', 'blobs')}`,
+    blobBytes: 'Before compression',
     storedBytes: 'Stored size',
     storedIn: {
       local: 'on this server',
@@ -127,11 +129,11 @@ export const englishOperations = {
     },
     limit: (size: string) => `; limit ${size}`,
     saved: 'Saved',
-    savedBy: (percent: string) => `${percent}, by compression and sharing`,
-    notSaved: 'by compression and sharing so far',
+    savedBy: (percent: string) => `${percent}, by deduplication and compression`,
+    notSaved: 'by deduplication and compression so far',
     unknown: 'Not known at present',
     sizesMeaning:
-      'Identical content counts only once, even in the logical size. The stored size leaves out indexes, and space that deletions have not freed yet.',
+      'The logical size is that of all versions of files and trees, or that of all blobs if it is larger. The stored size leaves out indexes, and space that deletions have not freed yet.',
     aboutSavings: 'About compression and sharing',
     damagedOrUnreadable: 'Damaged or unreadable blobs',
     checkedAll: 'All blobs verified since',

@@ -109,6 +109,10 @@ export const english = {
     mergeText:
       'That folder already exists. Nothing is overwritten, but renaming it back will not separate the files again.',
     renamed: (from: string, to: string) => `${from} is now ${to}.`,
+    newFolder: 'New folder',
+    newFolderText: 'The folder is saved when you upload a file to it.',
+    noSuchName: (name: string) => `There is no file or folder “${name}”.`,
+    badFolderName: 'A folder name must not be blank, “.” or “..”.',
     snapshot: 'Snapshot',
     snapshotText:
       'Saves the latest versions of these files as a tree, which you can share by a link or check out. An existing tree gets a new version.',
@@ -154,6 +158,7 @@ export const english = {
     unsupported: 'This browser cannot decode the file. Download it to open it in another program.',
     rendered: 'Preview',
     source: 'Source',
+    tablePart: 'The table leaves out some rows or columns. Source shows them.',
     wrap: 'Wrap lines',
     encoding: 'Encoding',
     guessed: 'Guessed encoding',
