@@ -78,8 +78,10 @@ it('records the last writer of a key, and logs the writes of the namespace that 
   await job
     .rpc(ActionCache)
     .updateActionResult({ ...action, instanceName: 'web/main' }, { headers: from('192.0.2.2') });
-  for (const namespace of ['http/web/quiet', 'http/web/main', 'bazel/web/main'])
+  for (const namespace of ['http/web/quiet', 'bazel/web/main'])
     expect(await writersIn('cache', 'ls', namespace)).toEqual([writer]);
+  // This path also serves Bazel's result.
+  expect(await writersIn('cache', 'ls', 'http/web/main')).toEqual([writer, writer]);
   expect(await cairn('cache', 'ls', 'http/web/main', '--writer')).toContain(`\tk${column()}`);
   await expectLines(
     { event: 'write', account: 'root', name: 'http/web main/k' },
