@@ -8,6 +8,7 @@ import type { ServerStream, StreamListener } from '../../../../src/lib/http2/ser
 it('reopens the window only by what a slow consumer has taken', () => {
   let creditedBytes = 0;
   const stream = {
+    headers: {},
     socket: {},
     listen: ({ data }: StreamListener) => data(Buffer.from(envelopeOf(new Uint8Array(300_000)))),
     taken(bytes: number) {
