@@ -5,8 +5,9 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 export interface SlowProxy {
   readonly url: string;
   bytesPerSecond: number;
-  /** The bytes that clients have sent. */
+  /** The bytes that clients have sent and received. */
   sentBytes: number;
+  receivedBytes: number;
   close(): Promise<void>;
 }
 
@@ -19,7 +20,7 @@ export async function startSlowProxy(targetUrl: string, bytesPerSecond: number):
     from.on('error', () => {}).on('close', () => to.destroySoon());
     from.on('data', async (bytes) => {
       from.pause();
-      if (direction === 'up') proxy.sentBytes += bytes.length;
+      proxy[direction === 'up' ? 'sentBytes' : 'receivedBytes'] += bytes.length;
       // In short pieces, so that a message arrives gradually.
       for (let start = 0; start < bytes.length && !to.destroyed; start += 16_384) {
         const piece = bytes.subarray(start, start + 16_384);
@@ -42,6 +43,7 @@ export async function startSlowProxy(targetUrl: string, bytesPerSecond: number):
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     bytesPerSecond,
     sentBytes: 0,
+    receivedBytes: 0,
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve());

@@ -85,6 +85,8 @@ export const commandLimits = {
   goLookupsCountMax: 32,
   goUploadsCountMax: 8,
   goQueuedUploadsCountMax: 100_000,
+  /** Largest output that it stores inside its entry, which saves a round trip. */
+  goInlineOutputBytesMax: 16 * kib,
   /** Its connect and idle timeouts. A build waits for downloads, and uploads wait for the server's disk. */
   goConnectMilliseconds: 2000,
   goDownloadSilenceMilliseconds: 5000,

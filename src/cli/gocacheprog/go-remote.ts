@@ -1,11 +1,10 @@
-// The server's side of `cairn gocacheprog`: one key of the `http` gateway per action, whose value is the entry followed
-// by the output (docs/reference/formats.md, "Entries of Go's build cache"). No method fails. An entry that stalls is one
-// miss. After several in a row, or any other failure of the server, downloads or uploads stop for the rest of the run.
+// The server's side of `cairn gocacheprog`: keys of the `http` gateway (docs/reference/formats.md, "Entries of Go's
+// build cache"). No method fails. An entry that stalls is one miss. After several in a row, or any other failure of the
+// server, downloads or uploads stop for the rest of the run.
 
-import { createReadStream } from 'node:fs';
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { Clock } from '../../base/clock.js';
-import { CairnError, errorCode } from '../../base/errors.js';
+import { type CairnError, errorCode } from '../../base/errors.js';
 import { failedToConnect } from '../../base/failed-to-connect.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
@@ -13,7 +12,8 @@ import type { HttpCall, StreamedBody } from '../../client/files/http-call.js';
 import { HttpCaller, type HttpResponse } from '../../client/files/http-caller.js';
 import { piecesOf } from '../../client/files/read-body.js';
 import type { Connection } from '../command/connection.js';
-import type { GoDirectory, GoEntry, LocalGoEntry } from './go-directory.js';
+import type { GoDirectory, LocalGoEntry } from './go-directory.js';
+import { decodeEntry, encodeValues, entryKey, type GoValue, outputKey } from './go-values.js';
 
 export interface GoRemoteDeps {
   readonly connection: Connection;
@@ -25,8 +25,6 @@ export interface GoRemoteDeps {
   /** Called at most once. */
   warn(message: string): void;
 }
-
-const headerBytes = 40;
 
 export class GoRemote {
   /** Separate, so that uploads never take the connections that a waiting build needs. */
@@ -45,6 +43,8 @@ export class GoRemote {
         {
           ...deps.connection.options,
           addresses: deps.connection.urls,
+          // Most runs are too short to measure the link.
+          compression: deps.connection.options.compression === 'never' ? 'never' : 'always',
           maxConnections,
           timeoutMilliseconds,
           connectTimeoutMilliseconds: limits.goConnectMilliseconds,
@@ -54,7 +54,7 @@ export class GoRemote {
         deps.clock,
         deps.random,
       );
-    this.#downloader = caller(limits.goLookupsCountMax, limits.goDownloadSilenceMilliseconds);
+    this.#downloader = caller(2 * limits.goLookupsCountMax, limits.goDownloadSilenceMilliseconds);
     this.#uploader = caller(limits.goUploadsCountMax, limits.goUploadSilenceMilliseconds);
     this.#isUploading = deps.takesUploads;
   }
@@ -66,29 +66,33 @@ export class GoRemote {
     const deadline = new AbortController();
     const { signal } = deadline;
     const cancel = this.deps.clock.after(limits.goDownloadMillisecondsMax, () => deadline.abort());
-    let hasResponse = false;
+    const headers = this.#downloader.link.compressesResponses ? { 'accept-encoding': 'zstd' } : {};
+    const request = (method: 'GET' | 'HEAD', key: string) =>
+      call(this.#downloader, { method, path: this.#pathOf(key), headers, isIdempotent: true, signal });
+    let body: HttpResponse['body'] | undefined;
+    const read = async (key: string) => {
+      body = (await request('GET', key)).body;
+      return piecesOf(body, signal);
+    };
+    // The key of 0.3.0 is probed concurrently, so a miss takes one round trip. Hit rates do not count a HEAD.
+    const oldKeyProbe = request('HEAD', actionId).then((response) => void response.body.resume());
+    oldKeyProbe.catch(() => {});
     try {
-      const { body } = await call(this.#downloader, {
-        method: 'GET',
-        path: this.#pathOf(actionId),
-        isIdempotent: true,
-        signal,
+      const value = await read(entryKey(actionId)).catch(async (error: unknown) => {
+        if (errorCode(error) !== 'not_found') throw error;
+        await oldKeyProbe;
+        return read(actionId);
       });
-      hasResponse = true;
-      try {
-        const { entry, output } = await decodeValue(piecesOf(body, signal));
-        const stored = await this.deps.directory.put(actionId, entry, output);
-        this.#stallsCount = 0;
-        return stored;
-      } finally {
-        body.destroy();
-      }
+      const { entry, output } = await decodeEntry(value);
+      const stored = await this.deps.directory.put(actionId, entry, output ?? (await read(outputKey(entry.outputId))));
+      this.#stallsCount = 0;
+      return stored;
     } catch (error) {
       const code = errorCode(error);
       const reason = signal.aborted ? 'a download is too slow' : this.#reason(error);
       const hasStalled =
         signal.aborted ||
-        (hasResponse ? code === 'unavailable' : code === 'timeout' && !failedToConnect(error as CairnError));
+        (code === 'timeout' ? !failedToConnect(error as CairnError) : code === 'unavailable' && body !== undefined);
       if (hasStalled && this.#stallsCount === stallsBefore) this.#stallsCount++;
       if (code === 'not_found') this.#stallsCount = 0;
       // The build replaces a damaged entry.
@@ -99,6 +103,7 @@ export class GoRemote {
       }
       return undefined;
     } finally {
+      body?.destroy();
       cancel();
     }
   }
@@ -113,14 +118,7 @@ export class GoRemote {
     void this.#uploads.run(async () => {
       if (!this.#isUploading) return;
       try {
-        const { body } = await call(this.#uploader, {
-          method: 'PUT',
-          path: this.#pathOf(actionId),
-          headers: { 'content-length': headerBytes + entry.size },
-          body: () => encodeValue(entry),
-          isIdempotent: true,
-        });
-        body.resume();
+        for (const value of encodeValues(actionId, entry)) await this.#put(value);
       } catch (error) {
         // Developers have read-only tokens on purpose.
         const isExpected = !this.#isUploading || errorCode(error) === 'permission_denied';
@@ -148,8 +146,26 @@ export class GoRemote {
     this.#uploader.close();
   }
 
-  #pathOf(actionId: string): string {
-    return `/cache/${this.deps.namespace}/${actionId}`;
+  async #put({ key, size, read }: GoValue): Promise<void> {
+    try {
+      const { body } = await call(this.#uploader, {
+        method: 'PUT',
+        path: this.#pathOf(key),
+        headers: { 'content-length': size },
+        body: read,
+        // The server refuses a longer body if it compresses too well.
+        partBytes: size <= limits.decodedBodyBytesFree ? size : undefined,
+        isIdempotent: true,
+      });
+      body.resume();
+    } catch (error) {
+      // A write-once namespace keeps its first value.
+      if (errorCode(error) !== 'already_exists') throw error;
+    }
+  }
+
+  #pathOf(key: string): string {
+    return `/cache/${this.deps.namespace}/${key}`;
   }
 
   #reason(error: unknown): string {
@@ -172,32 +188,4 @@ function call(caller: HttpCaller, request: HttpCall<StreamedBody>): Promise<Http
     if (error.code !== 'unavailable' || failedToConnect(error)) throw error;
     return caller.call(request);
   });
-}
-
-async function* encodeValue({ outputId, createdAt, path }: LocalGoEntry): AsyncGenerator<Uint8Array> {
-  const header = Buffer.alloc(headerBytes);
-  header.write(outputId, 'hex');
-  header.writeUIntLE(createdAt, 32, 6);
-  yield header;
-  try {
-    yield* createReadStream(path);
-  } catch (cause) {
-    throw new CairnError('storage', `${path} cannot be read: ${(cause as Error).message}`, { cause });
-  }
-}
-
-async function decodeValue(
-  pieces: AsyncGenerator<Uint8Array>,
-): Promise<{ entry: GoEntry; output: AsyncIterable<Uint8Array> }> {
-  let start = Buffer.alloc(0);
-  while (start.length < headerBytes) {
-    const { value } = await pieces.next();
-    if (value === undefined) throw new CairnError('corrupt', `it has only ${start.length} bytes`);
-    start = Buffer.concat([start, value]);
-  }
-  async function* output() {
-    yield start.subarray(headerBytes);
-    yield* pieces;
-  }
-  return { entry: { outputId: start.toString('hex', 0, 32), createdAt: start.readUIntLE(32, 6) }, output: output() };
 }

@@ -161,7 +161,7 @@ export class HttpCaller implements FileCalls {
       if (!request.writableFinished) request.destroy();
       throw error;
     }
-    arrived = bodyOf(response);
+    arrived = method === 'HEAD' ? response : bodyOf(response);
     const encoding = response.headers['content-encoding'];
     const content =
       encoding === 'gzip'

@@ -1,38 +1,110 @@
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { createServer, type ServerResponse } from 'node:http';
+import { createServer, type RequestListener, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { Readable } from 'node:stream';
 import { expect, it, onTestFinished } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { limits } from '../../../src/base/limits.js';
 import { systemRandom as random } from '../../../src/base/random.js';
 import { GoDirectory } from '../../../src/cli/gocacheprog/go-directory.js';
-import { GoRemote, type GoRemoteDeps } from '../../../src/cli/gocacheprog/go-remote.js';
+import { GoRemote } from '../../../src/cli/gocacheprog/go-remote.js';
+import { type ConnectOptions, connect } from '../../../src/client/client.js';
 import { lowerLimits } from '../../support/lower-limits.js';
-import { freshDirectory, sha256 } from './go-command.js';
+import { startSlowProxy } from '../../support/slow-proxy.js';
+import { freshDirectory, sha256, startServer } from './go-command.js';
 
 const [slow, quick] = ['a'.repeat(64), 'b'.repeat(64)];
 
-async function start(stall: (response: ServerResponse) => void) {
-  const value = Buffer.concat([sha256('output'), Buffer.alloc(8), Buffer.from('output')]);
-  const server = createServer(({ url }, response) => (url!.endsWith(slow) ? stall(response) : response.end(value)));
-  await once(server.listen(0, '127.0.0.1'), 'listening');
+const oldValue = (output: Buffer) => Buffer.concat([sha256(output), Buffer.alloc(8), output]);
+
+function open(url: string, namespace = 'go', options: ConnectOptions = {}) {
   const warnings: string[] = [];
-  const urls = [`http://127.0.0.1:${(server.address() as AddressInfo).port}`];
+  const directory = new GoDirectory(freshDirectory(), { clock: systemClock, random });
   const remote = new GoRemote({
-    connection: { urls, options: {} } as unknown as GoRemoteDeps['connection'],
-    namespace: 'go',
-    takesUploads: false,
-    directory: new GoDirectory(freshDirectory(), { clock: systemClock, random }),
+    connection: { url, urls: [url], options },
+    namespace,
+    takesUploads: true,
+    directory,
     clock: systemClock,
     random,
     warn: (message) => warnings.push(message),
   });
-  onTestFinished(() => {
-    remote.close();
-    server.close().closeAllConnections();
-  });
-  return { remote, warnings };
+  onTestFinished(() => remote.close());
+  async function upload(actionId: string, output: Buffer, createdAt = 0) {
+    const entry = { outputId: sha256(output).toString('hex'), createdAt };
+    remote.upload(actionId, await directory.put(actionId, entry, Readable.from([output])));
+    await remote.drain();
+  }
+  return { remote, warnings, upload };
 }
+
+async function openFake(listener: RequestListener) {
+  const server = createServer(listener);
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void server.close().closeAllConnections());
+  return open(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
+}
+
+const start = (stall: (response: ServerResponse) => void) =>
+  openFake(({ url }, response) =>
+    url!.includes(slow) ? stall(response) : response.end(oldValue(Buffer.from('output'))),
+  );
+
+it.each(['auto', 'never'] as const)('applies the compression %s to both directions', async (compression) => {
+  const proxy = await startSlowProxy(await startServer(), Number.POSITIVE_INFINITY);
+  onTestFinished(() => proxy.close());
+  const { remote, upload } = open(proxy.url, 'go', { compression });
+  const size = 600_000;
+  await upload(quick, Buffer.alloc(size, 'compiled code'));
+  expect(await remote.download(quick)).toMatchObject({ size });
+  for (const bytes of [proxy.sentBytes, proxy.receivedBytes]) expect(bytes < size / 10).toBe(compression === 'auto');
+});
+
+it('stores equal outputs once, and takes an entry without its output for a miss', async () => {
+  const url = await startServer();
+  const [first, second, output] = [open(url, 'first'), open(url, 'second'), randomBytes(100_000)];
+  await first.upload(quick, output, 1);
+  await second.upload(quick, output, 2);
+  const client = connect(url);
+  onTestFinished(() => client.close());
+  let storedBytes = 0;
+  for await (const { size } of client.list()) storedBytes += size;
+  expect(storedBytes).toBe(output.length + 2 * 40);
+  await fetch(`${url}/cache/first/${sha256(output).toString('hex')}-o`, { method: 'DELETE' });
+  expect([await first.remote.download(quick), first.warnings]).toEqual([undefined, []]);
+  expect(await second.remote.download(quick)).toMatchObject({ size: output.length, createdAt: 2 });
+});
+
+it('reads the key of 0.3.0 until it has a newer entry, and leaves it unchanged', async () => {
+  const url = await startServer();
+  const [path, body] = [`${url}/cache/go/${quick}`, oldValue(randomBytes(3_000_000))];
+  await fetch(path, { method: 'PUT', body });
+  const { remote, upload } = open(url);
+  expect(await remote.download(quick)).toMatchObject({ size: 3_000_000 });
+  await upload(quick, randomBytes(5));
+  expect(await remote.download(quick)).toMatchObject({ size: 5 });
+  expect(body.equals(Buffer.from(await (await fetch(path)).arrayBuffer()))).toBe(true);
+});
+
+it('needs one round trip for a miss', async () => {
+  const waiting: ServerResponse[] = [];
+  const { remote } = await openFake((_, response) => {
+    if (waiting.push(response) === 2) for (const each of waiting) each.writeHead(404).end();
+  });
+  expect(await remote.download(quick)).toBeUndefined();
+  expect(waiting.map(({ req }) => req.method).sort()).toEqual(['GET', 'HEAD']);
+});
+
+it('continues to upload after a write-once namespace has refused a key', async () => {
+  const suffixes: string[] = [];
+  const { upload, warnings } = await openFake((request, response) => {
+    suffixes.push(request.url!.slice(-2));
+    request.resume().on('end', () => response.writeHead(409).end('{"code":"already_exists","message":"exists"}'));
+  });
+  await upload(quick, randomBytes(100_000));
+  expect([suffixes, warnings]).toEqual([['-o', '-a'], []]);
+});
 
 const stalls = [
   { name: 'never responds', stall: () => {} },

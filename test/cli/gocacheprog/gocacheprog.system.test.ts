@@ -22,7 +22,7 @@ async function startFake(listener: RequestListener) {
 it('keeps namespaces apart, and uploads nothing with --no-upload', async () => {
   const url = await startServer();
   const statusIn = async (namespace: string, action: string) =>
-    (await fetch(`${url}/cache/${namespace}/${sha256(action).toString('hex')}`, { method: 'HEAD' })).status;
+    (await fetch(`${url}/cache/${namespace}/${sha256(action).toString('hex')}-a`, { method: 'HEAD' })).status;
   for (const [action, ...flags] of [
     ['a', '--namespace', 'other'],
     ['b', '--no-upload'],
@@ -37,8 +37,10 @@ it('keeps namespaces apart, and uploads nothing with --no-upload', async () => {
 it('never serves an output that is damaged, and repairs it', async () => {
   const url = await startServer();
   const output = randomBytes(100_000);
-  const path = `${url}/cache/go/${sha256('a').toString('hex')}`;
-  await fetch(path, { method: 'PUT', body: Buffer.concat([sha256(output), Buffer.alloc(8), randomBytes(100_000)]) });
+  const path = `${url}/cache/go/${sha256(output).toString('hex')}-o`;
+  const entry = Buffer.concat([sha256(output), Buffer.alloc(6), Buffer.of(1, 0)]);
+  await fetch(`${url}/cache/go/${sha256('a').toString('hex')}-a`, { method: 'PUT', body: entry });
+  await fetch(path, { method: 'PUT', body: randomBytes(100_000) });
   await fetch(`${url}/cache/go/${sha256('b').toString('hex')}`, { method: 'PUT', body: 'short' });
   const program = startProgram(url);
   expect([await program.get('a'), await program.get('b')]).toMatchObject([{ Miss: true }, { Miss: true }]);
@@ -85,7 +87,7 @@ it.each<[string, () => Promise<string>, string]>([
 });
 
 it('serves other requests while a download waits', async () => {
-  const slowPath = `/cache/go/${sha256('slow').toString('hex')}`;
+  const slowPath = `/cache/go/${sha256('slow').toString('hex')}-a`;
   const releases: (() => void)[] = [];
   const { url } = await startFake((request, response) => {
     const miss = () => void response.writeHead(404).end();

@@ -1,0 +1,67 @@
+// The keys and values of `cairn gocacheprog` (docs/reference/formats.md, "Entries of Go's build cache"). A large output
+// is a value of its own, without the entry's time, so the server stores equal ones once. It is not a blob below `cas/`,
+// which would take a lease, and which the quota and the reservation of its namespace would not cover.
+
+import { createReadStream } from 'node:fs';
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import type { GoEntry, LocalGoEntry } from './go-directory.js';
+
+export interface GoValue {
+  readonly key: string;
+  readonly size: number;
+  read(): AsyncIterable<Uint8Array>;
+}
+
+const timeOffset = 32;
+const timeBytes = 6;
+const separateOffset = 38;
+const headerBytes = 40;
+
+export const entryKey = (actionId: string): string => `${actionId}-a`;
+export const outputKey = (outputId: string): string => `${outputId}-o`;
+
+/** Returns the values in the order in which to store them. */
+export function encodeValues(actionId: string, { outputId, createdAt, size, path }: LocalGoEntry): GoValue[] {
+  const isSeparate = size > limits.goInlineOutputBytesMax;
+  const header = Buffer.alloc(headerBytes);
+  header.write(outputId, 'hex');
+  header.writeUIntLE(createdAt, timeOffset, timeBytes);
+  header[separateOffset] = Number(isSeparate);
+  const key = entryKey(actionId);
+  if (!isSeparate) return [{ key, size: headerBytes + size, read: () => joined(header, readOutput(path)) }];
+  return [
+    { key: outputKey(outputId), size, read: () => readOutput(path) },
+    { key, size: headerBytes, read: () => joined(header) },
+  ];
+}
+
+/** Returns no output if that has its own key. Throws `corrupt` for a value that is not an entry. */
+export async function decodeEntry(
+  pieces: AsyncGenerator<Uint8Array>,
+): Promise<{ entry: GoEntry; output?: AsyncIterable<Uint8Array> }> {
+  let start = Buffer.alloc(0);
+  // Reading past the header reaches the end of a response without an output, which frees its connection.
+  while (start.length <= headerBytes) {
+    const { value } = await pieces.next();
+    if (value === undefined) break;
+    start = Buffer.concat([start, value]);
+  }
+  if (start.length < headerBytes) throw new CairnError('corrupt', `it has only ${start.length} bytes`);
+  const entry = { outputId: start.toString('hex', 0, timeOffset), createdAt: start.readUIntLE(timeOffset, timeBytes) };
+  const isSeparate = start[separateOffset] === 1 && start.length === headerBytes;
+  return isSeparate ? { entry } : { entry, output: joined(start.subarray(headerBytes), pieces) };
+}
+
+async function* joined(first: Uint8Array, rest?: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  yield first;
+  yield* rest ?? [];
+}
+
+async function* readOutput(path: string): AsyncGenerator<Uint8Array> {
+  try {
+    yield* createReadStream(path);
+  } catch (cause) {
+    throw new CairnError('storage', `${path} cannot be read: ${(cause as Error).message}`, { cause });
+  }
+}
