@@ -50,11 +50,11 @@ export async function installPython(cwd: string): Promise<string[]> {
   await pip('wheel', join(projectRoot, 'sdk/python'));
   await pip('install', '--target', cwd, ...(await readdir(cwd)));
   const program = `
-import os, sys, lumeofs
-assert lumeofs.__file__.startswith(os.getcwd())
+import os, sys, cairn, lumeofs
+assert all(package.__file__.startswith(os.getcwd()) for package in (cairn, lumeofs))
 verb, name, directory = sys.argv[1:]
 options = dict(username="root", password=os.environ["CAIRN_PASSWORD"], timeout=240, connect_timeout=240)
-with lumeofs.Client(lumeofs.ClientConfig([os.environ["CAIRN_SERVER"]], **options)) as client:
+with cairn.connect(**options) as client:
     print(client.sync(directory, name=name) if verb == "sync" else client.checkout(name, directory, force=True))`;
   return [python, '-c', program];
 }

@@ -29,9 +29,10 @@ function programs(path: string, language: string): string[] {
   return [2, 5, 6].flatMap(blocks).flatMap((block) => (block.language === language ? [block.text] : []));
 }
 
-/** All examples of a page in one language, as one program. */
-function examplesOf(page: string, language: string): string {
-  const examples = readProjectFile(page).matchAll(new RegExp(`^\`\`\`${language}\\n([\\s\\S]*?)^\`\`\`$`, 'gm'));
+/** All examples of a language's guide and reference, as one program. */
+function examplesOf(language: string): string {
+  const pages = ['guides', 'reference'].map((section) => readProjectFile(`docs/${section}/${language}.md`)).join('');
+  const examples = pages.matchAll(new RegExp(`^\`\`\`${language}\\n([\\s\\S]*?)^\`\`\`$`, 'gm'));
   return [...examples].map(([, code]) => code).join('');
 }
 
@@ -60,10 +61,12 @@ describeWith('Python', 'python3, the document and unshare', installed('python3')
     expect(await runWithServer(python, program)).toContain(says);
   });
 
-  it('runs the examples of its README', async () => {
+  it('runs the examples of the manual', async () => {
     const program = join(directory, 'page.py');
-    await writeFile(program, examplesOf('sdk/python/README.md', 'python'));
-    expect(await runWithServer(python, program)).toMatch(/^Hello, LumeoFS!\n2 b'tors'\nb'other sectors'\nf_\w+\n$/);
+    await writeFile(program, examplesOf('python'));
+    expect(await runWithServer(python, program)).toMatch(
+      /^b'Cairn'\nb'first draft'\n\['index.html']\nnot_found\n\[\(42,\)]\n2 b'tors'\nb'other sectors'\nf_\w+\n$/,
+    );
   });
 
   it('has no further programs in the document', () => expect(programs(path, 'python').length).toBe(4));
@@ -96,13 +99,12 @@ describeWith('Go', 'go, the document and unshare', installed('go') && document, 
 
   it('has no further programs in the document', () => expect(programs(path, 'go').length).toBe(goAdditions.length));
 
-  it('runs the examples of its README', async () => {
+  it('runs the examples of the manual', async () => {
     const program = `package main
-      import ("context"; "errors"; "fmt"; "io"; "os"; "strings"; "github.com/lumeofs/lumeofs-go-sdk/client")
-      import "github.com/lumeofs/lumeofs-go-sdk/cas"
+      import ("context"; "fmt"; "io"; "os"; "strings"; "github.com/lumeofs/lumeofs-go-sdk/cairn")
       func check(err error) { if err != nil { panic(err) } }
-      func main() { ctx := context.Background(); ${examplesOf('sdk/go/README.md', 'go')} }`;
+      func main() { ctx := context.Background(); ${examplesOf('go')} }`;
     const said = await runWithServer(await compiled('page', program, '-mod=mod'));
-    expect(said).toBe('Hello, LumeoFS!Hello, LumeoFS!there is no f_0\nblobs\n');
+    expect(said).toMatch(/^Cairn\nf_\w+: first draft\nnot_found\nfirst draft\nthere is no f_0\n$/);
   });
 });

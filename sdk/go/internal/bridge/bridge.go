@@ -1,5 +1,5 @@
-// Package bridge lets package cas make calls through a client.Client without widening that type's API. The two are
-// separate packages so that programs that import only client need no other modules.
+// Package bridge lets package cairn make calls through a files.Client without widening that type's API. The two are
+// separate packages so that programs that import only files need no other modules.
 package bridge
 
 import (
@@ -32,11 +32,11 @@ type Caller struct {
 	Compression bool
 }
 
-// Package client sets these when it is initialized.
+// Package files sets these when it is initialized.
 var (
-	// CallerOf takes a *client.Client.
+	// CallerOf takes a *files.Client.
 	CallerOf func(client any) Caller
-	// NamedError returns the *client.Error for one of Cairn's or Connect's error codes.
+	// NamedError returns the *files.Error for one of Cairn's or Connect's error codes.
 	NamedError func(code, message string) error
 	// HasLostServer reports whether a retry, on this or another server, may succeed.
 	HasLostServer func(error) bool

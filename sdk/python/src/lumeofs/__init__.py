@@ -1,10 +1,10 @@
-"""Client for blobs, directory trees and versioned files on Cairn servers."""
+"""The package `cairn` under the names of the LumeoFS API."""
 
-from .async_client import AsyncClient
-from .batch import DownloadedFile
-from .client import Client, UploadSession
-from .config import ClientConfig
-from .errors import (
+from cairn.async_client import AsyncClient
+from cairn.batch import DownloadedFile
+from cairn.client import Client, UploadSession
+from cairn.config import ClientConfig
+from cairn.errors import (
     AuthenticationFailed,
     ChunkNotFound,
     ConnectionRefused,
@@ -13,7 +13,6 @@ from .errors import (
     InsufficientReplicas,
     InternalError,
     InvalidParameter,
-    LumeoFSError,
     NetworkError,
     NoAvailableNode,
     NodeNotFound,
@@ -23,13 +22,16 @@ from .errors import (
     StorageError,
     Timeout,
 )
-from .formats.digest import Digest
-from .formats.tree_entry import TreeEntry
-from .links import Link
-from .shapes import FileEntry, FileInfo
-from .trees.names import NamedTree
-from .trees.omissions import Omissions
-from .upload_session import AsyncUploadSession
+from cairn.errors import CairnError as LumeoFSError
+from cairn.formats.digest import Digest
+from cairn.formats.tree_entry import TreeEntry
+from cairn.links import Link
+from cairn.shapes import FileEntry, FileInfo
+from cairn.trees.names import NamedTree
+from cairn.trees.omissions import Omissions
+from cairn.upload_session import AsyncUploadSession
+
+from ._aliases import alias_modules
 
 __all__ = [
     "AsyncClient",
@@ -63,3 +65,5 @@ __all__ = [
     "TreeEntry",
     "UploadSession",
 ]
+
+alias_modules()

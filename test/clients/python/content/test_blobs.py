@@ -7,8 +7,8 @@ from random import Random
 import httpx
 import lumeofs
 import pytest
+from cairn.formats import subtree_hashes
 from lumeofs import AsyncClient, Client, ClientConfig, Digest
-from lumeofs.formats import subtree_hashes
 from proxy import flipped
 
 MIB = 2**20

@@ -7,8 +7,8 @@ from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
+from cairn.trees.patterns import Patterns
 from lumeofs import Digest, LumeoFSError
-from lumeofs.trees.patterns import Patterns
 
 CASES = json.loads((Path(__file__).parents[4] / "sdk/checkout-cases.json").read_bytes())
 

@@ -139,8 +139,8 @@ def test_versions(fs, options):
 
 
 def test_unknown_options_get_a_warning(fs, options):
-    with pytest.warns(UserWarning, match="'server'"):
-        fsspec.filesystem("cairn", server="other", **options)
+    with pytest.warns(UserWarning, match="'endpoint'"):
+        fsspec.filesystem("cairn", endpoint="other", **options)
     with pytest.warns(UserWarning, match="'revision'"):
         fs.open("files/warned", "wb", revision=1).close()
 

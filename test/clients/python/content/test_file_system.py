@@ -47,8 +47,9 @@ class TestAbstractSuite(
         return source if fs.exists(source) else self._bulk_operations_scenario_0(fs, fs_join, "files/scenario")
 
     @pytest.fixture
-    def supports_empty_directories(self):
-        return False
+    def supports_empty_directories(self, request):
+        """Only a directory from `mkdir` outlasts its files. These tests make theirs by copying."""
+        return "same_name_prefix" not in request.node.name
 
 
 def test_trees(fs, tmp_path):
@@ -160,7 +161,7 @@ def test_move_keeps_versions_and_concurrent_writes(fs, monkeypatch):
 
 def test_listing_is_complete_and_has_only_paths(fs, monkeypatch):
     for module in ("named_files", "fs.listings"):
-        monkeypatch.setattr(f"lumeofs.{module}.CURSOR_PAGE", 10)
+        monkeypatch.setattr(f"cairn.{module}.CURSOR_PAGE", 10)
     names = [f"odd/{i:03}" for i in range(11)]
     fs.client.upload_batch([(name, b"") for name in [*names, "odd/../a", "odd//b", "odd/"]])
     assert fs.find("files/odd") == fs.ls("files/odd", detail=False) == [f"files/{name}" for name in names]
@@ -194,3 +195,30 @@ def test_parquet(fs, server, proxy, tmp_path, monkeypatch, top):
         assert read().equals(frame[["c7"]])
         assert proxy.received < 0.1 * size
     database.close()
+
+
+def test_partitioned_export(fs):
+    export = "copy (select i, i % {} as p from range(9) t(i)) to 'cairn://files/export/new' (format parquet, {})"
+    with duckdb.connect(config={"autoinstall_known_extensions": False}) as database:
+        database.register_filesystem(fs)
+        count = "select count(*), max(p) from 'cairn://files/export/new/*/*.parquet'"
+        database.sql(export.format(3, "partition_by p"))
+        assert database.sql(count).fetchall() == [(9, 2)]
+        with pytest.raises(duckdb.IOException, match="not empty"):
+            database.sql(export.format(3, "partition_by p"))
+        database.sql(export.format(3, "partition_by p, append"))
+        assert database.sql(count).fetchall() == [(18, 2)]
+        database.sql(export.format(2, "partition_by p, overwrite"))
+        assert database.sql(count).fetchall() == [(9, 1)]
+
+
+def test_made_directory_lasts_until_it_is_removed(fs):
+    def move(path):
+        fs.pipe(f"{path}/inner/file", b"")
+        fs.mv(path, "files/made-and-moved", recursive=True)
+
+    for remove in (fs.rmdir, lambda path: fs.rm(path, recursive=True), move):
+        fs.mkdir("cairn://files/made/inner/")
+        assert (fs.isdir("files/made"), fs.ls("files/made/inner")) == (True, [])
+        remove("files/made")
+        assert not any(map(fs.exists, ["files/made", "files/made/inner"]))

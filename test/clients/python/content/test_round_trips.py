@@ -15,10 +15,10 @@ import numpy as np
 import pyarrow
 import pyarrow.parquet
 import pytest
+from cairn.wire import _direct_bytes
 from directories import read, write
 from fsspec.callbacks import Callback
 from lumeofs import AsyncClient, ClientConfig, Digest
-from lumeofs.wire import _direct_bytes
 
 MIB = 2**20
 
@@ -137,7 +137,7 @@ def test_open_follows_the_name_after_a_check(fs, server, change):
 
 
 def test_interrupted_range_of_a_blob_resumes(client, proxy, monkeypatch):
-    monkeypatch.setattr("lumeofs.blobs.read.SLICE_STEP_BYTES", 20_000)
+    monkeypatch.setattr("cairn.blobs.read.SLICE_STEP_BYTES", 20_000)
     data = Random("slices").randbytes(200_001)
     digest = client.put(data)
     with proxy.at_most(1):
@@ -198,7 +198,7 @@ def test_batched_writes_keep_the_hierarchy(fs):
 
 
 def test_prefix_listing_agrees_with_a_walk(fs, monkeypatch):
-    monkeypatch.setattr("lumeofs.fs.listings.CURSOR_PAGE", 4)
+    monkeypatch.setattr("cairn.fs.listings.CURSOR_PAGE", 4)
     names = ["a", "a-", "a/b", "c//d", "c/../e", "f/", *(f"g/h/{i}" for i in range(3)), "g/h/i/j"]
     fs.client.upload_batch([(f"walk/{name}", b"") for name in names])
     for depth in (None, 2, 3):

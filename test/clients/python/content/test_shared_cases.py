@@ -5,9 +5,9 @@ from hashlib import sha256
 from pathlib import Path
 
 import pytest
+from cairn.formats.chunks import Chunker
+from cairn.formats.tree_nodes import build_tree
 from lumeofs import Digest, TreeEntry
-from lumeofs.formats.chunks import Chunker
-from lumeofs.formats.tree_nodes import build_tree
 
 CASES = json.loads((Path(__file__).parents[4] / "sdk/content-cases.json").read_bytes())
 

@@ -6,9 +6,9 @@ from random import Random
 
 import lumeofs
 import pytest
+from cairn.formats.tree_nodes import child_of, encode_node
 from directories import write
 from lumeofs import Digest, TreeEntry
-from lumeofs.formats.tree_nodes import child_of, encode_node
 
 X = Digest.of(b"x")
 

@@ -174,7 +174,8 @@ export const Transport: GenService<{
     output: typeof DownloadResponseSchema;
   },
   /**
-   * Stores a blob: its metadata first, then its bytes in chunks.
+   * Stores a blob: its metadata first, then its bytes in chunks. ALREADY_EXISTS means that the server has the blob,
+   * which callers should treat as success.
    *
    * @generated from rpc zako.v1.transport.Transport.Upload
    */

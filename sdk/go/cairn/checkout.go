@@ -1,0 +1,144 @@
+//go:build go1.25
+
+// All changes go through an os.Root, which no path or concurrently created link can escape. It can rename since Go 1.25.
+
+package cairn
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+)
+
+// CheckoutOptions configure Checkout. By default it only adds to the directory.
+type CheckoutOptions struct {
+	// Previous is the tree that the directory was last checked out from or synced to. Entries that still have its
+	// content are replaced without Overwrite.
+	Previous Hash
+	// Overwrite replaces files, links and empty directories that differ from the tree.
+	Overwrite bool
+	// Delete removes the paths that the tree lacks, once all of the tree has been written.
+	Delete bool
+	// DeleteExcluded also allows removing what the syncs of the tree and of Previous left out.
+	DeleteExcluded bool
+	// Exclude reports whether to leave a path and everything below it untouched. Paths are relative, with slashes.
+	Exclude func(path string) bool
+	// Ignore leaves untouched what matches these .gitignore patterns.
+	Ignore []string
+	// OnWarning is called for an incomplete version, and for each removed file that was edited since Previous.
+	OnWarning func(message string)
+}
+
+// ConflictError lists the paths that Checkout was not allowed to replace. It has written everything else.
+type ConflictError struct{ Paths []string }
+
+func (e *ConflictError) Error() string {
+	return fmt.Sprintf("kept %q, which differs from the tree (conflicts: %d): "+
+		"CheckoutOptions.Previous updates an earlier checkout, and Overwrite replaces local changes",
+		e.Paths[0], len(e.Paths))
+}
+
+// Checkout writes a tree to a directory, which it creates if necessary. It validates the whole tree first, downloads
+// only files that differ, and renames each into place once it is verified. It requires Go 1.25.
+//
+// If this Store has recently returned a named version with that hash, Checkout acts like CheckoutVersion.
+func (s *Store) Checkout(ctx context.Context, tree Hash, directory string, options CheckoutOptions) error {
+	return s.CheckoutVersion(ctx, s.recent.find(tree), directory, options)
+}
+
+// CheckoutVersion is Checkout for a named version. It preserves what the version's sync left out.
+func (s *Store) CheckoutVersion(ctx context.Context, tree Tree, directory string, options CheckoutOptions) error {
+	entries, err := s.ReadTree(ctx, tree.Hash)
+	if tree.Name != "" {
+		err = asLost(err)
+	}
+	if err != nil {
+		return err
+	}
+	for _, entry := range entries {
+		_, err := filepath.Localize(entry.Path)
+		if err != nil || filepath.ToSlash(entry.Target) != entry.Target || filepath.VolumeName(entry.Target) != "" {
+			return invalid("this operating system cannot represent %q", entry.Path)
+		}
+	}
+	target := &destination{
+		CheckoutOptions: options, ignored: compilePatterns(options.Ignore), directories: map[string]string{".": "."},
+	}
+	if options.Previous != (Hash{}) {
+		if target.previous, err = s.ReadTree(ctx, options.Previous); err != nil {
+			return fmt.Errorf("the previous tree: %w", err)
+		}
+	}
+	if !options.DeleteExcluded {
+		target.omitted = []matcher{tree.Omissions().matcher(), s.recent.find(options.Previous).Omissions().matcher()}
+	}
+	if tree.Omissions().Incomplete {
+		target.warn("this version is incomplete: its sync could not store every entry")
+	}
+	if err := os.MkdirAll(directory, 0o777); err != nil {
+		return err
+	}
+	if target.root, err = os.OpenRoot(directory); err != nil {
+		return err
+	}
+	defer target.root.Close()
+	defer target.discardStaged()
+	changes, err := target.plan(ctx, entries)
+	if err != nil {
+		return err
+	}
+	if err := s.apply(ctx, target, changes); err != nil {
+		return err
+	}
+	switch err := target.commitStaged(ctx); {
+	case err != nil:
+		return err
+	case len(target.conflicts) > 0:
+		return &ConflictError{Paths: target.conflicts}
+	case options.Delete:
+		return target.prune(ctx, ".", childrenByDirectory(entries))
+	}
+	return nil
+}
+
+func (s *Store) apply(ctx context.Context, target *destination, changes []change) error {
+	files := map[Digest][]change{}
+	for _, change := range changes {
+		if change.Kind == File {
+			files[change.Digest] = append(files[change.Digest], change)
+		} else if err := target.write(change, nil); err != nil {
+			return err
+		}
+	}
+	writeAll := func(digest Digest, fill func(io.Writer) error) error {
+		for _, change := range files[digest] {
+			if err := target.write(change, fill); err != nil {
+				return fmt.Errorf("%s: %w", change.Path, err)
+			}
+		}
+		return nil
+	}
+	batches := inBatches(slices.SortedFunc(maps.Keys(files), largestFirst))
+	return inParallel(ctx, len(batches), transfersMax, func(ctx context.Context, i int) error {
+		if digest := batches[i][0]; isStreamed(batches[i]) {
+			return writeAll(digest, func(file io.Writer) error { return asLost(s.getExactly(ctx, digest, file)) })
+		}
+		for blob, err := range s.GetMany(ctx, batches[i]) {
+			if err != nil {
+				return fmt.Errorf("%s: %w", files[blob.Digest][0].Path, asLost(err))
+			}
+			err = writeAll(blob.Digest, func(file io.Writer) error {
+				_, err := file.Write(blob.Content)
+				return err
+			})
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}

@@ -1,0 +1,110 @@
+package cairn
+
+import (
+	"io/fs"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
+	"google.golang.org/protobuf/encoding/protowire"
+)
+
+// Kind is the type of an entry.
+type Kind int
+
+// The kinds of entries. Directories that are not empty are implicit.
+const (
+	File Kind = iota
+	Symlink
+	EmptyDirectory
+)
+
+// Entry is one item of a tree.
+type Entry struct {
+	// Path is relative to the root, with slashes.
+	Path string
+	Kind Kind
+	// Target is set for a symbolic link, and the remaining fields for a file.
+	Target               string
+	Digest               Digest
+	Executable, ReadOnly bool
+	// ModifiedAt is zero unless the tree records times.
+	ModifiedAt time.Time
+}
+
+func fileEntry(name string, mode fs.FileMode) Entry {
+	return Entry{Path: name, Executable: mode&0o100 != 0, ReadOnly: mode&0o200 == 0}
+}
+
+func (e Entry) encode() wire.Message {
+	item := wire.Message{}.Text(1, e.Path)
+	if e.Kind != File {
+		return item.Text(3, e.Target).Bool(4, e.Kind == EmptyDirectory)
+	}
+	item = item.Bytes(2, e.Digest.encode()).Bool(5, e.Executable).Bool(6, e.ReadOnly)
+	if !e.ModifiedAt.IsZero() {
+		item = item.OptionalInt(100, int64(protowire.EncodeZigZag(e.ModifiedAt.UnixMilli())))
+	}
+	return item
+}
+
+func decodeEntry(item wire.Fields) Entry {
+	entry := Entry{Path: item.Text(1)}
+	switch {
+	case item.Has(3):
+		entry.Kind, entry.Target = Symlink, item.Text(3)
+	case item.Has(4):
+		entry.Kind = EmptyDirectory
+	default:
+		entry.Digest, entry.Executable, entry.ReadOnly = decodeDigest(item.Message(2)), item.Has(5), item.Has(6)
+		if item.Has(100) {
+			entry.ModifiedAt = time.UnixMilli(protowire.DecodeZigZag(uint64(item.Int(100))))
+		}
+	}
+	return entry
+}
+
+// check applies the rules of docs/reference/formats.md that concern a single entry.
+func (e Entry) check() error {
+	names := strings.Split(e.Path, "/")
+	hasLongName := slices.ContainsFunc(names, func(name string) bool { return len(name) > nameBytesMax })
+	modified := e.ModifiedAt.UnixMilli()
+	switch {
+	case !isRelative(e.Path) || !fs.ValidPath(e.Path) || e.Path == "." || hasLongName:
+		return invalid("a tree cannot have the path %q", e.Path)
+	case e.Kind == Symlink && !(isRelative(e.Target) && staysInside(e.Target, len(names)-1)):
+		return invalid("the target of link %q is invalid or may lead out of the tree: %q", e.Path, e.Target)
+	case e.Digest.Size < 0 || e.Digest.Size > blobBytesMax:
+		return invalid("the size of %q is out of range", e.Path)
+	case !e.ModifiedAt.IsZero() && (modified < fileTimeMin || modified > fileTimeMax):
+		return invalid("the time of %q is out of range", e.Path)
+	}
+	return nil
+}
+
+func isRelative(text string) bool {
+	return text != "" && text[0] != '/' && len(text) <= pathBytesMax && utf8.ValidString(text) && !strings.Contains(text, "\x00")
+}
+
+func staysInside(target string, depth int) bool {
+	for _, name := range strings.Split(target, "/") {
+		switch name {
+		case "", ".":
+		case "..":
+			if depth--; depth < 0 {
+				return false
+			}
+		default:
+			// This name may be a link, so no ".." may follow it.
+			depth = 0
+		}
+	}
+	return true
+}
+
+// findEntry searches entries that are sorted by path.
+func findEntry(entries []Entry, name string) (index int, isFound bool) {
+	return slices.BinarySearchFunc(entries, name, func(e Entry, name string) int { return strings.Compare(e.Path, name) })
+}

@@ -1,0 +1,136 @@
+package files
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sort"
+	"unicode/utf8"
+)
+
+// UploadOptions configure UploadFrom.
+type UploadOptions struct {
+	// Size is the length of a non-seekable stream. Without it, the upload fails if its connection breaks.
+	// Content of another length is refused.
+	Size        int64
+	ContentType string
+	// IfExists is IfExistsVersion by default.
+	IfExists string
+	// Resume continues an interrupted upload of the same content, started by any process. The content must be seekable.
+	Resume bool
+}
+
+// Upload stores bytes under a name, and returns the file's id. An existing name gets a new version.
+func (c *Client) Upload(ctx context.Context, fileName string, content []byte) (string, error) {
+	return c.uploadSection(ctx, fileName, sectionOf(content), UploadOptions{})
+}
+
+// UploadFrom stores a stream, or a file from its current position, and returns the file's id.
+func (c *Client) UploadFrom(
+	ctx context.Context, fileName string, content io.Reader, options UploadOptions,
+) (string, error) {
+	if err := checkContent(content); err != nil {
+		return "", err
+	}
+	if file, canSeek := content.(io.ReadSeeker); canSeek {
+		if whole, err := restOf(file); err == nil {
+			if options.Size != 0 && options.Size != whole.size {
+				return "", ErrInvalidParameter.withMessage("Size is %d, but the content has %d bytes", options.Size, whole.size)
+			}
+			return c.uploadSection(ctx, fileName, whole, options)
+		}
+	}
+	if options.Size == 0 {
+		return c.uploadStream(ctx, fileName, content, options)
+	}
+	session, err := c.CreateUploadSession(ctx, options.session(fileName, options.Size))
+	if err != nil {
+		return "", err
+	}
+	if err := session.UploadRest(content); err != nil {
+		return "", err
+	}
+	return session.Complete()
+}
+
+// checkFileName rejects invalid UTF-8, because JSON encoding would silently change the name.
+func checkFileName(fileName string) error {
+	if utf8.ValidString(fileName) {
+		return nil
+	}
+	return ErrInvalidParameter.withMessage("fileName is not valid UTF-8: %q", fileName)
+}
+
+func checkContent(content io.Reader) error {
+	if content != nil {
+		return nil
+	}
+	return ErrInvalidParameter.withMessage("content is nil")
+}
+
+func (o UploadOptions) session(fileName string, size int64) UploadSessionOptions {
+	return UploadSessionOptions{FileName: fileName, FileSize: size, ContentType: o.ContentType, IfExists: o.IfExists}
+}
+
+func (c *Client) uploadSection(
+	ctx context.Context, fileName string, whole section, options UploadOptions,
+) (string, error) {
+	for attempt := 1; ; attempt++ {
+		// The last attempt uses a new session, to avoid racing with other processes.
+		isLast := !options.Resume || attempt == resumedUploadsMax
+		var session *UploadSession
+		var err error
+		if !isLast {
+			session, err = c.findResumable(ctx, fileName, whole, options)
+		}
+		if session == nil && err == nil {
+			session, err = c.CreateUploadSession(ctx, options.session(fileName, whole.size))
+		}
+		if err != nil {
+			return "", err
+		}
+		fileID, err := session.uploadMissing(whole)
+		// Another process may have resumed or ended the same session.
+		if err == nil || isLast || !isConflict(err) && !errors.Is(err, ErrFileNotFound) {
+			return fileID, err
+		}
+	}
+}
+
+// findResumable returns the interrupted session with the longest prefix of this content, or nil.
+func (c *Client) findResumable(
+	ctx context.Context, fileName string, whole section, options UploadOptions,
+) (*UploadSession, error) {
+	sessions, err := c.ListUploadSessions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	sort.Slice(sessions, func(i, j int) bool { return sessions[i].UploadedSize > sessions[j].UploadedSize })
+	ifExists := orDefault(options.IfExists, IfExistsVersion)
+	for _, session := range sessions {
+		if session.UploadedSize == 0 || session.FileName != fileName || session.FileSize != whole.size ||
+			session.state.IfExists != ifExists {
+			continue
+		}
+		if isBeginning, err := session.isBeginningOf(whole); err != nil || isBeginning {
+			return session, err
+		}
+	}
+	return nil, nil
+}
+
+// uploadMissing uploads the rest of the file, and completes the session.
+func (s *UploadSession) uploadMissing(whole section) (string, error) {
+	most := whole.size
+	if s.compression {
+		most = partBytes
+	}
+	for s.UploadedSize < whole.size {
+		start := s.UploadedSize
+		part := section{content: whole.content, begin: whole.begin + start, size: min(most, whole.size-start)}
+		if err := s.send(part, start); err != nil {
+			return "", err
+		}
+	}
+	return s.Complete()
+}

@@ -1,0 +1,326 @@
+package files
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+)
+
+// UploadSession is an upload that this or another process can resume: the server keeps the received bytes and reports
+// the offset. Its methods use the context that it was created with. It is not safe for concurrent use.
+type UploadSession struct {
+	UploadID string
+	FileName string
+	FileSize int64
+	// UploadedSize is the number of durable bytes, which is the offset of the next chunk.
+	UploadedSize int64
+
+	ctx         context.Context
+	calls       *calls
+	compression bool
+	state       sessionState
+	// sender is a unique id that the server records, so that a session can recognize its own writes and never appends
+	// after another sender's.
+	sender string
+}
+
+type sessionState struct {
+	UploadID     string  `json:"upload_id"`
+	FileName     string  `json:"file_name"`
+	FileSize     int64   `json:"file_size"`
+	UploadedSize int64   `json:"uploaded_size"`
+	ChunkSize    int64   `json:"chunk_size"`
+	IfExists     string  `json:"if_exists"`
+	Sender       *string `json:"sender"`
+}
+
+// UploadSessionOptions describe the file to upload. ChunkSize limits the size of one request; 0 means no limit.
+type UploadSessionOptions struct {
+	FileName    string
+	FileSize    int64
+	ChunkSize   int64
+	ContentType string
+	// IfExists is IfExistsVersion by default.
+	IfExists string
+}
+
+// Policies for an existing name: add a version, or fail with ErrFileAlreadyExists.
+const (
+	IfExistsVersion = "version"
+	IfExistsFail    = "fail"
+)
+
+// CreateUploadSession starts a resumable upload.
+func (c *Client) CreateUploadSession(ctx context.Context, options UploadSessionOptions) (*UploadSession, error) {
+	if err := checkFileName(options.FileName); err != nil {
+		return nil, err
+	}
+	sender := newSender()
+	request := map[string]any{"file_name": options.FileName, "file_size": options.FileSize, "sender": sender}
+	if options.ChunkSize != 0 {
+		request["chunk_size"] = options.ChunkSize
+	}
+	if options.ContentType != "" {
+		request["content_type"] = options.ContentType
+	}
+	if options.IfExists != "" {
+		request["if_exists"] = options.IfExists
+	}
+	// A retry may leave an unused session behind, which expires.
+	create := call{method: http.MethodPost, path: pathOf(nil, "uploads")}.withJSON(request)
+	var state sessionState
+	if _, err := c.calls.data(ctx, create, &state); err != nil {
+		return nil, err
+	}
+	return c.session(ctx, state, sender), nil
+}
+
+// ListUploadSessions returns the incomplete uploads, including those of other processes.
+func (c *Client) ListUploadSessions(ctx context.Context) ([]*UploadSession, error) {
+	var sessions []*UploadSession
+	for number := 1; ; number++ {
+		var found struct {
+			Total    int            `json:"total"`
+			PageSize int            `json:"page_size"`
+			Uploads  []sessionState `json:"uploads"`
+		}
+		request := call{method: http.MethodGet, path: pathOf(page(number, listPage), "uploads")}
+		if _, err := c.calls.data(ctx, request, &found); err != nil {
+			return nil, err
+		}
+		for _, state := range found.Uploads {
+			sessions = append(sessions, c.session(ctx, state, newSender()))
+		}
+		if number*found.PageSize >= found.Total {
+			return sessions, nil
+		}
+	}
+}
+
+func (c *Client) session(ctx context.Context, state sessionState, sender string) *UploadSession {
+	session := &UploadSession{ctx: ctx, calls: c.calls, compression: c.compression, sender: sender}
+	session.learn(state)
+	return session
+}
+
+func newSender() string {
+	name := make([]byte, 16)
+	// crypto/rand.Read never fails.
+	_, _ = rand.Read(name)
+	return hex.EncodeToString(name)
+}
+
+func (s *UploadSession) learn(state sessionState) {
+	s.state = state
+	s.UploadID, s.FileName, s.FileSize = state.UploadID, state.FileName, state.FileSize
+	s.UploadedSize = state.UploadedSize
+}
+
+// UploadChunk appends bytes of any length. It fails with ErrNetwork if another sender has written in the meantime.
+func (s *UploadSession) UploadChunk(chunk []byte) error {
+	return s.send(sectionOf(chunk), s.UploadedSize)
+}
+
+// UploadRest uploads the remaining bytes. content must be positioned at UploadedSize. Seekable content is sent without
+// buffering; other streams are buffered a few megabytes at a time.
+func (s *UploadSession) UploadRest(content io.Reader) error {
+	if err := checkContent(content); err != nil {
+		return err
+	}
+	if file, canSeek := content.(io.ReadSeeker); canSeek && !s.compression {
+		if rest, err := restOf(file); err == nil {
+			return s.send(rest, s.UploadedSize)
+		}
+	}
+	buffer := make([]byte, partBytes)
+	for {
+		count, err := io.ReadFull(content, buffer)
+		if err != nil && err != io.EOF && err != io.ErrUnexpectedEOF {
+			return err
+		}
+		if sendErr := s.UploadChunk(buffer[:count]); sendErr != nil || err != nil {
+			return sendErr
+		}
+	}
+}
+
+// Refresh fetches the session's state from the server.
+func (s *UploadSession) Refresh() error {
+	var state sessionState
+	if _, err := s.calls.data(s.ctx, call{method: http.MethodGet, path: s.path()}, &state); err != nil {
+		return err
+	}
+	s.learn(state)
+	return nil
+}
+
+// Complete creates the file and returns its id. It fails with ErrInvalidParameter if bytes are missing.
+func (s *UploadSession) Complete() (string, error) {
+	var stored FileEntry
+	_, err := s.calls.data(s.ctx, call{method: http.MethodPost, path: s.path("complete")}, &stored)
+	return stored.FileID, err
+}
+
+// Abort cancels the upload.
+func (s *UploadSession) Abort() error {
+	_, err := s.calls.data(s.ctx, call{method: http.MethodDelete, path: s.path()}, nil)
+	return err
+}
+
+// IsBeginningOf reports whether the uploaded bytes are a prefix of content, from its current position, by comparing
+// checksums. It returns false if another sender is active. The position of content is restored afterwards.
+func (s *UploadSession) IsBeginningOf(content io.ReadSeeker) (bool, error) {
+	whole, err := restOf(content)
+	if err != nil {
+		return false, err
+	}
+	isBeginning, err := s.isBeginningOf(whole)
+	if _, seekErr := content.Seek(whole.begin, io.SeekStart); err == nil {
+		err = seekErr
+	}
+	return isBeginning, err
+}
+
+func (s *UploadSession) isBeginningOf(whole section) (bool, error) {
+	before := s.state
+	if before.Sender == nil || whole.size < before.UploadedSize {
+		return false, nil
+	}
+	var at int64
+	for number := 1; ; number++ {
+		var found struct {
+			Total    int `json:"total"`
+			PageSize int `json:"page_size"`
+			Chunks   []struct {
+				Size     int64  `json:"size"`
+				Checksum string `json:"checksum"`
+			} `json:"chunks"`
+		}
+		request := call{method: http.MethodGet, path: s.path("chunks") + "?page=" + strconv.Itoa(number)}
+		if _, err := s.calls.data(s.ctx, request, &found); err != nil {
+			return false, err
+		}
+		for _, chunk := range found.Chunks {
+			end := at + chunk.Size
+			if end > before.UploadedSize {
+				return false, nil
+			}
+			if sum, err := checksum(whole, at, end); err != nil || sum != chunk.Checksum {
+				return false, err
+			}
+			at = end
+		}
+		if number*found.PageSize >= found.Total {
+			break
+		}
+	}
+	if err := s.Refresh(); err != nil {
+		return false, err
+	}
+	isSame := s.state.Sender != nil && *s.state.Sender == *before.Sender && s.UploadedSize == before.UploadedSize
+	return isSame && at == s.UploadedSize, nil
+}
+
+func checksum(whole section, start, end int64) (string, error) {
+	content, err := whole.open(start, end)
+	if err != nil {
+		return "", err
+	}
+	sum := sha256.New()
+	_, err = io.Copy(sum, content)
+	return "sha256:" + hex.EncodeToString(sum.Sum(nil)), err
+}
+
+// send uploads the unsent bytes of a section that starts at file offset first.
+func (s *UploadSession) send(part section, first int64) error {
+	end := first + part.size
+	for stalls := 0; s.UploadedSize < end; {
+		at := s.UploadedSize
+		until := end
+		if s.state.ChunkSize != 0 {
+			until = min(end, at+s.state.ChunkSize)
+		}
+		err := s.put(part, at-first, until-first)
+		if err == nil {
+			continue
+		}
+		if !hasLostServer(err) && !isConflict(err) || s.ctx.Err() != nil {
+			return err
+		}
+		// A request without a response may still have been applied, fully or partly.
+		before := s.state.Sender
+		if err := s.Refresh(); err != nil {
+			return err
+		}
+		if !s.isOnlySender(before, at) || s.UploadedSize < first || s.UploadedSize > end {
+			return errChanged("another sender has changed the upload").causedBy(err)
+		}
+		if s.UploadedSize > at {
+			stalls = 0
+			continue
+		}
+		stalls++
+		if stalls > stallsMax {
+			return err
+		}
+		if err := s.calls.pause(s.ctx, stalls-1); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isOnlySender reports whether no other sender has written since the upload was at offset at with last sender before.
+func (s *UploadSession) isOnlySender(before *string, at int64) bool {
+	now := s.state.Sender
+	if now == nil {
+		// Older servers do not track senders. They are recognized by the missing if_exists.
+		return s.state.IfExists == "" || before == nil && s.UploadedSize <= at
+	}
+	return *now == s.sender || before != nil && *now == *before && s.UploadedSize <= at
+}
+
+func (s *UploadSession) put(part section, start, end int64) error {
+	query := url.Values{"offset": {strconv.FormatInt(s.UploadedSize, 10)}, "sender": {s.sender}}
+	if s.state.Sender != nil {
+		query.Set("after", *s.state.Sender)
+	}
+	put := call{
+		method: http.MethodPut,
+		path:   pathOf(query, "uploads", s.UploadID),
+		header: http.Header{"Content-Type": {"application/octet-stream"}},
+		open:   func() (io.Reader, error) { return part.open(start, end) },
+		size:   end - start,
+		// A retry must first fetch the server's offset.
+		isOnce: true,
+	}
+	if s.compression {
+		content, err := part.open(start, end)
+		if err != nil {
+			return err
+		}
+		plain, err := io.ReadAll(content)
+		if err != nil {
+			return err
+		}
+		if shorter := compressed(plain); shorter != nil {
+			put = put.withBytes(shorter)
+			put.header.Set("Content-Encoding", "gzip")
+		}
+	}
+	var state sessionState
+	if _, err := s.calls.data(s.ctx, put, &state); err != nil {
+		return err
+	}
+	s.learn(state)
+	return nil
+}
+
+func (s *UploadSession) path(more ...string) string {
+	return pathOf(nil, append([]string{"uploads", s.UploadID}, more...)...)
+}

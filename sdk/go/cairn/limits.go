@@ -1,0 +1,49 @@
+package cairn
+
+// Limits that are not configurable.
+const (
+	blobBytesMax    = 1<<53 - 1
+	messageBytesMax = 4 << 20
+	// The content in one message of an upload, and in one read of a local file.
+	pieceBytes = 512 << 10
+	// The files that one call hashes concurrently.
+	scansMax = 4
+	// The content that one call has in flight, and so its concurrent batches or streams.
+	inFlightBytesMax = 16 << 20
+	transfersMax     = inFlightBytesMax / batchBytesMax
+	// The concurrent deltas of one call. Each holds a chunk list, of which a server computes four at a time.
+	deltasMax = 4
+	// A server keeps no smaller upload open.
+	resumableBlobBytesMin = 4 << 20
+	// The tokens that one upload may use.
+	transportTokensMax = 3
+
+	// Larger blobs may be sent as deltas, and are streamed unless they share a batch.
+	smallBlobBytesMax = 64 << 10
+	// Larger blobs always travel alone.
+	batchedBlobBytesMax = 1 << 20
+	batchItemsMax       = 4096
+	batchBytesMax       = 2 << 20
+
+	// The average chunk size grows to keep a chunk list near this length.
+	deltaChunksMax = 1 << 20
+	// A delta must copy at least one byte in this many.
+	deltaRatioMax = 8
+	// The server copies at most this many times the size of the base.
+	deltaCopyFactorMax = 4
+	// The content that one copy covers.
+	deltaCopyBytesMax = 64 << 20
+
+	treesPage      = 100
+	nameBytesMax   = 255
+	pathBytesMax   = 4096
+	nodeBytesMax   = 64 << 10
+	treeHeightMax  = 32
+	treeEntriesMax = 10_000_000
+	// The patterns and paths that a version records as left out, and what each counts beyond its length.
+	omissionsBytesMax, omissionOverheadBytes = 16 << 10, 4
+	// The versions whose omissions a Store remembers.
+	recentVersionsMax = 256
+	// The range of file times in a tree, in Unix milliseconds.
+	fileTimeMin, fileTimeMax = -2_147_483_647_000, 15_032_385_535_000
+)

@@ -1,0 +1,73 @@
+package cairn
+
+import (
+	"context"
+	"slices"
+
+	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
+)
+
+// FindMissing returns the digests that the server does not have as standalone blobs, in order and without duplicates.
+// A blob that only a file or a named tree keeps counts as missing.
+func (s *Store) FindMissing(ctx context.Context, digests []Digest) ([]Digest, error) {
+	return s.findMissing(ctx, digests, false)
+}
+
+func (s *Store) findMissing(ctx context.Context, digests []Digest, isCollectable bool) (missing []Digest, err error) {
+	for batch := range slices.Chunk(without(digests, nil), batchItemsMax) {
+		response, err := s.unary(ctx, "cairn.v1.BlobService/FindMissing", encodeDigests(batch).Bool(2, isCollectable))
+		if err != nil {
+			return nil, err
+		}
+		found, err := decodeMissing(response, batch)
+		if err != nil {
+			return nil, err
+		}
+		missing = append(missing, found...)
+	}
+	return missing, nil
+}
+
+// negotiate returns the digests to upload. For standalone blobs, the server first promotes its collectable copies.
+func (s *Store) negotiate(ctx context.Context, digests []Digest, isCollectable bool) ([]Digest, error) {
+	missing, err := s.findMissing(ctx, digests, true)
+	if err != nil || isCollectable {
+		return missing, err
+	}
+	collectable, err := s.findMissing(ctx, without(digests, missing), false)
+	for batch := range slices.Chunk(collectable, batchItemsMax) {
+		// If promotion fails, the upload either succeeds or reports the real error.
+		result, err := s.streamResult(ctx, "cairn.v1.DeltaService/Promote", requests{first: encodeDigests(batch)})
+		if err == nil {
+			if batch, err = decodeMissing(result, batch); err != nil {
+				return nil, err
+			}
+		}
+		missing = append(missing, batch...)
+	}
+	return missing, err
+}
+
+func decodeMissing(response wire.Fields, requested []Digest) (missing []Digest, err error) {
+	for _, fields := range response.Messages(1) {
+		missing = append(missing, decodeDigest(fields))
+	}
+	if len(without(missing, requested)) > 0 {
+		return nil, corrupt("the response has a digest that was not requested")
+	}
+	return missing, nil
+}
+
+// without returns the distinct digests that are not excluded, in order.
+func without(digests, excluded []Digest) (rest []Digest) {
+	seen := map[Digest]bool{}
+	for _, digest := range excluded {
+		seen[digest] = true
+	}
+	for _, digest := range digests {
+		if !seen[digest] {
+			seen[digest], rest = true, append(rest, digest)
+		}
+	}
+	return rest
+}

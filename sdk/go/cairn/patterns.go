@@ -1,0 +1,114 @@
+package cairn
+
+import (
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// patterns are the rules of a .gitignore file at the root of a directory.
+type patterns []pattern
+
+type pattern struct {
+	expression                 *regexp.Regexp
+	isNegated, isDirectoryOnly bool
+}
+
+// globToken matches an escaped character, a bracket expression, a run of stars, or any other character.
+var globToken = regexp.MustCompile(`(?s)\\.|\[[!^]?\]?(?:\[:[a-z]+:\]|\\.|[^\]\\])*\]|\*+|.`)
+
+// bracketToken matches a named class, an escaped character, or any other character.
+var bracketToken = regexp.MustCompile(`(?s)\[:[a-z]+:\]|\\?.`)
+
+func isRule(line string) bool { return strings.TrimSpace(line) != "" && line[0] != '#' }
+
+// compilePatterns skips malformed patterns, which match nothing in Git either.
+func compilePatterns(lines []string) (compiled patterns) {
+	for _, line := range lines {
+		if !isRule(line) {
+			continue
+		}
+		line, isNegated := strings.CutPrefix(line, "!")
+		if strings.HasPrefix(line, "./") {
+			line = "/" + strings.TrimLeft(line[1:], "/")
+		}
+		tokens := globToken.FindAllString(line, -1)
+		for len(tokens) > 0 && strings.Contains(" \r\n", tokens[len(tokens)-1]) {
+			tokens = tokens[:len(tokens)-1]
+		}
+		isDirectoryOnly := len(tokens) > 0 && tokens[len(tokens)-1] == "/"
+		if isDirectoryOnly {
+			tokens = tokens[:len(tokens)-1]
+		}
+		if expression, err := regexp.Compile(translateGlob(tokens)); err == nil && !slices.Contains(tokens, "[") {
+			compiled = append(compiled, pattern{expression, isNegated, isDirectoryOnly})
+		}
+	}
+	return compiled
+}
+
+func translateGlob(tokens []string) string {
+	expression := "(?s)^"
+	if !slices.Contains(tokens, "/") {
+		expression += "(?:.*/)?"
+	} else if tokens[0] == "/" {
+		tokens = tokens[1:]
+	}
+	for i := 0; i < len(tokens); i++ {
+		token := tokens[i]
+		switch isGlobstar := token == "**" && (i == 0 || tokens[i-1] == "/"); {
+		case isGlobstar && i == len(tokens)-1:
+			expression += ".+"
+		case isGlobstar && tokens[i+1] == "/":
+			expression += "(?:.*/)?"
+			i++
+		case token[0] == '*':
+			expression += "[^/]*"
+		case token == "?":
+			expression += "[^/]"
+		case token[0] == '[' && len(token) > 2:
+			expression += translateBracket(token[1 : len(token)-1])
+		default:
+			expression += quoteToken(token)
+		}
+	}
+	return expression + "$"
+}
+
+func translateBracket(members string) string {
+	start := "["
+	if members[0] == '!' || members[0] == '^' {
+		// The slash is a range of its own, so that a leading hyphen stays literal.
+		start, members = "[^/-/", members[1:]
+	}
+	return start + bracketToken.ReplaceAllStringFunc(members, func(token string) string {
+		if token == `\-` || strings.HasPrefix(token, "[:") {
+			return token
+		}
+		return quoteToken(token)
+	}) + "]"
+}
+
+func quoteToken(token string) string {
+	if len(token) > 1 {
+		token = strings.TrimPrefix(token, `\`)
+	}
+	return regexp.QuoteMeta(token)
+}
+
+// match reports whether the path, or a directory above it, is excluded. For each, the last matching pattern decides.
+func (p patterns) match(name string, isDirectory bool) bool {
+	if len(p) == 0 || name == "." {
+		return false
+	}
+	for _, rule := range slices.Backward(p) {
+		if (isDirectory || !rule.isDirectoryOnly) && rule.expression.MatchString(name) {
+			if !rule.isNegated {
+				return true
+			}
+			break
+		}
+	}
+	return p.match(path.Dir(name), true)
+}

@@ -1,0 +1,23 @@
+package cairn
+
+import (
+	"errors"
+
+	"github.com/lumeofs/lumeofs-go-sdk/cairn/files"
+	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
+)
+
+// asLost converts ErrNotFound for a blob that a tree references, which would say that it was never written.
+func asLost(err error) error {
+	var missing *files.Error
+	if !errors.As(err, &missing) || !missing.Is(ErrNotFound) {
+		return err
+	}
+	return errorWithReason("corrupt", "content of the tree is lost: "+missing.Message, files.ReasonContentLost)
+}
+
+func errorWithReason(code, message, reason string) error {
+	err := bridge.NamedError(code, message).(*files.Error)
+	err.Reason = reason
+	return err
+}

@@ -1,0 +1,102 @@
+package cairn
+
+import (
+	"context"
+	"path/filepath"
+	"sync"
+
+	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
+)
+
+// SyncOptions configure Sync.
+type SyncOptions struct {
+	// Name stores the tree as the next version of a named tree, whose blobs are collected once no version needs them.
+	Name string
+	// Like is an earlier tree; by default the latest version of Name. Of a changed file, only the chunks are sent that
+	// the file at the same path in that tree lacks.
+	Like Hash
+	// Exclude reports whether to leave out a path and everything below it. Paths are relative, with slashes.
+	Exclude func(path string) bool
+	// Ignore leaves out what matches these .gitignore patterns.
+	Ignore []string
+}
+
+// Sync stores a directory as a tree, and uploads only what the server lacks. It fails on an entry that it cannot read
+// or that a tree cannot represent, such as a socket or a link that leads outside. A named version records what was
+// left out, up to 16 KiB of patterns and paths.
+func (s *Store) Sync(ctx context.Context, directory string, options SyncOptions) (Tree, error) {
+	if directory == "" {
+		return Tree{}, invalid("directory is empty")
+	}
+	var excluded []string
+	ignored := compilePatterns(options.Ignore)
+	entries, err := scanDirectory(ctx, directory, func(name string, isDirectory bool) bool {
+		if options.Exclude != nil && options.Exclude(name) {
+			excluded = append(excluded, name)
+			return true
+		}
+		return ignored.match(name, isDirectory)
+	})
+	if err != nil {
+		return Tree{}, err
+	}
+	root, nodes := buildTree(entries)
+	earlier, files := s.earlierEntries(ctx, root.node.Hash, options), map[Digest]source{}
+	for _, entry := range entries {
+		if entry.Kind == File {
+			file := source{path: filepath.Join(directory, entry.Path), like: files[entry.Digest].like}
+			if at, isFound := findEntry(earlier, entry.Path); isFound {
+				file.like = earlier[at].Digest.Hash
+			}
+			files[entry.Digest] = file
+		}
+	}
+	isNamed := options.Name != ""
+	ctx, release := context.WithCancel(ctx)
+	defer release()
+	if isNamed {
+		if err := s.hold(ctx); err != nil {
+			return Tree{}, err
+		}
+	}
+	// The root goes last, so that an interrupted sync leaves no incomplete tree.
+	last := map[Digest]source{root.node: nodes[root.node]}
+	delete(nodes, root.node)
+	for _, sources := range []map[Digest]source{files, nodes, last} {
+		if err := s.putAll(ctx, sources, isNamed); err != nil {
+			return Tree{}, err
+		}
+	}
+	if !isNamed {
+		return Tree{Hash: root.node.Hash, EntryCount: root.entryCount, FileBytes: root.fileBytes}, nil
+	}
+	request := wire.Message{}.Text(1, options.Name).Bytes(2, root.node.Hash[:])
+	request = request.Bytes(5, encodeOmissions(options.Ignore, excluded))
+	response, err := s.unary(ctx, "cairn.v1.TreeService/SetNamedTree", request)
+	return s.decodeNamedTree(response.Message(1)), err
+}
+
+// earlierEntries returns the bases for deltas. If they cannot be read, whole files are sent.
+func (s *Store) earlierEntries(ctx context.Context, current Hash, options SyncOptions) []Entry {
+	like := options.Like
+	if like == (Hash{}) && options.Name != "" {
+		latest, _ := s.FindTree(ctx, options.Name)
+		like = latest.Hash
+	}
+	if like == (Hash{}) || like == current {
+		return nil
+	}
+	entries, _ := s.ReadTree(ctx, like)
+	return entries
+}
+
+// hold protects the collectable blobs that later calls touch from GC, until ctx ends. Losing the hold is safe, because
+// the server refuses to name a tree with missing blobs.
+func (s *Store) hold(ctx context.Context) error {
+	started := make(chan error, 2)
+	confirm := sync.OnceFunc(func() { started <- nil })
+	call := s.streamCall("cairn.v1.RetentionService/HoldParts", requests{}, func(wire.Fields) { confirm() })
+	call.IsBackground = true
+	go func() { started <- s.caller.Do(ctx, call) }()
+	return <-started
+}

@@ -1,0 +1,148 @@
+"""
+Downloads a file, resuming on a new connection after each interruption.
+
+A cache or proxy may respond to a range request with the whole file or a different range, so the status and
+Content-Range are always checked. A whole file is verified against its manifest.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncGenerator
+from dataclasses import dataclass, replace
+
+from .calls import Calls, has_lost_server, path_of
+from .errors import CairnError, InvalidParameter, NetworkError, StorageError
+from .manifest import WANTS_MANIFEST, checked, foreign_content, manifest_named_by
+from .wire import Answer
+
+
+@dataclass(frozen=True)
+class Asked:
+    file_id: str
+    version: int | None = None
+    start: int = 0
+    length: int | None = None
+    """None reads to the end."""
+    prefers_gzip: bool = False
+
+    @property
+    def end(self) -> int | None:
+        return None if self.length is None else self.start + self.length
+
+    @property
+    def is_whole(self) -> bool:
+        return self.start == 0 and self.length is None
+
+
+async def download(calls: Calls, asked: Asked) -> AsyncGenerator[bytes, None]:
+    """Raises `NetworkError` if the file changes while it is read, and `StorageError` for wrong bytes."""
+    if asked.start < 0 or (asked.length or 0) < 0:
+        raise InvalidParameter("the start and length of a range must not be negative")
+    pieces = _whole(calls, asked) if asked.is_whole else _resumed(calls, asked, None)
+    try:
+        async for piece in pieces:
+            yield piece
+    finally:
+        await pieces.aclose()
+
+
+async def _whole(calls: Calls, asked: Asked) -> AsyncGenerator[bytes, None]:
+    first = await _open(calls, asked, 0, None)
+    manifest = manifest_named_by(first.headers.get("etag"), first.headers.get("cairn-manifest"))
+    if manifest is None:
+        # A proxy dropped the ETag, so the response does not identify its version.
+        await first.close()
+        info = await calls.data("GET", path_of("files", asked.file_id, "info", version=asked.version))
+        manifest = manifest_named_by(info.get("manifest"))
+        if manifest is None:
+            raise StorageError("the download cannot be verified: does a proxy remove its ETag header?")
+        asked = replace(asked, version=info["version"])
+        first = await _open(calls, asked, 0, None)
+    pieces = _resumed(calls, asked, first)
+    try:
+        async for piece in checked(calls, manifest, pieces):
+            yield piece
+    finally:
+        await pieces.aclose()
+        await first.close()
+
+
+async def _resumed(calls: Calls, asked: Asked, first: Answer | None) -> AsyncGenerator[bytes, None]:
+    at = asked.start
+    tag: str | None = None
+    while asked.end is None or at < asked.end:
+        begun = at
+        response = first or await _open(calls, asked, at, tag)
+        first = None
+        tag = tag or _tag_of(response)
+        try:
+            async for piece in wanted_range(response, at, asked.end):
+                at += len(piece)
+                yield piece
+            return
+        except CairnError as error:
+            # Without an ETag, a resumed response might belong to different content.
+            if not has_lost_server(error) or at == begun or tag is None:
+                raise
+        finally:
+            await response.close()
+
+
+async def _open(calls: Calls, asked: Asked, at: int, tag: str | None) -> Answer:
+    headers = dict(WANTS_MANIFEST) if asked.is_whole and at == 0 else {}
+    if at > 0 or asked.end is not None:
+        headers["range"] = f"bytes={at}-{'' if asked.end is None else asked.end - 1}"
+    elif asked.prefers_gzip:
+        # Only whole files are compressed, because ranges refer to uncompressed offsets.
+        headers["accept-encoding"] = "gzip, identity;q=0.5"
+    if tag is not None:
+        headers["if-range"] = tag
+    response = await calls.call("GET", path_of("files", asked.file_id, version=asked.version), headers=headers)
+    content_type = response.headers.get("content-type", "application/octet-stream")
+    if not content_type.startswith("application/octet-stream") and manifest_named_by(_tag_of(response)) is None:
+        await response.close()
+        raise foreign_content(content_type)
+    if tag is not None and _tag_of(response) != tag:
+        await response.close()
+        raise NetworkError("the file changed during the download", 409)
+    return response
+
+
+def _tag_of(response: Answer) -> str | None:
+    """A weak ETag means the same content, compressed in transit."""
+    tag = response.headers.get("etag")
+    return None if tag is None else tag.removeprefix("W/")
+
+
+async def wanted_range(response: Answer, start: int, end: int | None) -> AsyncGenerator[bytes, None]:
+    """Yields the bytes from `start` to `end`, from a response with that range or the whole file."""
+    at = _start_of(response, start, end)
+    if "content-length" not in response.headers and response.headers.get("transfer-encoding") != "chunked":
+        raise NetworkError("the response has no length or chunked encoding, so truncation cannot be detected")
+    async for piece in response.pieces():
+        wanted = piece[max(0, start - at) : None if end is None else max(0, end - at)]
+        at += len(piece)
+        if wanted:
+            yield wanted
+        # Reading a range to its end keeps the connection open for the next request.
+        if end is not None and (at > end or (at == end and response.status == 200)):
+            return
+    if 0 < start and at <= start:
+        raise InvalidParameter(f"offset {start} is past the end of the file, which has {at} bytes", 416)
+
+
+def _start_of(response: Answer, start: int, end: int | None) -> int:
+    """Returns the file offset of the response's first byte."""
+    if response.status == 200:
+        return 0
+    content_range = response.headers.get("content-range", "")
+    found = re.fullmatch(r"bytes (\d+)-(\d+)/(\d+|\*)", content_range)
+    if response.status == 206 and found is not None:
+        first, last, size = found.groups()
+        wanted_end = int(last) + 1 if size == "*" else int(size)
+        if int(first) == start and int(last) + 1 == min(wanted_end, end or wanted_end):
+            return start
+    raise StorageError(
+        f"the response is not the requested range from byte {start}: status {response.status}, {content_range!r}"
+    )

@@ -1,0 +1,147 @@
+"""
+Reads the immutable content that an info from `Catalog.content` names: a blob, or the chunks of a manifest.
+
+Consecutive chunks arrive in one ranged request for the file, and each is verified by its BLAKE3 hash. A chunk of which
+a read needs only little is read as a slice with its proof, concurrently.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, Callable, Sequence
+from contextlib import suppress
+from itertools import groupby
+from typing import NamedTuple
+
+from ..blobs.node_cache import NodeCache
+from ..blobs.read import read_blob, stream_blob
+from ..download import Asked, download
+from ..errors import CairnError, StorageError, referenced_content
+from ..formats.digest import Digest, hash_of
+from ..limits import HELD_BACK_BYTES_MAX, OVERREAD_BYTES_MIN, OVERREAD_DIVISOR, TRANSFERS_MAX
+from ..manifest import children_of
+from .infos import Info, digest_of
+
+Sink = Callable[[bytes], object]
+
+
+class _Chunk(NamedTuple):
+    digest: Digest
+    start: int
+    end: int
+
+
+class ContentReader:
+    def __init__(self, nodes: NodeCache) -> None:
+        self._calls = nodes.calls
+        self._nodes = nodes
+
+    async def read(self, info: Info, start: int | None, end: int | None) -> bytes:
+        """The range is that of a Python slice."""
+        start, end, _ = slice(start, end).indices(info["size"])
+        if start >= end:
+            return b""
+        with referenced_content():
+            if "digest" in info:
+                data = await read_blob(self._calls, digest_of(info), start, end)
+            else:
+                data = await self._read_chunks(info, start, end)
+        _check_size(len(data), end - start)
+        return data
+
+    async def copy(self, info: Info, write: Sink) -> None:
+        """Streams all of the content. It is verified only once this has returned."""
+        with referenced_content():
+            if "digest" in info:
+                return await self._copy_blob(digest_of(info), write)
+            size = 0
+            async for chunks in self._leaves(hash_of(info["manifest"]), 0, info["size"]):
+                await self._copy_chunks(info, chunks, write)
+                size += sum(chunk.digest.size for chunk in chunks)
+        _check_size(size, info["size"])
+
+    async def prefetch(self, info: Info) -> None:
+        """Loads the root of a manifest, which concurrent reads would otherwise each request."""
+        if "manifest" in info:
+            with referenced_content():
+                await self._nodes.get(hash_of(info["manifest"]))
+
+    async def _read_chunks(self, info: Info, start: int, end: int) -> bytes:
+        excess_max = max(OVERREAD_BYTES_MIN, (end - start) // OVERREAD_DIVISOR)
+
+        def is_sliced(chunk: _Chunk) -> bool:
+            return max(start - chunk.start, chunk.end - end) > excess_max
+
+        async def read_run(run: list[_Chunk]) -> list[bytes]:
+            digest, at, _ = run[0]
+            if is_sliced(run[0]):
+                return [await read_blob(self._calls, digest, max(0, start - at), min(end - at, digest.size))]
+            pieces = []
+
+            def keep(piece: bytes) -> None:
+                nonlocal at
+                pieces.append(piece[max(0, start - at) : max(0, end - at)])
+                at += len(piece)
+
+            await self._copy_chunks(info, run, keep)
+            return pieces
+
+        chunks = [chunk async for leaf in self._leaves(hash_of(info["manifest"]), start, end) for chunk in leaf]
+        runs = [list(run) for _, run in groupby(chunks, lambda chunk: chunk if is_sliced(chunk) else None)]
+        return b"".join(piece for pieces in await self._calls.map(read_run, runs, TRANSFERS_MAX) for piece in pieces)
+
+    async def _leaves(
+        self, node: bytes, start: int, end: int, at: int = 0, wanted_level: int | None = None
+    ) -> AsyncGenerator[list[_Chunk], None]:
+        """Yields the chunks that overlap a range, for each leaf below the node whose content begins at `at`."""
+        level, children = children_of(await self._nodes.get(node), wanted_level)
+        chunks = []
+        for child, size in children:
+            if start < at + size and at < end:
+                if level == 0:
+                    chunks.append(_Chunk(Digest(child, size), at, at + size))
+                else:
+                    async for leaf in self._leaves(child, start, end, at, level - 1):
+                        yield leaf
+            at += size
+        if chunks:
+            yield chunks
+
+    async def _copy_chunks(self, info: Info, chunks: Sequence[_Chunk], write: Sink) -> None:
+        is_range = len(chunks) > 1 and all(chunk.digest.size <= HELD_BACK_BYTES_MAX for chunk in chunks)
+        count = await self._try_range(info, chunks, write) if is_range else 0
+        # The blobs outlast a file that was deleted while it is open, and their errors distinguish loss from damage.
+        for chunk in chunks[count:]:
+            await self._copy_blob(chunk.digest, write)
+
+    async def _try_range(self, info: Info, chunks: Sequence[_Chunk], write: Sink) -> int:
+        """Returns how many of the chunks it has verified and written."""
+        start, end = chunks[0].start, chunks[-1].end
+        pieces = download(self._calls, Asked(info["file_id"], info["version"], start, end - start))
+        buffer, count = bytearray(), 0
+        try:
+            with suppress(CairnError):
+                async for piece in pieces:
+                    buffer += piece
+                    while count < len(chunks) and len(buffer) >= (size := chunks[count].digest.size):
+                        data = bytes(memoryview(buffer)[:size])
+                        if Digest.of(data) != chunks[count].digest:
+                            return count
+                        write(data)
+                        del buffer[:size]
+                        count += 1
+        finally:
+            await pieces.aclose()
+        return count
+
+    async def _copy_blob(self, digest: Digest, write: Sink) -> None:
+        pieces = stream_blob(self._calls, digest)
+        try:
+            async for piece in pieces:
+                write(piece)
+        finally:
+            await pieces.aclose()
+
+
+def _check_size(size: int, recorded: int) -> None:
+    if size != recorded:
+        raise StorageError("the content does not have its recorded size")

@@ -1,0 +1,133 @@
+"""Limits that are not configurable."""
+
+KIB = 1024
+MIB = 1024 * KIB
+
+ANSWER_BYTES_MAX = 16 * MIB
+"""The size of a response other than file content."""
+
+PIECE_BYTES = 256 * KIB
+"""The size of one socket write or file read."""
+
+DIRECT_BYTES_MIN = 4 * MIB
+"""The remaining body size from which direct socket reads are worth losing the connection afterwards."""
+
+DIRECT_RANGE_BYTES_MIN = 64 * MIB
+"""The same for a range, which is usually followed by another."""
+
+PART_BYTES = 8 * MIB
+"""How much of a non-seekable stream is buffered until the server acknowledges it."""
+
+HELD_BACK_BYTES_MAX = 4 * MIB
+"""How much of a downloaded chunk is withheld until it is verified. Default chunks are at most 2 MiB."""
+
+MANIFEST_LEVEL_MAX = 4
+
+COMPRESS_BYTES_MIN = KIB
+"""Shorter bodies are not worth compressing."""
+
+BATCH_FILES_MAX = 1000
+BATCH_HEAD_BYTES_MAX = 16 * KIB
+
+PAUSE_SECONDS_MAX = 10.0
+"""The maximum retry delay."""
+
+STANDSTILLS_MAX = 5
+"""Consecutive transfer attempts without progress."""
+
+RESUMED_UPLOADS_MAX = 3
+"""Attempts to resume an upload that another process is also resuming."""
+
+SESSIONS_PAGE = 100
+
+LIST_PAGE = 100
+
+CURSOR_PAGE = 1000
+"""The server's limit for a listing with a cursor."""
+
+LISTED_PER_WANTED_MAX = 32
+"""How many entries of a listing are worth saving one lookup."""
+
+DIGESTS_MAX = 4096
+"""Digests or blobs per call."""
+
+SMALL_BYTES_MAX = 256 * KIB
+"""Larger content may be sent as a delta."""
+
+BATCH_ITEM_BYTES_MAX = MIB
+"""Larger content is streamed in a request of its own."""
+
+BATCH_BYTES_MAX = 2 * MIB
+
+IN_FLIGHT_BYTES_MAX = 16 * MIB
+TRANSFERS_MAX = IN_FLIGHT_BYTES_MAX // BATCH_BYTES_MAX
+"""The concurrent batches, streams or slices of one call."""
+
+SHORT_REQUESTS_MAX = 16
+"""The concurrent lookups or ranges of one call."""
+
+DELTAS_MAX = 4
+"""The concurrent deltas of one call. Each holds a chunk list, of which a server computes four at a time."""
+
+SLICE_STEP_BYTES = 4 * MIB
+"""How much of a slice is verified in one step. Hashing is faster with many inputs."""
+
+NUMPY_INPUTS_MIN = 384
+"""The number of hash inputs from which NumPy is faster than Python's integers."""
+
+DELTA_CHUNK_BYTES_MIN = 16 * KIB
+DELTA_CHUNK_BYTES_MAX = MIB
+DELTA_CHUNKS_MAX = 2**18
+"""The average chunk size doubles for content that would have more chunks."""
+
+DELTA_RATIO_MAX = 8
+"""A base is compared only up to this many times the size of the new content."""
+
+DELTA_COPY_FACTOR_MAX = 4
+"""The server's limit on all copies together, as a multiple of the size of the base."""
+
+DELTA_DATA_BYTES_MAX = MIB
+DELTA_COPY_BYTES_MAX = 64 * MIB
+"""The new bytes, or the copied bytes, of one message."""
+
+COPY_BYTES_PER_SECOND_MIN = 10 * MIB
+"""The server is silent while it copies from a base, so the timeout grows by the time that takes at this rate."""
+
+TREE_NAME_BYTES_MAX = 255
+TREE_PATH_BYTES_MAX = 4096
+TREE_NODE_BYTES_MAX = 64 * KIB
+TREE_HEIGHT_MAX = 32
+TREE_ENTRIES_MAX = 10_000_000
+# The patterns and paths that a version records as left out, and what each counts beyond its length.
+TREE_OMISSIONS_BYTES_MAX = 16 * KIB
+TREE_OMISSION_OVERHEAD_BYTES = 4
+TREE_TIME_MS_MIN = -2_147_483_647_000
+TREE_TIME_MS_MAX = 15_032_385_535_000
+
+LINKS_FOLLOWED_MAX = 40
+
+NODES_CACHED_MAX = 256
+"""Nodes of trees and manifests, each of at most 64 KiB."""
+
+NODES_DECODED_MAX = 32
+"""Nodes of trees whose rows the process keeps."""
+
+RESUMABLE_BLOB_BYTES_MIN = 4 * MIB
+"""A server keeps no smaller upload open."""
+
+SYNC_ROUNDS_MAX = 3
+"""Attempts to name a tree whose blobs are collected in the meantime."""
+
+FILE_IDS_CACHED_MAX = 256
+
+EMPTY_DIRECTORIES_MAX = 10_000
+"""A file system forgets the directories of `mkdir` once it has this many."""
+
+OVERREAD_BYTES_MIN = 16 * KIB
+OVERREAD_DIVISOR = 4
+"""Each end of a read extends to its chunk's end if that adds at most this many bytes, or this fraction of the read."""
+
+READ_AHEAD_BYTES_MAX = 4 * MIB
+
+FILE_BLOCK_BYTES = 64 * KIB
+"""The unit of fsspec's `readline`, and of its optional caches."""

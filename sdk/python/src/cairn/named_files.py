@@ -1,0 +1,91 @@
+"""Files by name: lookups, listings with a cursor, and uploads of changed chunks."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncGenerator
+from itertools import count
+from typing import Any
+
+from .arguments import check_text
+from .blobs.delta import try_delta
+from .blobs.write import digest_of
+from .calls import Calls, path_of
+from .content import WholePart
+from .errors import FileNotFound, PermissionDenied
+from .formats.digest import hash_of
+from .formats.protobuf import field
+from .limits import CURSOR_PAGE, LIST_PAGE, SMALL_BYTES_MAX
+from .shapes import FileEntry
+
+
+async def list_after(calls: Calls, prefix: str, after: str, page_size: int) -> tuple[list[FileEntry], bool]:
+    """Returns a page, and whether the server reports more."""
+    page = await calls.data("GET", path_of("files", prefix=prefix or None, after=after, page_size=page_size))
+    return page["files"], page.get("more", False)
+
+
+async def first_file(calls: Calls, prefix: str) -> FileEntry | None:
+    files, _ = await list_after(calls, prefix, "", 1)
+    return next(iter(files), None)
+
+
+async def find_file(calls: Calls, name: str) -> FileEntry | None:
+    # An exact match sorts before every other name with this prefix.
+    first = await first_file(calls, check_text(name, "file_name"))
+    return first if first is not None and first["file_name"] == name else None
+
+
+async def id_of_name(calls: Calls, name: str) -> str:
+    found = await find_file(calls, name)
+    if found is None:
+        raise FileNotFound(f"no file is named {name!r}", 404, {"file_name": name})
+    return found["file_id"]
+
+
+async def id_of(calls: Calls, file: str) -> str:
+    """With `accept_names`, text that lacks the form of an id is a name."""
+    is_name = calls.config.accept_names and not re.fullmatch(r"f_[0-9a-f]{12,}", check_text(file, "file_id"))
+    return await id_of_name(calls, file) if is_name else file
+
+
+async def iter_files(calls: Calls, prefix: str, page_size: int = LIST_PAGE) -> AsyncGenerator[FileEntry, None]:
+    position: dict[str, object] = {"after": ""}
+    for next_page in count(2):
+        page = await calls.data("GET", path_of("files", prefix=prefix or None, page_size=page_size, **position))
+        files = page["files"]
+        for file in files:
+            yield file
+        if not page.get("more", len(files) == LIST_PAGE):
+            return
+        # Servers before 0.3.0 have no cursor.
+        position = {"after": files[-1]["file_name"]} if "more" in page else {"page": next_page}
+
+
+async def iter_folder(calls: Calls, prefix: str) -> AsyncGenerator[Any, None]:
+    """Yields the files and folders directly below a prefix."""
+    after = None
+    while True:
+        page = await calls.data("GET", path_of("folders", prefix=prefix or None, after=after, page_size=CURSOR_PAGE))
+        for entry in page["entries"]:
+            after = entry.get("folder_name") or entry["file_name"]
+            yield entry
+        if not page["more"]:
+            return
+
+
+async def upload_changes(calls: Calls, name: str, content: WholePart, content_type: str | None) -> str | None:
+    """Adds a version that is based on the latest one. Returns the id, or None if the caller must upload everything."""
+    try:
+        found = await find_file(calls, name) if content.size > SMALL_BYTES_MAX else None
+        latest = {} if found is None else await calls.data("GET", path_of("files", found["file_id"], "info"))
+    except (FileNotFound, PermissionDenied):
+        return None
+    if "manifest" not in latest:
+        return None
+    target = field(5, field(1, name) + field(2, content_type) + field(4, latest["version"]))
+    result = await try_delta(calls, content, await digest_of(content), field(2, hash_of(latest["manifest"])), target)
+    if result is None:
+        content.rewind()
+        return None
+    return result.text(3)

@@ -1,0 +1,182 @@
+"""
+An upload that this or another process can resume.
+
+The server keeps the received bytes and reports the offset. Each session object sends with a unique sender id, which
+the server records, so the object can recognize its own writes and never appends after another sender's.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import uuid
+from collections.abc import AsyncGenerator
+from typing import Any
+
+from .calls import Calls, body_of, has_lost_server, is_conflict, path_of
+from .content import BytesPart, Content, Part, body_of_part, gathered, pieces_of, whole_part
+from .errors import CairnError, InvalidParameter, NetworkError
+from .limits import STANDSTILLS_MAX
+from .per_process import PerProcess
+
+
+class AsyncUploadSession:
+    """A resumable upload, as returned by `create_upload_session` and `list_upload_sessions`."""
+
+    def __init__(self, calls: Calls, state: dict[str, Any], sender: str, compression: bool) -> None:
+        self._calls = calls
+        self._state = state
+        self._sender = PerProcess(new_sender, sender)
+        self._compression = compression
+
+    @property
+    def upload_id(self) -> str:
+        return str(self._state["upload_id"])
+
+    @property
+    def file_name(self) -> str:
+        return str(self._state["file_name"])
+
+    @property
+    def file_size(self) -> int:
+        return int(self._state["file_size"])
+
+    @property
+    def uploaded_size(self) -> int:
+        """The number of durable bytes, which is the offset of the next chunk."""
+        return int(self._state["uploaded_size"])
+
+    @property
+    def if_exists(self) -> str:
+        """The policy for an existing name: `version` or `fail`."""
+        return str(self._state.get("if_exists", "version"))
+
+    async def upload_chunk(self, content: bytes | bytearray | memoryview) -> None:
+        """Appends bytes of any length. Raises `NetworkError` if another sender has written in the meantime."""
+        await self._send(BytesPart(content), self.uploaded_size)
+
+    async def upload_rest(self, content: Content) -> None:
+        """Uploads the remaining bytes. A file must be positioned at `uploaded_size`."""
+        whole = whole_part(content, self._calls.wire)
+        if whole is not None and not self._compression:
+            await self._send(whole, self.uploaded_size)
+            return
+        async for part in gathered(pieces_of(content, self._calls.wire)):
+            await self._send(part, self.uploaded_size)
+
+    async def upload_missing(self, whole: Part) -> None:
+        """Uploads the remaining bytes, given the whole file."""
+        if not self._compression:
+            await self._send(whole, 0)
+            return
+        async for part in gathered(whole.pieces(self.uploaded_size, whole.size)):
+            await self._send(part, self.uploaded_size)
+
+    async def refresh(self) -> None:
+        """Fetches the session's state from the server."""
+        self._state = await self._calls.data("GET", path_of("uploads", self.upload_id))
+
+    async def complete(self) -> str:
+        """Creates the file and returns its id. Raises `InvalidParameter` if bytes are missing."""
+        stored = await self._calls.data("POST", path_of("uploads", self.upload_id, "complete"))
+        return str(stored["file_id"])
+
+    async def abort(self) -> None:
+        await self._calls.data("DELETE", path_of("uploads", self.upload_id))
+
+    async def is_beginning_of(self, content: Content) -> bool:
+        """
+        Whether the uploaded bytes are a prefix of `content`, by comparing checksums.
+
+        Returns False if that cannot be determined, or if another sender is active.
+        """
+        whole = whole_part(content, self._calls.wire)
+        if whole is None:
+            raise InvalidParameter("a stream can be read only once")
+        try:
+            return await self.has_beginning_of(whole)
+        finally:
+            whole.rewind()
+
+    async def has_beginning_of(self, whole: Part) -> bool:
+        sender, size = self._state.get("sender"), self.uploaded_size
+        if sender is None or whole.size < size:
+            return False
+        at = 0
+        async for chunk in self._received():
+            end = at + chunk["size"]
+            if end > size or await _checksum(whole, at, end) != chunk["checksum"]:
+                return False
+            at = end
+        await self.refresh()
+        return at == size == self.uploaded_size and bool(self._state.get("sender") == sender)
+
+    async def _received(self) -> AsyncGenerator[dict[str, Any], None]:
+        page = 1
+        while True:
+            found = await self._calls.data("GET", path_of("uploads", self.upload_id, "chunks", page=page))
+            for chunk in found["chunks"]:
+                yield chunk
+            if page * found["page_size"] >= found["total"]:
+                return
+            page += 1
+
+    async def _send(self, part: Part, first: int) -> None:
+        """Uploads the unsent bytes of a part that starts at file offset `first`."""
+        end = first + part.size
+        stalls = 0
+        while self.uploaded_size < end:
+            at = self.uploaded_size
+            until = min(end, at + (self._state.get("chunk_size") or part.size))
+            try:
+                self._state = await self._put(part, at - first, until - first)
+            except CairnError as error:
+                if not (has_lost_server(error) or is_conflict(error)):
+                    raise
+                # A request without a response may still have been applied, fully or partly.
+                before = self._state.get("sender")
+                await self.refresh()
+                if not self._is_only_sender(before, at) or not first <= self.uploaded_size <= end:
+                    raise NetworkError("another sender has changed the upload", 409) from error
+                stalls = 0 if self.uploaded_size > at else stalls + 1
+                if stalls > STANDSTILLS_MAX:
+                    raise
+                if stalls > 0:
+                    await self._calls.pause(stalls - 1)
+
+    def _is_only_sender(self, before: str | None, at: int) -> bool:
+        """Whether no other sender has written since the upload was at offset `at` with last sender `before`."""
+        if "sender" not in self._state:
+            # Older servers do not track senders.
+            return True
+        sender = self._state["sender"]
+        return bool(sender == self._sender.get() or (sender == before and self.uploaded_size <= at))
+
+    async def _put(self, part: Part, start: int, end: int) -> dict[str, Any]:
+        path = path_of(
+            "uploads",
+            self.upload_id,
+            offset=self.uploaded_size,
+            sender=self._sender.get(),
+            after=self._state.get("sender"),
+        )
+        headers = {"content-type": "application/octet-stream"}
+        body = body_of_part(part, start, end)
+        if self._compression and isinstance(part, BytesPart):
+            shorter = part.compressed(start, end)
+            if shorter is not None:
+                headers["content-encoding"] = "gzip"
+                body = body_of(shorter)
+        # Not retried here, because a retry must first fetch the server's offset.
+        state: dict[str, Any] = await self._calls.data("PUT", path, headers=headers, body=body, is_repeatable=False)
+        return state
+
+
+def new_sender() -> str:
+    return uuid.uuid4().hex
+
+
+async def _checksum(part: Part, start: int, end: int) -> str:
+    sha256 = hashlib.sha256()
+    async for piece in part.pieces(start, end):
+        sha256.update(piece)
+    return f"sha256:{sha256.hexdigest()}"
