@@ -9,6 +9,8 @@ import { recyclingPool } from './test/support/recycling-pool.js';
 import { compileCache, testProcessFlags } from './test/support/v8-flags.js';
 
 // With this variable, every start of Node loads those certificates, and the tests start Node a thousand times.
+// Only npm gets it back, from `run` in test/clients/toolchains.ts, because its registry may need them.
+process.env.NPM_EXTRA_CA_CERTS ??= process.env.NODE_EXTRA_CA_CERTS ?? '';
 delete process.env.NODE_EXTRA_CA_CERTS;
 process.env.NODE_COMPILE_CACHE = compileCache;
 

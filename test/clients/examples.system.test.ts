@@ -73,7 +73,8 @@ describe('with the npm package', () => {
     const { scripts: _, ...manifest } = JSON.parse(readProjectFile('package.json'));
     await writeFile(join(work, 'package.json'), JSON.stringify(manifest));
     await copyToWork('bin', 'dist/bundle', 'dist/library');
-    await shell('connect-web', 'npm install --install-links --omit=dev --prefer-offline --no-audit --no-fund');
+    const flags = ['--install-links', '--omit=dev', '--prefer-offline', '--no-audit', '--no-fund'];
+    await run('npm', ['install', ...flags], [0], { cwd: join(work, 'examples/connect-web') });
     addToPath(join(work, 'examples/connect-web/node_modules/.bin'));
   });
 

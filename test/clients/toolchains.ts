@@ -28,6 +28,9 @@ export async function run(
   where: Pick<ExecFileOptions, 'cwd' | 'env'> = {},
 ): Promise<Ran> {
   const options = { maxBuffer: 2 ** 28, ...where };
+  if (program === 'npm') {
+    options.env = { ...(where.env ?? process.env), NODE_EXTRA_CA_CERTS: process.env.NPM_EXTRA_CA_CERTS || undefined };
+  }
   return new Promise((resolve, reject) => {
     execFile(program, args, options, (error, stdout, stderr) => {
       if (codes.includes(Number(error?.code ?? 0))) resolve({ stdout, stderr });
