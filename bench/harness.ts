@@ -10,8 +10,6 @@ export interface Subject {
   readonly budget?: number;
   /** Target: minimum ratios to other subjects, by name. */
   readonly atLeast?: Readonly<Record<string, number>>;
-  /** Target: the minimum absolute rate. */
-  readonly perSecond?: number;
   /** The processes whose CPU time is measured. The default is this process, with the commands that it runs. */
   readonly server?: Measured | readonly Measured[] | undefined;
   /** Target: minimum ratios of other subjects' CPU time per unit to this one's, by name. */

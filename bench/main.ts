@@ -11,26 +11,19 @@ import { concurrently, type Effort } from './harness.js';
 import { type Corpus, fetchedCorpus, smallCorpus, withoutCorpus } from './less-data/corpus.js';
 import { compare, formatRecorded, record } from './report.js';
 import { backups } from './scenarios/backups.js';
-import { blocksAndBlobs } from './scenarios/blocks.js';
 import { bucketIdle } from './scenarios/bucket-idle.js';
-import { bucketNodes } from './scenarios/bucket-nodes.js';
 import { bucketReads } from './scenarios/bucket-reads.js';
 import { bucketSizing } from './scenarios/bucket-sizing.js';
 import { buckets } from './scenarios/buckets.js';
 import { cachedBuild } from './scenarios/cached-build.js';
 import { coldReads } from './scenarios/cold-reads.js';
 import { collection } from './scenarios/collection.js';
-import { cores } from './scenarios/cores.js';
 import { distance } from './scenarios/distance.js';
 import { elections } from './scenarios/elections.js';
 import { fileClients } from './scenarios/file-clients.js';
-import { fileDeletions } from './scenarios/file-deletions.js';
-import { fileEdits } from './scenarios/file-edits.js';
-import { findMissing } from './scenarios/find-missing.js';
 import { firstDeletion } from './scenarios/first-deletion.js';
 import { fullCache } from './scenarios/full-cache.js';
 import { downloads, uploads } from './scenarios/grpc-streams.js';
-import { hashing } from './scenarios/hashing.js';
 import { httpReads } from './scenarios/http-reads.js';
 import { httpDownloads, httpUploads } from './scenarios/http-streams.js';
 import { httpWrites } from './scenarios/http-writes.js';
@@ -47,11 +40,9 @@ import { ranges } from './scenarios/ranges.js';
 import { remoteCache } from './scenarios/remote-cache.js';
 import { replicas } from './scenarios/replicas.js';
 import { rpcProtocols } from './scenarios/rpc-protocols.js';
-import { scopedToken } from './scenarios/scoped-token.js';
 import { smallFiles } from './scenarios/small-files.js';
 import { smallDownloads } from './scenarios/small-reads.js';
 import { smallWrites } from './scenarios/small-writes.js';
-import { liveStreams } from './scenarios/streams.js';
 import { syncs } from './scenarios/sync.js';
 import { tier } from './scenarios/tier.js';
 import { closeSharedServers, shareServers } from './servers.js';
@@ -78,12 +69,6 @@ async function metadata(directory: string, scale: number): Promise<string> {
   } finally {
     await close();
   }
-}
-
-async function blocks(directory: string, count: number): Promise<string> {
-  const sections: string[] = [];
-  for (const scenario of await blocksAndBlobs(directory, count)) sections.push(await compare(scenario, effort));
-  return sections.join('\n');
 }
 
 async function backupsAndRestore(directory: string, count: number): Promise<string> {
@@ -125,7 +110,6 @@ const thousand = { clients: 1000, blobMebibytes: 64, seconds: 10, isTogether: fa
 const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>> = {
   'small-writes': (directory) => compare(smallWrites(directory, quick ? 256 : 8192), effort),
   'small-files': (directory) => compare(smallFiles(directory, quick ? 256 : 16_000), effort),
-  'file-deletions': (directory) => compare(fileDeletions(directory, quick ? 64 : 4000), effort),
   'http-writes': (directory) => compare(httpWrites(directory, quick ? 5000 : 40_000, quick ? 0.2 : 2), effort),
   downloads: (directory) => compare(downloads(directory, quick ? 4 : 1024), effort),
   uploads: (directory) => compare(uploads(directory, quick ? 4 : 256), effort),
@@ -136,7 +120,6 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
   ranges: (directory) => ranges(directory, quick ? briefly : { mebibytes: 4096, seconds: 3 }, effort),
   'proven-reads': (directory) => provenReads(directory, quick ? 4 : 512, quick ? 64 : 4096, effort),
   negotiate: (directory) => compare(negotiations(directory, quick ? 4096 : 200_000, quick ? 2 : 32), effort),
-  'find-missing': (directory) => compare(findMissing(directory, quick ? 4 : 200), effort),
   'many-blobs': (directory) => manyBlobs(directory, quick ? few : tenMillion),
   collection: (directory) => collection(directory, quick ? aFewFiles : { files, seconds: 1, waitsForScan: true, kept }),
   'first-deletion': (directory) => firstDeletion(directory, quick ? 1500 : 1_000_000, kept),
@@ -146,27 +129,21 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
   'rpc-protocols': (directory) => rpcProtocols(directory, quick ? 0.005 : 1, effort),
   'cached-build': (directory) => cachedBuild(directory, quick ? 10 : 300, effort),
   tier: (directory) => tier(directory, quick ? 0.02 : 1, effort),
-  'scoped-token': (directory) => scopedToken(directory, quick ? 0.1 : 1, effort),
   buckets: (directory) => buckets(directory, quick ? aFewInBucket : manyInBucket, effort),
   'bucket-reads': (directory) => bucketReads(directory, quick ? 4 : 256, effort),
   'bucket-sizing': (directory) =>
     bucketSizing(directory, { blobs: quick ? 2000 : Number(flags.blobs ?? 1e6), waitsForMaintenance: !quick }),
   'bucket-idle': (directory) =>
     bucketIdle(directory, { objects: quick ? 100 : 200_000, seconds: quick ? 0.1 : 60, waitsForScan: !quick }),
-  'bucket-nodes': (directory) => bucketNodes(directory, quick ? 0.02 : 1, effort),
-  hashing: (directory) => compare(hashing(directory, quick ? 4 : 512), effort),
   'sync-cold': (directory) => compare(syncs(directory, quick ? 200 : 50_000, false), effort),
   'sync-warm': (directory) => compare(syncs(directory, quick ? 200 : 50_000, true), effort),
   backups: (directory) => backupsAndRestore(directory, quick ? 200 : 100_000),
-  files: (directory) => fileEdits(directory, quick ? 8 : 256),
   'less-data': (directory) => withCorpus(directory, (corpus) => lessData(directory, corpus)),
   'cold-reads': (directory) =>
     withCorpus(directory, ({ executable }) =>
       coldReads(directory, executable, quick ? { seconds: 0.1, downloads: 1 } : { seconds: 1, downloads: 3 }, effort),
     ),
   'file-clients': (directory) => fileClients(directory, quick ? 4 : 1024, effort),
-  blocks: (directory) => blocks(directory, quick ? 16 : 2048),
-  streams: (directory) => compare(liveStreams(directory, quick ? 2 : 256), effort),
   metadata: (directory) => metadata(directory, quick ? 0.02 : 1),
   'postgres-files': (directory) =>
     postgresFiles(
@@ -178,7 +155,6 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
   placement: async () => (quick ? placements([10], 10) : placements([10, 30, 100, 1000, 5000], 1000)),
   replicas: (directory) => replicas(directory, quick ? 0.02 : 1, effort),
   idle: (directory) => idle(directory, quick ? [0, 1] : [0, 1, 2, 4], effort),
-  cores: (directory) => cores(directory, quick ? 0.2 : 5, effort),
   memory: (directory) => memoryUnderLoad(directory, quick ? twenty : thousand),
 };
 

@@ -27,9 +27,6 @@ export interface SpawnOptions {
 
 /** The command under test: CAIRN_COMMAND, or this checkout's (relative to dist-bench/bench/). */
 export const cairn = process.env.CAIRN_COMMAND ?? fileURLToPath(new URL('../../bin/cairn', import.meta.url));
-/** The command of release 0.2.0, for the scenarios that compare with it. */
-export const release = process.env.CAIRN_RELEASE;
-export const withoutRelease = 'Omitted: release 0.2.0. Set `CAIRN_RELEASE` to its `bin/cairn`.';
 const bareServer = fileURLToPath(new URL('./bare-server.js', import.meta.url));
 const bareFileServer = fileURLToPath(new URL('./bare-file-server.js', import.meta.url));
 

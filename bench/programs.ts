@@ -5,12 +5,10 @@ import { accessSync, constants } from 'node:fs';
 import { join } from 'node:path';
 
 export type Program =
-  | 'b3sum'
   | 'bazel-real'
   | 'bazel-remote'
   | 'casync'
   | 'curl'
-  | 'docker-registry'
   | 'etcd'
   | 'h2load'
   | 'minio'

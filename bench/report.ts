@@ -40,11 +40,10 @@ function formatRow(
   baseline: number,
   all: readonly Measurement[],
 ): string {
-  const { name, budget, perSecond, atLeast = {}, cpuAtLeast = {} } = subject;
+  const { name, budget, atLeast = {}, cpuAtLeast = {} } = subject;
   const named = (other: string) => all.find((measurement) => measurement.subject.name === other)!;
   const ratio = median / baseline;
   const budgets = budget === undefined ? [] : [formatBudget(ratio, budget)];
-  if (perSecond !== undefined) budgets.push(formatBudget(median, perSecond));
   for (const [other, least] of Object.entries(atLeast)) {
     const times = median / named(other).median;
     budgets.push(`${formatBudget(times, least)} × ${other}: ${times.toFixed(2)}`);

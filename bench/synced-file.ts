@@ -1,6 +1,6 @@
 // The durable write of a file-per-object store: write a temporary file, sync it, rename it, sync the directory.
 
-import { mkdir, open, rename, unlink } from 'node:fs/promises';
+import { mkdir, open, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 
 /** Files are sharded into folders by the first two characters of their names. */
@@ -12,16 +12,6 @@ export async function writeSynced(directory: string, name: string, bytes: Uint8A
   await file.datasync();
   await file.close();
   await rename(join(folder, `${name}.new`), join(folder, name));
-  await syncFolder(folder);
-}
-
-export async function removeSynced(directory: string, name: string): Promise<void> {
-  const folder = join(directory, name.slice(0, 2));
-  await unlink(join(folder, name));
-  await syncFolder(folder);
-}
-
-async function syncFolder(folder: string): Promise<void> {
   const parent = await open(folder);
   await parent.sync();
   await parent.close();

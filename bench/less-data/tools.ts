@@ -5,7 +5,7 @@ import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { freePorts } from '../../test/support/free-ports.js';
-import { type ServerProcess, spawnCairn, spawnPeer } from '../processes.js';
+import { type ServerProcess, cairn, spawnCairn, spawnPeer } from '../processes.js';
 import { defaultThreads } from '../servers.js';
 import type { Link } from './link.js';
 
@@ -27,17 +27,17 @@ export interface CairnTool extends Tool {
   command(memory: string, ...args: string[]): Promise<string>;
 }
 
-export async function openCairnTool(name: string, program: string, directory: string, link: Link): Promise<CairnTool> {
+export async function openCairnTool(directory: string, link: Link): Promise<CairnTool> {
   const data = join(directory, 'data');
-  const server = await spawnCairn(data, [defaultThreads, '--advertise', link.address], { program });
+  const server = await spawnCairn(data, [defaultThreads, '--advertise', link.address]);
   link.target = Number(new URL(server.url).port);
   const command: CairnTool['command'] = async (memory, ...args) => {
     const env = { ...process.env, XDG_CACHE_HOME: join(directory, memory) };
-    return (await run(process.execPath, [program, ...args, '--server', `http://${link.address}`], { env })).stdout;
+    return (await run(process.execPath, [cairn, ...args, '--server', `http://${link.address}`], { env })).stdout;
   };
   let uploadsCount = 0;
   return {
-    name,
+    name: 'Cairn',
     data,
     command,
     close: () => server.close(),

@@ -1,8 +1,6 @@
 // Compares reads of one executable in each of its stored forms: plain, as every hot blob is, compressed, and chunked.
-// The baseline is release 0.2.0, which has only the plain form, so its uploads are compared as well.
 
 import { execFile } from 'node:child_process';
-import { randomBytes } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -10,7 +8,7 @@ import { hashHex } from '../../src/base/digest.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { concurrently, type Effort, type Scenario, type Subject } from '../harness.js';
 import { curl, put, rangeScript, wrkSubject } from '../load.js';
-import { cairn, closeAll, release, type ServerProcess, spawnCairn, withoutRelease } from '../processes.js';
+import { cairn, closeAll, type ServerProcess, spawnCairn } from '../processes.js';
 import { missingPrograms } from '../programs.js';
 import { compare } from '../report.js';
 import { defaultThreads } from '../servers.js';
@@ -44,24 +42,20 @@ export async function coldReads(
   );
   const paths = small.map(pathOf);
   const forms: Form[] = [];
-  const add = async (name: string, program: string, isConverted: boolean, ...flags: string[]) => {
-    const server = await spawnCairn(join(directory, `${forms.length}`), [defaultThreads, ...flags], { program });
+  const add = async (name: string, isConverted: boolean, ...flags: string[]) => {
+    const server = await spawnCairn(join(directory, `${forms.length}`), [defaultThreads, ...flags]);
     forms.push({ name, server, isConverted });
     await put(server.url + pathOf(large), large);
     if (name !== 'chunked')
       await concurrently(32, small.length, (index) => put(server.url + paths[index], small[index]!));
-    if (isConverted) await promisify(execFile)(process.execPath, [program, 'gc', '--server', server.url]);
+    if (isConverted) await promisify(execFile)(process.execPath, [cairn, 'gc', '--server', server.url]);
   };
   try {
-    if (release !== undefined) await add('0.2.0', release, false);
-    await add('plain', cairn, false);
-    await add('compressed', cairn, true, '--no-chunk-sharing');
-    await add('chunked', cairn, true);
-    const scenario = (title: string, about: string, unit: 'MiB' | 'requests', all: Subject[]): Scenario => {
+    await add('plain', false);
+    await add('compressed', true, '--no-chunk-sharing');
+    await add('chunked', true);
+    const scenario = (title: string, about: string, unit: 'MiB' | 'requests', subjects: Subject[]): Scenario => {
       const missing = missingPrograms([unit === 'MiB' ? 'curl' : 'wrk']);
-      const subjects = all.map((subject) =>
-        subject.name === 'plain' && release ? { ...subject, budget: 0.9 } : subject,
-      );
       return {
         title: `Stored forms: ${title}`,
         about,
@@ -88,20 +82,6 @@ export async function coldReads(
         return (size.downloads * large.length) / mib;
       },
     });
-    const changed = join(directory, 'changed');
-    const upload = ({ name, server }: Form): Subject => {
-      let path = '';
-      return {
-        name,
-        server,
-        async prepare() {
-          const bytes = Buffer.concat([randomBytes(16), large]);
-          path = pathOf(bytes);
-          await writeFile(changed, bytes, { flush: true });
-        },
-        run: () => curl(server.url + path, changed).then(() => large.length / mib),
-      };
-    };
     const ranges = await script('ranges.lua', rangeScript(large.length, rangeBytes));
     const oneOf = (name: string, some: readonly string[]) =>
       script(
@@ -140,16 +120,10 @@ export async function coldReads(
           load(converted[0]!, fewSmall, 'compressed, a thirtieth of them'),
         ],
       ),
-      scenario(
-        'durable PUT of it',
-        'With a new prefix each time. The client is curl.',
-        'MiB',
-        forms.filter(({ isConverted }) => !isConverted).map(upload),
-      ),
     ];
     const sections: string[] = [];
     for (const each of scenarios) sections.push(await compare(each, effort));
-    return [...sections, ...(release ? [] : [`${withoutRelease}\n`])].join('\n');
+    return sections.join('\n');
   } finally {
     await closeAll(forms.map(({ server }) => server));
   }

@@ -11,7 +11,7 @@ import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import type { Scenario, Subject } from '../harness.js';
 import { envelope } from '../http2-client.js';
 import { http2Load } from '../load.js';
-import { type BazelRemote, overGrpc, spawnBazelRemote } from '../peers/bazel-remote.js';
+import { type BazelRemote, overGrpc } from '../peers/bazel-remote.js';
 import {
   batchUpdateBlobs,
   batchUpdateMessage,
@@ -20,8 +20,6 @@ import {
 } from '../peers/remote-execution.js';
 import { closeAll, type ServerProcess } from '../processes.js';
 import { missingPrograms } from '../programs.js';
-import { openCairn } from '../servers.js';
-import { grpcClient } from './grpc-streams.js';
 
 const digestsPerCall = 4096;
 const blobBytes = 64;
@@ -32,14 +30,8 @@ interface Servers {
   readonly bazelRemote: BazelRemote | undefined;
 }
 
-async function openServers(directory: string): Promise<Servers> {
-  const cairn = await openCairn(join(directory, 'cairn'));
-  return { cairn, bazelRemote: await spawnBazelRemote(join(directory, 'bazel-remote')) };
-}
-
-/** Closing the scenario closes the servers, including those passed in. */
-export async function findMissing(directory: string, calls: number, servers?: Servers): Promise<Scenario> {
-  const { cairn, bazelRemote } = servers ?? (await openServers(directory));
+/** Closing the scenario closes the servers. */
+export async function findMissing(directory: string, calls: number, { cairn, bazelRemote }: Servers): Promise<Omit<Scenario, 'title'>> {
   const all = Array.from({ length: digestsPerCall }, () => {
     const data = randomBytes(blobBytes);
     const sha256 = createHash('sha256').update(data).digest('hex');
@@ -76,8 +68,6 @@ export async function findMissing(directory: string, calls: number, servers?: Se
     bazelRemote &&
     (await ask('bazel-remote, FindMissingBlobs', overGrpc(bazelRemote), findMissingBlobs, findMissingMessage(all)));
   return {
-    title: `Find missing: unary calls of ${digestsPerCall.toLocaleString('en-US')} digests, half of them stored`,
-    about: `${width} calls in flight on one connection. ${grpcClient}. Neither server reads from disk.`,
     unit: 'digests',
     baselineCount: 1,
     missing: missingPrograms(['bazel-remote']),

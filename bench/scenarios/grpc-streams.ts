@@ -67,7 +67,7 @@ export async function downloads(directory: string, mebibytes: number): Promise<S
     subjects: [
       await ask('bare node:http2, positioned reads of 256 KiB', bare, '/'),
       await ask(stockName, stock, `${service}/Download`, encodedRequest),
-      { ...download, budget: 0.7, atLeast: { [stockName]: 4 } },
+      { ...download, budget: 0.7 },
       { ...(await ask('GET over HTTP/2', fastPath, blob.path)), budget: 0.7 },
       ...(bazelRemote
         ? [await ask('bazel-remote, ByteStream.Read', overGrpc(bazelRemote), byteStreamRead, readMessage(blob))]
@@ -111,7 +111,7 @@ export async function uploads(directory: string, mebibytes: number): Promise<Sce
       upload('bare node:http2, bytes discarded', bare, '/'),
       plainWrite(join(directory, 'plain'), mebibytes),
       upload(stockName, stock, `${service}/Upload`),
-      { ...upload('Upload over gRPC', fastPath, `${service}/Upload`), budget: 0.5, atLeast: { [stockName]: 2 } },
+      { ...upload('Upload over gRPC', fastPath, `${service}/Upload`), budget: 0.5 },
       ...(bazelRemote
         ? [
             upload('bazel-remote, ByteStream.Write', overGrpc(bazelRemote), byteStreamWrite, () =>

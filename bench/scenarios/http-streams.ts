@@ -1,4 +1,4 @@
-// Downloads and uploads one large blob with curl over HTTP/1.1: Cairn, nginx, bazel-remote and docker-registry. The
+// Downloads and uploads one large blob with curl over HTTP/1.1: Cairn, nginx and bazel-remote. The
 // download baseline is a bare `node:http` server that sends a file unverified. The upload baseline is the slower of
 // that server discarding the bytes and a plain synced write.
 
@@ -8,7 +8,6 @@ import { type BigBlob, makeBigBlob, writeDurably } from '../big-blob.js';
 import type { Scenario, Subject } from '../harness.js';
 import { curl } from '../load.js';
 import { bazelRemoteDurability, spawnBazelRemote } from '../peers/bazel-remote.js';
-import { registryDurability, spawnRegistry } from '../peers/docker-registry.js';
 import { spawnNginx } from '../peers/nginx.js';
 import { closeAll, type ServerProcess, spawnBareFileServer } from '../processes.js';
 import { findProgram, missingPrograms } from '../programs.js';
@@ -27,10 +26,8 @@ export async function httpDownloads(directory: string, mebibytes: number): Promi
   const cairn = await openCairn(join(directory, 'cairn'));
   const nginx = await spawnNginx(join(directory, 'nginx'), web);
   const bazelRemote = await spawnBazelRemote(join(directory, 'bazel-remote'));
-  const registry = await spawnRegistry(join(directory, 'registry'));
   await curl(cairn.url + blob.path, file);
   if (bazelRemote) await curl(`${bazelRemote.url}/cas/${blob.sha256}`, file);
-  if (registry) await curl(await registry.startUpload(blob.sha256), file);
   const get = (name: string, server: ServerProcess, path: string): Subject => ({
     name,
     server,
@@ -46,15 +43,14 @@ export async function httpDownloads(directory: string, mebibytes: number): Promi
       'From the page cache. The client is curl, a connection for each GET. Cairn verifies the bytes as it reads them; the others do not.',
     unit: 'MiB',
     baselineCount: 1,
-    missing: missingPrograms(['nginx', 'bazel-remote', 'docker-registry']),
+    missing: missingPrograms(['nginx', 'bazel-remote']),
     subjects: [
       get('bare node:http, positioned reads of 256 KiB', bare, '/'),
       { ...get('GET', cairn, blob.path), budget: 0.7 },
       ...(nginx ? [get('nginx, one worker', nginx, '/blob')] : []),
       ...(bazelRemote ? [get('bazel-remote', bazelRemote, `/cas/${blob.sha256}`)] : []),
-      ...(registry ? [get('docker-registry', registry, `/sha256:${blob.sha256}`)] : []),
     ],
-    close: () => closeAll([bare, cairn, nginx, bazelRemote, registry]),
+    close: () => closeAll([bare, cairn, nginx, bazelRemote]),
   };
 }
 
@@ -64,10 +60,9 @@ export async function httpUploads(directory: string, mebibytes: number): Promise
   const bare = await spawnBareFileServer(process.execPath);
   const cairn = await openCairn(join(directory, 'cairn'));
   const bazelRemote = await spawnBazelRemote(join(directory, 'bazel-remote'));
-  const registry = await spawnRegistry(join(directory, 'registry'));
   const file = join(directory, 'blob');
   let blob: BigBlob;
-  const put = (name: string, server: ServerProcess, url: () => string | Promise<string>): Subject => ({
+  const put = (name: string, server: ServerProcess, url: () => string): Subject => ({
     name,
     server,
     async prepare() {
@@ -75,24 +70,23 @@ export async function httpUploads(directory: string, mebibytes: number): Promise
       await writeDurably(file, blob.pieces);
     },
     async run() {
-      await curl(await url(), file);
+      await curl(url(), file);
       return mebibytes;
     },
   });
   return {
     title,
-    about: `A new blob. The client is curl, a connection for each PUT. Cairn hashes with BLAKE3 and acknowledges once the file, directory and record are synced; ${bazelRemoteDurability}; ${registryDurability}, and takes two requests.`,
+    about: `A new blob. The client is curl, a connection for each PUT. Cairn hashes with BLAKE3 and acknowledges once the file, directory and record are synced; ${bazelRemoteDurability}.`,
     unit: 'MiB',
     baselineCount: 2,
-    missing: missingPrograms(['bazel-remote', 'docker-registry']),
+    missing: missingPrograms(['bazel-remote']),
     subjects: [
       put('bare node:http, bytes discarded', bare, () => bare.url),
       plainWrite(join(directory, 'plain'), mebibytes),
       put('PUT', cairn, () => cairn.url + blob.path),
       ...(bazelRemote ? [put('bazel-remote', bazelRemote, () => `${bazelRemote.url}/cas/${blob.sha256}`)] : []),
-      ...(registry ? [put('docker-registry', registry, () => registry.startUpload(blob.sha256))] : []),
     ],
-    close: () => closeAll([bare, cairn, bazelRemote, registry]),
+    close: () => closeAll([bare, cairn, bazelRemote]),
   };
 }
 

@@ -9,9 +9,8 @@ import { Link } from '../less-data/link.js';
 import { type CairnTool, openCairnTool, openRestic, openRsync, type Tool } from '../less-data/tools.js';
 import { put } from '../load.js';
 import { spawnBazelRemote } from '../peers/bazel-remote.js';
-import { cairn, release, withoutRelease } from '../processes.js';
 import { describeMissing, missingPrograms } from '../programs.js';
-import { formatBudget, formatNumber } from '../report.js';
+import { formatNumber } from '../report.js';
 
 const mib = 2 ** 20;
 const megabits = 100;
@@ -130,8 +129,7 @@ async function smallEdit(directory: string, executable: string): Promise<string>
   for (const [name, [upload, download]] of Object.entries(ways)) {
     for (const path of [source, target])
       await rm(path, { recursive: true, force: true }).then(() => mkdir(path, { recursive: true }));
-    const open: Opener<CairnTool> = (...where) => openCairnTool('Cairn', cairn, ...where);
-    await withTool(join(directory, `${rows.length}`), open, async (tool, link) => {
+    await withTool(join(directory, `${rows.length}`), openCairnTool, async (tool, link) => {
       let bytes: number[] = [];
       for (const version of [original, edited]) {
         await writeFile(file, version);
@@ -196,28 +194,20 @@ function diskSection(sizes: Outcome['disk']): string {
 
 const converted = 'Cairn, once the blobs are cold or after `cairn gc`';
 
-function timeSection({ packages }: Corpus, outcomes: readonly Outcome[], released: Outcome | undefined): string {
+function timeSection({ packages }: Corpus, outcomes: readonly Outcome[]): string {
   const total = ({ costs }: Outcome, way: 'up' | 'down', of: keyof Cost) =>
     packages.flatMap((each) => costs.get(each)!).reduce((sum, cost) => sum + cost[way][of], 0);
-  const budgetOf = (outcome: Outcome) =>
-    (['up', 'down'] as const)
-      .map((way) => {
-        const times = total(released!, way, 'seconds') / total(outcome, way, 'seconds');
-        return `${way} ${formatBudget(times, 2)} × ${released!.name}: ${times.toFixed(2)}`;
-      })
-      .join('; ');
-  const rows = [...outcomes, ...(released ? [released] : [])].map((outcome, index) => [
+  const rows = outcomes.map((outcome) => [
     outcome.name,
     ...(['up', 'down'] as const).flatMap((way) => [
       total(outcome, way, 'seconds').toFixed(1),
       formatNumber(total(outcome, way, 'bytes') / mib),
     ]),
-    index === 0 && released ? budgetOf(outcome) : '',
   ]);
   return [
     `## Less data: both versions over a link of ${megabits} Mbit/s`,
     "The same packages, each version up and then down, including the start of each command. The link is a proxy on loopback that adds no latency. Cairn's blobs are still plain, so it compresses as it sends. restic's server is `rclone serve restic`. rsync keeps only the newest version, and does not sync it to disk.",
-    table(['tool', 'seconds up', 'MiB up', 'seconds down', 'MiB down', 'budget'], rows),
+    table(['tool', 'seconds up', 'MiB up', 'seconds down', 'MiB down'], rows),
   ].join('\n\n');
 }
 
@@ -228,7 +218,7 @@ export async function lessData(directory: string, corpus: Corpus): Promise<strin
   const plainDisk = async ({ name, data }: Tool) => [[name, await bytesIn(data)] as const];
   const ours = await moveCorpus(
     at('cairn'),
-    (...where) => openCairnTool('Cairn', cairn, ...where),
+    openCairnTool,
     corpus,
     async (tool) => {
       const fresh = await bytesIn(tool.data);
@@ -243,16 +233,12 @@ export async function lessData(directory: string, corpus: Corpus): Promise<strin
   if (!missing.includes('restic') && !missing.includes('rclone'))
     outcomes.push(await moveCorpus(at('restic'), openRestic, corpus, plainDisk));
   if (!missing.includes('rsync')) outcomes.push(await moveCorpus(at('rsync'), openRsync, corpus));
-  const openRelease: Opener<Tool> = (...where) => openCairnTool('Cairn 0.2.0', release!, ...where);
-  const released =
-    release === undefined ? undefined : await moveCorpus(at('release'), openRelease, { ...corpus, updates: [] });
   const theirs = await bazelRemoteBytes(at('bazel-remote'), corpus);
   return `${[
     await smallEdit(at('edit'), corpus.executable),
     await updatesSection(corpus, outcomes),
     diskSection([...outcomes.flatMap(({ disk }) => disk), ...(theirs ? [['bazel-remote', theirs] as const] : [])]),
-    timeSection(corpus, outcomes, released),
+    timeSection(corpus, outcomes),
     ...missing.map(describeMissing),
-    ...(released ? [] : [withoutRelease]),
   ].join('\n\n')}\n`;
 }

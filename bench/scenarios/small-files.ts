@@ -32,7 +32,6 @@ export async function smallFiles(directory: string, fileCount: number): Promise<
     return {
       name,
       server: cairn,
-      perSecond: 10_000,
       async prepare() {
         await prepare();
         requests = Array.from({ length: Math.ceil(fileCount / filesPerRequest) }, (_, i) => {

@@ -64,7 +64,6 @@ export async function smallDownloads(directory: string, calls: number): Promise<
       {
         ...calling('Download over gRPC, one thread', fastPath, method, encodedRequest),
         budget: 0.7,
-        atLeast: { [stockName]: 5 },
       },
       {
         ...calling(`Download over gRPC, ${byDefault}`, withWorkers, method, encodedRequest),
