@@ -114,7 +114,7 @@ const grpcResultKey = /^\d+\/([0-9a-f]{64})\/\d+$/;
  * `FUNCTION/HASH/SIZE`, and the `http` gateway `INSTANCE/ac/HASH`. Releases up to 0.3.0 store it under those names.
  * Undefined for any other key.
  */
-export function sharedResultName({ namespace, key }: CacheKeyName): CacheKeyName | undefined {
+function sharedResultName({ namespace, key }: CacheKeyName): CacheKeyName | undefined {
   if (namespace.startsWith('bazel/')) {
     const hex = key.startsWith('ac/') ? key.slice(3) : grpcResultKey.exec(key)?.[1];
     return hex === undefined ? undefined : resultName(withoutGateway(namespace), hex);
