@@ -31,7 +31,11 @@ interface Servers {
 }
 
 /** Closing the scenario closes the servers. */
-export async function findMissing(directory: string, calls: number, { cairn, bazelRemote }: Servers): Promise<Omit<Scenario, 'title'>> {
+export async function findMissing(
+  directory: string,
+  calls: number,
+  { cairn, bazelRemote }: Servers,
+): Promise<Omit<Scenario, 'title'>> {
   const all = Array.from({ length: digestsPerCall }, () => {
     const data = randomBytes(blobBytes);
     const sha256 = createHash('sha256').update(data).digest('hex');

@@ -216,19 +216,14 @@ export async function lessData(directory: string, corpus: Corpus): Promise<strin
   const missing = missingPrograms(['restic', 'rclone', 'rsync', 'bazel-remote']);
   const at = (name: string) => join(directory, name);
   const plainDisk = async ({ name, data }: Tool) => [[name, await bytesIn(data)] as const];
-  const ours = await moveCorpus(
-    at('cairn'),
-    openCairnTool,
-    corpus,
-    async (tool) => {
-      const fresh = await bytesIn(tool.data);
-      await tool.command('downloads', 'gc');
-      return [
-        ['Cairn, just written', fresh],
-        [converted, await bytesIn(tool.data)],
-      ];
-    },
-  );
+  const ours = await moveCorpus(at('cairn'), openCairnTool, corpus, async (tool) => {
+    const fresh = await bytesIn(tool.data);
+    await tool.command('downloads', 'gc');
+    return [
+      ['Cairn, just written', fresh],
+      [converted, await bytesIn(tool.data)],
+    ];
+  });
   const outcomes = [ours];
   if (!missing.includes('restic') && !missing.includes('rclone'))
     outcomes.push(await moveCorpus(at('restic'), openRestic, corpus, plainDisk));

@@ -40,8 +40,8 @@ export async function replicas(directory: string, scale: number, effort: Effort)
   try {
     const several = group.map((node) => node.process);
     const loads = [
-        { name: '4 KiB, 64 in flight', blobBytes: 4 * kib, count: Math.ceil(8192 * scale), width: 64 },
-        { name: '4 MiB, 4 in flight', blobBytes: 4096 * kib, count: Math.ceil(64 * scale), width: 4 },
+      { name: '4 KiB, 64 in flight', blobBytes: 4 * kib, count: Math.ceil(8192 * scale), width: 64 },
+      { name: '4 MiB, 4 in flight', blobBytes: 4096 * kib, count: Math.ceil(64 * scale), width: 4 },
     ];
     return [
       '## Replication: three replicas compared with one node',
@@ -78,10 +78,7 @@ async function compareOneAndSeveral(
           reads[index]!.push(read);
         }
       }
-      rows.push(
-        row(`writes of ${load.name}`, nodes, writes, writeBudget),
-        row(`reads of ${load.name}`, nodes, reads),
-      );
+      rows.push(row(`writes of ${load.name}`, nodes, writes, writeBudget), row(`reads of ${load.name}`, nodes, reads));
     }
     return [
       `| calls | one node, per second | ${nodes} nodes | ratio | µs of CPU time, one node | ${nodes} together | ${nodes} machines relative to one | budget |`,

@@ -1,0 +1,121 @@
+// The summary on top of RESULTS.md. Its figures come from the recorded sections, so it is current after a run of any one
+// scenario. README repeats some of its rows.
+
+/** Finds the cells of Cairn and of a peer. */
+type Lookup = (results: string, peer: string) => readonly (string | undefined)[];
+
+type Headline = readonly [label: string, better: 'higher' | 'lower', peer: string, lookup: Lookup];
+
+const headlines: readonly Headline[] = [
+  [
+    'Full cache: hits in 1,000 lookups',
+    'higher',
+    'bazel-remote',
+    columns('Full cache', 'at a steady rate', 'hits in 1,000'),
+  ],
+  [
+    'Full cache: CPU seconds for the same lookups',
+    'lower',
+    'bazel-remote',
+    columns('Full cache', 'at a steady rate', 'CPU seconds'),
+  ],
+  ['Full cache: p99 of a store, ms', 'lower', 'bazel-remote', columns('Full cache', 'at a steady rate', 'p99')],
+  ['Full cache: peak memory, MiB', 'lower', 'bazel-remote', columns('Full cache', 'at a steady rate', 'peak memory')],
+  [
+    'Bazel `GetActionResult`, per second',
+    'higher',
+    'bazel-remote',
+    columns('Remote cache', 'calls', 'GetActionResult, 3 outputs | 1'),
+  ],
+  [
+    'Bazel reads of 128 KiB, per second',
+    'higher',
+    'bazel-remote',
+    columns('Remote cache', 'calls', 'ByteStream.Read, 128 KiB | 1'),
+  ],
+  [
+    'Bazel 9 build into an empty cache, actions per second',
+    'higher',
+    'bazel-remote',
+    rows('Build: 300 actions into', 'Cairn'),
+  ],
+  [
+    'Bazel 9 build from the cache, actions per second',
+    'higher',
+    'bazel-remote',
+    rows('Build: 300 actions from', 'Cairn'),
+  ],
+  ['HTTP GETs of 4 KiB, per second', 'higher', 'bazel-remote', rows('Small reads over HTTP', 'GET, by default')],
+  ['Upload at a round trip of 60 ms, MiB/s', 'higher', 'bazel-remote', columns('Distance', 'MiB', '96 MiB up | used')],
+  [
+    'Ranges of 64 KiB in a cold 4 GiB blob, per second',
+    'higher',
+    'MinIO',
+    rows('Ranges of 64 KiB in 4,096 MiB of incompressible', 'cold blob'),
+  ],
+  [
+    'Ranges of 64 KiB in a cold 4 GiB blob, per second',
+    'higher',
+    'nginx',
+    rows('Ranges of 64 KiB in 4,096 MiB of incompressible', 'cold blob'),
+  ],
+  [
+    'Ranges of 64 KiB in a compressed blob, per second',
+    'higher',
+    'MinIO',
+    rows('Ranges of 64 KiB in 1,024 MiB of compressible', 'cold blob'),
+  ],
+  ['Cold read from a bucket, MiB/s', 'higher', 'rclone', rows('Bucket: cold read', 'GET of a blob')],
+  [
+    'First sync of 50,000 files, per second',
+    'higher',
+    'restic',
+    rows('Sync of 50,000 small files, the first', 'cairn'),
+  ],
+  ['Repeated sync of 50,000 files, per second', 'higher', 'restic', rows('Sync of 50,000 small files, when', 'cairn')],
+  ['Two versions of three packages: MiB on disk', 'lower', 'restic', rows('Less data: disk', 'Cairn, once')],
+  [
+    'Two versions of three packages: seconds to upload at 100 Mbit/s',
+    'lower',
+    'rsync',
+    rows('Less data: both', 'Cairn'),
+  ],
+];
+
+/** A row whose scenario or peer was not recorded says so. */
+export function summarize(results: string): string {
+  const lines = headlines.map(([label, better, peer, lookup]) => {
+    const [ours, theirs] = lookup(results, peer).map((cell) => /^[\d,.]+/.exec(cell ?? '')?.[0]);
+    if (ours === undefined || theirs === undefined) return `| ${label} | not recorded | | ${peer} |`;
+    const lead = Number(ours.replaceAll(',', '')) - Number(theirs.replaceAll(',', ''));
+    const loses = better === 'higher' ? lead < 0 : lead > 0;
+    return `| ${label} | ${loses ? `**${ours}**` : ours} | ${theirs} | ${peer} |`;
+  });
+  return ['| | Cairn | Peer | |', '|---|---:|---:|---|', ...lines].join('\n');
+}
+
+/** For a table with a row for each program. Titles and rows are given by their first words. */
+function rows(title: string, ours: string): Lookup {
+  return (results, peer) => [ours, peer].map((name) => cellsOf(tableOf(results, title, ''), name)[1]);
+}
+
+/** For a table with a column for each program. */
+function columns(title: string, head: string, row: string): Lookup {
+  return (results, peer) => {
+    const table = tableOf(results, title, head);
+    return ['Cairn', peer].map((name) => cellsOf(table, row)[cellsOf(table, head).indexOf(name)]);
+  };
+}
+
+function tableOf(results: string, title: string, head: string): string {
+  const section = results.split(/^## /m).find((text) => text.startsWith(title));
+  return section?.split('\n\n').find((text) => text.startsWith(`| ${head}`)) ?? '';
+}
+
+function cellsOf(table: string, start: string): string[] {
+  const line = table.split('\n').find((text) => text.startsWith(`| ${start}`)) ?? '';
+  return line
+    .split('|')
+    .slice(1)
+    .map((cell) => cell.trim());
+}
