@@ -7,6 +7,7 @@ import { parseProxyRange } from '../../api/auth/trusted-proxies.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import {
+  defaultKeepSeconds,
   defaultWorkers,
   engineOf,
   isStateless,
@@ -76,8 +77,6 @@ interface RaftFlags {
 }
 
 const defaultCacheBytes = 10 * 2 ** 30;
-/** Bazel relies on a cache hit for three hours, and a build that has started by then relies on it until it ends. */
-const defaultKeep = '4h';
 
 export function addServerFlags(command: Command): void {
   const defaults = serverConfig();
@@ -132,7 +131,7 @@ export function addServerFlags(command: Command): void {
   );
   option(
     '--keep <time>',
-    `in a cache, do not evict a blob for this long after a client was informed that it exists (default: ${defaultKeep})`,
+    `in a cache, do not evict a blob for this long after a client was informed that it exists (default: ${defaultKeepSeconds / 3600}h)`,
     parseDuration,
   );
   choice(
@@ -416,7 +415,7 @@ function readFlags(flags: ServeFlags): ServerConfig {
     ...(allowHost && { allowedHosts: allowHost }),
     ...(flags.trustedProxy && { trustedProxies: flags.trustedProxy }),
     ...(maxSize !== undefined && {
-      cache: { bytesMax: maxSize, keepSeconds: keep ?? parseDuration(defaultKeep), whenFull },
+      cache: { bytesMax: maxSize, keepSeconds: keep ?? defaultKeepSeconds, whenFull },
     }),
     ...(store !== undefined && {
       bucket: {

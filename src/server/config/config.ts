@@ -196,6 +196,9 @@ export interface ServerConfig {
   readonly upstream: UpstreamConfig | undefined;
 }
 
+/** Bazel relies on a cache hit for three hours, and a build that has started by then relies on it until it ends. */
+export const defaultKeepSeconds = 4 * 3600;
+
 /** Fills in the defaults for missing settings. */
 export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig {
   return {

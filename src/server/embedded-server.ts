@@ -1,0 +1,91 @@
+// `cairn/server`: a whole server in the caller's process, for tests and tools. Every export is public API, so the options
+// are few, and independent of `ServerConfig`.
+
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { Type } from '@sinclair/typebox';
+import { Value } from '@sinclair/typebox/value';
+import { CairnError } from '../base/errors.js';
+import { limits } from '../base/limits.js';
+import { defaultKeepSeconds, type ServerConfig, serverConfig } from './config/config.js';
+import { parseGateways, parseOrigin } from './config/parse-settings.js';
+import { startServer as startConfiguredServer } from './server.js';
+
+export interface ServerOptions {
+  /** The data directory, which outlives the server. Default: a temporary directory, which `close` deletes. */
+  readonly data?: string | undefined;
+  /** The port on 127.0.0.1. Default: a free one. */
+  readonly port?: number | undefined;
+  /** Runs a build cache of this size, like `cairn serve --cache`. */
+  readonly cacheBytes?: number | undefined;
+  /** The origins whose pages may call the server; `*` allows all. */
+  readonly corsOrigins?: readonly string[] | undefined;
+  /** The server logs to standard error. Default: `warn`. */
+  readonly logLevel?: 'silent' | 'error' | 'warn' | 'info' | 'debug' | undefined;
+}
+
+export interface Server {
+  /** Such as `http://127.0.0.1:40123`. It serves all protocols. */
+  readonly url: string;
+  /** Gives requests in flight a second to finish, and closes the store. Idempotent. */
+  close(): Promise<void>;
+}
+
+const optionsSchema = Type.Partial(
+  Type.Object({
+    data: Type.String({ minLength: 1 }),
+    port: Type.Integer({ minimum: 0, maximum: 65_535 }),
+    cacheBytes: Type.Integer({ minimum: limits.plausibleCacheBytesMin }),
+    corsOrigins: Type.Array(Type.String()),
+    logLevel: Type.String({ pattern: '^(silent|error|warn|info|debug)$' }),
+  }),
+  { additionalProperties: false },
+);
+
+/**
+ * Resolves when the server accepts requests. Throws a `CairnError` for an invalid or unknown option, and if the port or
+ * the data directory is in use.
+ */
+export async function startServer(options: ServerOptions = {}): Promise<Server> {
+  const config = configOf(options);
+  const isTemporary = options.data === undefined;
+  const data = resolve(options.data ?? (await mkdtemp(join(tmpdir(), 'cairn-'))));
+  const removeTemporary = async () => {
+    if (isTemporary) await rm(data, { recursive: true, force: true });
+  };
+  try {
+    const server = await startConfiguredServer({ ...config, data });
+    const close = async () => {
+      try {
+        await server.close();
+      } finally {
+        await removeTemporary();
+      }
+    };
+    return { url: server.listeners[0]!.url, close };
+  } catch (error) {
+    await removeTemporary();
+    throw error;
+  }
+}
+
+function configOf(options: ServerOptions): ServerConfig {
+  const error = Value.Errors(optionsSchema, options).First();
+  if (error !== undefined) {
+    const name = `options${error.path.replaceAll('/', '.')}`;
+    throw new CairnError('invalid_argument', `${name}: ${error.message.toLowerCase()}`);
+  }
+  const { port = 0, cacheBytes, corsOrigins = [], logLevel = 'warn' } = options;
+  return serverConfig({
+    listen: [{ protocol: 'all', host: '127.0.0.1', port }],
+    corsOrigins: corsOrigins.map(parseOrigin),
+    logLevel,
+    // Test runners allow a hook only a few seconds, and a failed test may leave a request open.
+    drainMilliseconds: 1000,
+    ...(cacheBytes !== undefined && {
+      cache: { bytesMax: cacheBytes, keepSeconds: defaultKeepSeconds, whenFull: 'evict' },
+      gateways: parseGateways('all'),
+    }),
+  });
+}
