@@ -27,6 +27,7 @@ const transportErrorModules = ['api', 'client'];
 const clockAndRandom = ['src/base/clock.ts', 'src/base/random.ts'];
 /** Folders of test/ whose tests follow a theme instead of one source file. */
 const themedTestFolders = [
+  'bench',
   'ci',
   'clients',
   'conformance',
@@ -45,7 +46,6 @@ const moduleWideTests = [
   'test/lib/blake3/vectors.system.test.ts',
   'test/lib/blake3/vectors.unit.test.ts',
   'test/lib/raft/traps.unit.test.ts',
-  'test/bench/quick.system.test.ts',
 ];
 
 const files = projectFiles();
@@ -226,7 +226,9 @@ describe('files', () => {
         /\.(test|spec)\.tsx?$/.test(path) || /^(describe|describeWith|it|itRandom|test)[.(]/m.test(text),
     );
     const hasTier = /^test\/.*\.(unit|integration|system)\.test\.ts$/;
-    expect(tests.map(({ path }) => path).filter((path) => !hasTier.test(path))).toEqual([]);
+    expect(
+      tests.map(({ path }) => path).filter((path) => !hasTier.test(path) && !path.startsWith('examples/')),
+    ).toEqual([]);
   });
 
   it('no package registry is named, so an install works wherever it is done', () => {
@@ -242,6 +244,16 @@ describe('files', () => {
 
   it('relative links in Markdown resolve', () => {
     expect(markdown.flatMap(deadLinks)).toEqual([]);
+  });
+
+  it('the manual names earlier releases only in the upgrade and format pages', () => {
+    const [, ...earlier] = readProjectFile('CHANGELOG.md').match(/(?<=^## )\d+\.\d+/gm)!;
+    const minor = `(${earlier.join('|').replaceAll('.', '\\.')})`;
+    // Without its last number, a release differs from a figure only by the word before it.
+    const release = new RegExp(`(?<![\\d.])${minor}\\.0\\b|(Cairn|[Rr]elease|[Vv]ersion|clients of)\\s${minor}\\b`);
+    const exempt = ['docs/operating/upgrade.md', 'docs/reference/formats.md'];
+    const pages = markdown.filter((path) => path.startsWith('docs/') && !exempt.includes(path));
+    expect(matchesIn(pages, release)).toEqual([]);
   });
 });
 

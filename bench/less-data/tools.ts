@@ -5,7 +5,7 @@ import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { freePorts } from '../../test/support/free-ports.js';
-import { type ServerProcess, cairn, spawnCairn, spawnPeer } from '../processes.js';
+import { cairn, type ServerProcess, spawnCairn, spawnPeer } from '../processes.js';
 import { defaultThreads } from '../servers.js';
 import type { Link } from './link.js';
 

@@ -1,4 +1,4 @@
-# Builds an image of this checkout. In its root, run `docker build -f deploy/container/Dockerfile -t cairn .`
+# Builds an image from this checkout's release archive. In its root, run `docker build -f deploy/container/Dockerfile -t cairn .`
 
 FROM node:24-bookworm-slim AS build
 WORKDIR /src
@@ -6,17 +6,14 @@ COPY package.json package-lock.json ./
 # Native modules ship prebuilt for this platform.
 RUN npm ci --ignore-scripts
 COPY . .
-RUN npm run build && npm prune --omit=dev --ignore-scripts
+RUN npm run release && mkdir /app && tar -xzf dist-release/*.tar.gz -C /app --strip-components 1
 
-FROM node:24-bookworm-slim
+FROM debian:bookworm-slim
 WORKDIR /app
-COPY --from=build /src/package.json /src/README.md /src/CHANGELOG.md /src/SECURITY.md /src/LICENSE ./
-COPY --from=build /src/bin ./bin
-COPY --from=build /src/docs ./docs
-COPY --from=build /src/proto ./proto
-COPY --from=build /src/dist ./dist
-COPY --from=build /src/node_modules ./node_modules
-RUN ln -s /app/bin/cairn /usr/local/bin/cairn && install -d -o node -g node -m 750 /data
+COPY --from=build /app ./
+RUN ln -s /app/bin/cairn /app/runtime/node /usr/local/bin/ \
+  && useradd --uid 1000 --user-group --create-home node \
+  && install -d -o node -g node -m 750 /data
 USER node
 VOLUME /data
 EXPOSE 9000

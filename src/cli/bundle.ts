@@ -1,13 +1,13 @@
-// Build step: bundles the compiled command and its packages into a few files in dist/bundle/, which Node loads in half
-// the time of a thousand small modules. Skipped if nothing was compiled or installed since the last run.
+// Build step: bundles the compiled command, the library and their packages into a few files in dist/bundle/, which Node
+// loads in half the time of a thousand small modules. Skipped if nothing was compiled or installed since the last run.
 
 import { existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { pathToFileURL } from 'node:url';
 import type { Plugin, RolldownPluginOption } from 'rolldown';
+import { writeNotices } from './release/notices.js';
+import { compiled, project } from './release/project.js';
 
-const project = fileURLToPath(new URL('../..', import.meta.url));
-const compiled = join(project, 'dist');
 /** Packages that load their own files at run time (native code, worker modules) cannot be bundled. */
 const leftAlone = /^(@napi-rs\/|blake3-wasm|fs-native-extensions|level|pino|piscina)/;
 
@@ -29,14 +29,11 @@ export interface BundleOptions {
 
 /** Replaces `directory`, which must be two levels below the package root. */
 export async function bundleCommand(directory: string, { more = [], plugins }: BundleOptions = {}): Promise<void> {
-  const main = join(directory, 'main.js');
-  // npm rewrites .package-lock.json on every install.
-  const sources = [join(compiled, '.tsbuildinfo'), join(project, 'node_modules/.package-lock.json'), ...more];
-  if (existsSync(main) && sources.every((path) => !existsSync(path) || modified(main) >= modified(path))) return;
+  if (isCurrent(directory, more)) return;
   const { build } = await import('rolldown');
   // Build in a temporary directory, so that an interrupted build leaves no partial bundle.
   const unfinished = `${directory}-${process.pid}`;
-  await build({
+  const { output } = await build({
     input: [join(compiled, 'cli/main.js'), ...more, ...threads()],
     platform: 'node',
     external: leftAlone,
@@ -45,8 +42,29 @@ export async function bundleCommand(directory: string, { more = [], plugins }: B
     output: { dir: unfinished, entryFileNames: '[name].js', comments: false },
     logLevel: 'warn',
   });
+  writeNotices(
+    unfinished,
+    output.flatMap((chunk) => (chunk.type === 'chunk' ? chunk.moduleIds : [])),
+  );
   rmSync(directory, { recursive: true, force: true });
   renameSync(unfinished, directory);
+}
+
+/** The library for Node shares the command's chunks. They are built last, because their time stands for the whole step. */
+async function bundlePackage(): Promise<void> {
+  const directory = join(compiled, 'bundle');
+  if (isCurrent(directory, [])) return;
+  const { buildLibrary } = await import('./release/library.js');
+  const server = 'server/embedded-server.js';
+  await buildLibrary(join(compiled, 'library'), { modules: [server], external: /^(node:|@bufbuild\/|@connectrpc\/)/ });
+  await bundleCommand(directory, { more: [join(compiled, 'client/client.js'), join(compiled, server)] });
+}
+
+function isCurrent(directory: string, more: readonly string[]): boolean {
+  const main = join(directory, 'main.js');
+  // npm rewrites .package-lock.json on every install.
+  const sources = [join(compiled, '.tsbuildinfo'), join(project, 'node_modules/.package-lock.json'), ...more];
+  return existsSync(main) && sources.every((path) => !existsSync(path) || modified(main) >= modified(path));
 }
 
 /** Entry points of worker threads. Listed from src/, because dist/ may contain stale files. */
@@ -62,4 +80,4 @@ function modified(path: string): number {
   return statSync(path).mtimeMs;
 }
 
-if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) await bundleCommand(join(compiled, 'bundle'));
+if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) await bundlePackage();

@@ -4,6 +4,7 @@ import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync 
 import { dirname, join, parse } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
+import { writeNotices } from '../../dist/cli/release/notices.js';
 
 const root = dirname(fileURLToPath(import.meta.url));
 const project = join(root, '../..');
@@ -30,7 +31,10 @@ function changedAt() {
 
 async function build() {
   const { build: bundle } = await import('vite');
+  const modules = new Set();
+  const listModules = { name: 'list-modules', moduleParsed: ({ id }) => void modules.add(id) };
   const common = {
+    plugins: [listModules],
     configFile: false,
     root,
     // Relative URLs, because a proxy may mount the server under a path prefix.
@@ -62,9 +66,9 @@ async function build() {
     lazyUrls.has(specifier) ? { id: lazyUrls.get(specifier), external: true } : null;
   await bundle({
     ...common,
-    plugins: [{ name: 'lazy-modules', resolveDynamicImport }],
+    plugins: [listModules, { name: 'lazy-modules', resolveDynamicImport }],
     oxc: { jsx: { runtime: 'automatic', importSource: 'preact' } },
-    worker: { format: 'es', rolldownOptions: { output } },
+    worker: { format: 'es', plugins: () => [listModules], rolldownOptions: { output } },
     build: { ...how, rolldownOptions: { output } },
   });
   // The service worker needs a stable name without a hash. The browser checks it for updates.
@@ -78,6 +82,7 @@ async function build() {
       },
     },
   });
+  writeNotices(made, modules);
   for (const name of readdirSync(join(made, 'ui'))) {
     if (!/\.(m?js|css|svg|wasm)$/.test(name)) continue;
     const path = join(made, 'ui', name);

@@ -1,10 +1,18 @@
 // The command as the user would type it in the current directory, for messages that suggest a command.
 
-import { realpathSync } from 'node:fs';
-import { relative, sep } from 'node:path';
+import { existsSync, realpathSync } from 'node:fs';
+import { delimiter, join, relative, sep } from 'node:path';
 
-/** Returns `cairn` for an installed package, which is on the PATH; in a checkout, a relative path like `bin/cairn`. */
-export function commandName(program: string = process.argv[1] ?? ''): string {
+/** Returns `cairn` for a package or a program on the PATH; otherwise a relative path like `bin/cairn`. */
+export function commandName(program = process.argv[1] ?? '', searchPath = process.env.PATH ?? ''): string {
+  // Another program may have embedded the server.
+  if (!existsSync(program)) return 'cairn';
   const path = realpathSync(program);
-  return path.includes(`${sep}node_modules${sep}`) ? 'cairn' : relative(process.cwd(), path);
+  const found = searchPath
+    .split(delimiter)
+    .map((folder) => join(folder, 'cairn'))
+    .find(existsSync);
+  const isInstalled =
+    path.includes(`${sep}node_modules${sep}`) || (found !== undefined && realpathSync(found) === path);
+  return isInstalled ? 'cairn' : relative(process.cwd(), path);
 }

@@ -14,7 +14,7 @@ afterAll(() => rmSync(root, { recursive: true }));
 
 it('is the relative path in a checkout', () => {
   const program = join(projectRoot, 'bin/cairn');
-  expect(commandName(program)).toBe(relative(process.cwd(), program));
+  expect(commandName(program, '')).toBe(relative(process.cwd(), program));
 });
 
 it('is the bare name for an installed package, also through its symlink', () => {
@@ -24,4 +24,11 @@ it('is the bare name for an installed package, also through its symlink', () => 
   symlinkSync(installed, join(root, 'cairn'));
   expect(commandName(installed)).toBe('cairn');
   expect(commandName(join(root, 'cairn'))).toBe('cairn');
+});
+
+it('is the bare name if the PATH leads to this program, and not to another installation', () => {
+  const [program, other] = [join(projectRoot, 'bin/cairn'), mkdtempSync(join(root, 'other-'))];
+  writeFileSync(join(other, 'cairn'), '');
+  expect(commandName(program, `${projectRoot}/bin:${other}`)).toBe('cairn');
+  expect(commandName(program, `${other}:${projectRoot}/bin`)).toBe(relative(process.cwd(), program));
 });

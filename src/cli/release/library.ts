@@ -1,0 +1,76 @@
+// Builds the parts of the library that the packages `cairn` and `cairn-client` have in common: the client for browsers,
+// the descriptors, and the declarations.
+
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join, relative, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { build, type ExternalOption } from 'rolldown';
+import { writeNotices } from './notices.js';
+import { compiled } from './project.js';
+
+/** A program passes the descriptors to its own copy of this package, whose types match no other copy's. */
+const protobuf = /^@bufbuild\/protobuf/;
+
+export interface LibraryTypes {
+  /** The compiled modules, besides the client's, whose declarations the package exports. */
+  readonly modules?: readonly string[];
+  /** The imports that an installation resolves. The declarations of all other packages are copied. */
+  readonly external?: RegExp;
+}
+
+/** Replaces `directory`. */
+export async function buildLibrary(
+  directory: string,
+  { modules = [], external = /^node:/ }: LibraryTypes = {},
+): Promise<void> {
+  rmSync(directory, { recursive: true, force: true });
+  await bundleClient(join(directory, 'browser'), 'browser', ['browser.js'], []);
+  await bundleClient(join(directory, 'proto'), 'browser', ['proto.js'], protobuf);
+  copyTypes(join(directory, 'proto'), join(compiled, 'client/proto.js'), protobuf);
+  for (const module of ['client/client.js', 'client/browser.js', ...modules]) {
+    copyTypes(join(directory, 'types'), join(compiled, module), external);
+  }
+}
+
+/** The output is flat, because workers are resolved relative to a chunk. */
+export async function bundleClient(
+  directory: string,
+  platform: 'node' | 'browser',
+  entries: readonly string[],
+  external: ExternalOption,
+): Promise<void> {
+  const { output } = await build({
+    input: entries.map((entry) => join(compiled, 'client', entry)),
+    platform,
+    external,
+    // With the annotations, an application's bundler drops what it does not use.
+    output: { dir: directory, comments: { annotation: true, jsdoc: false, legal: false } },
+    logLevel: 'warn',
+    // Some imports are dynamic so that the command starts faster. The library loads those modules anyway.
+    checks: { ineffectiveDynamicImport: false },
+  });
+  writeNotices(
+    directory,
+    output.flatMap((chunk) => (chunk.type === 'chunk' ? chunk.moduleIds : [])),
+  );
+}
+
+/** Copies the declarations of a module and of all that they import. Returns the module's path among the copies. */
+function copyTypes(directory: string, module: string, external: RegExp): string {
+  const inPackage = /.*\/node_modules\/(.*)/.exec(module)?.[1];
+  const copy = join(directory, module.startsWith(compiled) ? relative(compiled, module) : `packages/${inPackage}`);
+  const declarationsOf = (path: string) => path.replace(/\.js$/, '.d.ts');
+  const target = declarationsOf(copy);
+  if (existsSync(target)) return copy;
+  mkdirSync(dirname(target), { recursive: true });
+  // The empty file ends import cycles.
+  writeFileSync(target, '');
+  const specifiers = /(?<=^(?:import|export) .*from ['"]|\bimport\(['"])(?<!^ *\*.*)[^'"]+/gm;
+  const text = readFileSync(declarationsOf(module), 'utf8').replace(specifiers, (name) => {
+    if (external.test(name)) return name;
+    const imported = name.startsWith('.') ? resolve(dirname(module), name) : fileURLToPath(import.meta.resolve(name));
+    return `./${relative(dirname(target), copyTypes(directory, imported, external))}`;
+  });
+  writeFileSync(target, text);
+  return copy;
+}
