@@ -152,10 +152,6 @@ describeWith('the examples of the manual', 'curl', curl, () => {
   const jsonLines = (lines: readonly string[]) => lines.map((line) => JSON.parse(line));
 
   it('store and read a first blob', async () => {
-    const output = await bash('bin/cairn put', 'README.md');
-    expect(output).toMatch(/^blake3:[0-9a-f]{64} \d+ README\.md\n/);
-    // The range does not end with a newline, so the help follows on the same line.
-    expect(output).toContain('\nellUsage: cairn ');
     expect(await bash('cairn put -', 'docs/start.md')).toMatch(/^blake3:ea8f163d.*\nhello$/);
     expect(await bash('curl --data-binary', 'docs/start.md')).toMatch(/"digest":"blake3:.*\nhello$/);
   });
@@ -179,6 +175,7 @@ describeWith('the examples of the manual', 'curl', curl, () => {
     const output = await bash('bin/cairn file put', 'docs/start.md');
     expect(output).toMatch(/^f_[0-9a-f]+\tREADME\.md\n1\t/);
     expect(output).toContain('"file_name":"LICENSE"');
+    expect(await bash('curl --range', 'README.md')).toMatch(/\nApache License$/);
   });
 
   it('use blobs and streams over HTTP', async () => {
@@ -223,9 +220,14 @@ describeWith('the examples of the manual', 'curl', curl, () => {
   });
 
   it('use the library', async () => {
+    expect(await runModule(exampleWith("from 'cairn'", 'README.md'))).toMatch(/^blake3:\w{64}\ntrue\nworld\n$/);
     expect(await runModule(exampleWith("from 'cairn'", 'docs/start.md'))).toBe('ell');
     const output = await runModule(exampleWith('client.streams()', 'docs/guides/typescript.md'));
     expect(output).toMatch(/^blake3:ea8f163d\w+ hello\nit begins\n$/);
+  });
+
+  it('embed a server', async () => {
+    expect(await runModule(exampleWith('startServer', 'docs/guides/testing.md'))).toBe('false\n');
   });
 
   it('use the library from CommonJS', async () => {
@@ -449,10 +451,10 @@ describeWith('the examples of the manual', 'curl', curl, () => {
   });
 
   it('include no shell example that was not run', () => {
-    // newcomer.system.test.ts runs `npm start`, and CI runs `npm test`.
+    // newcomer.system.test.ts and install.system.test.ts run these.
     exampleWith('npm ci && npm start', 'README.md');
-    exampleWith('npm ci && npm start', 'docs/start.md');
-    exampleWith('npm ci && npm test', 'README.md');
+    exampleWith('tar -xzf', 'README.md');
+    exampleWith('tar -xzf', 'docs/operating/deploy.md');
     const commands = examples.filter(({ language }) => language === '');
     expect(commands.filter((each) => !tried.has(each)).map(({ page, code }) => `${page}: ${code}`)).toEqual([]);
   });
