@@ -17,6 +17,6 @@ export const noEvictionHooks = {
 
 /** For names and cache keys without quotas, write-once namespaces or maintenance. */
 export const noWriteHooks = {
-  rules: { ...noWriteRules, isHit: async () => true, onWritten() {} },
+  rules: { ...noWriteRules, isHit: async () => true, isEquivalent: async () => false, onWritten() {} },
   refuseWrites() {},
 };

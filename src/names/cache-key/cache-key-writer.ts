@@ -51,6 +51,8 @@ export interface CacheKeyWriterDeps {
 export interface KeyRules extends Pick<WriteRules, 'isWriteOnce'> {
   /** Whether a lookup would hit. A write-once key that misses can be written again, or it would miss forever. */
   isHit(cacheKey: LiveCacheKey): Promise<boolean>;
+  /** Whether another value means the same as the key's. A write-once key then accepts it, and keeps its own. */
+  isEquivalent(cacheKey: LiveCacheKey, value: Digest): Promise<boolean>;
   onWritten(cacheKey: LiveCacheKey): void;
 }
 
@@ -161,7 +163,10 @@ export class CacheKeyWriter {
       for (const each of names.toReversed()) {
         const known = await readCacheKey(this.deps.keyRecords, each);
         if (known === undefined || !(await this.deps.rules.isHit(known))) continue;
-        if (!hashesEqual(known.blob.hash, blob.hash)) throw overwriteRefusal('the key');
+        if (!hashesEqual(known.blob.hash, blob.hash)) {
+          if (await this.deps.rules.isEquivalent(known, blob)) return;
+          throw overwriteRefusal('the key');
+        }
         if (each === name) return;
       }
       await this.#counted(name, set);

@@ -7,6 +7,7 @@ import { enabledGateways } from '../../api/gateway/gateways.js';
 import { isHit } from '../../api/gateway/is-hit.js';
 import { storeValue } from '../../api/gateway/keyed-values.js';
 import { packingStore } from '../../api/gateway/packing-store.js';
+import { isSameResult } from '../../api/gateway/remote-execution/action-cache.js';
 import type { Route } from '../../api/http/router.js';
 import type { RpcService } from '../../api/rpc/call/rpc-service.js';
 import type { FastPathMethod } from '../../api/rpc/fast-path/method.js';
@@ -94,6 +95,7 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     rules: {
       isWriteOnce: (name) => rules.isWriteOnce(name),
       isHit: (cacheKey) => isHit(gatewayDeps, cacheKey),
+      isEquivalent: (cacheKey, value) => isSameResult(gatewayDeps.blobs, cacheKey, value),
       onWritten: (cacheKey) => deps.keyQuotas.onWritten(cacheKey),
     },
   });

@@ -10,7 +10,7 @@ import {
   type GetActionResultRequest,
   type UpdateActionResultRequest,
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
-import type { CacheKeyName, LiveCacheKey } from '../../../names/cache-key/cache-key.js';
+import { type CacheKeyName, type LiveCacheKey, storedNamesOf } from '../../../names/cache-key/cache-key.js';
 import { authorizeKey, keysToRead } from '../../auth/key-access.js';
 import { forCaller } from '../../auth/object-access.js';
 import type { Principal } from '../../auth/principal.js';
@@ -21,7 +21,7 @@ import { lookupOf } from '../keyed-values.js';
 import { readWhole } from '../read-whole.js';
 import { orFinalRefusal } from './final-refusal.js';
 import { namedDigests } from './named-digests.js';
-import { readEncoded } from './read-message.js';
+import { readEncoded, readMessage } from './read-message.js';
 import { fromRemoteDigest, storeFor } from './remote-digest.js';
 import { type Cancelable, hasOutputs } from './result-outputs.js';
 
@@ -60,6 +60,21 @@ export async function isCompleteResult(
   call: Cancelable,
 ) {
   return (await readComplete(deps.blobs, storeFor(deps, Number.parseInt(key, 10)), blob, call)) !== undefined;
+}
+
+/** `ActionResult.execution_metadata`, which has the times of one run. Our schema leaves it out. */
+const executionMetadataField = 9;
+
+/** Whether the key has an action result that differs from `value` only in when and where the action ran. */
+export async function isSameResult(blobs: NamedBlobs, cacheKey: LiveCacheKey, value: Digest): Promise<boolean> {
+  if (!storedNamesOf(cacheKey)[0].namespace.startsWith('bazel/')) return false;
+  const outcomeOf = async (digest: Digest) => {
+    const result = await readMessage(blobs, ActionResultSchema, digest).catch(missUnlessFault);
+    const $unknown = result?.$unknown?.filter(({ no }) => no !== executionMetadataField) ?? [];
+    return result && toBinary(ActionResultSchema, { ...result, $unknown });
+  };
+  const [stored, offered] = await Promise.all([cacheKey.blob, value].map(outcomeOf));
+  return stored !== undefined && offered !== undefined && Buffer.compare(stored, offered) === 0;
 }
 
 /** `outputs` has the blobs by the result's digest function. */

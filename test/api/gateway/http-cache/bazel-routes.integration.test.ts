@@ -158,6 +158,22 @@ it('keeps the first value of a write-once result, in whichever record', async ()
   }
 });
 
+it('accepts a second run of an action in a write-once namespace, if only its metadata differs', async () => {
+  await configure({ namespace: 'rerun', isWriteOnce: true });
+  const ranOn = (worker: number, ...more: number[]) => Buffer.from([...encoded(1), 0x4a, 3, 0x0a, 1, worker, ...more]);
+  const exitCode = [0x20, 1];
+  const putAll = async (path: string) => {
+    const found: number[] = [];
+    for (const body of [ranOn(65), ranOn(66), ranOn(66, ...exitCode)])
+      found.push(await teams.root.status(`PUT ${path}`, body));
+    return found;
+  };
+  const { paths } = actionIn('rerun');
+  expect(await putAll(paths.root)).toEqual([200, 200, 409]);
+  expect(await teams.root.get(paths.root)).toBe(ranOn(65).toString());
+  expect(await putAll('/cache/rerun/plain')).toEqual([200, 409, 409]);
+});
+
 it('shares results and fallbacks through a tier, which keeps them for an outage', async () => {
   await configure({ namespace: 'pr/*', fallback: 'trunk' });
   const link = await startCuttingProxy(teams.url);
