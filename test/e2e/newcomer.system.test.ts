@@ -79,6 +79,7 @@ describeWith('a new user', 'script of util-linux, and Node 20', terminalProgram 
 > npm run --silent build && node bin/cairn serve --listen 127.0.0.1:${free}
 
 listening on http://127.0.0.1:${free}
+The data directory is /${some}/cairn-data
 Try, from another terminal:
   bin/cairn put README.md --server http://127.0.0.1:${free}
   bin/cairn ls --server http://127.0.0.1:${free}

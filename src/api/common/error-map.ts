@@ -196,3 +196,6 @@ export function publicMessageWithCause(error: unknown): string {
   }
   return publicMessage(error);
 }
+
+/** For a path without a route, unless the server can say more. */
+export const noRouteMessage = 'not found';

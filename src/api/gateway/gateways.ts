@@ -28,3 +28,20 @@ export function enabledGateways(names: readonly GatewayName[]): Required<Gateway
     fastPathMethods: (deps, rpc) => enabled.flatMap((gateway) => gateway.fastPathMethods?.(deps, rpc) ?? []),
   };
 }
+
+/** How the requests of each gateway's clients begin or end. The first match decides. */
+const typicalPaths: readonly (readonly [GatewayName, RegExp])[] = [
+  ['http', /^\/cache\//],
+  ['turbo', /^\/v8\/artifacts\b/],
+  ['nx', /^\/(nx|v1\/cache)\//],
+  ['lfs', /^\/lfs\//],
+  ['bazel', /^\/(build\.bazel|google\.bytestream)\.|\/(ac|cas)\/[0-9a-f]{64}$/],
+];
+
+/** For a request without a route: the flag that the server lacks, if the path is that of a gateway. */
+export function explainDisabledGateway(enabled: readonly GatewayName[], path: string): string | undefined {
+  const [name] = typicalPaths.find(([, pattern]) => pattern.test(path)) ?? [];
+  if (name === undefined || enabled.includes(name)) return undefined;
+  const orCache = enabled.length === 0 && name !== 'lfs' ? ', or as a build cache with --cache SIZE' : '';
+  return `the ${name} gateway is off: start the server with --gateway ${name}${orCache}`;
+}

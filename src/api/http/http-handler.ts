@@ -30,6 +30,7 @@ export interface HttpDeps extends ExchangeDeps, RoutesDeps, ProxyDeps {
   readonly logger: Logger;
   /** Additional routes: the file API, the web UI and gateways. */
   readonly apiRoutes?: readonly Route[] | undefined;
+  readonly explainUnknownPath?: ((path: string) => string | undefined) | undefined;
   /** Applied to every route, to restrict what the server offers. */
   readonly guardRoute?: ((route: Route) => Route) | undefined;
   /** Responds in place of the route if the check of a caller's credentials fails, or throws. */
@@ -51,7 +52,7 @@ export interface HttpHandler {
 export function httpHandler(deps: HttpDeps): HttpHandler {
   const find = (path: string) => router.find('GET', path);
   const all = [...routes(deps), saveRoute({ ...deps, find }), ...(deps.apiRoutes ?? [])];
-  const router: Router = new Router(deps.guardRoute ? all.map(deps.guardRoute) : all);
+  const router: Router = new Router(deps.guardRoute ? all.map(deps.guardRoute) : all, deps.explainUnknownPath);
   const inFlight = new Set<Promise<void>>();
 
   function run(

@@ -4,6 +4,7 @@
 
 import { CairnError } from '../../base/errors.js';
 import type { Permission } from '../auth/principal.js';
+import { noRouteMessage } from '../common/error-map.js';
 import { refuseConditions } from './conditions.js';
 import type { Exchange } from './exchange.js';
 import { type DescribeError, type HttpResponse, Refusal } from './response.js';
@@ -39,7 +40,11 @@ export interface Found {
 export class Router {
   readonly routes: readonly { readonly route: Route; readonly pattern: RegExp }[];
 
-  constructor(routes: readonly Route[]) {
+  /** `explainUnknown` may say why a path has no route. */
+  constructor(
+    routes: readonly Route[],
+    private readonly explainUnknown?: (path: string) => string | undefined,
+  ) {
     this.routes = routes.map((route) => ({ route, pattern: patternOf(route.path) }));
   }
 
@@ -47,7 +52,7 @@ export class Router {
     const match = this.#match(path, accept);
     if (match === undefined) {
       return other(() => {
-        throw new CairnError('not_found', 'not found');
+        throw new CairnError('not_found', this.explainUnknown?.(path) ?? noRouteMessage);
       });
     }
     const { route, parts } = match;

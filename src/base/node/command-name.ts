@@ -2,6 +2,7 @@
 
 import { existsSync, realpathSync } from 'node:fs';
 import { delimiter, join, relative, sep } from 'node:path';
+import { shellWord } from '../shell-word.js';
 
 /** Returns `cairn` for a package or a program on the PATH; otherwise a relative path like `bin/cairn`. */
 export function commandName(program = process.argv[1] ?? '', searchPath = process.env.PATH ?? ''): string {
@@ -14,5 +15,5 @@ export function commandName(program = process.argv[1] ?? '', searchPath = proces
     .find(existsSync);
   const isInstalled =
     path.includes(`${sep}node_modules${sep}`) || (found !== undefined && realpathSync(found) === path);
-  return isInstalled ? 'cairn' : relative(process.cwd(), path);
+  return isInstalled ? 'cairn' : shellWord(relative(process.cwd(), path));
 }

@@ -4,6 +4,7 @@ import type { Command } from 'commander';
 import { formatTime } from '../../base/clock.js';
 import { formatHash } from '../../base/digest.js';
 import { CairnError, errorReason } from '../../base/errors.js';
+import { defaultInstanceName } from '../../base/namespace.js';
 import type { RetentionClient } from '../../client/services/retention-client.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { addCommand } from '../command/help.js';
@@ -11,6 +12,11 @@ import { type WriterFlags, writerColumn, writerOption } from '../command/writer-
 import { count, formatBytes, formatPath } from '../terminal/format.js';
 
 const namespaceHelp = 'gateway and namespace, such as bazel/main, http/gradle or http/web/pr/7';
+
+/** Also takes the name that grants and settings have for Bazel's default instance. */
+function parseNamespace(text: string): string {
+  return [defaultInstanceName, `bazel/${defaultInstanceName}`].includes(text) ? 'bazel/' : text;
+}
 
 function withRetention<Args extends unknown[]>(
   work: (retention: RetentionClient, context: CommandContext, ...args: Args) => Promise<void>,
@@ -43,7 +49,7 @@ export function addCacheCommand(program: Command): void {
     },
     { isDefault: true },
   )
-    .argument('[namespace]', namespaceHelp)
+    .argument('[namespace]', namespaceHelp, parseNamespace)
     .addOption(writerOption())
     .action(
       withRetention((retention, context, namespace: string | undefined, flags: WriterFlags) => {
@@ -59,14 +65,14 @@ export function addCacheCommand(program: Command): void {
     ],
     examples: ['cairn cache clear bazel/main --yes'],
   })
-    .argument('<namespace>', namespaceHelp)
+    .argument('<namespace>', namespaceHelp, parseNamespace)
     .option('--yes', 'confirm the deletion')
     .action(withRetention(clear));
   addClientCommand(cache, 'rm', {
     summary: 'delete keys',
     examples: ['cairn cache rm http/gradle 5d41402abc4b2a76b9719d911017c592'],
   })
-    .argument('<namespace>', namespaceHelp)
+    .argument('<namespace>', namespaceHelp, parseNamespace)
     .argument('<key...>', 'key as "cache ls NAMESPACE" prints it')
     .action(
       withRetention(async (retention, { signal, fail }, namespace: string, keys: string[]) => {
@@ -114,9 +120,15 @@ async function clear(
 ): Promise<void> {
   if (!yes) {
     let keys = 0;
-    for await (const _ of retention.cacheKeys(namespace, { signal })) keys++;
+    let results = 0;
+    for await (const { key } of retention.cacheKeys(namespace, { signal })) {
+      keys++;
+      if (namespace.startsWith('http/') && /(^|\/)ac\/[0-9a-f]{64}$/.test(key)) results++;
+    }
     if (keys === 0) throw noKeys(namespace);
-    const message = `this would delete ${count(keys, 'key', 'keys')} of ${JSON.stringify(namespace)}: confirm with --yes`;
+    const shared =
+      results === 0 ? '' : `, including ${count(results, 'result', 'results')} that Bazel reads over gRPC too`;
+    const message = `this would delete ${count(keys, 'key', 'keys')} of ${JSON.stringify(namespace)}${shared}: confirm with --yes`;
     throw new CairnError('failed_precondition', message);
   }
   const keys = await retention.clearNamespace(namespace, { signal });

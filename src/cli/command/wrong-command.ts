@@ -5,6 +5,7 @@ import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 import { commandName } from '../../base/node/command-name.js';
+import { shellWord } from '../../base/shell-word.js';
 import { treeSource } from '../../client/blobs/tree-source.js';
 import { connect } from '../../client/connect.js';
 import { FileClient } from '../../client/files/file-client.js';
@@ -86,7 +87,7 @@ export async function suggestCommands(
     );
     // The command suits the argument, so the error is about something else, such as a path or a version.
     if (expected !== undefined) return [];
-    const quoted = /^[\w@%+=:,./-]+$/.test(argument) ? argument : `'${argument.replaceAll("'", "'\\''")}'`;
+    const quoted = shellWord(argument);
     return candidates
       .filter((_, index) => found[index] !== undefined)
       .map(

@@ -2,6 +2,7 @@
 // immediately.
 
 import { statSync } from 'node:fs';
+import { resolve as resolvePath } from 'node:path';
 import { MessageChannel } from 'node:worker_threads';
 import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
@@ -13,6 +14,7 @@ import type { RunningServer } from '../../server/server.js';
 import { addCommand } from '../command/help.js';
 import { loadServer } from '../command/load-server.js';
 import { exitCodeFor, exitCodes } from '../terminal/exit-codes.js';
+import { explainBazelRemoteFlags } from './bazel-remote-flags.js';
 import { readOidcFile } from './oidc-file.js';
 import { addServerFlags, configOf } from './server-flags.js';
 
@@ -29,6 +31,7 @@ export function addServeCommand(program: Command): void {
     ],
   });
   addServerFlags(command);
+  explainBazelRemoteFlags(command);
   command.action(async (_flags: object, serve: Command) => {
     const release = keepProcessAlive();
     try {
@@ -103,7 +106,7 @@ function stopSignal(): Promise<void> {
   });
 }
 
-function hint({ listeners }: RunningServer, { ui, upstream }: Pick<ServerConfig, 'ui' | 'upstream'>): string {
+function hint({ listeners }: RunningServer, { data, ui, upstream }: ServerConfig): string {
   const http = listeners.find(({ protocol }) => protocol !== 'grpc')?.url;
   const grpc = listeners.find(({ protocol }) => protocol !== 'http')?.url;
   const server = grpc === undefined || grpc === 'http://127.0.0.1:9000' ? '' : ` --server ${grpc}`;
@@ -114,7 +117,7 @@ function hint({ listeners }: RunningServer, { ui, upstream }: Pick<ServerConfig,
     http && `  curl --data-binary @README.md ${http}/blobs`,
   ];
   const page = http === undefined || !ui || upstream !== undefined ? '' : `Or open ${http} in a browser.\n`;
-  return `Try, from another terminal:\n${lines.filter(Boolean).join('\n')}\n${page}`;
+  return `The data directory is ${resolvePath(data)}\nTry, from another terminal:\n${lines.filter(Boolean).join('\n')}\n${page}`;
 }
 
 /**

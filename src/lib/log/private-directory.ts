@@ -4,6 +4,7 @@
 import { chmod, stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import type { Logger } from '../../base/logger.js';
+import { shellWord } from '../../base/shell-word.js';
 import { nodeFileSystem, privateFileSystem } from './node-file-system.js';
 
 /** Creates a private directory, or makes an existing one private if permitted. Its parents get the default mode. */
@@ -20,7 +21,7 @@ export async function warnIfOpen(logger: Pick<Logger, 'warn'>, given: string): P
   if (process.platform === 'win32') return;
   const directory = resolve(given);
   if (!(await isOpen(directory)) || !(await isOpen(dirname(directory)))) return;
-  const quoted = /^[\w./-]+$/.test(directory) ? directory : `'${directory.replaceAll("'", `'\\''`)}'`;
+  const quoted = shellWord(directory);
   logger.warn({ directory }, `other users of this machine can read account secrets: run chmod -R go-rwx ${quoted}`);
 }
 

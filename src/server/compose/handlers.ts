@@ -10,6 +10,7 @@ import { SignIn } from '../../api/auth/sign-in.js';
 import { TrustedProxies } from '../../api/auth/trusted-proxies.js';
 import { callIds } from '../../api/common/call-log.js';
 import type { RequestListener, RequestListeners } from '../../api/common/request-listener.js';
+import { explainDisabledGateway } from '../../api/gateway/gateways.js';
 import { historyRoute } from '../../api/http/history-route.js';
 import { type HttpHandler, httpHandler } from '../../api/http/http-handler.js';
 import { linkRoutes } from '../../api/http/link-routes.js';
@@ -113,6 +114,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     logger,
     metrics,
     serving,
+    explainUnknownPath: (path) => explainDisabledGateway(config.gateways, path),
     guardRoute: tier && ((route) => tier.guard.route(route)),
     respondToRefused: tier && ((exchange, error) => tier.guard.respondToRefused(exchange, error)),
     apiRoutes: [

@@ -2,6 +2,7 @@
 
 import type { Condition } from '../../base/health.js';
 import { count } from '../../base/quantities.js';
+import { shellWord } from '../../base/shell-word.js';
 import type { ClusterNode } from '../../cluster/node-rows.js';
 import type { ClusterMap } from '../../store/replicated/placement/cluster-map.js';
 import { dataNodes } from '../../store/replicated/placement/data-nodes.js';
@@ -23,11 +24,6 @@ export interface ClusterView {
   responds(nodeId: string): boolean;
   /** Whether the node responds, has a writable disk, and is not in maintenance. */
   acceptsWrites(nodeId: string): boolean;
-}
-
-/** Quotes a node's name as a shell argument. */
-function shellWord(name: string): string {
-  return /^\w[\w.:@-]*$/.test(name) ? name : `'${name.replaceAll("'", "'\\''")}'`;
 }
 
 export function nodeConditions(view: ClusterView): Condition[] {

@@ -32,3 +32,9 @@ it('is the bare name if the PATH leads to this program, and not to another insta
   expect(commandName(program, `${projectRoot}/bin:${other}`)).toBe('cairn');
   expect(commandName(program, `${other}:${projectRoot}/bin`)).toBe(relative(process.cwd(), program));
 });
+
+it('is quoted if its path has a space', () => {
+  const program = join(root, 'my cairn');
+  writeFileSync(program, '');
+  expect(commandName(program, '')).toMatch(/^'.*\/my cairn'$/);
+});

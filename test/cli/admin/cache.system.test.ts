@@ -202,3 +202,14 @@ it('says that a server without the calls is too old', async () => {
   const { stderr } = await run('cache', 'ls').finally(() => old.close());
   expect(stderr).toContain('this server is too old');
 });
+
+it("names Bazel's results before it clears them, and knows the default instance as _bazel", () =>
+  withDirectory((data) =>
+    withServer({ data }, async ({ run, ok, put }) => {
+      for (const folder of ['ac', 'web/pr/ac', 'cache/web']) await put(`${folder}/${sha256('action')}`, 'value');
+      expect((await run('cache', 'clear', 'http/web')).stderr).toContain(
+        '2 keys of "http/web", including 1 result that Bazel',
+      );
+      expect(await ok('cache', 'clear', '_bazel', '--yes')).toBe('deleted 1 key\n');
+    }),
+  ));

@@ -3,7 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { systemRandom } from '../../../src/base/random.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { nodeFileSystem } from '../../../src/lib/log/node-file-system.js';
@@ -62,6 +62,18 @@ describe('serve', () => {
     const refused = await runCairn(['serve', '--config', file]);
     expect(refused).toMatchObject({ code: exitCodes.usage, stdout: '' });
     expect(refused.stderr).toMatch(/^cairn: \S+:1: .*\n\S+:2: .*--no-fast-path\?\)\n$/);
+  });
+
+  it('names the flag that it lacks for a build tool', async () => {
+    const server = await startCairnServer(['--data', join(directory, 'plain'), '--workers', '1']);
+    onTestFinished(async () => void (await server.stop()));
+    const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' };
+    const errorOf = async (path: string) => (await fetch(server.url + path, post)).text();
+    const bazel = '--gateway bazel, or as a build cache with --cache SIZE';
+    expect(await errorOf('/build.bazel.remote.execution.v2.Capabilities/GetCapabilities')).toContain(bazel);
+    expect(await errorOf(`/main/ac/${'0'.repeat(64)}`)).toContain(bazel);
+    expect(await errorOf(`/cache/main/ac/${'0'.repeat(64)}`)).toContain('--gateway http');
+    expect(await errorOf('/cairn.v1.BlobService/Guess')).toContain('"unknown method cairn.v1.BlobService/Guess"');
   });
 
   it('reports a failure to open a file in one line', async () => {

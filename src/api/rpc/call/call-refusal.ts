@@ -5,7 +5,7 @@
 import { Code, ConnectError } from '@connectrpc/connect';
 import { errorToJsonBytes } from '@connectrpc/connect/protocol-connect';
 import { errorCode } from '../../../base/errors.js';
-import { asConnectError, httpStatus, shortened } from '../../common/error-map.js';
+import { asConnectError, httpStatus, noRouteMessage, publicMessage, shortened } from '../../common/error-map.js';
 import { streamingProtocol } from './protocols.js';
 import { binaryTypeOf } from './web-text.js';
 
@@ -23,9 +23,7 @@ const callType = /^application\/(grpc|connect|proto|json)\b/i;
 export function callRefusal(path: string, contentType: string | undefined, error: unknown): CallRefusal | undefined {
   if (contentType === undefined || !methodPath.test(path) || !callType.test(contentType)) return undefined;
   const wireError =
-    errorCode(error) === 'not_found'
-      ? new ConnectError(shortened(`unknown method ${path.slice(1)}`), Code.Unimplemented)
-      : asConnectError(error);
+    errorCode(error) === 'not_found' ? unknownMethod(path, publicMessage(error)) : asConnectError(error);
   const protocol = streamingProtocol(contentType);
   if (protocol === undefined) {
     const body = Buffer.from(errorToJsonBytes(wireError, undefined));
@@ -35,4 +33,9 @@ export function callRefusal(path: string, contentType: string | undefined, error
   const body = Buffer.from(bytes);
   const isText = binaryTypeOf(contentType) !== undefined;
   return { status: 200, contentType, body: isText ? Buffer.from(body.toString('base64')) : body, trailers };
+}
+
+function unknownMethod(path: string, cause: string): ConnectError {
+  const message = `unknown method ${path.slice(1)}${cause === noRouteMessage ? '' : `; ${cause}`}`;
+  return new ConnectError(shortened(message), Code.Unimplemented);
 }

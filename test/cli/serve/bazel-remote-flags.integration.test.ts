@@ -1,0 +1,14 @@
+import { expect, it } from 'vitest';
+import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
+import { runCairn } from '../../support/cairn-process.js';
+
+it.each([
+  ['--max_size=5', "'--max_size': use --cache with a unit"],
+  ['--dir', "'--dir': use --data"],
+  ['--datta', 'Did you mean --data?'],
+])('names the flag to use for %s', async (flag, advice) => {
+  expect(await runCairn(['serve', flag])).toMatchObject({
+    code: exitCodes.usage,
+    stderr: expect.stringContaining(advice),
+  });
+});
