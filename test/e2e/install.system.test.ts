@@ -3,6 +3,7 @@
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
@@ -64,10 +65,10 @@ const npm = (cwd: string, ...args: string[]) =>
   run('npm', [...args, '--prefer-offline', '--no-audit', '--no-fund', '--no-update-notifier'], [0], { cwd });
 
 /** Returns a new project with that package. */
-async function projectWith(...source: string[]): Promise<string> {
+async function projectWith(tarball: string): Promise<string> {
   const project = await mkdtemp(join(work, 'project-'));
   await writeFile(join(project, 'package.json'), '{ "type": "module" }');
-  await npm(project, 'install', ...source);
+  await npm(project, 'install', tarball);
   return project;
 }
 
@@ -151,6 +152,15 @@ describeWith('the release archive', 'an official build of Node', portableNode, (
     expect(await readFile(join(home, path), 'utf8')).toMatch(text);
   });
 
+  it("has all that the users' pages link to", () => {
+    const pages = projectFiles().filter((path) => /^(README|docs\/(?!internals).*|examples\/README)\.md$/.test(path));
+    const targets = pages.flatMap((page) =>
+      [...readProjectFile(page).matchAll(/\]\(([\w./-]+)[#)]/g)].map(([, target]) => join(page, '..', target!)),
+    );
+    expect(targets).toContain('docs/start.md');
+    expect(targets.filter((path) => !existsSync(join(home, path)))).toEqual([]);
+  });
+
   it('runs through a link, where no Node is on the PATH', async () => {
     for (const name of ['dirname', 'readlink']) await symlink(`/usr/bin/${name}`, join(bin, name));
     await expectWorkingCommand('cairn', bin);
@@ -161,7 +171,7 @@ describeWith('the release archive', 'an official build of Node', portableNode, (
   });
 
   it('is an npm package too', async () => {
-    const cwd = await projectWith('--install-links', home);
+    const cwd = await projectWith(join(work, (await npm(work, 'pack', '--silent', home)).stdout.trim()));
     await expectWorkingLibrary(cwd);
     expect((await run(join(cwd, 'node_modules/.bin/cairn'), ['--help'])).stdout).toContain('Usage: cairn');
   });

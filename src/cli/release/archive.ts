@@ -12,7 +12,17 @@ import { type NodeRuntime, platform } from './node-runtime.js';
 import { manifestOf, project } from './project.js';
 
 /** What the manual refers to, besides the files of the npm package. */
-const extras = ['buf.yaml', 'bench/README.md', 'bench/RESULTS.md', 'examples', 'sdk/go', 'sdk/python'];
+const extras = [
+  'CONTRIBUTING.md',
+  'buf.yaml',
+  'bench/README.md',
+  'bench/RESULTS.md',
+  'examples',
+  'sdk/checkout-cases.json',
+  'sdk/go',
+  'sdk/python',
+  'sdk/typescript/README.md',
+];
 
 /** Nested packages, hidden files, caches, source maps, add-ons for another runtime, and the sources of add-ons. */
 const unusedName = /^(node_modules|__pycache__|\..*|.*\.(map|bare|cc?|h))$/;
