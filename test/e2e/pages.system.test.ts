@@ -2,6 +2,7 @@
 // a language is a shell example, and must be run by a test here. The tests share one server, and run in order.
 
 import { execFile, spawn } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { copyFile, mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
@@ -10,7 +11,7 @@ import { delimiter, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { browserProgram, servePage, whileOpen } from '../support/browser.js';
 import { cairnScript, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { useAuthority } from '../support/certificates.js';
@@ -417,6 +418,32 @@ describeWith('the examples of the manual', 'curl', curl, () => {
     const output = await run('bash', strict, `curl -fsS -H 'Content-Type: application/json' -d '{}' ${method}`);
     await cache.stop();
     expect(output).toContain('SHA256');
+  });
+
+  it('replace bazel-remote on both of its ports', async () => {
+    const serve = exampleWith('cairn serve', 'docs/guides/bazel-remote.md')
+      .replaceAll('0.0.0.0', '127.0.0.1')
+      .replaceAll('/var/lib/cairn', join(directory, 'moved'));
+    const [commands, ports] = await onFreePorts(serve, [8080, 9092]);
+    const cache = await start(withPassword + commands, 2);
+    onTestFinished(() => cache.stop());
+    const [first, second] = ports.map((port) => `http://ci:${encodeURIComponent(password)}@127.0.0.1:${port}`);
+    const path = `/cas/${createHash('sha256').update('hello').digest('hex')}`;
+    const roundTrip = `curl -fsS -o /dev/null -X PUT -d hello ${first}${path}\ncurl -fsS ${second}${path}`;
+    expect(await run('bash', strict, roundTrip)).toBe('hello');
+  });
+
+  describeWith('a new Go module', 'go', findProgram('go'), () => {
+    it('finds the client', async () => {
+      const project = join(directory, 'go/project');
+      await mkdir(project, { recursive: true });
+      await symlink(projectRoot, join(project, '../cairn'));
+      const source = 'package project\nimport "github.com/lumeofs/lumeofs-go-sdk/cairn"\nvar Connect = cairn.Connect\n';
+      await writeFile(join(project, 'project.go'), source);
+      const commands = `go mod init project\n${exampleWith('go mod edit', 'docs/guides/go.md')}go build\ngo list -m all`;
+      const { stdout } = await promisify(execFile)('bash', [...strict, commands], { cwd: project });
+      expect(stdout).toContain('=> ../cairn/sdk/go');
+    });
   });
 
   it('report a healthy server', async () => {
