@@ -136,9 +136,16 @@ export async function wrk({ url, connections, seconds, script, headers = {} }: W
     ...Object.entries(headers).flatMap(([name, value]) => ['-H', `${name}: ${value}`]),
     ...(script === undefined ? [] : ['-s', script]),
   ];
-  const running = run(findProgram('wrk')!, [...how, url]);
+  const start = () => run(findProgram('wrk')!, [...how, url]);
+  const running = start();
   const timer = seconds < 1 ? setTimeout(() => running.child.kill('SIGINT'), 1000 * seconds) : undefined;
-  const { stdout } = await running.finally(() => clearTimeout(timer));
+  const { stdout } = await running
+    .finally(() => clearTimeout(timer))
+    .catch((error: unknown) => {
+      if (!running.child.killed || running.child.signalCode !== 'SIGINT') throw error;
+      // On a busy machine, the signal can arrive before wrk has installed its handler. Run a whole second instead.
+      return start();
+    });
   if (/Non-2xx|Socket errors: connect [^0]/.test(stdout)) throw new Error(`some requests failed: ${stdout}`);
   const [, amount, unit] = /99%\s+([\d.]+)(us|ms|s)/.exec(stdout) ?? [];
   const factor = { us: 0.001, ms: 1, s: 1000 }[unit ?? 'ms'] ?? 1;

@@ -84,7 +84,7 @@ it('lists the nodes, and puts one into maintenance', async () => {
   expect(await cairn('master-1', ['cluster', 'forget', 'master-3'])).toMatchObject({ code: 3 });
   await group.kill('master-2');
   await group.start('master-2', ['--zone', 'rack-2']);
-  expect((await cairn('master-1', ['cluster', 'nodes'])).stdout).toMatch(/^master-2\tonline\t.*\track-2$/m);
+  await prints('master-1', ['cluster', 'nodes'], /^master-2\tonline\t.*\track-2$/m);
   await cairn('master-1', ['cluster', 'replicas', '2']);
   expect((await cairn('master-2', ['meta', 'get', 'cluster/settings'])).stdout).toContain('"replicas":2');
   expect(await cairn('master-1', ['cluster', 'replicas', '0'])).toMatchObject({ code: 2 });
