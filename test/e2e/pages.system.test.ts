@@ -433,6 +433,8 @@ describeWith('the examples of the manual', 'curl', curl, () => {
     expect(await run('bash', strict, roundTrip)).toBe('hello');
   });
 
+  // Looked up here, so that a machine without Go skips one test, and does not fail the last one.
+  const goCommands = exampleWith('go mod edit', 'docs/guides/go.md');
   describeWith('a new Go module', 'go', findProgram('go'), () => {
     it('finds the client', async () => {
       const project = join(directory, 'go/project');
@@ -440,7 +442,7 @@ describeWith('the examples of the manual', 'curl', curl, () => {
       await symlink(projectRoot, join(project, '../cairn'));
       const source = 'package project\nimport "github.com/lumeofs/lumeofs-go-sdk/cairn"\nvar Connect = cairn.Connect\n';
       await writeFile(join(project, 'project.go'), source);
-      const commands = `go mod init project\n${exampleWith('go mod edit', 'docs/guides/go.md')}go build\ngo list -m all`;
+      const commands = `go mod init project\n${goCommands}go build\ngo list -m all`;
       const { stdout } = await promisify(execFile)('bash', [...strict, commands], { cwd: project });
       expect(stdout).toContain('=> ../cairn/sdk/go');
     });
