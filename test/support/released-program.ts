@@ -6,7 +6,7 @@ import { mkdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { projectRoot } from './project-root.js';
 
-const commits = { '0.1.0': '76b99b4', '0.2.0': 'b8ae4d9', '0.3.0': '40e76ac' } as const;
+const commits = { '0.1.0': '76b99b4', '0.2.0': 'b8ae4d9', '0.3.0': '40e76ac', '0.4.0': '91dedee8' } as const;
 
 type Release = keyof typeof commits;
 
@@ -40,6 +40,8 @@ function compileIn(cwd: string, release: Release): void {
   // Its types were checked when it was released.
   const flags = ['-p', 'tsconfig.build.json', '--noCheck', '--declaration', 'false', '--sourceMap', 'false'];
   execFileSync(join(projectRoot, 'node_modules/.bin/tsc'), flags, { cwd, stdio: 'inherit' });
-  // From 0.2.0 on the command runs from a bundle.
-  if (release !== '0.1.0') execFileSync(process.execPath, ['dist/cli/bundle.js'], { cwd, stdio: 'inherit' });
+  if (release === '0.1.0') return;
+  // From 0.2.0 on the command runs from a bundle. The release's whole build step would also bundle its library.
+  const bundle = "import('./dist/cli/bundle.js').then(({ bundleCommand }) => bundleCommand('dist/bundle'))";
+  execFileSync(process.execPath, ['--eval', bundle], { cwd, stdio: 'inherit' });
 }
