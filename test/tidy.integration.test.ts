@@ -174,7 +174,8 @@ describe('time and randomness', () => {
 
 describe('files', () => {
   it('every source file opens with a comment that says what it is', () => {
-    expect(sources.filter((file) => !/^(#!.*\n)?\/[/*]/.test(file.text)).map((file) => file.path)).toEqual([]);
+    const all = typeScript.filter(({ path }) => /^(src|tools)\//.test(path));
+    expect(all.filter((file) => !/^(#!.*\n)?\/[/*]/.test(file.text)).map((file) => file.path)).toEqual([]);
   });
 
   it('nothing is exported by default', () => {
@@ -318,9 +319,11 @@ function isOnlyAName(node: SyntaxNode, parent: SyntaxNode | undefined): boolean 
   return parent?.type === 'TSTypeReference' || parent?.type === 'TSTypeQuery' || parent?.key === node;
 }
 
-/** `test/meta/x.unit.test.ts` and `test/meta/x.aspect.unit.test.ts` belong to `src/meta/x.ts`. */
+/** `test/meta/x.unit.test.ts` and `test/meta/x.aspect.unit.test.ts` belong to `src/meta/x.ts`. `test/tools/` mirrors `tools/`. */
 function mirrored(testPath: string): string {
-  return testPath.replace(/^test\//, 'src/').replace(/(\.[\w-]+)?\.(unit|integration|system)\.test\.ts$/, '.ts');
+  return testPath
+    .replace(/^test\//, testPath.startsWith('test/tools/') ? '' : 'src/')
+    .replace(/(\.[\w-]+)?\.(unit|integration|system)\.test\.ts$/, '.ts');
 }
 
 function deadLinks(path: string): string[] {

@@ -4,8 +4,8 @@
 import { copyFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { buildLibrary, bundleClient } from '../../dist/cli/release/library.js';
-import { manifestOf, project } from '../../dist/cli/release/project.js';
+import { buildLibrary, bundleClient } from '../../dist-tools/build/library.js';
+import { manifestOf, project } from '../../dist-tools/project.js';
 
 const output = fileURLToPath(new URL('dist', import.meta.url));
 const dependenciesOf = (manifest) => ({ ...manifest.dependencies, ...manifest.optionalDependencies });

@@ -3,11 +3,11 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
-import { cairnServer, type LocalProcess } from '../../src/cli/demo/local-process.js';
 import { connect } from '../../src/client/connect.js';
 import type { SavedSpace } from '../../src/client/services/retention-client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import type { ObjectStore, StoredObject } from '../../src/lib/object-store/object-store.js';
+import { cairnServer, type LocalProcess } from '../../tools/processes/local-process.js';
 import { bundledCairn, runCairn } from '../support/cairn-process.js';
 import { type EtcdCluster, etcdProgram, startEtcd } from '../support/etcd.js';
 import { convertBothWays, sharedConversions } from '../support/folder-conversions.js';

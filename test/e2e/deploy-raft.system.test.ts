@@ -6,7 +6,7 @@ import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
-import { ask, type LocalProcess, localProcess } from '../../src/cli/demo/local-process.js';
+import { ask, type LocalProcess, localProcess } from '../../tools/processes/local-process.js';
 import { cairnScript, runCairn } from '../support/cairn-process.js';
 import { findProgram } from '../support/find-program.js';
 import { freePorts } from '../support/free-ports.js';

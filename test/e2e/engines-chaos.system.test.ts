@@ -3,8 +3,8 @@
 // acknowledged operation must hold.
 
 import { expect } from 'vitest';
-import { cairnServer, type LocalProcess } from '../../src/cli/demo/local-process.js';
 import { connect } from '../../src/client/connect.js';
+import { cairnServer, type LocalProcess } from '../../tools/processes/local-process.js';
 import { bundledCairn } from '../support/cairn-process.js';
 import { ClusterLoad } from '../support/cluster-load.js';
 import { findMissing } from '../support/cluster-replicas.js';

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { findRuntime, platform } from '../../src/cli/release/node-runtime.js';
+import { findRuntime, platform } from '../../tools/release/node-runtime.js';
 import { run } from '../clients/toolchains.js';
 import { projectRoot } from '../support/project-root.js';
 import { seededRandom } from '../support/random.js';
@@ -114,7 +114,7 @@ const portableNode = process.env.PATH?.split(delimiter)
 
 describeWith('the release archive', 'an official build of Node', portableNode, (node) => {
   const release = (code: number, ...args: string[]) =>
-    run(process.execPath, [join(projectRoot, 'dist/cli/release/release.js'), ...args], [code], { cwd: work });
+    run(process.execPath, [join(projectRoot, 'dist-tools/release/release.js'), ...args], [code], { cwd: work });
   let archive: string;
   let home: string;
   let bin: string;

@@ -2,10 +2,10 @@
 
 import { expect, it } from 'vitest';
 import type { Digest } from '../../src/base/digest.js';
-import { cairnServer } from '../../src/cli/demo/local-process.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { connect } from '../../src/client/connect.js';
 import { FileClient } from '../../src/client/files/file-client.js';
+import { cairnServer } from '../../tools/processes/local-process.js';
 import { bundledCairn, type Finished, finished, runCairn, spawnCairn } from '../support/cairn-process.js';
 import { freePorts } from '../support/free-ports.js';
 import { withDirectory } from '../support/local-store.js';

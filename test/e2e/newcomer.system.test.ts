@@ -36,7 +36,7 @@ describeWith('a new user', 'script of util-linux, and Node 20', terminalProgram 
     // Recreates the result of `npm ci`. Packages are linked where possible, so that the build counts as up to date.
     const files = ['package.json', 'tsconfig.json', 'tsconfig.build.json', 'README.md', 'LICENSE'];
     const options = { recursive: true, preserveTimestamps: true };
-    for (const part of ['bin', 'dist', 'docs', 'src', ...files]) {
+    for (const part of ['bin', 'dist', 'dist-tools', 'docs', 'src', 'tools', ...files]) {
       await cp(join(projectRoot, part), join(checkout, part), options);
     }
     const packages = [join(projectRoot, 'node_modules'), join(checkout, 'node_modules')] as const;

@@ -11,7 +11,7 @@ import type { CairnClient } from '../../src/client/cairn-client.js';
 import { connect } from '../../src/client/connect.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { browserPath, buildPage, expectAccessible, openPage, startBrowser } from '../support/open-page.js';
+import { browserPath, expectAccessible, openPage, startBrowser } from '../support/open-page.js';
 import { type Served, serve } from '../support/served.js';
 import { describeWith } from '../support/shared.js';
 import { type TestTree, uploadTree } from '../support/upload-tree.js';
@@ -30,7 +30,6 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
   const alerts: string[] = [];
 
   beforeAll(async () => {
-    buildPage();
     browser = await startBrowser(program);
     directory = await mkdtemp(join(tmpdir(), 'cairn-page-'));
     served = await serve(undefined, { data: join(directory, 'data'), gateways: ['http'] });

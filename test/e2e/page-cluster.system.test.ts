@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { connect } from '../../src/client/connect.js';
 import { withDirectory } from '../support/local-store.js';
-import { browserPath, buildPage, installedCairn, openPage, startBrowser } from '../support/open-page.js';
+import { browserPath, installedCairn, openPage, startBrowser } from '../support/open-page.js';
 import { RaftProcesses } from '../support/raft-processes.js';
 import { seededRandom } from '../support/random.js';
 import { describeWith } from '../support/shared.js';
@@ -12,7 +12,6 @@ import { describeWith } from '../support/shared.js';
 describeWith('the cluster in Chromium', 'chromium', browserPath, (path) => {
   it('shows a killed node as offline, and its replicas as stale until they are repaired', () =>
     withDirectory(async (directory) => {
-      buildPage();
       const group = await RaftProcesses.start(join(directory, 'group'), 3, { program: installedCairn });
       const browser = await startBrowser(path);
       const client = connect(group.urls);

@@ -8,7 +8,7 @@ import { FileClient } from '../../src/client/files/file-client.js';
 import { withDirectory } from '../support/local-store.js';
 import { MemoryStore } from '../support/memory-store.js';
 import { formHeaders, formOf } from '../support/multipart.js';
-import { browserPath, buildPage, openPage, startBrowser } from '../support/open-page.js';
+import { browserPath, openPage, startBrowser } from '../support/open-page.js';
 import { serve } from '../support/served.js';
 import { describeWith } from '../support/shared.js';
 import { everything, startTeams } from '../support/teams.js';
@@ -58,7 +58,6 @@ async function recordVideo(browser: Browser): Promise<Buffer> {
 describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
   let browser: Browser;
   beforeAll(async () => {
-    buildPage();
     browser = await startBrowser(path);
   });
   afterAll(() => browser.close());

@@ -5,7 +5,7 @@ import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { FileClient } from '../../src/client/files/file-client.js';
 import { formHeaders, formOf } from '../support/multipart.js';
-import { browserPath, buildPage, expectAccessible, openPage, startBrowser } from '../support/open-page.js';
+import { browserPath, expectAccessible, openPage, startBrowser } from '../support/open-page.js';
 import { describeWith } from '../support/shared.js';
 import { everything, startTeams } from '../support/teams.js';
 import { startTestServer, testDirectory } from '../support/tiers.js';
@@ -24,7 +24,6 @@ const expectCells = (page: Page, name: RegExp) =>
 describeWith('the overview in Chromium', 'chromium', browserPath, (path) => {
   let browser: Browser;
   beforeAll(async () => {
-    buildPage();
     browser = await startBrowser(path);
   });
   afterAll(() => browser.close());

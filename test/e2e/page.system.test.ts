@@ -8,7 +8,7 @@ import { connect } from '../../src/client/connect.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import { freePorts } from '../support/free-ports.js';
 import { withDirectory } from '../support/local-store.js';
-import { browserPath, buildPage, expectAccessible, openPage, startBrowser } from '../support/open-page.js';
+import { browserPath, expectAccessible, openPage, startBrowser } from '../support/open-page.js';
 import { serve } from '../support/served.js';
 import { describeWith } from '../support/shared.js';
 import { uploadTree } from '../support/upload-tree.js';
@@ -18,7 +18,6 @@ const dayMilliseconds = 24 * 3600 * 1000;
 describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
   let browser: Browser;
   beforeAll(async () => {
-    buildPage();
     browser = await startBrowser(path);
   });
   afterEach(() => void vi.useRealTimers());

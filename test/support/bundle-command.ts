@@ -3,7 +3,7 @@
 
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { bundleCommand } from '../../src/cli/bundle.js';
+import { bundleCommand } from '../../tools/build/command.js';
 import { cheapPasswords } from './cheap-passwords.js';
 import { projectRoot } from './project-root.js';
 import { compileCache, quickNode, v8Flags } from './v8-flags.js';

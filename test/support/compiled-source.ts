@@ -7,7 +7,7 @@ import { projectRoot } from './project-root.js';
 
 /** Modules that are patched under test (see cheap-passwords.ts), and their importers. */
 const translated =
-  /^(\.\.\/|server\/(compose\/(main-thread|accounts)|offline\/offline-accounts|server)\.|cli\/(admin\/(account-admin|token|user)|demo\/demo|main|serve\/serve)\.)/;
+  /^(\.\.\/|server\/(compose\/(main-thread|accounts)|offline\/offline-accounts|server)\.|cli\/(admin\/(account-admin|token|user)|main|serve\/serve)\.)/;
 
 export const compiledSource = {
   name: 'compiled-source',

@@ -4,8 +4,8 @@ import { spawnSync } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { etcdMembers } from '../../src/cli/demo/engine-processes.js';
-import type { LocalProcess } from '../../src/cli/demo/local-process.js';
+import { etcdMembers } from '../../tools/processes/engine-processes.js';
+import type { LocalProcess } from '../../tools/processes/local-process.js';
 import { freePorts } from './free-ports.js';
 
 /** The program's name; undefined where it is not installed. */

@@ -1,6 +1,5 @@
 // Drives the web UI in a real browser. Requires `npm run build`.
 
-import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import axe from 'axe-core';
@@ -18,11 +17,6 @@ export const browserPath: string | undefined =
 
 /** The installed `cairn`; the bundle that other tests run has no web UI. */
 export const installedCairn = join(projectRoot, 'bin/cairn');
-
-/** Builds the web UI, unless it is up to date. */
-export function buildPage(): void {
-  execFileSync(process.execPath, [join(projectRoot, 'src/web/build.js')]);
-}
 
 export function startBrowser(path: string): Promise<Browser> {
   return chromium.launch({ executablePath: path, args: browserFlags });

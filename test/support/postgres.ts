@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { Client } from 'pg';
 import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
-import type { LocalProcess } from '../../src/cli/demo/local-process.js';
-import { findPostgres, postgresServer } from '../../src/cli/demo/postgres-process.js';
 import { PostgresKv, type PostgresKvOptions } from '../../src/meta/postgres/postgres-kv.js';
+import type { LocalProcess } from '../../tools/processes/local-process.js';
+import { findPostgres, postgresServer } from '../../tools/processes/postgres-process.js';
 import { freePorts } from './free-ports.js';
 
 /** The directory of the programs; undefined where they are not installed. */

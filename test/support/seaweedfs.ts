@@ -5,10 +5,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
-import { findEngine, seaweedPortsCount, seaweedServer, seaweedVariables } from '../../src/cli/demo/engine-processes.js';
-import type { LocalProcess } from '../../src/cli/demo/local-process.js';
 import type { ObjectStore } from '../../src/lib/object-store/object-store.js';
 import { openObjectStore } from '../../src/lib/object-store/open-object-store.js';
+import {
+  findEngine,
+  seaweedPortsCount,
+  seaweedServer,
+  seaweedVariables,
+} from '../../tools/processes/engine-processes.js';
+import type { LocalProcess } from '../../tools/processes/local-process.js';
 import { freePorts } from './free-ports.js';
 
 /** The program's path; undefined where it is not installed. */

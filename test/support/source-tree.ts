@@ -7,7 +7,20 @@ import { parseAst } from 'vitest/node';
 import { projectRoot } from './project-root.js';
 
 /** The folders of the project. Everything else in a checkout is generated, or belongs to the developer. */
-const projectFolders = ['.ci', 'bench', 'bin', 'deploy', 'docs', 'examples', 'proto', 'sdk', 'src', 'test'];
+const projectFolders = [
+  '.ci',
+  '.github',
+  'bench',
+  'bin',
+  'deploy',
+  'docs',
+  'examples',
+  'proto',
+  'sdk',
+  'src',
+  'test',
+  'tools',
+];
 
 export interface SyntaxNode {
   readonly type: string;

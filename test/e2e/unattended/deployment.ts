@@ -3,7 +3,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFailed, onTestFinished } from 'vitest';
-import { ask, localProcess } from '../../../src/cli/demo/local-process.js';
+import { ask, localProcess } from '../../../tools/processes/local-process.js';
 import { runCairn } from '../../support/cairn-process.js';
 import { startFaultyProxy } from '../../support/faulty-proxy.js';
 import { findProgram } from '../../support/find-program.js';

@@ -5,8 +5,8 @@ import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Client } from 'pg';
-import type { LocalProcess } from '../../../src/cli/demo/local-process.js';
-import { postgresServer } from '../../../src/cli/demo/postgres-process.js';
+import type { LocalProcess } from '../../../tools/processes/local-process.js';
+import { postgresServer } from '../../../tools/processes/postgres-process.js';
 
 type Member = LocalProcess & { readonly directory: string };
 

@@ -4,14 +4,9 @@
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { systemClock } from '../../base/clock.js';
-import { type Digest, formatHash, hashHex } from '../../base/digest.js';
-import type { CairnClient } from '../../client/cairn-client.js';
-import { connect } from '../../client/connect.js';
-import { digestBlob } from '../../lib/blake3/hasher.js';
-import { serverConfig } from '../../server/config/config.js';
-import { startServer } from '../../server/server.js';
+import { type CairnClient, connect, type Digest, digestBlob, formatHash } from 'cairn';
+import { startServer } from 'cairn/server';
+import { project } from '../project.js';
 import { demoTrees } from './demo-trees.js';
 
 // No process that starts from here may query a real instance metadata service.
@@ -24,16 +19,14 @@ interface DemoFile {
   readonly digest: Digest;
 }
 
-const root = fileURLToPath(new URL('../../..', import.meta.url));
-
 async function readFiles(): Promise<DemoFile[]> {
   const files: DemoFile[] = [];
   for (const folder of ['src', 'proto']) {
-    const entries = await readdir(join(root, folder), { recursive: true, withFileTypes: true });
+    const entries = await readdir(join(project, folder), { recursive: true, withFileTypes: true });
     for (const entry of entries.filter((entry) => entry.isFile())) {
       const path = join(entry.parentPath, entry.name);
       const bytes = await readFile(path);
-      files.push({ path: path.slice(root.length), bytes, digest: digestBlob(bytes) });
+      files.push({ path: path.slice(project.length), bytes, digest: digestBlob(bytes) });
     }
   }
   return files;
@@ -41,16 +34,16 @@ async function readFiles(): Promise<DemoFile[]> {
 
 /** Uploads the missing files and prints statistics. */
 async function put(client: CairnClient, files: readonly DemoFile[]): Promise<void> {
-  const start = systemClock.monotonic();
+  const start = performance.now();
   const items = files.map(({ digest, bytes }) => ({ digest, open: () => bytes }));
   const { uploadedCount, uploadedBytes, presentCount } = await client.putMany(items);
-  const milliseconds = Math.round(systemClock.monotonic() - start);
+  const milliseconds = Math.round(performance.now() - start);
   say(`   uploaded ${uploadedCount} blobs (${kib(uploadedBytes)}), ${presentCount} already stored, ${milliseconds} ms`);
 }
 
 async function walkThrough(client: CairnClient): Promise<void> {
   const files = await readFiles();
-  const digests = new Map(files.map(({ digest }) => [hashHex(digest.hash), digest]));
+  const digests = new Map(files.map(({ digest }) => [formatHash(digest.hash), digest]));
   const size = files.reduce((sum, { bytes }) => sum + bytes.length, 0);
   say(`2. Hash the files in src/ and proto/ of this checkout: ${files.length} files, ${kib(size)}`);
   say(`   ${files[0]!.path} is ${formatHash(files[0]!.digest.hash)}`);
@@ -91,10 +84,9 @@ function say(line: string): void {
 async function demo(): Promise<void> {
   const directory = await mkdtemp(join(tmpdir(), 'cairn-demo-'));
   try {
-    const listen = [{ protocol: 'all', host: '127.0.0.1', port: 0 }] as const;
-    const server = await startServer(serverConfig({ listen, data: join(directory, 'data'), logLevel: 'silent' }));
+    const server = await startServer({ data: join(directory, 'data'), logLevel: 'silent' });
     try {
-      const url = server.listeners[0]!.url;
+      const { url } = server;
       say(`1. Start a temporary server at ${url}, with its data in ${directory}`);
       const client = connect(url);
       try {
@@ -102,7 +94,7 @@ async function demo(): Promise<void> {
       } finally {
         client.close();
       }
-      await demoTrees({ url, source: join(root, 'src'), scratch: directory, say });
+      await demoTrees({ url, source: join(project, 'src'), scratch: directory, say });
     } finally {
       await server.close();
     }

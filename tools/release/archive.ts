@@ -8,8 +8,8 @@ import { basename, dirname, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import { pack } from 'tar-stream';
+import { manifestOf, project } from '../project.js';
 import { type NodeRuntime, platform } from './node-runtime.js';
-import { manifestOf, project } from './project.js';
 
 /** What the manual refers to, besides the files of the npm package. */
 const extras = [

@@ -3,7 +3,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { sleep, systemClock } from '../../base/clock.js';
+import { setTimeout as delay } from 'node:timers/promises';
 
 export interface LocalProcess {
   readonly url: string;
@@ -65,7 +65,7 @@ export function localProcess({ url, command, directory, variables, user, isServi
       );
       while (!(await isServing().catch(() => false))) {
         if (failure !== undefined) throw failure;
-        await sleep(systemClock, 100);
+        await delay(100);
       }
     },
     async kill() {

@@ -1,12 +1,11 @@
-// Build step: bundles the compiled command, the library and their packages into a few files in dist/bundle/, which Node
+// Bundles the compiled command, the library and their packages into a few files in dist/bundle/, which Node
 // loads in half the time of a thousand small modules. Skipped if nothing was compiled or installed since the last run.
 
 import { existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import type { Plugin, RolldownPluginOption } from 'rolldown';
-import { writeNotices } from './release/notices.js';
-import { compiled, project } from './release/project.js';
+import { compiled, project, toolsBuildInfo } from '../project.js';
+import { writeNotices } from './notices.js';
 
 /** Packages that load their own files at run time (native code, worker modules) cannot be bundled. */
 const leftAlone = /^(@napi-rs\/|blake3-wasm|fs-native-extensions|level|pino|piscina)/;
@@ -51,10 +50,10 @@ export async function bundleCommand(directory: string, { more = [], plugins }: B
 }
 
 /** The library for Node shares the command's chunks. They are built last, because their time stands for the whole step. */
-async function bundlePackage(): Promise<void> {
+export async function bundlePackage(): Promise<void> {
   const directory = join(compiled, 'bundle');
   if (isCurrent(directory, [])) return;
-  const { buildLibrary } = await import('./release/library.js');
+  const { buildLibrary } = await import('./library.js');
   const server = 'server/embedded-server.js';
   await buildLibrary(join(compiled, 'library'), { modules: [server], external: /^(node:|@bufbuild\/|@connectrpc\/)/ });
   await bundleCommand(directory, { more: [join(compiled, 'client/client.js'), join(compiled, server)] });
@@ -63,7 +62,12 @@ async function bundlePackage(): Promise<void> {
 function isCurrent(directory: string, more: readonly string[]): boolean {
   const main = join(directory, 'main.js');
   // npm rewrites .package-lock.json on every install.
-  const sources = [join(compiled, '.tsbuildinfo'), join(project, 'node_modules/.package-lock.json'), ...more];
+  const sources = [
+    join(compiled, '.tsbuildinfo'),
+    toolsBuildInfo,
+    join(project, 'node_modules/.package-lock.json'),
+    ...more,
+  ];
   return existsSync(main) && sources.every((path) => !existsSync(path) || modified(main) >= modified(path));
 }
 
@@ -79,5 +83,3 @@ function threads(): string[] {
 function modified(path: string): number {
   return statSync(path).mtimeMs;
 }
-
-if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) await bundlePackage();

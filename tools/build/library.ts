@@ -5,8 +5,8 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build, type ExternalOption } from 'rolldown';
+import { compiled } from '../project.js';
 import { writeNotices } from './notices.js';
-import { compiled } from './project.js';
 
 /** A program passes the descriptors to its own copy of this package, whose types match no other copy's. */
 const protobuf = /^@bufbuild\/protobuf/;

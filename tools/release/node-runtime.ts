@@ -3,7 +3,6 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { CairnError } from '../../base/errors.js';
 
 export interface NodeRuntime {
   readonly binary: string;
@@ -32,11 +31,10 @@ const describeItself = `JSON.stringify({
 /** Relative to the binary's folder: in the official archives and images, and in packages of them. */
 const licensePaths = ['../LICENSE', '../share/doc/nodejs/LICENSE', '../share/doc/nodejs/copyright'];
 
-/** Throws `failed_precondition` if an archive with that program would not work. `versionMin` is like `20.19`. */
+/** Throws if an archive with that program would not work. `versionMin` is like `20.19`. */
 export function findRuntime(program: string, versionMin: string): NodeRuntime {
   const refusal = (reason: string, cause?: unknown) =>
-    new CairnError(
-      'failed_precondition',
+    new Error(
       `${program} ${reason}: unpack an official build of Node 24, and run "npm run release -- --node FOLDER/bin/node"`,
       { cause },
     );

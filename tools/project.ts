@@ -4,8 +4,11 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-export const project = fileURLToPath(new URL('../../..', import.meta.url));
+/** The tools run from dist-tools/, and the tests import them from tools/. Both are directly in the checkout. */
+export const project = fileURLToPath(new URL('..', import.meta.url));
 export const compiled = join(project, 'dist');
+/** The compiler rewrites this file when a tool has changed, which outdates the bundles. */
+export const toolsBuildInfo = join(project, 'dist-tools/.tsbuildinfo');
 
 export interface Manifest {
   readonly name: string;

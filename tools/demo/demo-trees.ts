@@ -3,11 +3,11 @@
 import { execFile } from 'node:child_process';
 import { appendFile, cp } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { project } from '../project.js';
 
 const run = promisify(execFile);
-const cairn = fileURLToPath(new URL('../../../bin/cairn', import.meta.url));
+const cairn = join(project, 'bin/cairn');
 
 export interface DemoTreesDeps {
   readonly url: string;

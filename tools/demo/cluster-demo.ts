@@ -9,21 +9,27 @@ import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { fileURLToPath } from 'node:url';
+import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { sleep, systemClock } from '../../base/clock.js';
-import { connect } from '../../client/connect.js';
-import { prefixRange, textKey } from '../../meta/keys.js';
-import { etcdMembers, findEngine, seaweedPortsCount, seaweedServer, seaweedVariables } from './engine-processes.js';
-import { cairnServer, type LocalProcess } from './local-process.js';
-import { findPostgres, postgresServer } from './postgres-process.js';
+import { connect } from 'cairn';
+import {
+  etcdMembers,
+  findEngine,
+  seaweedPortsCount,
+  seaweedServer,
+  seaweedVariables,
+} from '../processes/engine-processes.js';
+import { cairnServer, type LocalProcess } from '../processes/local-process.js';
+import { findPostgres, postgresServer } from '../processes/postgres-process.js';
+import { project } from '../project.js';
 
 // No process that starts from here may query a real instance metadata service.
 process.env.AWS_EC2_METADATA_DISABLED = 'true';
 
-const root = fileURLToPath(new URL('../../..', import.meta.url));
-const cairn = join(root, 'bin/cairn');
+const cairn = join(project, 'bin/cairn');
 const pollMilliseconds = 1000;
+/** The metadata keys that begin with `cluster/behind/`: one for each stale replica of a partition. */
+const staleMarks = { start: Buffer.from('cluster/behind/'), end: Buffer.from('cluster/behind0') };
 
 /** The demo's processes, by name. */
 interface Plan {
@@ -120,7 +126,7 @@ async function follow({ nodes, dead }: Plan, signal: AbortSignal): Promise<void>
         states.set(nodeId, status);
         if (before !== undefined && before !== status) say(`${nodeId} is ${status}.`);
       }
-      const now = await (await client.metadata()).count(prefixRange(textKey('cluster/behind/')));
+      const now = await (await client.metadata()).count(staleMarks);
       if (now !== behind)
         say(now === 0 ? 'All replicas are up to date again.' : `${now} partition replicas are stale.`);
       behind = now;
@@ -129,7 +135,7 @@ async function follow({ nodes, dead }: Plan, signal: AbortSignal): Promise<void>
     } finally {
       client.close();
     }
-    await sleep(systemClock, pollMilliseconds, signal);
+    await delay(pollMilliseconds, undefined, { signal }).catch(() => {});
   }
 }
 
@@ -150,7 +156,7 @@ async function demo(stopping: AbortSignal): Promise<void> {
     await first.start();
     await Promise.all(others.map((node) => node.start()));
     const run = (...args: string[]) => promisify(execFile)(process.execPath, [cairn, ...args, '--server', first.url]);
-    await run('sync', join(root, 'src'), '--name', 'src');
+    await run('sync', join(project, 'src'), '--name', 'src');
     say(`The directory src/ of this checkout is stored, ${says}.\n`);
     for (const [name, { url }] of [...nodes, ...engines]) say(`  ${name.padEnd(12)}${url}`);
     say(`

@@ -2,7 +2,7 @@
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { manifestOf } from './project.js';
+import { manifestOf } from '../project.js';
 
 /** Writes the file `LICENSES` for the bundle in `directory`. `modules` are the paths of its source files. */
 export function writeNotices(directory: string, modules: Iterable<string>): void {

@@ -8,7 +8,7 @@ import { projectRoot } from '../../support/project-root.js';
 import { readProjectFile } from '../../support/source-tree.js';
 
 it('puts, negotiates again and reads back, then syncs, compares and checks out', async () => {
-  const demo = join(projectRoot, 'dist/cli/demo/demo.js');
+  const demo = join(projectRoot, 'dist-tools/demo/demo.js');
   const { stdout } = await promisify(execFile)(process.execPath, [demo]);
   const missing = [...stdout.matchAll(/(\d+) of (\d+) are missing/g)].map(([, lacks, all]) => [lacks, all]);
   const all = missing[0]?.[1];

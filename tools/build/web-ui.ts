@@ -1,13 +1,13 @@
-// The second step of `npm run build`: bundles the web UI into dist/web, unless no source has changed.
+// Bundles the web UI into dist/web.
 
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { dirname, join, parse } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { join, parse } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import { writeNotices } from '../../dist/cli/release/notices.js';
+import type { InlineConfig, Plugin, Rolldown } from 'vite';
+import { project, toolsBuildInfo } from '../project.js';
+import { writeNotices } from './notices.js';
 
-const root = dirname(fileURLToPath(import.meta.url));
-const project = join(root, '../..');
+const root = join(project, 'src/web');
 const made = join(project, 'dist/web');
 
 /** The dynamic imports that are loaded on demand, by their specifiers. Only previews need these large libraries. */
@@ -18,22 +18,28 @@ const lazyModules = {
   './open-pdf.js': join(root, 'content/open-pdf.ts'),
 };
 
+/** Does nothing if no source has changed. */
+export async function bundleWebUi(): Promise<void> {
+  const document = join(made, 'index.html');
+  if (!existsSync(document) || statSync(document).mtimeMs < changedAt()) await build();
+}
+
 /** Returns the latest modification time of all files that the bundle can depend on. */
-function changedAt() {
+function changedAt(): number {
   const modules = ['web', 'client', 'base', 'lib/blake3', 'format', 'gen'];
   const sources = modules.flatMap((module) =>
     readdirSync(join(project, 'src', module), { recursive: true, withFileTypes: true }).map((entry) =>
       join(entry.parentPath, entry.name),
     ),
   );
-  return Math.max(...[...sources, join(project, 'package.json')].map((path) => statSync(path).mtimeMs));
+  return Math.max(...[...sources, join(project, 'package.json'), toolsBuildInfo].map((path) => statSync(path).mtimeMs));
 }
 
-async function build() {
+async function build(): Promise<void> {
   const { build: bundle } = await import('vite');
-  const modules = new Set();
-  const listModules = { name: 'list-modules', moduleParsed: ({ id }) => void modules.add(id) };
-  const common = {
+  const modules = new Set<string>();
+  const listModules: Plugin = { name: 'list-modules', moduleParsed: ({ id }) => void modules.add(id) };
+  const common: InlineConfig = {
     plugins: [listModules],
     configFile: false,
     root,
@@ -56,14 +62,20 @@ async function build() {
     modulePreload: { polyfill: false },
   };
   rmSync(made, { recursive: true, force: true });
-  const lazyUrls = new Map();
+  const lazyUrls = new Map<string, string>();
   for (const [specifier, input] of Object.entries(lazyModules)) {
-    const rolldownOptions = { input: { [parse(specifier).name]: input }, output, preserveEntrySignatures: 'strict' };
-    const built = await bundle({ ...common, build: { ...how, rolldownOptions } });
+    const rolldownOptions = {
+      input: { [parse(specifier).name]: input },
+      output,
+      preserveEntrySignatures: 'strict',
+    } as const;
+    const built = (await bundle({ ...common, build: { ...how, rolldownOptions } })) as Rolldown.RolldownOutput;
     lazyUrls.set(specifier, `../${built.output[0].fileName}`);
   }
-  const resolveDynamicImport = (specifier) =>
-    lazyUrls.has(specifier) ? { id: lazyUrls.get(specifier), external: true } : null;
+  const resolveDynamicImport = (specifier: string) => {
+    const id = lazyUrls.get(specifier);
+    return id === undefined ? null : { id, external: true };
+  };
   await bundle({
     ...common,
     plugins: [listModules, { name: 'lazy-modules', resolveDynamicImport }],
@@ -89,6 +101,3 @@ async function build() {
     writeFileSync(`${path}.gz`, gzipSync(readFileSync(path), { level: 9 }));
   }
 }
-
-const document = join(made, 'index.html');
-if (!existsSync(document) || statSync(document).mtimeMs < changedAt()) await build();

@@ -1,16 +1,16 @@
 // A local PostgreSQL server for demos and tests. It listens only on loopback, and requires a password.
 
 import { execFile, spawnSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { existsSync, readdirSync, realpathSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { sleep, systemClock } from '../../base/clock.js';
-import { systemRandom, uniqueName } from '../../base/random.js';
 import { type LocalProcess, localProcess } from './local-process.js';
 
 const run = promisify(execFile);
-const password = uniqueName(systemRandom);
+const password = randomBytes(16).toString('hex');
 
 /** PostgreSQL refuses to run as root. */
 export const postgresUser = process.getuid?.() === 0 ? { uid: 65534, gid: 65534 } : undefined;
@@ -56,7 +56,7 @@ export function postgresServer(programs: string, directory: string, port: number
       // An immediate shutdown writes nothing, like a crash, but also ends the children and frees the shared memory.
       if (isRunning && spawnSync('kill', ['-QUIT', `${server.pid}`]).status === 0) {
         thaw();
-        while (existsSync(join(data, 'postmaster.pid'))) await sleep(systemClock, 10);
+        while (existsSync(join(data, 'postmaster.pid'))) await delay(10);
       }
       isRunning = false;
       await server.kill();

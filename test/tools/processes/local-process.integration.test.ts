@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { localProcess } from '../../../src/cli/demo/local-process.js';
+import { localProcess } from '../../../tools/processes/local-process.js';
 
 const neverServing = async () => false;
 

@@ -2,9 +2,9 @@
 
 import { join } from 'node:path';
 import { Command } from 'commander';
+import { manifestOf, project } from '../project.js';
 import { writeArchive } from './archive.js';
 import { findRuntime } from './node-runtime.js';
-import { manifestOf, project } from './project.js';
 
 const command = new Command('npm run release --')
   .option('--node <path>', 'the Node binary to include', process.execPath)
