@@ -1,7 +1,10 @@
-// A test file's name gives its tier, and each tier is a project: see docs/internals/testing.md.
+// A test file's name gives its tier, and whether only `.ci/run --all` runs it. Each combination is a project: see
+// docs/internals/testing.md.
 
 import { availableParallelism } from 'node:os';
-import { defineConfig } from 'vitest/config';
+import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
+import type { Tier } from './test/ci/tiers.js';
+import { reportWriter } from './test/ci/vitest-report.js';
 import { cheapPasswords } from './test/support/cheap-passwords.js';
 import { compiledSource } from './test/support/compiled-source.js';
 import { LongestFirst } from './test/support/longest-first.js';
@@ -20,53 +23,67 @@ process.env.AWS_EC2_METADATA_DISABLED = 'true';
 process.env.AWS_CONFIG_FILE = '/nowhere/config';
 process.env.AWS_SHARED_CREDENTIALS_FILE = '/nowhere/credentials';
 
+// A test that starts vitest again must not overwrite the report.
+const report = process.env.CAIRN_REPORT;
+delete process.env.CAIRN_REPORT;
+
 const minute = 60_000;
-
-/** In the order in which they run. */
-const tiers = [
-  { name: 'unit', timeout: 5 * minute },
-  { name: 'integration', timeout: 5 * minute },
-  // On a new machine, some of these first download and compile their clients.
-  { name: 'system', timeout: 15 * minute },
-];
-
 const tags = [{ name: 'random' }];
+
+/** Projects run in the order of `groupOrder`, and concurrently if theirs is equal. */
+function project(tier: Tier, groupOrder: number, isNightly = false): TestProjectInlineConfiguration {
+  const isQuick = tier === 'unit' || tier === 'integration';
+  // On a new machine, some of the slower tests first download and compile their clients.
+  const timeout = (isQuick ? 5 : 15) * minute;
+  const nightly = `test/**/*.nightly.${tier}.test.ts`;
+  return {
+    plugins: process.env.CAIRN_COMPILED === undefined ? [cheapPasswords] : [cheapPasswords, compiledSource],
+    test: {
+      name: isNightly ? `nightly-${tier}` : tier,
+      include: [isNightly ? nightly : `test/**/*.${tier}.test.ts`],
+      exclude: isNightly ? [] : [nightly],
+      sequence: { groupOrder },
+      // Servers that compete for the processors miss their heartbeats and elect new leaders. The soak wants such chances.
+      ...(tier === 'multi-server' && process.env.CAIRN_SECONDS === undefined && { maxWorkers: 1 }),
+      tags,
+      setupFiles: ['test/support/equal-bytes.ts', 'test/support/watch-tests.ts'],
+      testTimeout: timeout,
+      hookTimeout: timeout,
+      expect: {
+        poll: {
+          // A condition that holds immediately on an idle machine may take long on a busy one.
+          timeout: process.env.CI === undefined && isQuick ? minute : 4 * minute,
+          // The slower tests poll with whole commands, which would take the processors from the awaited work.
+          interval: isQuick ? 50 : 200,
+        },
+      },
+      execArgv: [...testProcessFlags],
+      // A process per file would load the same modules hundreds of times. With one worker, however, vitest would run all
+      // files as one task, whose process the pool cannot replace.
+      isolate: tier === 'multi-server',
+      pool: recyclingPool,
+      // Otherwise Vite transforms the compiled code again, and every import in it becomes a slow getter.
+      server: { deps: { external: [/\/dist\//] } },
+    },
+  };
+}
 
 export default defineConfig({
   test: {
-    // Tests wait for disks and other processes, so keeping the processors busy takes an extra worker. `test:system` has
-    // a fixed number: its tests start clusters, whose servers miss their deadlines on an overloaded machine.
+    // Tests wait for disks and other processes, so keeping the processors busy takes an extra worker.
     maxWorkers: availableParallelism() + 1,
-    reporters: ['minimal'],
+    reporters: report === undefined ? ['minimal'] : ['default', reportWriter(report)],
     silent: 'passed-only',
     sequence: { sequencer: LongestFirst },
     globalSetup: ['test/support/bundle-command.ts'],
     tags,
-    projects: tiers.map(({ name, timeout }, index) => ({
-      plugins: process.env.CAIRN_COMPILED === undefined ? [cheapPasswords] : [cheapPasswords, compiledSource],
-      test: {
-        name,
-        include: [`test/**/*.${name}.test.ts`],
-        sequence: { groupOrder: index },
-        tags,
-        setupFiles: ['test/support/equal-bytes.ts', 'test/support/watch-tests.ts'],
-        testTimeout: timeout,
-        hookTimeout: timeout,
-        expect: {
-          poll: {
-            // A condition that holds immediately on an idle machine may take long on a busy one.
-            timeout: process.env.CI === undefined && name !== 'system' ? minute : 4 * minute,
-            // System tests poll with whole commands, which would take the processors from the awaited work.
-            interval: name === 'system' ? 200 : 50,
-          },
-        },
-        execArgv: [...testProcessFlags],
-        // A process per file would load the same modules hundreds of times.
-        isolate: false,
-        pool: recyclingPool,
-        // Otherwise Vite transforms the compiled code again, and every import in it becomes a slow getter.
-        server: { deps: { external: [/\/dist\//] } },
-      },
-    })),
+    projects: [
+      project('unit', 0),
+      project('integration', 1),
+      project('system', 2),
+      project('system', 2, true),
+      project('multi-server', 3),
+      project('multi-server', 3, true),
+    ],
   },
 });

@@ -4,6 +4,7 @@
 import { existsSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { tierOf } from './ci/tiers.js';
 import { projectRoot } from './support/project-root.js';
 import { parseFrozenNames, retiredWordFinder } from './support/retired-words.js';
 import {
@@ -226,10 +227,8 @@ describe('files', () => {
       ({ path, text }) =>
         /\.(test|spec)\.tsx?$/.test(path) || /^(describe|describeWith|it|itRandom|test)[.(]/m.test(text),
     );
-    const hasTier = /^test\/.*\.(unit|integration|system)\.test\.ts$/;
-    expect(
-      tests.map(({ path }) => path).filter((path) => !hasTier.test(path) && !path.startsWith('examples/')),
-    ).toEqual([]);
+    const hasTier = (path: string) => path.startsWith('test/') && tierOf(path) !== undefined;
+    expect(tests.map(({ path }) => path).filter((path) => !hasTier(path) && !path.startsWith('examples/'))).toEqual([]);
   });
 
   it('no package registry is named, so an install works wherever it is done', () => {
@@ -323,7 +322,7 @@ function isOnlyAName(node: SyntaxNode, parent: SyntaxNode | undefined): boolean 
 function mirrored(testPath: string): string {
   return testPath
     .replace(/^test\//, testPath.startsWith('test/tools/') ? '' : 'src/')
-    .replace(/(\.[\w-]+)?\.(unit|integration|system)\.test\.ts$/, '.ts');
+    .replace(/(\.(?!nightly)[\w-]+)?(\.nightly)?\.[\w-]+\.test\.ts$/, '.ts');
 }
 
 function deadLinks(path: string): string[] {

@@ -11,7 +11,9 @@ import { parseTestList } from './test-lists.js';
 import { judge } from './verdict.js';
 import { readReport } from './vitest-report.js';
 
-const support = ['it-random', 'project-root', 'random', 'watch-tests', 'watchdog'].map((name) => `support/${name}.ts`);
+const support = ['it-random', 'project-root', 'random', 'shared', 'watch-tests', 'watchdog'].map(
+  (name) => `support/${name}.ts`,
+);
 const imports = "import { it } from 'vitest'; import { itRandom } from './support/it-random.js';\n";
 
 /** Runs one test file. */
@@ -19,53 +21,91 @@ function runVitest(code: string, { seeds = '', env = {} } = {}) {
   return withDirectory(async (root) => {
     await mkdir(join(root, 'test'));
     await symlink(join(projectRoot, 'node_modules'), join(root, 'node_modules'));
-    for (const path of [...support, 'ci/test-lists.ts'])
+    for (const path of [...support, 'ci/test-lists.ts', 'ci/tiers.ts', 'ci/vitest-report.ts'])
       await cp(join(projectRoot, 'test', path), join(root, 'test', path));
     const test = { setupFiles: ['test/support/watch-tests.ts'], tags: [{ name: 'random' }], cache: false };
-    await writeFile(join(root, 'vitest.config.mjs'), `export default ${JSON.stringify({ test })};`);
+    const config = `import { reportWriter } from './test/ci/vitest-report.ts';
+      export default { test: { ...${JSON.stringify(test)}, reporters: [reportWriter('report.json')] } };`;
+    await writeFile(join(root, 'vitest.config.mjs'), config);
     await writeFile(join(root, 'test/failed-seeds.txt'), seeds);
     await writeFile(join(root, 'test/a.test.ts'), imports + code);
 
-    const args = [
-      'node_modules/vitest/vitest.mjs',
-      'run',
-      '--configLoader=native',
-      '--reporter=json',
-      '--outputFile=report.json',
-    ];
+    const args = ['node_modules/vitest/vitest.mjs', 'run', '--configLoader=runner'];
     const { exitCode, stderr } = await new Promise<{ exitCode: number; stderr: string }>((resolve) => {
       execFile(process.execPath, args, { cwd: root, env }, (error, _, stderr) =>
         resolve({ exitCode: Number(error?.code ?? 0), stderr }),
       );
     });
-    const files = readReport(join(root, 'report.json'), root);
-    const stages = [{ name: 'only', exitCode, files }];
+    const report = readReport(join(root, 'report.json'));
+    const stages = [{ name: 'only', exitCode, report }];
     const verdict = judge({
+      isAll: false,
       stages,
       filesOnDisk: ['test/a.test.ts'],
       allowedSkips: [],
       failedSeeds: parseTestList(seeds),
     });
-    return { ...verdict, files, stderr };
+    return { ...verdict, files: report?.files, stderr };
   });
 }
 
-it('fails a promise that never settles, a skipped test and a listed seed that fails again', async () => {
+it('fails a promise that never settles, and a listed seed that fails again', async () => {
   const line = 'test/a.test.ts | random | 77';
   const { passedCount, failures, files } = await runVitest(
     `it('waits', { timeout: 10 }, () => new Promise(() => {}));
-     it.skip('is left out', () => {});
      itRandom('random', 3, ({ seed }) => { if (seed === 77) throw new Error('found'); });
      itRandom('fails', 3, ({ seed }) => { if (seed === 2) throw new Error('found'); });`,
     { seeds: line },
   );
   expect(passedCount).toBe(1);
   expect(failures).toEqual(
-    [/: waits\n/, /is left out.*skipped/, /random \(seed 77\)\n/, /: fails\n/].map((want) =>
-      expect.stringMatching(want),
-    ),
+    [/: waits\n/, /random \(seed 77\)\n/, /: fails\n/].map((want) => expect.stringMatching(want)),
   );
   expect(failedSeedLines(files!)).toContain('test/a.test.ts | fails | 2');
+});
+
+it('fails a test that is skipped or still to do', async () => {
+  const { failures } = await runVitest(
+    "it('works', () => {}); it.skip('is left out', () => {}); it.todo('is planned');",
+  );
+  expect(failures).toEqual([/is left out.*skipped/, /is planned.*skipped/].map((want) => expect.stringMatching(want)));
+});
+
+it('fails a nested hook and an unhandled error, with their causes', async () => {
+  const { failures } = await runVitest(
+    `import { beforeAll, describe } from 'vitest';
+     describe('suite', () => { beforeAll(() => { throw new Error('no server'); }); it('never runs', () => {}); });
+     it('forgets a promise', async () => { Promise.reject(new Error('lost')); await new Promise(setImmediate); });`,
+  );
+  expect(failures).toEqual(
+    [/outside its tests\nError: no server/, /unhandled Error: lost/].map((want) => expect.stringMatching(want)),
+  );
+});
+
+it.each([
+  {
+    name: 'skips its suites by name if it is absent',
+    folder: '/nowhere',
+    passedCount: 0,
+    skips: [/published.*seeds/, /other/],
+    failures: [],
+  },
+  {
+    name: 'must have every file if it exists',
+    folder: 'test',
+    passedCount: 1,
+    skips: [],
+    failures: [/absent.json is missing/],
+  },
+])('the shared folder $name', async ({ folder, passedCount, skips, failures }) => {
+  const verdict = await runVitest(
+    `import { describeShared } from './support/shared.js';
+     describeShared('published', 'failed-seeds.txt', () => it('reads', () => {}));
+     describeShared('other', 'absent.json', () => it('reads', () => {}));`,
+    { env: { CAIRN_SHARED: folder, CAIRN_REQUIRE_ALL: '1' } },
+  );
+  const matching = (patterns: RegExp[]) => patterns.map((want) => expect.stringMatching(want));
+  expect(verdict).toMatchObject({ passedCount, skips: matching(skips), failures: matching(failures) });
 });
 
 it('fails a synchronous loop, and prints its seed', async () => {
@@ -79,7 +119,7 @@ it('fails a synchronous loop, and prints its seed', async () => {
 it('treats a missing or truncated report as no report', () =>
   withDirectory(async (root) => {
     const path = join(root, 'report.json');
-    expect(readReport(path, root)).toBeUndefined();
-    await writeFile(path, '{"testResults":[');
-    expect(readReport(path, root)).toBeUndefined();
+    expect(readReport(path)).toBeUndefined();
+    await writeFile(path, '{"files":[');
+    expect(readReport(path)).toBeUndefined();
   }));

@@ -26,7 +26,7 @@ export function testsPerWorkerMax(testCounts: readonly number[], workersCount: n
 export function failedSeedLines(files: readonly FileResult[]): string[] {
   return files.flatMap(({ file, tests }) =>
     tests
-      .filter(({ status, meta }) => status === 'failed' && meta?.seed !== undefined)
-      .map(({ title, meta }) => formatListedTest({ file, title, value: String(meta?.seed) })),
+      .filter(({ status, seed }) => status === 'failed' && seed !== undefined)
+      .map(({ title, seed }) => formatListedTest({ file, title, value: String(seed) })),
   );
 }

@@ -16,9 +16,15 @@ it.each([
 });
 
 it('prints the seeds of failed tests as lines of the list', () => {
-  const test = (title: string, status: string, seed: number) => ({ title, fullName: '', status, meta: { seed } });
+  const test = (title: string, status: 'passed' | 'failed', seed: number) => ({
+    title,
+    fullName: '',
+    status,
+    message: '',
+    seed,
+  });
   const tests = [test('passes', 'passed', 1), test('a | b', 'failed', 0)];
-  const lines = failedSeedLines([{ file: 'test/a.unit.test.ts', hasFailed: true, message: '', tests }]);
+  const lines = failedSeedLines([{ file: 'test/a.unit.test.ts', hasFailed: true, message: '', seconds: 1, tests }]);
   expect(parseTestList(`# a comment\n\n${lines.join('\n')}\n`)).toEqual([
     { file: 'test/a.unit.test.ts', title: 'a | b', value: '0' },
   ]);

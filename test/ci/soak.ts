@@ -43,9 +43,8 @@ function soak(totalSeconds: number, filters: readonly string[], directory: strin
     const seed = String(randomInt(2 ** 32));
     const report = join(directory, `${pass}.json`);
     console.log(`\nsoak, pass ${pass}: ${counts.size} files, ${seconds} s per test, from seed ${seed}`);
-    const reporters = ['--reporter=default', '--reporter=json', `--outputFile.json=${report}`];
-    if (!vitest(['run', ...counts.keys(), ...reporters], { CAIRN_SEED: seed, CAIRN_SECONDS: seconds })) {
-      const lines = failedSeedLines(readReport(report, process.cwd()) ?? []);
+    if (!vitest(['run', ...counts.keys()], { CAIRN_SEED: seed, CAIRN_SECONDS: seconds, CAIRN_REPORT: report })) {
+      const lines = failedSeedLines(readReport(report)?.files ?? []);
       console.log(`\nsoak: the pass that began with CAIRN_SEED=${seed} has failed`);
       if (lines.length > 0) console.log(`Lines for test/failed-seeds.txt:\n\n${lines.join('\n')}`);
       return 1;

@@ -1,18 +1,24 @@
-// Decides whether a CI run has passed: every stage exited with 0, every test file on disk ran exactly once, and every test passed
-// or is allowed to be skipped. Anything else counts as a failure.
+// Decides whether a CI run has passed: every stage exited with 0, every test file of the run ran exactly once, and every test
+// passed or is allowed to be skipped. Anything else counts as a failure, with one exception: a multi-server file that failed may
+// run once more. If it then passes, so does the run, and the verdict names the file as flaky.
 
 import { formatListedTest, type ListedTest, replayTitle } from './test-lists.js';
-import type { FileResult } from './vitest-report.js';
+import { isNightly, sharedSkipTitle, tierOf } from './tiers.js';
+import type { FileResult, Report, TestResult } from './vitest-report.js';
 
 export interface Stage {
   readonly name: string;
   readonly exitCode: number;
   /** Undefined if the stage wrote no report. */
-  readonly files: readonly FileResult[] | undefined;
+  readonly report: Report | undefined;
 }
 
 export interface Run {
+  /** False for the gate. */
+  readonly isAll: boolean;
   readonly stages: readonly Stage[];
+  /** The second run of the `retriableFiles`. */
+  readonly retry?: Stage | undefined;
   readonly filesOnDisk: readonly string[];
   readonly allowedSkips: readonly ListedTest[];
   readonly failedSeeds: readonly ListedTest[];
@@ -21,8 +27,11 @@ export interface Run {
 export interface Verdict {
   readonly passedCount: number;
   /** Allowed skips. */
-  readonly skippedCount: number;
+  readonly skips: readonly string[];
+  /** The first failures of the files that passed when they ran again. */
+  readonly flakes: readonly string[];
   readonly failures: readonly string[];
+  readonly slowestFiles: readonly FileResult[];
 }
 
 /** What `timeout` exits with after it has ended its command, and after it had to kill it. */
@@ -30,62 +39,93 @@ const timeoutExitCodes = [124, 137];
 const messageLengthMax = 3000;
 const listedFilesCountMax = 10;
 
+export function retriableFiles(stages: readonly Stage[]): string[] {
+  return filesOf(stages)
+    .filter(({ file, hasFailed }) => hasFailed && tierOf(file) === 'multi-server')
+    .map(({ file }) => file);
+}
+
 export function judge(run: Run): Verdict {
-  const files = run.stages.flatMap((stage) => stage.files ?? []);
+  const { stages, retry, allowedSkips } = run;
+  const first = filesOf(stages);
+  const retriable = retriableFiles(stages);
+  const passedRetries = (retry?.report?.files ?? []).filter((each) => !each.hasFailed && retriable.includes(each.file));
+  const files = first.map((result) => passedRetries.find(({ file }) => file === result.file) ?? result);
   const tests = files.flatMap(({ file, tests }) => tests.map((test) => ({ file, ...test })));
   const isAllowedSkip = ({ file, title, status }: (typeof tests)[number]) =>
-    (status === 'skipped' || status === 'todo') &&
-    run.allowedSkips.some((skip) => skip.file === file && skip.title === title);
-
-  const testFailures = tests
-    .filter((test) => test.status !== 'passed' && !isAllowedSkip(test))
-    .map(({ file, fullName, status, failureMessages }) =>
-      status === 'failed'
-        ? `${file}: ${fullName}\n${failureMessages?.join('\n').slice(0, messageLengthMax)}`
-        : `${file}: ${fullName}: did not run to its end (${status}), and test/allowed-skips.txt does not allow that`,
+    status === 'skipped' &&
+    (title === sharedSkipTitle || allowedSkips.some((skip) => skip.file === file && skip.title === title));
+  // A failed hook skips the tests that follow it.
+  const hasPassed = (path: string) => files.some(({ file, hasFailed }) => file === path && !hasFailed);
+  const unfinished = tests
+    .filter((test) => test.status !== 'passed' && !isAllowedSkip(test) && hasPassed(test.file))
+    .map(
+      ({ file, fullName, status }) =>
+        `${file}: ${fullName}: did not run to its end (${status}), and test/allowed-skips.txt does not allow that`,
     );
   return {
     passedCount: tests.filter(({ status }) => status === 'passed').length,
-    skippedCount: tests.filter(isAllowedSkip).length,
+    skips: tests.filter(isAllowedSkip).map(({ file, fullName }) => `${file}: ${fullName}`),
+    flakes: first.filter((result) => !files.includes(result)).flatMap(fileFailures),
     failures: [
-      ...testFailures,
       ...files.flatMap(fileFailures),
+      ...unfinished,
       ...staleLines(run, files),
-      ...miscountedFiles(run.filesOnDisk, files),
-      ...run.stages.flatMap(stageFailures),
+      ...miscountedFiles(run, files),
+      ...(retry === undefined ? stages : [...stages, retry]).flatMap(stageFailures),
     ],
+    slowestFiles: files.toSorted((a, b) => b.seconds - a.seconds).slice(0, listedFilesCountMax),
   };
 }
 
 /** Repeats the failures, since the end of a long log is what gets read, and closes with the counts. */
-export function formatVerdict({ passedCount, skippedCount, failures }: Verdict): string {
-  const counts = `${passedCount} passed, ${failures.length} failed, ${skippedCount} skipped`;
-  return [...failures.map((failure) => `FAILED ${failure}\n`), counts].join('\n');
+export function formatVerdict({ passedCount, skips, flakes, failures, slowestFiles }: Verdict): string {
+  return [
+    'The slowest files:',
+    ...slowestFiles.map(({ file, seconds }) => `${seconds.toFixed(0).padStart(6)} s  ${file}`),
+    '',
+    ...skips.map((skip) => `SKIPPED ${skip}`),
+    ...flakes.map((flake) => `FLAKY ${flake}\n`),
+    ...failures.map((failure) => `FAILED ${failure}\n`),
+    `${passedCount} passed, ${failures.length} failed, ${skips.length} skipped`,
+  ].join('\n');
 }
 
-/** Failures of a file that none of its tests reports. */
+function filesOf(stages: readonly Stage[]): FileResult[] {
+  return stages.flatMap(({ report }) => report?.files ?? []);
+}
+
+function belongsTo({ isAll }: Run, file: string): boolean {
+  return isAll || !isNightly(file);
+}
+
 function fileFailures({ file, hasFailed, message, tests }: FileResult): string[] {
-  if (tests.some(({ status }) => status === 'failed')) return [];
+  const describe = ({ fullName, message }: TestResult) => `${file}: ${fullName}\n${message.slice(0, messageLengthMax)}`;
+  const failed = tests.filter(({ status }) => status === 'failed').map(describe);
+  if (failed.length > 0) return failed;
   if (hasFailed) return [`${file}: failed outside its tests\n${message.slice(0, messageLengthMax)}`];
   return tests.length === 0 ? [`${file}: ran no test`] : [];
 }
 
-function staleLines({ allowedSkips, failedSeeds }: Run, files: readonly FileResult[]): string[] {
+function staleLines(run: Run, files: readonly FileResult[]): string[] {
   const isMissing = (path: string, title: string) =>
-    !files.some(({ file, tests }) => file === path && tests.some((test) => test.title === title));
+    !run.filesOnDisk.includes(path) ||
+    (belongsTo(run, path) &&
+      !files.some(({ file, tests }) => file === path && tests.some((test) => test.title === title)));
   const describe = (list: string) => (line: ListedTest) => `${list} names no test that ran: ${formatListedTest(line)}`;
   return [
-    ...allowedSkips.filter(({ file, title }) => isMissing(file, title)).map(describe('test/allowed-skips.txt')),
-    ...failedSeeds.filter((line) => isMissing(line.file, replayTitle(line))).map(describe('test/failed-seeds.txt')),
+    ...run.allowedSkips.filter(({ file, title }) => isMissing(file, title)).map(describe('test/allowed-skips.txt')),
+    ...run.failedSeeds.filter((line) => isMissing(line.file, replayTitle(line))).map(describe('test/failed-seeds.txt')),
   ];
 }
 
-function miscountedFiles(filesOnDisk: readonly string[], files: readonly FileResult[]): string[] {
+function miscountedFiles(run: Run, files: readonly FileResult[]): string[] {
+  const expected = run.filesOnDisk.filter((file) => belongsTo(run, file));
   const ran = files.map(({ file }) => file);
   const faults = {
-    'did not run': filesOnDisk.filter((file) => !ran.includes(file)),
+    'did not run': expected.filter((file) => !ran.includes(file)),
     'ran more than once': [...new Set(ran.filter((file, index) => ran.indexOf(file) !== index))],
-    'ran and are not on disk': ran.filter((file) => !filesOnDisk.includes(file)),
+    'do not belong to this run': ran.filter((file) => !expected.includes(file)),
   };
   return Object.entries(faults)
     .filter(([, paths]) => paths.length > 0)
@@ -95,10 +135,10 @@ function miscountedFiles(filesOnDisk: readonly string[], files: readonly FileRes
     });
 }
 
-function stageFailures({ name, exitCode, files }: Stage): string[] {
+function stageFailures({ name, exitCode, report }: Stage): string[] {
   if (timeoutExitCodes.includes(exitCode)) return [`stage ${name}: timed out or was killed`];
-  if (files === undefined) return [`stage ${name}: wrote no report, and exited with ${exitCode}`];
-  // An unhandled error, or a worker that died, shows only in the exit code.
-  const isExplained = files.some(({ hasFailed }) => hasFailed);
-  return exitCode === 0 || isExplained ? [] : [`stage ${name}: exited with ${exitCode}; its log has the cause`];
+  if (report === undefined) return [`stage ${name}: wrote no report, and exited with ${exitCode}`];
+  const errors = report.unhandledErrors.map((error) => `stage ${name}: unhandled ${error.slice(0, messageLengthMax)}`);
+  const isExplained = errors.length > 0 || report.files.some(({ hasFailed }) => hasFailed);
+  return exitCode === 0 || isExplained ? errors : [`stage ${name}: exited with ${exitCode}; its log has the cause`];
 }

@@ -1,17 +1,18 @@
-// Reads the report of vitest's JSON reporter, and keeps what CI and the soak use.
+// The results of one run of vitest, as CI and the soak use them. `vitest.config.ts` adds the reporter if CAIRN_REPORT names a file.
+// Vitest's own JSON report lacks unhandled errors, the errors of nested hooks, and the time that hooks take.
 
-import { readFileSync } from 'node:fs';
-import { relative } from 'node:path';
+import { readFileSync, writeFileSync } from 'node:fs';
+import type { Reporter, SerializedError, TestCase, TestModule } from 'vitest/node';
 
 export interface TestResult {
   readonly title: string;
   /** With the titles of the enclosing suites. */
   readonly fullName: string;
-  /** `passed`, `failed`, `skipped` or `todo`; `pending` if the process ended during the test. */
-  readonly status: string;
-  readonly failureMessages?: readonly string[] | null;
+  /** `pending` if the process ended during the test. */
+  readonly status: 'passed' | 'failed' | 'skipped' | 'pending';
+  readonly message: string;
   /** A random test records the seed of its current round. */
-  readonly meta?: { readonly seed?: number };
+  readonly seed?: number | undefined;
 }
 
 export interface FileResult {
@@ -19,25 +20,52 @@ export interface FileResult {
   readonly file: string;
   /** Also true if the file did not load, or a hook failed. */
   readonly hasFailed: boolean;
+  /** The errors outside the tests. */
   readonly message: string;
+  readonly seconds: number;
   readonly tests: readonly TestResult[];
 }
 
-interface JsonReport {
-  readonly testResults: readonly { name: string; status: string; message: string; assertionResults: TestResult[] }[];
+export interface Report {
+  readonly files: readonly FileResult[];
+  readonly unhandledErrors: readonly string[];
+}
+
+export function reportWriter(path: string): Reporter {
+  return {
+    onTestRunEnd(modules, errors) {
+      const report: Report = { files: modules.map(fileResult), unhandledErrors: errors.map(errorText) };
+      writeFileSync(path, JSON.stringify(report));
+    },
+  };
 }
 
 /** Undefined if the report is missing or incomplete, as it is after vitest was killed. */
-export function readReport(path: string, root: string): FileResult[] | undefined {
+export function readReport(path: string): Report | undefined {
   try {
-    const { testResults } = JSON.parse(readFileSync(path, 'utf8')) as JsonReport;
-    return testResults.map(({ name, status, message, assertionResults }) => ({
-      file: relative(root, name),
-      hasFailed: status === 'failed',
-      message,
-      tests: assertionResults,
-    }));
+    return JSON.parse(readFileSync(path, 'utf8')) as Report;
   } catch {
     return undefined;
   }
+}
+
+function fileResult(module: TestModule): FileResult {
+  const { collectDuration, duration } = module.diagnostic();
+  return {
+    file: module.relativeModuleId,
+    hasFailed: !module.ok(),
+    message: [module, ...module.children.allSuites()].flatMap((suite) => suite.errors().map(errorText)).join('\n'),
+    seconds: (collectDuration + duration) / 1000,
+    tests: [...module.children.allTests()].map(testResult),
+  };
+}
+
+function testResult(test: TestCase): TestResult {
+  const { state, errors = [] } = test.result();
+  const { seed } = test.meta() as { seed?: number };
+  return { title: test.name, fullName: test.fullName, status: state, message: errors.map(errorText).join('\n'), seed };
+}
+
+function errorText({ message, stack }: SerializedError): string {
+  return stack?.includes(message) ? stack : `${message}\n${stack ?? ''}`;
 }

@@ -19,7 +19,7 @@ import { ask } from '../support/http-client.js';
 import { LmofClient } from '../support/lmof-client.js';
 import { misfits, readLumeoDocument } from '../support/lumeo-document.js';
 import { seededRandom } from '../support/random.js';
-import { describeWith, sharedPath } from '../support/shared.js';
+import { describeShared } from '../support/shared.js';
 
 let directory: string;
 let server: CairnServerProcess;
@@ -49,7 +49,7 @@ async function speaker(): Promise<LmofClient> {
 /** The examples are JSON with `//` comments. */
 const withoutComments = (text: string) => JSON.parse(text.replaceAll(/\s*\/\/ .*$/gm, '')) as Record<string, unknown>;
 
-describeWith('the LumeoFS document over LMOF', 'the document', sharedPath('contracts/lumeofs-api.md'), (path) => {
+describeShared('the LumeoFS document over LMOF', 'contracts/lumeofs-api.md', (path) => {
   it('responds to its example with the documented shape', async () => {
     await serve();
     const [request, response] = readLumeoDocument(path)

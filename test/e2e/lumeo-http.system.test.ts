@@ -13,13 +13,16 @@ import { type CairnServerProcess, startCairnServer } from '../support/cairn-proc
 import { ask, type TestResponse } from '../support/http-client.js';
 import { type Block, misfits, readLumeoDocument } from '../support/lumeo-document.js';
 import { type OpenApi, responseChecker } from '../support/openapi.js';
-import { describeWith, sharedPath } from '../support/shared.js';
+import { describeShared, describeWith } from '../support/shared.js';
 
 const curl = process.env.PATH?.split(delimiter).find((folder) => existsSync(join(folder, 'curl')));
-const contract = sharedPath('contracts/lumeofs-api.md');
 const content = 'Hello LumeoFS\n';
 
-describeWith('the LumeoFS document over HTTP', 'curl and the document', curl && contract, (path) => {
+describeShared('the LumeoFS document over HTTP', 'contracts/lumeofs-api.md', (path) =>
+  describeWith('with curl', 'curl', curl, () => documentSuite(path)),
+);
+
+function documentSuite(path: string): void {
   const document = readLumeoDocument(path);
   const blocks = document.blocks(3);
   let directory: string;
@@ -166,4 +169,4 @@ describeWith('the LumeoFS document over HTTP', 'curl and the document', curl && 
       expect([response.status, JSON.parse(response.body.toString()).code]).toEqual([404, code]);
     }
   });
-});
+}

@@ -39,21 +39,23 @@ import {
   encodeRowKey,
   encodeState,
 } from '../../src/store/cas/rows/index-row.js';
-import { itRandom } from '../support/it-random.js';
+import { itRandom, roundsFor } from '../support/it-random.js';
 import { seededRandom } from '../support/random.js';
 import { mutateBytes, mutateText, tryDecode } from './fuzzing.js';
+
+const rounds = roundsFor({ gate: 1000, all: 2000 });
 
 const hash = digestBlob(Uint8Array.of(1, 2, 3)).hash;
 const hexDigits = '0123456789abcdefABCDEFxyz:-_ ';
 
 describe('texts', () => {
-  itRandom('parseHash', 1000, (random) => {
+  itRandom('parseHash', rounds, (random) => {
     const text = mutateText(random, [formatHash(hash), hashHex(hash)], hexDigits);
     const parsed = tryDecode(() => parseHash(text), 'invalid_argument');
     if (parsed !== undefined) expect(text.toLowerCase().endsWith(hashHex(parsed))).toBe(true);
   });
 
-  itRandom('parseAuthorization', 1000, (random) => {
+  itRandom('parseAuthorization', rounds, (random) => {
     const samples = ['Bearer eyJhbGciOiJIUzI1NiJ9.e30.x', 'Basic YW5uOnNlY3JldA==', 'Basic Og==', 'bearer  x '];
     const text = mutateText(random, samples, 'BearrBasic =+/09azAZ.:-_\u00e4');
     const credentials = tryDecode(() => parseAuthorization(text), 'unauthenticated');
@@ -70,7 +72,7 @@ describe('texts', () => {
     for (const role of record.roles) expect(roles).toContain(role);
   });
 
-  itRandom('parseListenAddress', 1000, (random) => {
+  itRandom('parseListenAddress', rounds, (random) => {
     const samples = ['127.0.0.1:9000', '[::1]:0', 'grpc=localhost:50051', 'http=[::ffff:1.2.3.4]:65535', 'all=a:1'];
     const text = mutateText(random, samples, '0123456789abcdef:.[]=%- grpchtal');
     const address = tryDecode(() => parseListenAddress(text), 'invalid_argument');
@@ -80,7 +82,7 @@ describe('texts', () => {
     expect(address.host).not.toBe('');
   });
 
-  itRandom('parseByteRanges', 1000, (random) => {
+  itRandom('parseByteRanges', rounds, (random) => {
     const size = random.pick([0, 1, 10, 1000, limits.blobBytesMax]);
     const samples = ['bytes=0-99', 'bytes=5-', 'bytes=-5', 'bytes=0-0,5-6,-1', 'bytes=9007199254740993-', 'items=1-2'];
     const header = mutateText(random, samples, '0123456789-,= bytes.eE+\t');
@@ -156,7 +158,7 @@ describe('the log', () => {
     created: 1e12,
   };
 
-  itRandom('segment headers', 1000, (random) => {
+  itRandom('segment headers', rounds, (random) => {
     const area = mutateBytes(random, encodeSegmentHeader(header));
     const decoded = tryDecode(() => decodeSegmentHeader(area), 'failed_precondition');
     if (decoded !== undefined) expect(decoded).toEqual(header);
@@ -166,7 +168,7 @@ describe('the log', () => {
     expect(decodeSegmentHeader(random.bytes(random.below(5000)))).toBeUndefined();
   });
 
-  itRandom('record heads', 1000, (random) => {
+  itRandom('record heads', rounds, (random) => {
     const meta = random.bytes(random.below(60));
     const payload = new Uint8Array(random.below(200));
     const bytes = new Uint8Array(recordHeadBytes(meta.length, payload.length));
@@ -186,7 +188,7 @@ describe('the log', () => {
     expect(headIsValid(head, salt, offset)).toBe(Buffer.compare(head, bytes) === 0);
   });
 
-  itRandom('blob records', 1000, (random) => {
+  itRandom('blob records', rounds, (random) => {
     const samples = [
       packedBlobRecord(hash, new Uint8Array(10)),
       largeBlobRecord(toDigest(hash, 100_000), { file: 3, unsynced: false }, new Uint8Array(8)),
@@ -214,7 +216,7 @@ describe('the index', () => {
     if (decoded !== undefined) expect(Buffer.compare(encodeRowKey(decoded), key)).toBe(0);
   });
 
-  itRandom('rows', 1000, (random) => {
+  itRandom('rows', rounds, (random) => {
     const key = encodeRowKey(toHash(random.bytes(32)));
     const row = { size: random.below(2 ** 31), segment: random.below(1000), offset: 4096, large: random.chance(0.5) };
     const value = encodeRow(key, row);
@@ -225,7 +227,7 @@ describe('the index', () => {
     expect(tryDecode(() => decodeRow(encodeRowKey(hash), value), 'corrupt')).toBeUndefined();
   });
 
-  itRandom('the state', 1000, (random) => {
+  itRandom('the state', rounds, (random) => {
     const position = random.chance(0.5) ? { segment: 3, offset: random.below(2 ** 30) } : undefined;
     const state = { position, count: random.below(1e6), sum: random.below(2 ** 32) };
     const damaged = mutateBytes(random, encodeState(state));

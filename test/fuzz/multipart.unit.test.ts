@@ -4,7 +4,7 @@
 import { expect } from 'vitest';
 import { CairnError } from '../../src/base/errors.js';
 import { MultipartReader } from '../../src/base/node/multipart-reader.js';
-import { itRandom } from '../support/it-random.js';
+import { itRandom, roundsFor } from '../support/it-random.js';
 import { formHeaders, formOf } from '../support/multipart.js';
 import { randomSplit } from '../support/random.js';
 import { mutateBytes, mutateText, tryDecodeAsync } from './fuzzing.js';
@@ -45,7 +45,7 @@ let comparedCount = 0;
 
 itRandom(
   'a damaged form',
-  200,
+  roundsFor({ gate: 200, all: 600 }),
   async (random) => {
     const content = () => mutateText(random, ['some text', `\r\n--${boundary.slice(0, -1)}`, '\r\n\r\n'], '-\r\nxYz');
     const form = formOf(...Array.from({ length: random.between(1, 3) }, () => ({ name: 'a', content: content() })));

@@ -84,10 +84,6 @@ export async function bucket(
     engine,
     isUnknownToRelease: engine === 'postgres',
     hasAccounts: engine === 'postgres',
-    repeatedBy: {
-      'run as a cache for a while': 'e2e/cache-under-load',
-      'back up once with a wrong clock': 'operator/single-node',
-    },
     startDatabase,
     refusesWrites: false,
     objects: await seaweed.open(folder),

@@ -23,8 +23,6 @@ export interface Setup {
   readonly isUnknownToRelease?: boolean;
   /** The round creates an account before its first action. */
   readonly hasAccounts?: boolean;
-  /** By action: a system test that covers it. Only the soak runs these actions here. */
-  readonly repeatedBy?: Readonly<Record<string, string>>;
   readonly servers: readonly ServerProcess[];
   /** The flags with which a server finds its metadata and its blobs. */
   flagsOf(server: ServerProcess): string[];

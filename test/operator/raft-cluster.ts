@@ -32,16 +32,6 @@ export async function raftCluster(): Promise<RaftCluster> {
     servers: [],
     joining: new Set(),
     replicas: 3,
-    repeatedBy: {
-      'run as a cache for a while': 'e2e/cache',
-      'back up once with a wrong clock': 'operator/single-node',
-      'change all addresses': 'e2e/deploy-raft',
-      'fill one disk': 'e2e/cluster-full-disk',
-      'take one node down': 'server/health/cluster-health',
-      'put back an old copy of one directory': 'e2e/cluster-operations',
-      'forget a node, which then returns': 'e2e/cluster-operations',
-      'damage a blob on one or two nodes': 'e2e/cluster-operations',
-    },
     async newServer() {
       made.push(await ServerProcess.create(`n${made.length + 1}`, await makeSmallDisk(diskSize)));
       return made.at(-1)!;

@@ -2,12 +2,9 @@
 // between. A round with an odd seed starts on release 0.2.0, and upgrades it. A round with accounts converts blobs
 // first, so that the other actions meet compressed and chunked ones.
 
-import { access } from 'node:fs/promises';
-import { join } from 'node:path';
-import { beforeAll, expect } from 'vitest';
+import { beforeAll } from 'vitest';
 import { itRandom } from '../support/it-random.js';
 import { withDirectory } from '../support/local-store.js';
-import { projectRoot } from '../support/project-root.js';
 import type { SeededRandom } from '../support/random.js';
 import { compileRelease, findRelease } from '../support/released-program.js';
 import { describeWith } from '../support/shared.js';
@@ -47,12 +44,11 @@ interface Round<S extends Setup> {
 }
 
 /**
- * With the seeds of a normal run, a round omits the actions that other tests repeat. One node and the bucket each have a round
- * with accounts and one without. These two divide the actions between them, except for those that depend on the metadata engine.
+ * One node and the bucket each have a round with accounts and one without. With the seeds of a normal run, these two divide
+ * the actions between them, except for those that depend on the metadata engine.
  */
-function isInRound(action: string, index: number, { replicas, hasAccounts, repeatedBy }: Setup, seed: number): boolean {
+function isInRound(action: string, index: number, { replicas, hasAccounts }: Setup, seed: number): boolean {
   if (seed > 2) return true;
-  if (repeatedBy?.[action] !== undefined) return false;
   if (replicas !== undefined || action.includes('meta')) return true;
   const isWithAccounts = action === convertingAction || index % 2 === 1;
   return isWithAccounts === (hasAccounts === true);
@@ -66,10 +62,6 @@ async function runRound<S extends Setup>({ setup, actions, random, directory, re
     chosen === undefined ? isInRound(name, index, setup, random.seed) : name.match(chosen),
   );
   try {
-    for (const [action, test] of Object.entries(setup.repeatedBy ?? {})) {
-      expect(Object.keys(actions)).toContain(action);
-      await access(join(projectRoot, `test/${test}.system.test.ts`));
-    }
     const isUpgraded = random.seed % 2 === 1 && setup.isUnknownToRelease !== true;
     if (isUpgraded) for (const server of setup.servers) server.program = release;
     await operator.start(...setup.servers);

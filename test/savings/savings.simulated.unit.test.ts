@@ -10,7 +10,7 @@ import { slowFileSystem } from '../fault/slow-file-system.js';
 import { bytesOf } from '../support/file-service.js';
 import { findPlantedBug } from '../support/find-planted-bug.js';
 import { ForgetfulRowDb } from '../support/forgetful-row-db.js';
-import { itRandom } from '../support/it-random.js';
+import { itRandom, roundsFor } from '../support/it-random.js';
 import { type SeededRandom, seededRandom } from '../support/random.js';
 import { memoryStorage } from '../support/retained.js';
 import { listClaims, openSavingServer, type SavingServer } from '../support/saving-server.js';
@@ -154,7 +154,7 @@ const forms = new Set<string | undefined>();
 
 itRandom(
   'loses no blob to conversions, GC, eviction or crashes, and frees all chunks',
-  4,
+  roundsFor({ gate: 4, all: 12 }),
   async (random) => {
     const life = new SavingLife(random);
     await life.run();

@@ -1,5 +1,5 @@
 // What an operator sees and does when a server has lost its accounts or records of its log.
-// `test/fault/every-entry.system.test.ts` tries every file.
+// `test/fault/every-entry.nightly.system.test.ts` tries every file.
 
 import { hash } from 'node:crypto';
 import { readdir, readFile, rename, rm, truncate, writeFile } from 'node:fs/promises';

@@ -2,11 +2,11 @@
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { describeWith, sharedPath } from '../support/shared.js';
+import { describeShared } from '../support/shared.js';
 import { cas, during, read, write } from './histories.js';
 import { type HistoryOperation, isLinearizable, type RegisterOperation } from './linearizability.js';
 
-describeWith('histories with known verdicts', 'vectors/jepsen', sharedPath('vectors/jepsen'), (directory) => {
+describeShared('histories with known verdicts', 'vectors/jepsen', (directory) => {
   const verdicts = JSON.parse(readFileSync(`${directory}/verdicts.json`, 'utf8')) as Record<string, string>;
   const logs = readdirSync(directory).filter((name) => name.endsWith('.log'));
 

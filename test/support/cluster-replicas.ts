@@ -5,9 +5,6 @@ import { join } from 'node:path';
 import { parseHash } from '../../src/base/digest.js';
 import { connect } from '../../src/client/connect.js';
 import { FileClient } from '../../src/client/files/file-client.js';
-import { prefixRange, textKey } from '../../src/meta/keys.js';
-import { decodePlacement, type Partition, placementKey } from '../../src/store/replicated/placement/placement.js';
-import { staleMarksPrefix } from '../../src/store/replicated/placement/stale-marks.js';
 import { runCairn } from './cairn-process.js';
 import { type Ledger, sha256Of } from './cluster-load.js';
 import { openStoreIn } from './local-store.js';
@@ -44,22 +41,6 @@ export async function findMissing(url: string, ledger: Ledger, directory: string
   }
   await rm(copy, { recursive: true, force: true });
   return missing;
-}
-
-/** Counts stale marks, and partitions that are under-replicated or still moving. */
-export async function countUnsettled(urls: readonly string[]): Promise<number> {
-  const client = connect(urls);
-  try {
-    const kv = await client.metadata();
-    const behind = (await kv.range(prefixRange(textKey(staleMarksPrefix)))).items.length;
-    const placement = await kv.get(textKey(placementKey));
-    if (placement === undefined) return Number.POSITIVE_INFINITY;
-    const isSettled = ({ replicas, joining, leaving }: Partition) =>
-      replicas.length === 3 && joining.length + leaving.length === 0;
-    return behind + decodePlacement(placement.value).partitions.filter((partition) => !isSettled(partition)).length;
-  } finally {
-    client.close();
-  }
 }
 
 /** Checks the disks of stopped servers: a stored blob must have three replicas, and a deleted blob none. */

@@ -10,8 +10,6 @@ export interface TroubleDeps {
   readonly hosts: readonly Host[];
   /** Disks that can be filled, by server name. */
   readonly disks: ReadonlyMap<string, SmallDisk>;
-  /** Resolves once all blobs are fully replicated. */
-  settled(): Promise<void>;
 }
 
 export interface Trouble {
@@ -22,7 +20,7 @@ export interface Trouble {
   begin(name: string): Promise<() => unknown>;
 }
 
-export function clusterTroubles({ group, hosts, disks, settled }: TroubleDeps): readonly Trouble[] {
+export function clusterTroubles({ group, hosts, disks }: TroubleDeps): readonly Trouble[] {
   const cut = (what: string, ways: { readonly from: boolean; readonly to: boolean }): Trouble => ({
     what,
     async begin(name) {
@@ -76,11 +74,11 @@ export function clusterTroubles({ group, hosts, disks, settled }: TroubleDeps): 
       what: 'loses its disk',
       async begin(name) {
         // The cluster tolerates the loss of one replica, not two.
-        await settled();
+        await group.settled();
         await group.kill(name);
         return async () => {
           await group.startEmpty(name);
-          await settled();
+          await group.settled();
         };
       },
     },

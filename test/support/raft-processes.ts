@@ -2,8 +2,14 @@
 
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { expect, vi } from 'vitest';
+import { connect } from '../../src/client/connect.js';
+import { prefixRange, textKey } from '../../src/meta/keys.js';
+import { decodePlacement, placementKey } from '../../src/store/replicated/placement/placement.js';
+import { staleMarksPrefix } from '../../src/store/replicated/placement/stale-marks.js';
 import { type CairnServerProcess, type RunOptions, runCairn, startCairnServer } from './cairn-process.js';
 import { freePorts } from './free-ports.js';
+import { requireMultiServerTier } from './multi-server-tier.js';
 import type { Host } from './own-network.js';
 
 /** Each server needs a dedicated process, because tests kill and freeze it. */
@@ -11,6 +17,9 @@ const startAlone = (
   args: readonly string[],
   { entry, program, env }: Pick<RunOptions, 'entry' | 'program' | 'env'> = {},
 ) => startCairnServer(args, { entry, program, env, ownProcess: true });
+
+/** After a soak, the backfill of a wiped node copies gigabytes. */
+const settleMillisecondsMax = 600_000;
 
 export interface RaftStatus {
   readonly node_id: string;
@@ -27,6 +36,8 @@ export interface RaftProcessesOptions {
   readonly flags?: readonly string[] | undefined;
   /** Added to the environment of every server. */
   readonly env?: RunOptions['env'];
+  /** False for a release that does not replicate blobs, whose group never settles. */
+  readonly settle?: boolean | undefined;
 }
 
 export class RaftProcesses {
@@ -52,6 +63,7 @@ export class RaftProcesses {
     hosts: readonly Host[],
     { program, flags = [], env }: RaftProcessesOptions = {},
   ) {
+    if (peers.length > 1) requireMultiServerTier();
     this.program = program;
     this.#flags = flags;
     this.#env = env;
@@ -62,11 +74,11 @@ export class RaftProcesses {
     this.names = peers.map((_, i) => `master-${i + 1}`);
   }
 
-  /** Bootstraps a group of `count` servers, with their data in `directory`. */
+  /** Bootstraps a group of `count` servers, with their data in `directory`, and waits until it has `settled`. */
   static async start(directory: string, count: number, options?: RaftProcessesOptions): Promise<RaftProcesses> {
     const addresses = (await freePorts(2 * count)).map((port) => `127.0.0.1:${port}`);
     const [peers, listen] = [addresses.slice(0, count), addresses.slice(count)];
-    return RaftProcesses.#found(new RaftProcesses(directory, peers, listen, [], options));
+    return RaftProcesses.#found(new RaftProcesses(directory, peers, listen, [], options), options?.settle);
   }
 
   /** Bootstraps a group with one server on each host. */
@@ -75,11 +87,17 @@ export class RaftProcesses {
     return RaftProcesses.#found(new RaftProcesses(directory, at(9100), at(9000), hosts));
   }
 
-  static async #found(group: RaftProcesses): Promise<RaftProcesses> {
-    await Promise.all(group.names.map((name) => group.start(name)));
-    // They have become ready in any order.
-    group.#running = new Map(group.names.map((name) => [name, group.#running.get(name)!]));
-    return group;
+  static async #found(group: RaftProcesses, settle = true): Promise<RaftProcesses> {
+    try {
+      await Promise.all(group.names.map((name) => group.start(name)));
+      // They have become ready in any order.
+      group.#running = new Map(group.names.map((name) => [name, group.#running.get(name)!]));
+      if (settle) await group.settled();
+      return group;
+    } catch (error) {
+      await group.stop();
+      throw error;
+    }
   }
 
   /** Resolves when the server is ready, for which the group needs a leader. */
@@ -153,10 +171,7 @@ export class RaftProcesses {
 
   /** The status of the group as each running server sees it. */
   async statuses(): Promise<RaftStatus[]> {
-    const responses = this.urls.map(async (url) => {
-      const response = await fetch(`${url}/api/v1/raft/status`, { signal: AbortSignal.timeout(2000) });
-      return ((await response.json()) as { data: RaftStatus }).data;
-    });
+    const responses = this.urls.map((url) => query<RaftStatus>(url, 'raft/status'));
     return (await Promise.allSettled(responses)).flatMap((response) =>
       response.status === 'fulfilled' ? [response.value] : [],
     );
@@ -166,7 +181,55 @@ export class RaftProcesses {
     return (await this.statuses()).find(({ state }) => state === 'Leader')?.node_id;
   }
 
+  /**
+   * The barrier after a start, a restart or a join. It waits until the running servers follow one leader and list each other as
+   * online, and every partition has its current replicas, with none moving or stale. The cluster must have no accounts.
+   */
+  async settled(): Promise<void> {
+    // Unlike `expect.poll`, this also works in hooks.
+    const check = async () => expect(await this.#unsettled(), 'what has not settled').toEqual([]);
+    await vi.waitFor(check, { interval: 250, timeout: settleMillisecondsMax });
+  }
+
+  async #unsettled(): Promise<string[]> {
+    const leaders = new Set<string | null>();
+    for (const [name, { url }] of this.#running) {
+      leaders.add((await query<RaftStatus>(url, 'raft/status')).leader_id);
+      const { nodes } = await query<{ nodes: { node_id: string; status: string }[] }>(url, 'nodes');
+      const online = nodes.filter(({ status }) => status === 'online').map(({ node_id }) => node_id);
+      const absent = [...this.#running.keys()].filter((other) => !online.includes(other));
+      if (absent.length > 0) return [`${name} does not list ${absent.join(', ')} as online`];
+    }
+    const [leader] = leaders;
+    if (leaders.size > 1 || !this.#running.has(leader ?? ''))
+      return [`the leaders are ${JSON.stringify([...leaders])}`];
+    return unsettledReplicas(this.urls);
+  }
+
   async stop(): Promise<void> {
     await Promise.all([...this.#running.keys()].map((name) => this.kill(name)));
+  }
+}
+
+async function query<Data>(url: string, path: string): Promise<Data> {
+  const response = await fetch(`${url}/api/v1/${path}`, { signal: AbortSignal.timeout(2000) });
+  return ((await response.json()) as { data: Data }).data;
+}
+
+async function unsettledReplicas(urls: readonly string[]): Promise<string[]> {
+  const client = connect(urls);
+  try {
+    const kv = await client.metadata();
+    const placement = await kv.get(textKey(placementKey));
+    if (placement === undefined) return ['there is no placement'];
+    const moving = decodePlacement(placement.value).partitions.filter(
+      ({ replicas, joining, leaving }) =>
+        replicas.length !== Math.min(3, urls.length) || joining.length + leaving.length > 0,
+    );
+    if (moving.length > 0) return [`${moving.length} partitions lack a replica or are moving`];
+    const staleCount = await kv.count(prefixRange(textKey(staleMarksPrefix)));
+    return staleCount > 0 ? [`${staleCount} replicas are stale`] : [];
+  } finally {
+    client.close();
   }
 }

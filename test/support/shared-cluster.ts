@@ -3,7 +3,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll } from 'vitest';
+import { afterAll, beforeAll, beforeEach } from 'vitest';
 import { RaftProcesses, type RaftProcessesOptions } from './raft-processes.js';
 
 interface SharedCluster {
@@ -12,7 +12,7 @@ interface SharedCluster {
   readonly directory: string;
 }
 
-/** The tests run in order. Each but the last must leave all servers running. */
+/** The tests run in order. Each but the last must leave all servers running, and each begins with a settled cluster. */
 export function useCluster(options: () => RaftProcessesOptions = () => ({})): () => SharedCluster {
   let directory: string;
   let group: RaftProcesses | undefined;
@@ -20,6 +20,7 @@ export function useCluster(options: () => RaftProcessesOptions = () => ({})): ()
     directory = await mkdtemp(join(tmpdir(), 'cairn-cluster-'));
     group = await RaftProcesses.start(directory, 3, options());
   });
+  beforeEach(() => group!.settled());
   afterAll(async () => {
     await group?.stop();
     await rm(directory, { recursive: true, force: true });

@@ -1,4 +1,4 @@
-"""Runs `write SIZE` and `read SIZE` lines from stdin on one connection. See ../round-trips.system.test.ts."""
+"""Runs `write SIZE` and `read SIZE` lines from stdin on one connection. See ../round-trips.nightly.system.test.ts."""
 
 import hashlib
 import sys

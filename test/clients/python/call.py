@@ -1,4 +1,4 @@
-"""Makes one unary call with raw message bytes, and prints the result. See ../grpc.system.test.ts."""
+"""Makes one unary call with raw message bytes, and prints the result. See ../grpc.nightly.system.test.ts."""
 
 import sys
 

@@ -1,4 +1,4 @@
-"""Uploads a file in chunks with tuspy, and prints its URL. See ../tus.system.test.ts."""
+"""Uploads a file in chunks with tuspy, and prints its URL. See ../tus.nightly.system.test.ts."""
 
 import sys
 

@@ -2,17 +2,15 @@
 
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { gearTable } from '../../../src/format/chunk/gear-table.js';
-import { describeWith, sharedPath } from '../../support/shared.js';
+import { describeShared } from '../../support/shared.js';
 import { cut, hashes } from './fastcdc-lengths.js';
 
-const vectors = sharedPath('vectors/fastcdc2020.txt');
-const image = sharedPath('vectors/SekienAkashita.jpg');
-
-describeWith('published vectors', 'vectors/fastcdc2020.txt', vectors && image, () => {
-  const bytes = readFileSync(image!);
-  const sections = readFileSync(vectors!, 'utf8')
+describeShared('published vectors', 'vectors/fastcdc2020.txt', (vectors) => {
+  const bytes = readFileSync(join(vectors, '../SekienAkashita.jpg'));
+  const sections = readFileSync(vectors, 'utf8')
     .split(/^# Seed: /m)
     .slice(1);
   const cases = sections.flatMap((section) => {

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { browserEngine } from '../../../src/lib/blake3/browser-engine.js';
 import { nativeEngine } from '../../../src/lib/blake3/native-engine.js';
 import { wasmEngine } from '../../../src/lib/blake3/wasm-engine.js';
-import { describeWith, sharedPath } from '../../support/shared.js';
+import { describeShared, describeWith } from '../../support/shared.js';
 import { type Vector, vectorSuite } from './vector-suite.js';
 
 /**
@@ -19,7 +19,7 @@ function publishedVectors(path: string): Vector[] {
   }));
 }
 
-describeWith('published vectors', 'vectors/blake3.json', sharedPath('vectors/blake3.json'), (path) => {
+describeShared('published vectors', 'vectors/blake3.json', (path) => {
   const vectors = publishedVectors(path);
   it('are all there', () => expect(vectors.length).toBeGreaterThan(30));
   describe('wasm', () => vectorSuite(wasmEngine, vectors));

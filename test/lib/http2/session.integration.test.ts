@@ -1,5 +1,5 @@
 // How a session handles frames that ordinary clients do not send, or not in this order. Ordinary clients are tested
-// with the protocol handlers, and h2spec checks conformance (test/clients/h2spec.system.test.ts).
+// with the protocol handlers, and h2spec checks conformance (test/clients/h2spec.nightly.system.test.ts).
 
 import { type AddressInfo, createServer, type Server } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';

@@ -11,17 +11,12 @@ import {
 import { type Configuration, emptyConfiguration } from '../../../src/lib/raft/configuration.js';
 import { followConfiguration, type Progress } from '../../../src/lib/raft/progress.js';
 import { type DataDrivenFile, readDataDriven } from '../../support/data-driven.js';
-import { describeWith, sharedPath } from '../../support/shared.js';
+import { describeShared } from '../../support/shared.js';
 import { changes } from './member-changes.js';
 
-describeWith(
-  'published tables of changes',
-  'vectors/etcd-raft/confchange',
-  sharedPath('vectors/etcd-raft/confchange'),
-  (directory) => {
-    for (const file of readDataDriven(directory)) it(file.name, () => replay(file));
-  },
-);
+describeShared('published tables of changes', 'vectors/etcd-raft/confchange', (directory) => {
+  for (const file of readDataDriven(directory)) it(file.name, () => replay(file));
+});
 
 /** The tables' messages for each refusal. */
 const words: Record<ConfigRefusal, Record<string, string>> = {

@@ -4,20 +4,15 @@ import { expect, it } from 'vitest';
 import { votersOnly } from '../../../src/lib/raft/configuration.js';
 import { majorityIndex, majorityVote, quorumIndex, quorumVote } from '../../../src/lib/raft/quorum.js';
 import { type DataDrivenCase, readDataDriven } from '../../support/data-driven.js';
-import { describeWith, sharedPath } from '../../support/shared.js';
+import { describeShared } from '../../support/shared.js';
 
-describeWith(
-  'published tables of quorums',
-  'vectors/etcd-raft/quorum',
-  sharedPath('vectors/etcd-raft/quorum'),
-  (directory) => {
-    for (const file of readDataDriven(directory)) {
-      it(file.name, () => {
-        for (const test of file.cases) expect(evaluate(test), test.name).toBe(test.want.at(-1));
-      });
-    }
-  },
-);
+describeShared('published tables of quorums', 'vectors/etcd-raft/quorum', (directory) => {
+  for (const file of readDataDriven(directory)) {
+    it(file.name, () => {
+      for (const test of file.cases) expect(evaluate(test), test.name).toBe(test.want.at(-1));
+    });
+  }
+});
 
 function evaluate({ command, args }: DataDrivenCase): string {
   const ids = (name: string) => (args.get(name) ?? []).filter((id) => id !== 'zero').map(Number);

@@ -1,4 +1,4 @@
-// The spans that one server exports. `test/e2e/replicas.system.test.ts` traces a call across several.
+// The spans that one server exports. `test/e2e/replicas.multi-server.test.ts` traces a call across several.
 
 import { expect, it } from 'vitest';
 import { connect } from '../../../src/client/connect.js';

@@ -3,7 +3,7 @@
 
 import { describe, expect, it } from 'vitest';
 import { findPlantedBug } from '../../support/find-planted-bug.js';
-import { itRandom } from '../../support/it-random.js';
+import { itRandom, roundsFor } from '../../support/it-random.js';
 import type { SeededRandom } from '../../support/random.js';
 import { type PlantedBug, SimulatedBucket } from '../../support/simulated-bucket.js';
 
@@ -20,7 +20,7 @@ async function live(random: SeededRandom, bug?: PlantedBug): Promise<void> {
   }
 }
 
-itRandom('stays consistent across nodes, and loses nothing', 2, (random) => live(random));
+itRandom('stays consistent across nodes, and loses nothing', roundsFor({ gate: 2, all: 5 }), (random) => live(random));
 
 describe('a planted bug is found', () => {
   it.each<{ bug: PlantedBug; seed: number }>([

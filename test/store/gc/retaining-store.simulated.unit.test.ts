@@ -2,10 +2,10 @@
 
 import { describe, expect, it } from 'vitest';
 import { findPlantedBug } from '../../support/find-planted-bug.js';
-import { itRandom } from '../../support/it-random.js';
+import { itRandom, roundsFor } from '../../support/it-random.js';
 import { CacheLife, type PlantedBug } from './cache-life.js';
 
-itRandom('keeps leased and reachable blobs', 15, (random) => new CacheLife(random).run());
+itRandom('keeps leased and reachable blobs', roundsFor({ gate: 15, all: 50 }), (random) => new CacheLife(random).run());
 
 describe('a planted bug is found', () => {
   it.each<{ bug: PlantedBug; seed: number }>([

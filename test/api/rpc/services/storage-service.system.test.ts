@@ -10,7 +10,7 @@ import { afterAll, beforeAll } from 'vitest';
 import type { StorageService } from '../../../../src/gen/hugo/v1/storage/storage_pb.js';
 import { projectRoot } from '../../../support/project-root.js';
 import { type Served, serve, WatchedStore } from '../../../support/served.js';
-import { describeWith, sharedPath } from '../../../support/shared.js';
+import { describeShared } from '../../../support/shared.js';
 import { storageSuite } from './storage-suite.js';
 
 let served: Served;
@@ -19,8 +19,7 @@ beforeAll(async () => {
 });
 afterAll(() => served.server.close());
 
-const document = sharedPath('contracts/hugo-storage-api.md');
-describeWith("StorageService by hugo's document", 'the document of its API', document, (path) => {
+describeShared("StorageService by hugo's document", 'contracts/hugo-storage-api.md', (path) => {
   let service: typeof StorageService;
   beforeAll(() => {
     const directory = mkdtempSync(join(tmpdir(), 'cairn-hugo-'));

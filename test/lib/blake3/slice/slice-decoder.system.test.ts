@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { hashHex } from '../../../../src/base/digest.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
-import { describeWith, sharedPath } from '../../../support/shared.js';
+import { describeShared } from '../../../support/shared.js';
 import { openSlice, parentsOf, sliceOf } from '../../../support/slices.js';
 
 interface Vectors {
@@ -22,7 +22,7 @@ interface Vectors {
   }[];
 }
 
-describeWith('the published vectors of Bao', 'vectors/bao.json', sharedPath('vectors/bao.json'), (path) => {
+describeShared('the published vectors of Bao', 'vectors/bao.json', (path) => {
   const vectors: Vectors = JSON.parse(readFileSync(path, 'utf8'));
   /** 32-bit numbers that count up from 1. */
   const inputOf = (length: number) =>

@@ -19,7 +19,7 @@ import {
   withTurningNodes,
 } from '../../../support/bucket-nodes.js';
 import { blobItem } from '../../../support/fill-bucket.js';
-import { itRandom } from '../../../support/it-random.js';
+import { itRandom, roundsFor } from '../../../support/it-random.js';
 import { MemoryIndex } from '../../../support/memory-index.js';
 import { MemoryObjectStore } from '../../../support/memory-object-store.js';
 import { type SeededRandom, seededRandom } from '../../../support/random.js';
@@ -75,7 +75,7 @@ async function fill(nodes: BucketNodes, random: SeededRandom): Promise<{ writer:
   return { writer, digests: blobs.map((bytes) => digestBlob(bytes)) };
 }
 
-itRandom('has the same rows as the other nodes, during and after its load', 2, (random) =>
+itRandom('has the same rows as the other nodes, during and after its load', roundsFor({ gate: 2, all: 6 }), (random) =>
   withTurningNodes(async (nodes, clock) => {
     const blobs = Array.from({ length: 150 }, () => random.bytes(20));
     const hashes = blobs.map((bytes) => digestBlob(bytes).hash);

@@ -3,7 +3,7 @@
 
 import { describe, expect, it } from 'vitest';
 import { findPlantedBug } from '../../../support/find-planted-bug.js';
-import { itRandom } from '../../../support/it-random.js';
+import { itRandom, roundsFor } from '../../../support/it-random.js';
 import type { SeededRandom } from '../../../support/random.js';
 import { type PlantedBug, SimulatedCluster } from '../../../support/simulated-cluster.js';
 import { SimulatedNames } from '../../../support/simulated-names.js';
@@ -31,7 +31,7 @@ itRandom('keeps the blobs that clients of a cluster hold, and deletes the others
   expect(deletedCount).toBeGreaterThan(0);
 });
 
-itRandom('loses no named blob while nodes crash and freeze', 1, async (random) => {
+itRandom('loses no named blob while nodes crash and freeze', roundsFor({ gate: 1, all: 3 }), async (random) => {
   await simulate(random, 4);
 });
 

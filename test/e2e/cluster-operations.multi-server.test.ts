@@ -1,33 +1,25 @@
 // Operator procedures on a Raft cluster of real processes. The simulated cluster covers the interleavings.
 
-import { cp, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { cp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { runCairn } from '../support/cairn-process.js';
-import { countUnsettled } from '../support/cluster-replicas.js';
-import { RaftProcesses } from '../support/raft-processes.js';
+import type { RaftProcesses } from '../support/raft-processes.js';
 import { seededRandom } from '../support/random.js';
+import { useCluster } from '../support/shared-cluster.js';
 
 const random = seededRandom(36);
 let directory: string;
 let group: RaftProcesses;
 
-beforeEach(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-operations-'));
-  group = await RaftProcesses.start(directory, 3);
-  await settled();
-});
-
-afterEach(async () => {
-  await group?.stop();
-  await rm(directory, { recursive: true, force: true });
+const cluster = useCluster();
+beforeAll(() => {
+  ({ group, directory } = cluster());
 });
 
 const slowly = { interval: 500 };
-const settled = () => expect.poll(() => countUnsettled(group.urls), slowly).toBe(0);
 const cairn = (...args: string[]) => runCairn(args, { server: group.urls[0]! });
 
 async function statusOf(method: string, hex: string, url = group.urls[0], body?: Uint8Array): Promise<number> {
@@ -59,7 +51,7 @@ it('backfills a node whose directory is an old copy, also when it was forgotten'
   await group.kill(name, 'SIGTERM');
   await cp(data, copy, { recursive: true });
   await group.start(name);
-  await settled();
+  await group.settled();
   const stored = await store();
   expect(await statusOf('DELETE', deleted)).toBe(204);
   await group.kill(name);
@@ -69,14 +61,14 @@ it('backfills a node whose directory is an old copy, also when it was forgotten'
   await group.start(name);
   expect(await statusOf('GET', deleted, group.urlOf(name))).toBe(404);
   expect(group.log(name)).toContain('the data directory is an old copy');
-  await settled();
+  await group.settled();
   expect([await copiesOf(stored), await copiesOf(deleted)]).toEqual([everywhere('present'), everywhere('missing')]);
 
   await group.kill(name, 'SIGTERM');
   expect((await cairn('cluster', 'forget', name)).stderr).toContain('at most 2 of its 3 replicas');
   await expect.poll(() => statusOf('DELETE', deletedLater)).toBe(204);
   await group.start(name);
-  await settled();
+  await group.settled();
   expect(await copiesOf(deletedLater)).toBe(everywhere('missing'));
 });
 

@@ -7,7 +7,6 @@ import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { countUnsettled } from '../support/cluster-replicas.js';
 import { cutUploads, mib, slackBytes, stepBytes } from '../support/cut-uploads.js';
 import { RaftProcesses } from '../support/raft-processes.js';
 import { testDirectory } from '../support/tiers.js';
@@ -42,6 +41,5 @@ it('resumes on a server with workers', async () => {
 it('resumes on a cluster', async () => {
   const group = await RaftProcesses.start(await testDirectory(), 3);
   onTestFinished(() => group.stop());
-  await expect.poll(() => countUnsettled(group.urls)).toBe(0);
   await expectResumed(group.urls[0]!, 'put d/f');
 });

@@ -8,14 +8,14 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { readLumeoDocument } from '../support/lumeo-document.js';
 import { projectRoot } from '../support/project-root.js';
-import { describeWith, sharedPath } from '../support/shared.js';
+import { describeShared, describeWith } from '../support/shared.js';
 import { readProjectFile } from '../support/source-tree.js';
 import { goAdditions } from './go-additions.js';
 import { clientsDirectory, installed, pythonProgram, run } from './toolchains.js';
 
 /** Arguments of `unshare`. Root needs no user namespace. */
 const network = ['-n', '-rn'].find((flags) => spawnSync('unshare', [flags, 'ip', 'link', 'show']).status === 0);
-const document = network && sharedPath('contracts/lumeofs-api.md');
+const document = 'contracts/lumeofs-api.md';
 let directory: string;
 
 beforeAll(async () => {
@@ -42,23 +42,27 @@ async function runWithServer(...command: readonly string[]): Promise<string> {
   return (await run('unshare', [network!, 'bash', script, ...command])).stdout;
 }
 
-describeWith('Python', 'python3, the document and unshare', installed('python3') && document, (path) => {
+describeWith('Python', 'python3 and unshare', installed('python3') && network, () => {
   let python: string;
   beforeAll(async () => {
     python = await pythonProgram();
   });
 
-  it.each(
-    [
-      { name: 'the first steps', says: '文件内容: Hello LumeoFS\n' },
-      { name: 'the whole example', says: '文件删除成功\n' },
-      { name: 'the asynchronous example', says: '上传完成: [' },
-      { name: 'the example with a context manager', says: 'Test content\n' },
-    ].map((program, i) => ({ ...program, i })),
-  )('runs $name unmodified', async ({ i, says }) => {
-    const program = join(directory, `${i}.py`);
-    await writeFile(program, programs(path, 'python')[i]!);
-    expect(await runWithServer(python, program)).toContain(says);
+  describeShared('the LumeoFS document', document, (path) => {
+    it.each(
+      [
+        { name: 'the first steps', says: '文件内容: Hello LumeoFS\n' },
+        { name: 'the whole example', says: '文件删除成功\n' },
+        { name: 'the asynchronous example', says: '上传完成: [' },
+        { name: 'the example with a context manager', says: 'Test content\n' },
+      ].map((program, i) => ({ ...program, i })),
+    )('runs $name unmodified', async ({ i, says }) => {
+      const program = join(directory, `${i}.py`);
+      await writeFile(program, programs(path, 'python')[i]!);
+      expect(await runWithServer(python, program)).toContain(says);
+    });
+
+    it('has no further programs', () => expect(programs(path, 'python').length).toBe(4));
   });
 
   it('runs the examples of the manual', async () => {
@@ -68,11 +72,9 @@ describeWith('Python', 'python3, the document and unshare', installed('python3')
       /^b'Cairn'\nb'first draft'\n\['index.html']\nnot_found\n\[\(42,\)]\n2 b'tors'\nb'other sectors'\nf_\w+\n$/,
     );
   });
-
-  it('has no further programs in the document', () => expect(programs(path, 'python').length).toBe(4));
 });
 
-describeWith('Go', 'go, the document and unshare', installed('go') && document, (path) => {
+describeWith('Go', 'go and unshare', installed('go') && network, () => {
   const sdk = join(projectRoot, 'sdk/go');
 
   /** Compiles a program that uses the client. */
@@ -88,16 +90,18 @@ describeWith('Go', 'go, the document and unshare', installed('go') && document, 
     return join(folder, 'program');
   }
 
-  it.each(goAdditions.map((addition, i) => ({ ...addition, i })))(
-    'runs $name with only the missing code added',
-    async ({ i, imports, functions, says }) => {
-      const printed = programs(path, 'go')[i]!.replace(/^package main\n/, '');
-      const program = await compiled(`program-${i}`, `package main\n${imports}\n${printed}\n${functions}`);
-      expect(await runWithServer(program)).toContain(says);
-    },
-  );
+  describeShared('the LumeoFS document', document, (path) => {
+    it.each(goAdditions.map((addition, i) => ({ ...addition, i })))(
+      'runs $name with only the missing code added',
+      async ({ i, imports, functions, says }) => {
+        const printed = programs(path, 'go')[i]!.replace(/^package main\n/, '');
+        const program = await compiled(`program-${i}`, `package main\n${imports}\n${printed}\n${functions}`);
+        expect(await runWithServer(program)).toContain(says);
+      },
+    );
 
-  it('has no further programs in the document', () => expect(programs(path, 'go').length).toBe(goAdditions.length));
+    it('has no further programs', () => expect(programs(path, 'go').length).toBe(goAdditions.length));
+  });
 
   it('runs the examples of the manual', async () => {
     const program = `package main

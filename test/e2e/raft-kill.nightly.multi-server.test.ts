@@ -1,33 +1,20 @@
 // Three Raft nodes as real processes. The leader is killed repeatedly while clients read and write. No acknowledged
 // write may be lost, and the history of each key must be linearizable.
 
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterAll, beforeAll, expect } from 'vitest';
+import { expect } from 'vitest';
 import { isLinearizable } from '../sim/linearizability.js';
 import { itRandom } from '../support/it-random.js';
-import { RaftProcesses } from '../support/raft-processes.js';
 import { RegisterClient } from '../support/register-client.js';
+import { useCluster } from '../support/shared-cluster.js';
 
 const kills = 2;
 const clientsPerKey = 3;
 
-let directory: string;
-let group: RaftProcesses;
-
-beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-raft-'));
-  group = await RaftProcesses.start(directory, 3);
-});
-
-afterAll(async () => {
-  await group?.stop();
-  await rm(directory, { recursive: true, force: true });
-});
+const cluster = useCluster();
 
 itRandom('survives repeated kills of its leader under load', 1, async (random) => {
+  const { group } = cluster();
   const keys = ['a', 'b', 'c'].map((name) => `register ${name} ${random.seed}`);
   let isOver = false;
   let nextValue = 1;
@@ -72,7 +59,7 @@ itRandom('survives repeated kills of its leader under load', 1, async (random) =
     expect(history.filter(({ returned }) => returned !== undefined).length).toBeGreaterThan(10 * kills);
     expect(isLinearizable(history), key).toBe(true);
   }
-  await expect.poll(async () => new Set((await group.statuses()).map(({ leader_id }) => leader_id)).size).toBe(1);
+  await group.settled();
 });
 
 /** The last value that the client saw, for compare-and-swap. */

@@ -22,19 +22,13 @@ afterEach(async () => {
 
 const cairn = (name: string, args: readonly string[]) => runCairn(args, { server: group.urlOf(name)! });
 
-async function leader(): Promise<string> {
-  let found: string | undefined;
-  await expect.poll(async () => (found = await group.leader())).toBeDefined();
-  return found!;
-}
-
 /** Polls until a command prints this. Polls slowly, because the servers need the CPU. */
 function prints(name: string, args: readonly string[], text: RegExp): Promise<void> {
   return expect.poll(async () => (await cairn(name, args)).stdout, { interval: 500 }).toMatch(text);
 }
 
 it('lists members, transfers leadership, and replaces a member', async () => {
-  const first = await leader();
+  const first = (await group.leader())!;
   const members = await cairn('master-2', ['cluster', 'members']);
   expect(members.stdout).toMatch(/^(master-[123]\t127\.0\.0\.1:\d+\tvoter\n){3}$/);
 
@@ -57,9 +51,8 @@ it('lists members, transfers leadership, and replaces a member', async () => {
 it('lists the nodes, and puts one into maintenance', async () => {
   const row = (name: string, status: string) =>
     new RegExp(`^${name}\t${status}\thttp://127\\.0\\.0\\.1:\\d+\tmaster\t`, 'm');
-  for (const name of group.names) {
-    await prints('master-2', ['cluster', 'nodes'], row(name, 'online'));
-  }
+  const { stdout: nodes } = await cairn('master-2', ['cluster', 'nodes']);
+  for (const name of group.names) expect(nodes).toMatch(row(name, 'online'));
   expect((await cairn('master-1', ['cluster', 'status'])).stdout).toMatch(/^cairn-\w+ is healthy: 3 nodes, 3 online; /);
   const inMaintenance = await cairn('master-1', ['cluster', 'maintenance', 'master-3', 'on']);
   expect(inMaintenance.stdout).toMatch(row('master-3', 'maintenance'));

@@ -7,11 +7,9 @@ import { buffer } from 'node:stream/consumers';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';
 import { connect, digestBlob, FileClient } from '../../../src/client/client.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { countUnsettled } from '../../support/cluster-replicas.js';
 import { startCuttingProxy } from '../../support/cutting-proxy.js';
 import { randomEdit, spliced } from '../../support/edits.js';
-import { itRandom } from '../../support/it-random.js';
+import { itRandom, roundsFor } from '../../support/it-random.js';
 import { MemoryObjectStore } from '../../support/memory-object-store.js';
 import { RaftProcesses } from '../../support/raft-processes.js';
 import { seededRandom } from '../../support/random.js';
@@ -125,14 +123,12 @@ describe('moves only the changes', () => {
     const group = await RaftProcesses.start(directory, 3);
     onTestFinished(() => group.stop());
     const server = group.urls[0]!;
-    expect(await runCairn(['cluster', 'replicas', '3'], { server })).toMatchObject({ code: 0 });
-    await expect.poll(() => countUnsettled(group.urls), { interval: 250 }).toBe(0);
     const { edits, promotion } = await transferEdits(server, { copiesMin: 3 });
     expect(Math.max(...edits, promotion)).toBeLessThan(few);
   });
 });
 
-itRandom('transfers any edit intact', 3, async (random) => {
+itRandom('transfers any edit intact', roundsFor({ gate: 3, all: 6 }), async (random) => {
   const { client, files } = await clientsOf(await start(new WatchedStore()));
   let content: Buffer = Buffer.from(random.bytes(random.between(70_000, 2_500_000)));
   await client.put(content);

@@ -9,10 +9,11 @@ import { formatHash } from '../../src/base/digest.js';
 import { connect } from '../../src/client/connect.js';
 import type { AccountClient } from '../../src/client/services/account-client.js';
 import type { ConnectOptions } from '../../src/client/transport/connect-options.js';
+import { placementKey } from '../../src/store/replicated/placement/placement.js';
 import { password } from '../support/accounts.js';
 import { runCairn } from '../support/cairn-process.js';
 import { ClusterLoad, type Ledger, newLedger, sha256Of } from '../support/cluster-load.js';
-import { countUnsettled, findMissing, findWrongReplicas } from '../support/cluster-replicas.js';
+import { findMissing, findWrongReplicas } from '../support/cluster-replicas.js';
 import { withDirectory } from '../support/local-store.js';
 import { withPeerClient } from '../support/peer-client.js';
 import { RaftProcesses } from '../support/raft-processes.js';
@@ -36,7 +37,7 @@ describeWith('a group of release 0.1.0', 'the whole git history', findRelease('0
   it('loses nothing in a rolling upgrade', { timeout: 1_200_000 }, async () => {
     await withDirectory(async (directory) => {
       const program = await compileRelease(release);
-      const group = await RaftProcesses.start(directory, 3, { program });
+      const group = await RaftProcesses.start(directory, 3, { program, settle: false });
       // That release does not replicate blobs, so each client uses a single server.
       const [server, ...others] = group.urls as [string, ...string[]];
       const load = new ClusterLoad({ urls: [server], directory, seed: 1, isUp: () => true });
@@ -53,12 +54,12 @@ describeWith('a group of release 0.1.0', 'the whole git history', findRelease('0
         await load.end();
         for (const [url, ledger] of ledgers) expect(await findMissing(url, ledger, directory)).toEqual([]);
         // Once replication has begun, the old release may not join: it would delete blobs that other nodes reference.
-        await expect.poll(() => countUnsettled(group.urls)).toBeLessThan(Number.POSITIVE_INFINITY);
+        await expect.poll(async () => (await runCairn(['meta', 'get', placementKey], { server })).code).toBe(0);
         group.program = program;
         // The old release prints this message itself.
         await expect(group.join('late')).rejects.toThrow('it needs a newer release');
         group.program = undefined;
-        await expect.poll(() => countUnsettled(group.urls), { timeout: 600_000, interval: 5000 }).toBe(0);
+        await group.settled();
         for (const ledger of ledgers.values()) {
           for (const url of group.urls) expect(await findMissing(url, ledger, directory)).toEqual([]);
         }
@@ -75,6 +76,30 @@ describeWith('a group of release 0.1.0', 'the whole git history', findRelease('0
       }
     });
   });
+});
+
+describeWith('a group of the last release', 'the whole git history', findRelease('0.4.0'), (release) => {
+  it('loses nothing, and fails no request, in a rolling upgrade', () =>
+    withDirectory(async (directory) => {
+      const group = await RaftProcesses.start(directory, 3, { program: await compileRelease(release) });
+      const { urls } = group;
+      const load = new ClusterLoad({ urls, directory, seed: 1, isUp: (url) => group.urls.includes(url) });
+      try {
+        group.program = undefined;
+        for (const name of group.names) {
+          await storeBlobs(group.urlOf(name)!, load.ledger);
+          await group.kill(name, 'SIGTERM');
+          await group.start(name);
+          await group.settled();
+        }
+        await load.end();
+        for (const url of urls) expect(await findMissing(url, load.ledger, directory)).toEqual([]);
+        expect(load.ledger.troubles).toEqual([]);
+      } finally {
+        await load.end();
+        await group.stop();
+      }
+    }));
 });
 
 async function withAccounts<T>(

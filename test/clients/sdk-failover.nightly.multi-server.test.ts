@@ -1,13 +1,12 @@
 // A large upload fails over to the other two servers when its server is killed.
 
 import { createHash } from 'node:crypto';
-import { mkdtemp, open, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { open } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
-import { RaftProcesses } from '../support/raft-processes.js';
+import { expect, it } from 'vitest';
 import { seededRandom } from '../support/random.js';
 import { describeWith } from '../support/shared.js';
+import { useCluster } from '../support/shared-cluster.js';
 import { programClients } from './program-clients.js';
 import { installed } from './toolchains.js';
 
@@ -17,17 +16,7 @@ const block = seededRandom(1).bytes(16 * mib);
 /** More than a server buffers before it checkpoints an upload. */
 const mebibytes = 160;
 
-let directory: string;
-let group: RaftProcesses;
-
-beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-failover-'));
-  group = await RaftProcesses.start(join(directory, 'group'), 3);
-});
-afterAll(async () => {
-  await group.stop();
-  await rm(directory, { recursive: true });
-});
+const cluster = useCluster();
 
 /** Writes a file and returns its hash. */
 async function writeImage(path: string, size: number): Promise<string> {
@@ -49,6 +38,7 @@ async function ask<Data>(url: string, path: string): Promise<Data> {
 for (const { language, needs, prepare } of programClients) {
   describeWith(language, needs, installed(needs), () => {
     it(`uploads ${mebibytes} MiB while its server is killed`, async () => {
+      const { group, directory } = cluster();
       const size = mebibytes * mib;
       const path = join(directory, 'disk.img');
       const hash = await writeImage(path, size);

@@ -1,34 +1,23 @@
 // Live streams and numbered files on three servers, one of which is killed. Also plays a stream in a browser.
 
 import { type IncomingMessage, request } from 'node:http';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
 import { connect } from '../../src/client/connect.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { browserProgram, servePage, whileOpen } from '../support/browser.js';
 import { startCairnServer } from '../support/cairn-process.js';
 import { withDirectory } from '../support/local-store.js';
-import { RaftProcesses } from '../support/raft-processes.js';
+import type { RaftProcesses } from '../support/raft-processes.js';
 import { seededRandom } from '../support/random.js';
 import { describeWith } from '../support/shared.js';
+import { useCluster } from '../support/shared-cluster.js';
 
 describe('three servers', () => {
   let group: RaftProcesses;
-  let end = () => {};
-  let closed: Promise<void>;
-  beforeAll(async () => {
-    await new Promise<void>((ready) => {
-      closed = withDirectory(async (directory) => {
-        group = await RaftProcesses.start(directory, 3);
-        ready();
-        await new Promise<void>((resolve) => (end = resolve));
-        await group.stop();
-      });
-    });
-  });
-  afterAll(async () => {
-    end();
-    await closed;
+  const cluster = useCluster();
+  beforeAll(() => {
+    ({ group } = cluster());
   });
 
   /** A client that tries this server first. */
@@ -93,6 +82,7 @@ describe('three servers', () => {
     expect(await append(1, 'master-3')).toEqual(blocks.map((_, i) => i));
     expect(await read(1)).toEqual(blocks.map(String));
     await group.start('master-3');
+    await group.settled();
     await expect(append(2, 'master-1')).rejects.toMatchObject({ code: 'unavailable' });
     await expect(read(2)).rejects.toMatchObject({ code: 'not_found' });
     await group.start('master-1');

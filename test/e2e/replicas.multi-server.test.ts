@@ -10,9 +10,8 @@ import { connect } from '../../src/client/connect.js';
 import { encodeSettings, settingsKey } from '../../src/cluster/settings.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { textKey } from '../../src/meta/keys.js';
-import { decodePlacement, partitionOf, placementKey } from '../../src/store/replicated/placement/placement.js';
+import { placementKey } from '../../src/store/replicated/placement/placement.js';
 import { startCairnServer } from '../support/cairn-process.js';
-import { countUnsettled } from '../support/cluster-replicas.js';
 import { withDirectory } from '../support/local-store.js';
 import { killWorker, mortalWorkers } from '../support/mortal-workers.js';
 import { RaftProcesses } from '../support/raft-processes.js';
@@ -47,33 +46,6 @@ async function expectAt(urls: readonly string[], blobs: readonly Uint8Array[]): 
   }
 }
 
-/** Resolves when all partitions, or those of the given blobs, have three replicas and none is being moved. */
-async function areSettled(urls: readonly string[], blobs?: readonly Uint8Array[]): Promise<void> {
-  const client = connect(urls);
-  const isSettled = async () => {
-    const row = await (await client.metadata()).get(textKey(placementKey));
-    if (row === undefined) return false;
-    const placement = decodePlacement(row.value);
-    const partitions = blobs?.map((bytes) => placement.partitions[partitionOf(placement, digestBlob(bytes).hash)]!);
-    return (partitions ?? placement.partitions).every(
-      ({ replicas, joining }) => replicas.length === 3 && joining.length === 0,
-    );
-  };
-  try {
-    await expect.poll(isSettled, { interval: 250 }).toBe(true);
-  } finally {
-    client.close();
-  }
-}
-
-/** Bytes that hash to one of the first partitions, which are replicated before the others. */
-function earlyBlob(size: number): Uint8Array {
-  for (;;) {
-    const bytes = random.bytes(size);
-    if (digestBlob(bytes).hash[0]! < 8) return bytes;
-  }
-}
-
 async function upload(url: string, name: string, bytes: Uint8Array<ArrayBuffer>, headers = {}): Promise<string> {
   const form = new FormData();
   form.set('file', new Blob([bytes]), name);
@@ -104,7 +76,6 @@ describe('three servers', () => {
 
   it('reclaim the space of a deleted file, and keep the chunks that another file shares', async () => {
     const { urls } = cluster().group;
-    await areSettled(urls);
     const [shared, first, second] = [4, 3, 2].map((mib) => new Uint8Array(random.bytes(mib << 20)));
     const kept = new Uint8Array([...shared!, ...first!]);
     // A write to a quorum may reach the third server after its bytes are counted.
@@ -131,7 +102,7 @@ describe('three servers', () => {
     const blobs = [random.bytes(700), random.bytes(200_000), random.bytes(3_000_000)];
     for (const [at, bytes] of blobs.entries()) await put(group.urls[at]!, bytes);
     await expectAt(group.urls, blobs);
-    await areSettled(group.urls);
+    await group.settled();
     expect(await putOn(group.urls[0]!, 3)).toEqual([201, '3']);
     expect(await putOn(group.urls[0]!, 4)).toEqual([412, null]);
     await group.kill('master-2');
@@ -146,8 +117,8 @@ describe('three servers', () => {
 
   it('rebuild the replicas that one has lost with its disk', async () => {
     const { group, directory } = cluster();
-    await expect.poll(() => countUnsettled(group.urls)).toBe(0);
-    const blobs = [random.bytes(600), earlyBlob(300_000)];
+    await group.settled();
+    const blobs = [random.bytes(600), random.bytes(300_000)];
     for (const bytes of blobs) await put(group.urls[0]!, bytes);
     await group.kill('master-3');
     await rm(join(directory, 'master-3'), { recursive: true });
@@ -174,8 +145,7 @@ describe('three servers with workers', () => {
   // Workers replicate the blobs that they receive. The main thread replicates those of files.
   it('propagate a trace from one to the others', async () => {
     const { group } = cluster();
-    const bytes = earlyBlob(100_000);
-    await areSettled(group.urls, [bytes]);
+    const bytes = random.bytes(100_000);
     await put(group.urls[0]!, bytes);
     await upload(group.urls[0]!, 'traced', new Uint8Array(random.bytes(100_000)));
     const nodesOf = (name: string) => {
@@ -192,8 +162,8 @@ describe('three servers with workers', () => {
   it('store, copy and delete blobs after their workers have died in the middle of a write', async () => {
     const { group, directory } = cluster();
     const { urls, names } = group;
-    const bytes = earlyBlob(2 << 20);
-    await areSettled(urls, [bytes]);
+    const bytes = random.bytes(2 << 20);
+    await group.settled();
     const headers = { 'content-length': bytes.length };
     request(urls[0] + pathOf(bytes), { method: 'PUT', headers })
       .on('error', () => {})
@@ -231,7 +201,7 @@ describe('servers that begin to replicate', () => {
         await kv.txn({ success });
         await Promise.all(group.names.map((name) => group.kill(name, 'SIGTERM')));
         await Promise.all(group.names.map((name) => group.start(name)));
-        const bytes = earlyBlob(3_000_000);
+        const bytes = random.bytes(3_000_000);
         let resume = () => {};
         const arePlaced = new Promise<void>((resolve) => {
           resume = resolve;
@@ -245,7 +215,7 @@ describe('servers that begin to replicate', () => {
         const uploading = fetch(group.urlOf('master-1')! + pathOf(bytes), { method: 'PUT', body, duplex: 'half' });
         const value = encodeSettings({ replicas: 3 });
         await kv.txn({ success: [{ kind: 'put', key: textKey(settingsKey), value }] });
-        await areSettled(group.urls, [bytes]);
+        await group.settled();
         // The others do not wait for the node while it drains its in-flight requests.
         const stopped = group.kill('master-1', 'SIGTERM');
         await expect.poll(() => statesOf(group.urls[0]!)).toEqual(['offline', 'online', 'online']);
@@ -262,7 +232,7 @@ describe('servers that begin to replicate', () => {
 
   it('replicate what the first stored before the others joined', async () => {
     await withDirectory(async (directory) => {
-      const blobs = [earlyBlob(900), earlyBlob(250_000)];
+      const blobs = [random.bytes(900), random.bytes(250_000)];
       const alone = await startCairnServer(['--data', join(directory, 'master-1')]);
       for (const bytes of blobs) await put(alone.url, bytes);
       await alone.stop();
@@ -270,7 +240,7 @@ describe('servers that begin to replicate', () => {
       try {
         await expectAt(group.urls, blobs);
         for (const name of ['second', 'third']) await group.join(name);
-        await areSettled(group.urls, blobs);
+        await group.settled();
         await group.kill('master-1');
         await expectAt(group.urls, blobs);
       } finally {

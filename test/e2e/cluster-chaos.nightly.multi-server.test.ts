@@ -5,7 +5,7 @@ import { symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import { ClusterLoad } from '../support/cluster-load.js';
-import { countUnsettled, findMissing, findWrongReplicas } from '../support/cluster-replicas.js';
+import { findMissing, findWrongReplicas } from '../support/cluster-replicas.js';
 import { clusterTroubles, type Trouble } from '../support/cluster-troubles.js';
 import { type Chaos, itChaos } from '../support/it-random.js';
 import { withDirectory } from '../support/local-store.js';
@@ -68,19 +68,16 @@ async function expectNothingLost(hosts: readonly Host[], chaos: Chaos): Promise<
     const group = await RaftProcesses.startOn(hosts, directory);
     const lost = new Set<string>();
     const load = new ClusterLoad({ urls: group.urls, directory, seed: chaos.seed, isUp: (url) => !lost.has(url) });
-    const settled = () => expect.poll(() => countUnsettled(group.urls), { timeout: 600_000, interval: 2000 }).toBe(0);
     try {
       const { ledger } = load;
-      await loseServers(group, clusterTroubles({ group, hosts, disks, settled }), lost, chaos).finally(() =>
-        load.end(),
-      );
+      await loseServers(group, clusterTroubles({ group, hosts, disks }), lost, chaos).finally(() => load.end());
       const { blobs, deletedBlobs, files, deletedFiles, trees, slow } = ledger;
       const counts = Object.entries({ blobs, deletedBlobs, files, deletedFiles, trees }).map(
         ([kind, stored]) => `${kind}: ${stored.size}`,
       );
       process.stderr.write(`${counts.join(', ')}, slow calls: ${slow.length}\n`);
       for (const url of group.urls) expect(await findMissing(url, ledger, directory)).toEqual([]);
-      await settled();
+      await group.settled();
       expect(ledger.troubles).toEqual([]);
       await group.stop();
       const directories = group.names.map((name) => join(directory, name));

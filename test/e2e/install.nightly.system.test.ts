@@ -112,83 +112,103 @@ const portableNode = process.env.PATH?.split(delimiter)
     }
   });
 
-describeWith('the release archive', 'an official build of Node', portableNode, (node) => {
-  const release = (code: number, ...args: string[]) =>
-    run(process.execPath, [join(projectRoot, 'dist-tools/release/release.js'), ...args], [code], { cwd: work });
-  let archive: string;
-  let home: string;
-  let bin: string;
+/** Copies the files that `docker build` receives, and adds the installed packages. */
+async function copyImageContext(directory: string): Promise<void> {
+  const [first, ...rules] = readProjectFile('deploy/container/Dockerfile.dockerignore').trim().split('\n');
+  // Only this much of the file's syntax is implemented here: exclude everything, and then list the exceptions.
+  expect([first, rules.filter((rule) => !/^![\w./*-]+$/.test(rule) || rule.includes('**'))]).toEqual(['**', []]);
+  const patterns = rules.map((rule) => rule.slice(1).replaceAll('.', '\\.').replaceAll('*', '[^/]*'));
+  const included = new RegExp(`^(${patterns.join('|')})(/|$)`);
+  for (const path of projectFiles()) if (included.test(path)) await cp(join(projectRoot, path), join(directory, path));
+  await symlink(join(projectRoot, 'node_modules'), join(directory, 'node_modules'));
+}
 
-  /** Runs the commands with which a page unpacks the archive. */
-  function follow(page: string, adapt: (code: string) => string) {
-    const code = readProjectFile(page)
-      .split('```')
-      .find((block) => block.includes('tar -xzf'))!;
-    return run('sh', ['-ec', adapt(code)], [0], { cwd: work });
-  }
+describeWith(
+  "the release archive, built from the image's context",
+  'an official build of Node',
+  portableNode,
+  (node) => {
+    let archive: string;
+    let home: string;
+    let bin: string;
 
-  beforeAll(async () => {
-    archive = join(work, (await release(0, '--node', node, '--output', '.')).stdout.trim());
-    home = join(work, 'my programs');
-    bin = await mkdtemp(join(work, 'bin-'));
-    await follow('docs/operating/deploy.md', (code) =>
-      code.replaceAll('/opt/cairn', `'${home}'`).replace('/usr/local/bin', bin),
-    );
-  });
+    /** Runs the commands with which a page unpacks the archive. */
+    function follow(page: string, adapt: (code: string) => string) {
+      const code = readProjectFile(page)
+        .split('```')
+        .find((block) => block.includes('tar -xzf'))!;
+      return run('sh', ['-ec', adapt(code)], [0], { cwd: work });
+    }
 
-  it('has at most 60 MB, a checksum, and the add-ons of one platform', async () => {
-    expect((await stat(archive)).size).toBeLessThan(bytesMax);
-    await run('sha256sum', ['--check', `${archive}.sha256`], [0], { cwd: work });
-    const addOns = (await readdir(home, { recursive: true })).filter((path) => path.endsWith('.node'));
-    expect(addOns.filter((path) => !path.includes(platform))).toEqual([]);
-  });
+    beforeAll(async () => {
+      const cwd = join(work, 'context');
+      await copyImageContext(cwd);
+      const { stdout } = await run('npm', ['run', '--silent', 'release', '--', '--node', node, '--output', work], [0], {
+        cwd,
+      });
+      archive = stdout.trim();
+      home = join(work, 'my programs');
+      bin = await mkdtemp(join(work, 'bin-'));
+      await follow('docs/operating/deploy.md', (code) =>
+        code.replaceAll('/opt/cairn', `'${home}'`).replace('/usr/local/bin', bin),
+      );
+    });
 
-  it.each([
-    ['LICENSE', /Apache License/],
-    ['runtime/LICENSE', /Node\.js/],
-    ['dist/bundle/LICENSES', /Bundled: commander .*\n[\s\S]{0,200}Permission is hereby granted/],
-    ['dist/web/LICENSES', /Bundled: pdfjs-dist [\s\S]*Bundled: preact /],
-  ])('has the licenses in %s', async (path, text) => {
-    expect(await readFile(join(home, path), 'utf8')).toMatch(text);
-  });
+    it('has at most 60 MB, a checksum, and the add-ons of one platform', async () => {
+      expect((await stat(archive)).size).toBeLessThan(bytesMax);
+      await run('sha256sum', ['--check', `${archive}.sha256`], [0], { cwd: work });
+      const addOns = (await readdir(home, { recursive: true })).filter((path) => path.endsWith('.node'));
+      expect(addOns.filter((path) => !path.includes(platform))).toEqual([]);
+    });
 
-  it("has all that the users' pages link to", () => {
-    const pages = projectFiles().filter((path) => /^(README|docs\/(?!internals).*|examples\/README)\.md$/.test(path));
-    const targets = pages.flatMap((page) =>
-      [...readProjectFile(page).matchAll(/\]\(([\w./-]+)[#)]/g)].map(([, target]) => join(page, '..', target!)),
-    );
-    expect(targets).toContain('docs/start.md');
-    expect(targets.filter((path) => !existsSync(join(home, path)))).toEqual([]);
-  });
+    it.each([
+      ['LICENSE', /Apache License/],
+      ['runtime/LICENSE', /Node\.js/],
+      ['dist/bundle/LICENSES', /Bundled: commander .*\n[\s\S]{0,200}Permission is hereby granted/],
+      ['dist/web/LICENSES', /Bundled: pdfjs-dist [\s\S]*Bundled: preact /],
+    ])('has the licenses in %s', async (path, text) => {
+      expect(await readFile(join(home, path), 'utf8')).toMatch(text);
+    });
 
-  it('runs through a link, where no Node is on the PATH', async () => {
-    for (const name of ['dirname', 'readlink']) await symlink(`/usr/bin/${name}`, join(bin, name));
-    await expectWorkingCommand('cairn', bin);
-  });
+    it("has all that the users' pages link to", () => {
+      const pages = projectFiles().filter((path) => /^(README|docs\/(?!internals).*|examples\/README)\.md$/.test(path));
+      const targets = pages.flatMap((page) =>
+        [...readProjectFile(page).matchAll(/\]\(([\w./-]+)[#)]/g)].map(([, target]) => join(page, '..', target!)),
+      );
+      expect(targets).toContain('docs/start.md');
+      expect(targets.filter((path) => !existsSync(join(home, path)))).toEqual([]);
+    });
 
-  it('is unpacked as README says', async () => {
-    expect((await follow('README.md', (code) => `${code.trim()} --help`)).stdout).toContain('Usage: cairn serve');
-  });
+    it('runs through a link, where no Node is on the PATH', async () => {
+      for (const name of ['dirname', 'readlink']) await symlink(`/usr/bin/${name}`, join(bin, name));
+      await expectWorkingCommand('cairn', bin);
+    });
 
-  it('is an npm package too', async () => {
-    const cwd = await projectWith(join(work, (await npm(work, 'pack', '--silent', home)).stdout.trim()));
-    await expectWorkingLibrary(cwd);
-    expect((await run(join(cwd, 'node_modules/.bin/cairn'), ['--help'])).stdout).toContain('Usage: cairn');
-  });
+    it('is unpacked as README says', async () => {
+      expect((await follow('README.md', (code) => `${code.trim()} --help`)).stdout).toContain('Usage: cairn serve');
+    });
 
-  it.each([
-    ['is older', { version: '18.20.0' }],
-    ['is for aix-ppc64', { platform: 'aix-ppc64' }],
-    ['needs shared libraries', { variables: { node_shared_openssl: true } }],
-    ['has no LICENSE', {}],
-  ])('is not built with a Node that %s', async (reason, difference) => {
-    const binary = join(await mkdtemp(join(work, 'node-')), 'node');
-    const description = JSON.stringify({ binary, version: '24.1.0', platform, variables: {}, ...difference });
-    await writeFile(binary, `#!/bin/sh\necho '${description}'`, { mode: 0o755 });
-    expect((await release(1, '--node', binary, '--output', 'refused')).stderr).toContain(reason);
-    expect(await readdir(work)).not.toContain('refused');
-  });
-});
+    it('is an npm package too', async () => {
+      const cwd = await projectWith(join(work, (await npm(work, 'pack', '--silent', home)).stdout.trim()));
+      await expectWorkingLibrary(cwd);
+      expect((await run(join(cwd, 'node_modules/.bin/cairn'), ['--help'])).stdout).toContain('Usage: cairn');
+    });
+
+    it.each([
+      ['is older', { version: '18.20.0' }],
+      ['is for aix-ppc64', { platform: 'aix-ppc64' }],
+      ['needs shared libraries', { variables: { node_shared_openssl: true } }],
+      ['has no LICENSE', {}],
+    ])('is not built with a Node that %s', async (reason, difference) => {
+      const binary = join(await mkdtemp(join(work, 'node-')), 'node');
+      const description = JSON.stringify({ binary, version: '24.1.0', platform, variables: {}, ...difference });
+      await writeFile(binary, `#!/bin/sh\necho '${description}'`, { mode: 0o755 });
+      const release = [join(projectRoot, 'dist-tools/release/release.js'), '--node', binary, '--output', 'refused'];
+      expect((await run(process.execPath, release, [1], { cwd: work })).stderr).toContain(reason);
+      expect(await readdir(work)).not.toContain('refused');
+    });
+  },
+);
 
 describe('the npm package, packed from a git URL', () => {
   let cwd: string;

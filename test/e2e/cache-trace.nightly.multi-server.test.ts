@@ -8,7 +8,6 @@ import { BuildTrace } from '../../bench/build-trace.js';
 import { GrpcConnection, GrpcFailure } from '../../bench/grpc-load.js';
 import { type Caller, TraceClient, WrongBytes } from '../../bench/trace-client.js';
 import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { countUnsettled } from '../support/cluster-replicas.js';
 import { type Chaos, itChaos } from '../support/it-random.js';
 import { withDirectory } from '../support/local-store.js';
 import { projectRoot } from '../support/project-root.js';
@@ -147,12 +146,9 @@ itChaos('three nodes do the same while one is stopped', 10, (chaos) =>
     const builds = new Builds(chaos, 15);
     const group = await RaftProcesses.start(directory, 3, { flags: ['--cache', `${builds.cacheBytes}`] });
     try {
-      const settle = () => expect.poll(() => countUnsettled(group.urls), { interval: 500, timeout: 300_000 }).toBe(0);
-      await settle();
       await builds.runUntilEviction(group.urls, 0.1);
-      await settle();
-      let leader: string | undefined;
-      while (leader === undefined) leader = await delay(100).then(() => group.leader());
+      await group.settled();
+      const leader = await group.leader();
       const follower = group.names.find((name) => name !== leader)!;
       const survivors = group.urls.filter((url) => url !== group.urlOf(follower));
       await builds.run(survivors, 0, () => group.kill(follower));

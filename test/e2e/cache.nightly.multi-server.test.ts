@@ -126,6 +126,7 @@ describe('a cluster that became a cache while all its servers were stopped', () 
     const { group } = cluster();
     await group.stop();
     await Promise.all(group.names.map((name) => group.start(name, cacheFlags)));
+    await group.settled();
   });
 
   it('leases an uploaded blob on its replicas, but no value', async () => {

@@ -1,0 +1,26 @@
+// Bazel 9 against a cluster.
+
+import { join } from 'node:path';
+import { it, onTestFinished } from 'vitest';
+import { grpcCache } from '../support/bazel-workspace.js';
+import { startCairnServer } from '../support/cairn-process.js';
+import { RaftProcesses } from '../support/raft-processes.js';
+import { describeBazel } from './bazel-builds.js';
+
+describeBazel('sha256', (bazel) => {
+  it('hits after the loss of the node that took the writes, also through a tier', async () => {
+    const cluster = await RaftProcesses.start(join(bazel.directory, 'cluster'), 3, { flags: ['--gateway', 'bazel'] });
+    try {
+      const [first, second] = cluster.names as [string, string];
+      const urls = [cluster.urlOf(first)!, cluster.urlOf(second)!] as const;
+      const tier = await startCairnServer(['--data', join(bazel.directory, 'near'), '--upstream', urls.join(',')]);
+      onTestFinished(async () => void (await tier.stop()));
+      const expectHits = await bazel.store('cluster', grpcCache(urls[0]));
+      await cluster.kill(first);
+      await expectHits(grpcCache(urls[1]));
+      await expectHits(grpcCache(tier.url));
+    } finally {
+      await cluster.stop();
+    }
+  });
+});
