@@ -41,7 +41,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - name: Gate
+      - name: The gate
         if: github.event_name == 'pull_request' || github.event_name == 'push'
         run: .ci/run
       - name: All tests

@@ -43,7 +43,7 @@ import { itRandom, roundsFor } from '../support/it-random.js';
 import { seededRandom } from '../support/random.js';
 import { mutateBytes, mutateText, tryDecode } from './fuzzing.js';
 
-const rounds = roundsFor({ gate: 1000, all: 2000 });
+const rounds = roundsFor({ usual: 1000, all: 2000 });
 
 const hash = digestBlob(Uint8Array.of(1, 2, 3)).hash;
 const hexDigits = '0123456789abcdefABCDEFxyz:-_ ';

@@ -45,7 +45,7 @@ let comparedCount = 0;
 
 itRandom(
   'a damaged form',
-  roundsFor({ gate: 200, all: 600 }),
+  roundsFor({ usual: 200, all: 600 }),
   async (random) => {
     const content = () => mutateText(random, ['some text', `\r\n--${boundary.slice(0, -1)}`, '\r\n\r\n'], '-\r\nxYz');
     const form = formOf(...Array.from({ length: random.between(1, 3) }, () => ({ name: 'a', content: content() })));

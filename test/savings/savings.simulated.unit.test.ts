@@ -154,7 +154,7 @@ const forms = new Set<string | undefined>();
 
 itRandom(
   'loses no blob to conversions, GC, eviction or crashes, and frees all chunks',
-  roundsFor({ gate: 4, all: 12 }),
+  roundsFor({ usual: 4, all: 12 }),
   async (random) => {
     const life = new SavingLife(random);
     await life.run();

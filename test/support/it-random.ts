@@ -22,9 +22,9 @@ const firstSeed = parseSeed(process.env.CAIRN_SEED ?? String(defaultSeed));
 const soakSeconds = Number(process.env.CAIRN_SECONDS ?? 0);
 const failedSeeds = parseTestList(readFileSync(join(projectRoot, 'test/failed-seeds.txt'), 'utf8'));
 
-/** The rounds of a test whose seeds are too slow for the gate. `.ci/run --all` sets CAIRN_ALL_SEEDS. */
-export function roundsFor({ gate, all }: { readonly gate: number; readonly all: number }): number {
-  return process.env.CAIRN_ALL_SEEDS === '1' ? all : gate;
+/** The rounds of a test whose seeds are too slow for every run. `.ci/run --all` sets CAIRN_ALL_SEEDS. */
+export function roundsFor({ usual, all }: { readonly usual: number; readonly all: number }): number {
+  return process.env.CAIRN_ALL_SEEDS === '1' ? all : usual;
 }
 
 /** A test of many short rounds. */

@@ -128,7 +128,7 @@ describe('moves only the changes', () => {
   });
 });
 
-itRandom('transfers any edit intact', roundsFor({ gate: 3, all: 6 }), async (random) => {
+itRandom('transfers any edit intact', roundsFor({ usual: 3, all: 6 }), async (random) => {
   const { client, files } = await clientsOf(await start(new WatchedStore()));
   let content: Buffer = Buffer.from(random.bytes(random.between(70_000, 2_500_000)));
   await client.put(content);

@@ -20,7 +20,7 @@ async function live(random: SeededRandom, bug?: PlantedBug): Promise<void> {
   }
 }
 
-itRandom('stays consistent across nodes, and loses nothing', roundsFor({ gate: 2, all: 5 }), (random) => live(random));
+itRandom('stays consistent across nodes, and loses nothing', roundsFor({ usual: 2, all: 5 }), (random) => live(random));
 
 describe('a planted bug is found', () => {
   it.each<{ bug: PlantedBug; seed: number }>([

@@ -5,7 +5,9 @@ import { findPlantedBug } from '../../support/find-planted-bug.js';
 import { itRandom, roundsFor } from '../../support/it-random.js';
 import { CacheLife, type PlantedBug } from './cache-life.js';
 
-itRandom('keeps leased and reachable blobs', roundsFor({ gate: 15, all: 50 }), (random) => new CacheLife(random).run());
+itRandom('keeps leased and reachable blobs', roundsFor({ usual: 15, all: 50 }), (random) =>
+  new CacheLife(random).run(),
+);
 
 describe('a planted bug is found', () => {
   it.each<{ bug: PlantedBug; seed: number }>([

@@ -7,7 +7,7 @@ import { SimulatedCluster } from '../../support/simulated-cluster.js';
 describe('a cluster whose nodes come and go', () => {
   itRandom(
     'loses no acknowledged write, and ends with every blob on its replicas',
-    roundsFor({ gate: 1, all: 3 }),
+    roundsFor({ usual: 1, all: 3 }),
     async (random) => {
       const cluster = new SimulatedCluster(random);
       try {

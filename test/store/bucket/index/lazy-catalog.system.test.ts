@@ -75,7 +75,7 @@ async function fill(nodes: BucketNodes, random: SeededRandom): Promise<{ writer:
   return { writer, digests: blobs.map((bytes) => digestBlob(bytes)) };
 }
 
-itRandom('has the same rows as the other nodes, during and after its load', roundsFor({ gate: 2, all: 6 }), (random) =>
+itRandom('has the same rows as the other nodes, during and after its load', roundsFor({ usual: 2, all: 6 }), (random) =>
   withTurningNodes(async (nodes, clock) => {
     const blobs = Array.from({ length: 150 }, () => random.bytes(20));
     const hashes = blobs.map((bytes) => digestBlob(bytes).hash);

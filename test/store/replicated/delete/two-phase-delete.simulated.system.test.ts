@@ -31,7 +31,7 @@ itRandom('keeps the blobs that clients of a cluster hold, and deletes the others
   expect(deletedCount).toBeGreaterThan(0);
 });
 
-itRandom('loses no named blob while nodes crash and freeze', roundsFor({ gate: 1, all: 3 }), async (random) => {
+itRandom('loses no named blob while nodes crash and freeze', roundsFor({ usual: 1, all: 3 }), async (random) => {
   await simulate(random, 4);
 });
 
