@@ -4,7 +4,7 @@
 import { existsSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { tierOf } from './ci/tiers.js';
+import { isNightly, tierOf } from './ci/tiers.js';
 import { projectRoot } from './support/project-root.js';
 import { parseFrozenNames, retiredWordFinder } from './support/retired-words.js';
 import {
@@ -227,8 +227,11 @@ describe('files', () => {
       ({ path, text }) =>
         /\.(test|spec)\.tsx?$/.test(path) || /^(describe|describeWith|it|itRandom|test)[.(]/m.test(text),
     );
-    const hasTier = (path: string) => path.startsWith('test/') && tierOf(path) !== undefined;
-    expect(tests.map(({ path }) => path).filter((path) => !hasTier(path) && !path.startsWith('examples/'))).toEqual([]);
+    const hasTier = (path: string) =>
+      path.startsWith('test/') && tierOf(path) !== undefined && path.includes('.nightly.') === isNightly(path);
+    const rule = 'a name ends in .unit, .integration, [.nightly].system or [.nightly].multi-server, and then .test.ts';
+    const paths = tests.map(({ path }) => path).filter((path) => !hasTier(path) && !path.startsWith('examples/'));
+    expect(paths, rule).toEqual([]);
   });
 
   it('no package registry is named, so an install works wherever it is done', () => {
