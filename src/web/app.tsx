@@ -16,6 +16,7 @@ import { DocsView } from './docs/docs-view.js';
 import { FileDiffView } from './files/file-diff-view.js';
 import { FileView } from './files/file-view.js';
 import { FolderView } from './files/folder-view.js';
+import { folderAt } from './files/folders.js';
 import { NamedView } from './files/named-view.js';
 import { OverviewView } from './overview/overview-view.js';
 import { useCell } from './state/cell.js';
@@ -83,7 +84,8 @@ function sectionOf([name = '']: Route): Section | 'docs' {
   return sectionsOf[name] ?? 'files';
 }
 
-function viewOf([name, first, second, ...rest]: Route): ComponentChildren {
+function viewOf([name, ...names]: Route): ComponentChildren {
+  const [first, second, ...rest] = names;
   if (name === 'file' && first !== undefined) {
     return <FileView key={first} fileId={first} version={second === undefined ? undefined : Number(second)} />;
   }
@@ -109,6 +111,6 @@ function viewOf([name, first, second, ...rest]: Route): ComponentChildren {
   if (name === 'store') return <StoreView />;
   if (name === 'cluster') return <ClusterView />;
   if (name === 'accounts') return <AccountsView />;
-  const folder = name === 'files' ? (first ?? '') : '';
+  const folder = name === 'files' ? folderAt(names) : '';
   return <FolderView key={folder} folder={folder} />;
 }

@@ -75,8 +75,11 @@ describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
         const inside = Array.from({ length: 130 }, (_, i) => `diary/${i % 2 ? 'old/' : ''}${i}.txt`);
         const beside = ['diary.txt', 'diary2/a.txt'];
         await Promise.all([...inside, ...beside].map((name) => files.upload(name, Buffer.from(name))));
-        const { page, complaints } = await openPage(browser, `${url}/#/files`);
-        await page.getByRole('link', { name: 'diary', exact: true }).click();
+        const { page, complaints } = await openPage(browser, `${url}/#/files/diary/old/`);
+        await page.getByRole('link', { name: '1.txt', exact: true }).waitFor();
+        // A typed address lacks the encoded slash with which the links to a folder end.
+        await page.goto(`${url}/#/files/diary`);
+        await page.getByRole('link', { name: 'old', exact: true }).waitFor();
         await page.getByRole('button', { name: 'Delete folder' }).click();
         await page.getByRole('dialog').getByText('130 files').waitFor();
         await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();

@@ -28,3 +28,11 @@ export function folderOf(name: string): string {
 export function asFolder(path: string): string {
   return (path.endsWith('/') ? path : `${path}/`).replace(/^\/+/, '');
 }
+
+/**
+ * Returns the folder that the arguments of a route name. A link has one argument, which ends in a slash. A typed address
+ * may have several and lack that slash, without which the folder `a` would also match `a.txt`.
+ */
+export function folderAt(names: readonly string[]): string {
+  return names.map((name) => (name.endsWith('/') ? name : `${name}/`)).join('');
+}
