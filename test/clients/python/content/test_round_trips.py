@@ -6,6 +6,7 @@ requests are concurrent.
 """
 
 import asyncio
+import resource
 from random import Random
 
 import fsspec
@@ -15,6 +16,7 @@ import numpy as np
 import pyarrow
 import pyarrow.parquet
 import pytest
+from cairn.fs.local_files import replacing
 from cairn.wire import _direct_bytes
 from directories import read, write
 from fsspec.callbacks import Callback
@@ -106,6 +108,28 @@ def test_get_keeps_links_modes_and_open_empty_files(fs, tmp_path):
     with open(tmp_path / "empty", "w+b") as empty:
         fs.get_file("files/replacement", empty.name)
         assert empty.read() == b"new"
+
+
+@pytest.mark.parametrize("old", [b"o", b"old", b"much older"])
+def test_get_keeps_the_inode_of_an_existing_file(fs, tmp_path, old):
+    fs.pipe("files/replacement", b"new")
+    with open(write(tmp_path, {"file": old}) / "file", "rb") as held:
+        fs.get_file("files/replacement", held.name)
+        assert held.read() == b"new"
+    assert read(tmp_path) == {"file": b"new"}
+
+
+def test_get_leaves_a_file_as_it_was_if_it_cannot_grow(tmp_path):
+    target = write(tmp_path, {"file": b"old"}) / "file"
+    unlimited = resource.getrlimit(resource.RLIMIT_FSIZE)
+    try:
+        with pytest.raises(OSError, match="too large"), replacing(str(target)) as staged:
+            staged.write(b"new" * 1000)
+            staged.flush()
+            resource.setrlimit(resource.RLIMIT_FSIZE, (1000, unlimited[1]))
+    finally:
+        resource.setrlimit(resource.RLIMIT_FSIZE, unlimited)
+    assert target.read_bytes() == b"old"
 
 
 def test_ranges_of_a_file(fs, proxy):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
 import tempfile
 import uuid
 from collections.abc import Callable, Iterator
@@ -57,32 +56,60 @@ class LocalFiles:
 
 @contextmanager
 def replacing(target: str) -> Iterator[BinaryIO]:
-    """Yields a file for the new content, which may be unverified. An exception leaves the target as it was."""
+    """Yields a file for the new content, which may be unverified. A failed download leaves the target as it was.
+
+    An existing file keeps its inode, and so its owner, its hard links, its mounts and the readers that have it open.
+    """
     os.makedirs(os.path.dirname(target) or ".", exist_ok=True)
     old = None
     # This also refuses a directory or a read-only file, before any transfer.
     with suppress(FileNotFoundError), open(os.open(target, os.O_WRONLY), "wb") as existing:
         old = os.fstat(existing.fileno())
     real = os.path.realpath(target)
-    # The caller may hold an empty file open to read the result, as with `NamedTemporaryFile`.
-    if old and old.st_size == 0:
+    if old is None:
+        writing = _renamed(real)
+    elif old.st_size == 0:
         writing = _in_place(target)
-    elif old and (old.st_nlink > 1 or not os.access(os.path.dirname(real), os.W_OK)):
-        writing = _copied(target)
     else:
-        writing = _renamed(real, old)
+        writing = _copied(target, os.path.dirname(real))
     with writing as file:
         yield file
 
 
 @contextmanager
-def _copied(target: str) -> Iterator[BinaryIO]:
-    """For a file that a rename cannot replace, or would part from its hard links."""
-    with tempfile.TemporaryFile() as staged:
+def _copied(target: str, directory: str) -> Iterator[BinaryIO]:
+    # The system's temporary directory may be small, or in memory.
+    with tempfile.TemporaryFile(dir=directory if os.access(directory, os.W_OK) else None) as staged:
         yield staged
-        staged.seek(0)
-        with _in_place(target) as file:
-            shutil.copyfileobj(staged, file)
+        staged.flush()
+        with open(os.open(target, os.O_WRONLY), "wb", buffering=0) as file:
+            _overwrite(file, staged)
+
+
+def _overwrite(file: BinaryIO, source: BinaryIO) -> None:
+    """Appends what exceeds the old size first, so that a full disk fails before any old byte has changed."""
+    old_size, new_size = (os.fstat(each.fileno()).st_size for each in (file, source))
+    shared_size = min(old_size, new_size)
+    try:
+        source.seek(shared_size)
+        file.seek(shared_size)
+        _copy(source, file)
+    except BaseException:
+        with suppress(OSError):
+            file.truncate(old_size)
+        raise
+    source.truncate(shared_size)
+    source.seek(0)
+    file.seek(0)
+    _copy(source, file)
+    file.truncate(new_size)
+
+
+def _copy(source: BinaryIO, file: BinaryIO) -> None:
+    """`file` is unbuffered, so it may write only a part of a piece."""
+    while piece := memoryview(source.read(1 << 20)):
+        while piece:
+            piece = piece[file.write(piece) :]
 
 
 @contextmanager
@@ -97,14 +124,11 @@ def _in_place(target: str) -> Iterator[BinaryIO]:
 
 
 @contextmanager
-def _renamed(target: str, old: os.stat_result | None) -> Iterator[BinaryIO]:
+def _renamed(target: str) -> Iterator[BinaryIO]:
     temporary = os.path.join(os.path.dirname(target), f".cairn-{uuid.uuid4().hex}.part")
-    mode = old.st_mode & 0o777 if old else 0o666
     try:
-        with open(temporary, "xb", opener=lambda path, flags: os.open(path, flags, mode)) as file:
+        with open(temporary, "xb") as file:
             yield file
-        if old:
-            os.chmod(temporary, mode)
         os.replace(temporary, target)
     except BaseException:
         with suppress(OSError):
