@@ -27,7 +27,12 @@ export async function connectUpstream({ config, id, clock, saved }: ConnectUpstr
   const credentials = async () => ({ ca, token: tokenFile === undefined ? token : await readToken(tokenFile) });
   await credentials();
   const isSameAddress = saved?.urls.some((url) => urls.includes(url)) === true;
-  const accept = (info: UpstreamInfo) => refuseExposure(config, info);
+  let accepted = isSameAddress ? saved?.contact.info : undefined;
+  const accept = (info: UpstreamInfo) => {
+    refuseLostAccounts(config, accepted, info);
+    refuseExposure(config, info);
+    accepted = info;
+  };
   const upstream = await Upstream.open(
     { urls, id, clock, credentials, accept },
     isSameAddress && saved?.refusal === undefined ? saved?.contact : undefined,
@@ -66,13 +71,34 @@ function refuseOwnAddress({ listen }: ServerConfig, url: string): void {
   const { origin, isTls } = addressOf(url);
   const parsed = new URL(origin);
   const [target, port] = [parsed.hostname.replace(/^\[|\]$/g, ''), Number(parsed.port || (isTls ? 443 : 80))];
-  const own = Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
   const reaches = (host: string) =>
     host === '0.0.0.0' || host === '::'
-      ? isLoopback(target) || target === hostname() || own.includes(target)
+      ? isLoopback(target) || target === hostname() || ownAddresses().includes(target)
       : host === target || ([host, target].includes('localhost') && isLoopback(host) && isLoopback(target));
   if (!listen.some((address) => address.port === port && reaches(address.host))) return;
   throw new UpstreamUnusable(`the upstream ${url} is this server itself: change --upstream or --listen`);
+}
+
+/** Empty where listing them fails, as under a systemd unit that denies netlink sockets. They only improve a message. */
+function ownAddresses(): string[] {
+  try {
+    return Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
+  } catch {
+    return [];
+  }
+}
+
+/**
+ * An upstream that starts without its volume is a new deployment, and has no accounts. The tier must not follow it, or it
+ * would serve its copies of private blobs to every caller. A deployment whose accounts were removed on purpose keeps its id.
+ */
+function refuseLostAccounts({ data }: ServerConfig, last: UpstreamInfo | undefined, info: UpstreamInfo): void {
+  if (!last?.hasAccounts || info.hasAccounts || info.clusterId === last.clusterId) return;
+  throw new UpstreamUnusable(
+    'the upstream had accounts, and is now a new deployment without any: start it with its data directory, or create an ' +
+      `account there. To drop this tier's private copies instead, stop the tier and delete ${data}`,
+    'the upstream has lost its accounts',
+  );
 }
 
 function refuseExposure({ listen, insecure }: ServerConfig, { hasAccounts }: UpstreamInfo): void {

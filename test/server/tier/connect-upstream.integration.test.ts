@@ -1,8 +1,10 @@
 // The mistakes of a tier's operator. Each ends the start with its cause, and destroys nothing.
 
 import { readdir, writeFile } from 'node:fs/promises';
+import { syncBuiltinESMExports } from 'node:module';
+import os from 'node:os';
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { startRpcServer } from '../../api/rpc/rpc-server.js';
 import { runCairn } from '../../support/cairn-process.js';
 import { freePorts } from '../../support/free-ports.js';
@@ -103,4 +105,42 @@ it('does not start without an upstream that last refused its token, and says so'
   await expect(startTier(upstream, { data: tier.data })).rejects.toThrow(
     "at the last contact, the upstream refused this tier's token",
   );
+});
+
+it('stays closed while an upstream that had accounts runs without its data, and after that has stopped', async () => {
+  const { data, office, writer, reader } = await directoryWithAccounts();
+  const [port] = await freePorts(1);
+  const settings = { listen: [{ protocol: 'all', host: '127.0.0.1', port: port! }], gateways: ['http'] } as const;
+  const central = await startTestServer({ ...settings, data });
+  const upstream = { urls: [central.url], token: office };
+  const tier = await startTier(upstream);
+  await tier.put('/cache/team/key', 'private', writer);
+  await central.server.close();
+
+  const empty = await startTestServer(settings);
+  await expect.poll(() => tier.status('/healthz')).toBe(503);
+  expect(await tier.get('/cache/team/key')).toBe(503);
+  await empty.server.close();
+  expect(await tier.get('/cache/team/key')).toBe(503);
+  const restored = await startTestServer({ ...settings, data });
+  await expect.poll(() => tier.get('/cache/team/key', reader)).toBe('private');
+  expect(await tier.get('/cache/team/key')).toBe(401);
+
+  await tier.server.close();
+  await restored.server.close();
+  await startTestServer(settings);
+  await expect(startTier(upstream, { data: tier.data })).rejects.toThrow('the upstream had accounts');
+});
+
+it("starts where it may not list the machine's addresses, as under the systemd units", async () => {
+  const denied = vi.spyOn(os, 'networkInterfaces').mockImplementation(() => {
+    throw new Error('Unknown system error 97');
+  });
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    denied.mockRestore();
+    syncBuiltinESMExports();
+  });
+  const central = await startTestServer({});
+  expect(await (await startTier({ urls: [central.url] })).status('/healthz')).toBe(200);
 });
