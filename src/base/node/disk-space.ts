@@ -1,5 +1,6 @@
 // Total and free space of the file system that holds a directory.
 
+import type { StatsFs } from 'node:fs';
 import { statfs } from 'node:fs/promises';
 
 export interface DiskSpace {
@@ -10,7 +11,15 @@ export interface DiskSpace {
 
 /** The total is 0 where the file system does not report it. */
 export async function diskSpaceOf(directory: string): Promise<DiskSpace> {
-  const { blocks, bfree, bavail, bsize } = await statfs(directory);
+  return diskSpaceIn(await statfs(directory));
+}
+
+/** Linux counts blocks in units of `frsize`, which only recent versions of Node report. On virtiofs, `bsize` is far larger. */
+export function diskSpaceIn(
+  stats: Omit<StatsFs, 'type' | 'files' | 'ffree'> & { readonly frsize?: number },
+): DiskSpace {
+  const { blocks, bfree, bavail } = stats;
+  const blockBytes = stats.frsize || stats.bsize;
   // Some blocks are reserved for the superuser.
-  return { totalBytes: blocks * bsize, freeBytes: (process.getuid?.() === 0 ? bfree : bavail) * bsize };
+  return { totalBytes: blocks * blockBytes, freeBytes: (process.getuid?.() === 0 ? bfree : bavail) * blockBytes };
 }
