@@ -1,6 +1,7 @@
 # Three stateless servers backed by an existing bucket and PostgreSQL: see bucket.md and postgres.md in docs/operating.
 # Their disks hold only caches, and are deleted with the pods. Replace the <…> placeholders, then run `kubectl apply -f
-# cairn.yaml`. The servers start once the job has created the first account. You can scale them, and delete any pod.
+# cairn.yaml`, also after each change. The servers start once cairn-first-account.yaml has created the first account. You
+# can scale them, and delete any pod.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -24,13 +25,6 @@ metadata:
 stringData:
   password: <password of the database>
 ---
-apiVersion: v1
-kind: Secret
-metadata:
-  name: cairn-first-account
-stringData:
-  ROOT_PASSWORD: <password of the first admin>
----
 # The configuration of all servers. The keys are the flag names of `cairn serve`.
 apiVersion: v1
 kind: ConfigMap
@@ -50,45 +44,6 @@ data:
     postgres-password-file = "/etc/cairn-postgres/password"
     index-memory = "1GiB"
     drain-seconds = 30
----
-apiVersion: batch/v1
-kind: Job
-metadata:
-  name: cairn-first-account
-spec:
-  backoffLimit: 10
-  template:
-    spec:
-      serviceAccountName: cairn
-      restartPolicy: OnFailure
-      containers:
-        - name: cairn
-          image: <registry>/cairn
-          # A server without accounts listens only on loopback, so the job runs a temporary one.
-          command:
-            - sh
-            - -c
-            - |
-              cairn serve --config /etc/cairn/cairn.toml --data /tmp/data &
-              server=$!
-              # If the server cannot start, for example without its database, the command below fails and the job retries.
-              ready='fetch("http://127.0.0.1:9000/healthz").then(({ ok }) => process.exit(ok ? 0 : 1))'
-              until node -e "$ready" 2>/dev/null || ! kill -0 $server; do sleep 1; done
-              printf '%s' "$ROOT_PASSWORD" | cairn user add root --role admin
-              made=$?
-              kill $server && wait
-              exit $made
-          envFrom:
-            - secretRef: { name: cairn }
-            - secretRef: { name: cairn-first-account }
-          volumeMounts:
-            - { name: config, mountPath: /etc/cairn }
-            - { name: postgres, mountPath: /etc/cairn-postgres }
-      volumes:
-        - name: config
-          configMap: { name: cairn }
-        - name: postgres
-          secret: { secretName: cairn-postgres }
 ---
 apiVersion: v1
 kind: Service

@@ -54,6 +54,11 @@ it('servers get more time to stop than they take to drain', () => {
   }
 });
 
+it('the files that are applied for each upgrade have no Job, whose image Kubernetes refuses to change', () => {
+  const hasJob = (text: string) => /^kind: Job$/m.test(text);
+  expect([pods, raftPods, read('kubernetes/cairn-first-account.yaml')].map(hasJob)).toEqual([false, false, true]);
+});
+
 it('the Dockerfile passes its linter', () => {
   expect(validate(read('container/Dockerfile'))).toEqual([]);
 });
