@@ -6,18 +6,22 @@ import { join, resolve } from 'node:path';
 import { CairnError } from '../errors.js';
 
 /**
- * Creates a directory in `TMPDIR`, else in `/tmp`, else in `lastResort`: a service's `TMPDIR` may no longer exist, and
- * a container may have neither. Skips locations whose path would be too long. The caller must remove it.
+ * Creates a directory in the first usable one of `preferred`, `TMPDIR`, `/tmp` and `lastResort`: a service's `TMPDIR` may no
+ * longer exist, and a container may have no `/tmp`. Skips locations whose path would be too long. The caller must remove it.
  */
 export async function makeScratchDirectory({
+  preferred,
   lastResort,
   pathBytesMax = Number.POSITIVE_INFINITY,
 }: {
+  readonly preferred?: string;
   readonly lastResort?: string;
   readonly pathBytesMax?: number;
 } = {}): Promise<string> {
   const parents = [
-    ...new Set([tmpdir(), '/tmp', lastResort].flatMap((parent) => parent ?? []).map((parent) => resolve(parent))),
+    ...new Set(
+      [preferred, tmpdir(), '/tmp', lastResort].flatMap((parent) => parent ?? []).map((parent) => resolve(parent)),
+    ),
   ];
   let cause: unknown;
   for (const parent of parents) {

@@ -1,10 +1,14 @@
 // The Unix domain sockets over which workers forward requests to the main thread. As in the PROXY protocol, a
 // connection starts with a preamble: one line of JSON with the endpoints of the client's connection. The client's
-// decrypted bytes follow. The sockets are in a directory that no other user can enter.
+// decrypted bytes follow. The sockets are bound in a directory that no other user can enter.
+//
+// The system may clean that directory at any time. So on Linux the server keeps a descriptor of each socket's inode, and
+// removes the directory itself. Workers connect through /proc/self/fd, and a crash leaves nothing behind.
 
-import { rm } from 'node:fs/promises';
+import { once } from 'node:events';
+import { type FileHandle, open, rm } from 'node:fs/promises';
 import { connect, createServer, type Socket } from 'node:net';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import type { TLSSocket } from 'node:tls';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -48,7 +52,39 @@ export async function openForwardingSockets(
   data: string,
   receivers: readonly ((socket: Socket) => void)[],
 ): Promise<ForwardingSockets> {
-  const directory = await makeSocketDirectory(data);
+  const unlinked = process.platform === 'linux' ? await unlink(await listen(data, receivers)) : undefined;
+  return unlinked ?? listen(data, receivers, true);
+}
+
+/** Linux's flag that opens only a file's inode. Node has no constant for it. */
+const O_PATH = 0o10000000;
+
+/** Closes the sockets and returns undefined if they cannot be reached without their names, as where /proc is missing. */
+async function unlink(named: ForwardingSockets): Promise<ForwardingSockets | undefined> {
+  const inodes: FileHandle[] = [];
+  const close = async () => {
+    await named.close();
+    for (const inode of inodes) await inode.close();
+  };
+  try {
+    for (const path of named.paths) inodes.push(await open(path, O_PATH));
+    await rm(dirname(named.paths[0]!), { recursive: true });
+    const paths = inodes.map(({ fd }) => `/proc/self/fd/${fd}`);
+    const probe = connect(paths[0]!);
+    await once(probe, 'connect').finally(() => probe.destroy());
+    return { paths, close };
+  } catch {
+    await close();
+    return undefined;
+  }
+}
+
+async function listen(
+  data: string,
+  receivers: readonly ((socket: Socket) => void)[],
+  mustLast = false,
+): Promise<ForwardingSockets> {
+  const directory = await makeSocketDirectory(data, mustLast);
   const servers = receivers.map((receive) =>
     createServer({ allowHalfOpen: true }, (socket) => {
       // The receiver handles errors itself.
@@ -82,7 +118,7 @@ function readPreamble(socket: Socket, done: (preamble: Preamble) => void): void 
       line = Buffer.concat([line, piece as Buffer]);
       const end = line.indexOf('\n');
       if (end < 0 && line.length < limits.forwardingPreambleBytesMax) continue;
-      socket.off('readable', onReadable);
+      socket.off('readable', onReadable).off('end', onEnd);
       if (end < 0) {
         socket.destroy();
         return;
@@ -92,7 +128,8 @@ function readPreamble(socket: Socket, done: (preamble: Preamble) => void): void 
       return;
     }
   };
-  socket.on('readable', onReadable);
+  const onEnd = () => socket.destroy();
+  socket.on('readable', onReadable).once('end', onEnd);
 }
 
 /** Gives the socket the addresses and the certificate of the client's connection. */

@@ -39,6 +39,12 @@ it('falls back to /tmp if TMPDIR is missing or too long', async () => {
   expect(dirname(await make())).toBe(long);
 });
 
+it('tries a preferred place first', async () => {
+  vi.stubEnv('TMPDIR', '/tmp');
+  expect(dirname(await make({ preferred: root }))).toBe(root);
+  expect(dirname(await make({ preferred: join(root, 'gone') }))).toBe('/tmp');
+});
+
 it('fails with a helpful message if no location is usable', async () => {
   vi.stubEnv('TMPDIR', root);
   await expect(make({ pathBytesMax: 5 })).rejects.toThrow(/TMPDIR/);
