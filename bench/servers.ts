@@ -2,7 +2,7 @@
 // called: a quick run would otherwise mostly wait for servers to start.
 
 import { join } from 'node:path';
-import { defaultWorkers } from '../src/server/config/config.js';
+import { defaultsWithin, readContainerLimits } from '../src/server/config/container-limits.js';
 import { type ServerProcess, spawnCairn } from './processes.js';
 
 let directoryOfShared: string | undefined;
@@ -18,11 +18,13 @@ export async function closeSharedServers(): Promise<void> {
 }
 
 /** The flag for the server's default number of workers. */
-export const defaultThreads = `--workers=${defaultWorkers()}` as const;
+export const defaultThreads = `--workers=${defaultsWithin(readContainerLimits()).workers}` as const;
 
 /** The row label for a server started with `defaultThreads`. */
 export const byDefault: string =
-  defaultWorkers() === 0 ? 'by default (one thread)' : `by default (${defaultWorkers()} workers)`;
+  defaultsWithin(readContainerLimits()).workers === 0
+    ? 'by default (one thread)'
+    : `by default (${defaultWorkers()} workers)`;
 
 /**
  * Single-threaded unless `flags` includes `defaultThreads`. `--no-lane` stands for `--no-fast-path`, because a

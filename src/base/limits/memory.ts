@@ -4,6 +4,12 @@ const kib = 1024;
 const mib = 1024 * kib;
 
 export const memoryLimits = {
+  defaultIndexMemoryBytes: 1024 * mib,
+  /** Within a container's memory limit: the memory for each default worker, and the shares of the index and of messages. */
+  memoryPerDefaultWorkerBytes: 512 * mib,
+  indexMemoryDivisor: 4,
+  messageBudgetMemoryDivisor: 8,
+  messageBudgetBytesMin: 64 * mib,
   /** Memory budget shared by all streams, in addition to each stream's minimum. */
   streamBudgetBytes: 64 * mib,
   /** The share of `streamBudgetBytes` open to any stream. The rest is reserved for readers that have proved fast. */

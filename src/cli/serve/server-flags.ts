@@ -8,7 +8,6 @@ import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import {
   defaultKeepSeconds,
-  defaultWorkers,
   engineOf,
   isStateless,
   type RaftConfig,
@@ -16,6 +15,7 @@ import {
   serverConfig,
   statelessNodeId,
 } from '../../server/config/config.js';
+import { defaultsWithin, readContainerLimits } from '../../server/config/container-limits.js';
 import {
   parseBytes,
   parseChunking,
@@ -166,7 +166,7 @@ export function addServerFlags(command: Command): void {
   );
   option(
     '--index-memory <size>',
-    'memory for the blob index, at 64 bytes per blob; beyond it, lookups go to disk (default: 1GiB)',
+    'memory for the blob index, at 64 bytes per blob; beyond it, lookups go to disk (default: 1GiB, or a quarter of a memory limit below 4GiB)',
     parseBytes,
   );
   option(
@@ -312,7 +312,7 @@ export function addServerFlags(command: Command): void {
   command.optionsGroup('Tuning options:');
   option(
     '--workers <count>',
-    'worker threads for connections and transfers; 0 uses only the main thread (default: CPU count, at most 4; 0 with one CPU or --upstream)',
+    'worker threads for connections and transfers; 0 uses only the main thread (default: CPU count or quota, at most 4 and one per 512MiB of a memory limit; 0 with one CPU or --upstream)',
     (text) => parseCount(text, 'the count'),
   );
   option(
@@ -401,7 +401,7 @@ function readFlags(flags: ServeFlags): ServerConfig {
     );
   }
   const config = serverConfig({
-    workers: defaultWorkers(),
+    ...defaultsWithin(readContainerLimits()),
     openTelemetry: openTelemetryIn(process.env),
     // On a terminal, `serve` prints its own startup lines, so the log needs to show only problems.
     ...(isatty(process.stderr.fd) && { logLevel: 'warn' }),

@@ -92,7 +92,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   const calls = {
     anonymous: new AnonymousRequests(),
     proxies: new TrustedProxies(config.trustedProxies),
-    messageBudget: new ByteBudget(limits.messageBudgetBytes, numbers.messageBytes),
+    messageBudget: new ByteBudget(config.messageBudgetBytes, numbers.messageBytes),
     ...callObservers(deps, callIds()),
   };
 

@@ -156,7 +156,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     shutdown: shutdown.signal,
     negotiateConcurrency: config.negotiateConcurrency,
     lookups: new TurnBudget(limits.lookupSliceCountMax),
-    messageBudget: new ByteBudget(limits.messageBudgetBytes, numbers.messageBytes, shares.messageBytes),
+    messageBudget: new ByteBudget(config.messageBudgetBytes, numbers.messageBytes, shares.messageBytes),
   };
   const stackOver = (backend: BlobStore, refuseWrites?: () => void) =>
     storeStack({

@@ -11,7 +11,6 @@ import type { Durability } from '../../base/blob-store.js';
 import { limits } from '../../base/limits.js';
 import { type Chunking, defaultChunking } from '../../format/chunk/chunking.js';
 import type { ObjectStore } from '../../lib/object-store/object-store.js';
-import { canPassSockets } from '../threads/socket-pipe.js';
 
 /** The protocols that a listener serves. `all`, the default, serves every protocol on one port. */
 export type Protocol = 'all' | 'grpc' | 'http';
@@ -142,6 +141,8 @@ export interface ServerConfig {
   readonly coldAfterSeconds: number;
   /** Memory for the blob index, about 64 bytes per blob. Beyond this limit, lookups read the disk. */
   readonly indexMemoryBytes: number;
+  /** Memory for the buffered messages of all calls. Beyond this limit, calls are refused as overloaded. */
+  readonly messageBudgetBytes: number;
   /** Runs the server as a cache, with this size limit and lease duration. If undefined, blobs are never evicted. */
   readonly cache: CacheConfig | undefined;
   /** The build tool protocols to serve. */
@@ -231,7 +232,8 @@ export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig
     compressionAtRest: true,
     chunkSharing: true,
     coldAfterSeconds: 3600,
-    indexMemoryBytes: 2 ** 30,
+    indexMemoryBytes: limits.defaultIndexMemoryBytes,
+    messageBudgetBytes: limits.messageBudgetBytes,
     cache: undefined,
     gateways: [],
     maintenanceIntervalMilliseconds: 5000,
@@ -261,14 +263,6 @@ export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig
     upstream: undefined,
     ...settings,
   };
-}
-
-/**
- * The default number of worker threads for `cairn serve`: one per processor, up to `defaultWorkersCountMax`. It is 0 on
- * a single processor, and if Node cannot pass connections to threads.
- */
-export function defaultWorkers(processors: number = availableParallelism()): number {
-  return processors > 1 && canPassSockets() ? Math.min(processors, limits.defaultWorkersCountMax) : 0;
 }
 
 /** The properties of a metadata engine that are known before it is opened. */

@@ -1,19 +1,8 @@
-import { describe, expect, it } from 'vitest';
-import { defaultWorkers, serverConfig } from '../../../src/server/config/config.js';
+import { expect, it } from 'vitest';
+import { serverConfig } from '../../../src/server/config/config.js';
 
-describe('defaultWorkers', () => {
-  it.each([
-    [1, 0],
-    [2, 2],
-    [3, 3],
-    [64, 4],
-  ])('on %i processors: %i', (processors, want) => {
-    expect(defaultWorkers(processors)).toBe(want);
-  });
-
-  it('applies only to cairn serve', () => {
-    expect(serverConfig().workers).toBe(0);
-  });
+it('has no workers by default: only `cairn serve` chooses some', () => {
+  expect(serverConfig().workers).toBe(0);
 });
 
 it('has safe defaults, which settings override', () => {

@@ -1,0 +1,79 @@
+// The CPU and memory limits of this process's control group, and the defaults that follow from them. Node's own count of
+// processors ignores a CPU quota before Node 22, and a quota below one CPU in later versions too.
+
+import { readFileSync } from 'node:fs';
+import { availableParallelism, totalmem } from 'node:os';
+import { dirname, join } from 'node:path';
+import { limits } from '../../base/limits.js';
+import { canPassSockets } from '../threads/socket-pipe.js';
+import type { ServerConfig } from './config.js';
+
+export interface ContainerLimits {
+  /** The processors that this process can keep busy, rounded up. */
+  readonly processors: number;
+  /**
+   * Undefined without a limit. The machine's memory does not count as one: its size varies slightly between boots, and
+   * a different index memory can slow a start.
+   */
+  readonly memoryBytes: number | undefined;
+}
+
+type FittedSettings = Pick<ServerConfig, 'workers' | 'indexMemoryBytes' | 'messageBudgetBytes'>;
+
+/** The defaults of `cairn serve` within these limits. */
+export function defaultsWithin({
+  processors,
+  memoryBytes = Number.POSITIVE_INFINITY,
+}: ContainerLimits): FittedSettings {
+  const fitting = Math.floor(memoryBytes / limits.memoryPerDefaultWorkerBytes);
+  const messageShare = Math.floor(memoryBytes / limits.messageBudgetMemoryDivisor);
+  return {
+    workers: processors > 1 && canPassSockets() ? Math.min(processors, fitting, limits.defaultWorkersCountMax) : 0,
+    indexMemoryBytes: Math.min(limits.defaultIndexMemoryBytes, Math.floor(memoryBytes / limits.indexMemoryDivisor)),
+    messageBudgetBytes: Math.min(limits.messageBudgetBytes, Math.max(messageShare, limits.messageBudgetBytesMin)),
+  };
+}
+
+/** `root` is the directory that has `proc/` and `sys/`. A limit of an enclosing group applies too. */
+export function readContainerLimits(root = '/'): ContainerLimits {
+  const quotas = [
+    ...groupsOf(root, '').map((group) => ratioOf(...read(group, 'cpu.max').split(' '))),
+    ...groupsOf(root, 'cpu').map((group) => ratioOf(read(group, 'cpu.cfs_quota_us'), read(group, 'cpu.cfs_period_us'))),
+  ];
+  const sizes = [
+    ...groupsOf(root, '').map((group) => Number(read(group, 'memory.max'))),
+    ...groupsOf(root, 'memory').map((group) => Number(read(group, 'memory.limit_in_bytes'))),
+  ];
+  // "No limit" is `max`, -1, or a huge number.
+  const memoryBytes = Math.min(...sizes.filter((size) => size > 0));
+  return {
+    processors: Math.min(availableParallelism(), ...quotas.filter((quota) => quota > 0).map(Math.ceil)),
+    memoryBytes: memoryBytes < totalmem() ? memoryBytes : undefined,
+  };
+}
+
+/**
+ * The directories of this process's group and of its ancestors, for a controller of cgroup v1, or with '' for v2. In a
+ * container only the last may exist, because its own group is mounted there.
+ */
+function groupsOf(root: string, controller: string): string[] {
+  const lines = read(root, 'proc/self/cgroup').matchAll(/^\d+:([^:\n]*):(\/.*)$/gm);
+  const own = [...lines].find(([, controllers]) => controllers!.split(',').includes(controller))?.[2];
+  if (own === undefined) return [];
+  const paths = [own];
+  while (paths.at(-1) !== '/') paths.push(dirname(paths.at(-1)!));
+  return paths.map((path) => join(root, 'sys/fs/cgroup', controller, path));
+}
+
+function ratioOf(quota?: string, period?: string): number {
+  return Number(quota) / Number(period);
+}
+
+/** Empty if the file cannot be read, as on another system than Linux. */
+function read(directory: string, name: string): string {
+  try {
+    return readFileSync(join(directory, name), 'utf8').trim();
+  } catch {
+    return '';
+  }
+}

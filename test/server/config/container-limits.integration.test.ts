@@ -1,0 +1,90 @@
+import { mkdir, writeFile } from 'node:fs/promises';
+import { availableParallelism } from 'node:os';
+import { dirname, join } from 'node:path';
+import { expect, it } from 'vitest';
+import { defaultsWithin, readContainerLimits } from '../../../src/server/config/container-limits.js';
+import { startCairnServer } from '../../support/cairn-process.js';
+import { withDirectory } from '../../support/local-store.js';
+
+const mib = 2 ** 20;
+const unlimited = { processors: availableParallelism(), memoryBytes: undefined };
+
+it.each([
+  { name: 'no control groups', groups: '', files: {}, want: unlimited },
+  {
+    name: 'v2 without limits',
+    groups: '0::/',
+    files: { 'cpu.max': 'max 100000', 'memory.max': 'max' },
+    want: unlimited,
+  },
+  {
+    name: 'v2 with half a CPU',
+    groups: '0::/',
+    files: { 'cpu.max': '50000 100000', 'memory.max': `${512 * mib}` },
+    want: { processors: 1, memoryBytes: 512 * mib },
+  },
+  {
+    name: 'v2 below a smaller slice',
+    groups: '0::/slice/cairn.service',
+    files: {
+      'slice/cairn.service/memory.max': `${512 * mib}`,
+      'slice/cairn.service/cpu.max': 'max 100000',
+      'slice/memory.max': `${256 * mib}`,
+      'slice/cpu.max': '100000 100000',
+    },
+    want: { processors: 1, memoryBytes: 256 * mib },
+  },
+  {
+    name: 'v1 without limits',
+    groups: '4:memory:/\n1:cpu,cpuacct:/\n0::/',
+    files: {
+      'cpu/cpu.cfs_quota_us': '-1',
+      'cpu/cpu.cfs_period_us': '100000',
+      'memory/memory.limit_in_bytes': '9223372036854771712',
+    },
+    want: unlimited,
+  },
+  {
+    name: "v1 in a container, which sees the host's paths",
+    groups: '4:memory:/docker/a\n2:cpuset:/\n1:cpu,cpuacct:/docker/a',
+    files: {
+      'cpu/cpu.cfs_quota_us': '20000',
+      'cpu/cpu.cfs_period_us': '100000',
+      'memory/memory.limit_in_bytes': `${300 * mib}`,
+    },
+    want: { processors: 1, memoryBytes: 300 * mib },
+  },
+])('reads the limits of $name', ({ groups, files, want }) =>
+  withDirectory(async (root) => {
+    const inGroups = Object.entries(files).map(([path, text]) => [`sys/fs/cgroup/${path}`, text] as const);
+    for (const [path, text] of [['proc/self/cgroup', groups] as const, ...inGroups]) {
+      await mkdir(dirname(join(root, path)), { recursive: true });
+      await writeFile(join(root, path), `${text}\n`);
+    }
+    expect(readContainerLimits(root)).toEqual(want);
+  }),
+);
+
+it.each([
+  { processors: 1, memory: undefined, workers: 0, index: 1024, messages: 256 },
+  { processors: 2, memory: undefined, workers: 2, index: 1024, messages: 256 },
+  { processors: 64, memory: undefined, workers: 4, index: 1024, messages: 256 },
+  { processors: 64, memory: 256, workers: 0, index: 64, messages: 64 },
+  { processors: 64, memory: 1024, workers: 2, index: 256, messages: 128 },
+  { processors: 3, memory: 8192, workers: 3, index: 1024, messages: 256 },
+])('has defaults for $processors processors and $memory MiB', ({ processors, memory, workers, index, messages }) => {
+  expect(defaultsWithin({ processors, memoryBytes: memory && memory * mib })).toEqual({
+    workers,
+    indexMemoryBytes: index * mib,
+    messageBudgetBytes: messages * mib,
+  });
+});
+
+it('logs what the server has chosen, and prefers the flags', () =>
+  withDirectory(async (data) => {
+    const server = await startCairnServer(['--data', data, '--log-level', 'info', '--index-memory', '32MiB']);
+    await server.stop();
+    const line = server.stderr().match(/^.*"resources".*$/m)![0];
+    const { messageBudgetBytes } = defaultsWithin(readContainerLimits());
+    expect(JSON.parse(line)).toMatchObject({ workers: 0, indexMemoryBytes: 32 * mib, messageBudgetBytes });
+  }));
