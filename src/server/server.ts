@@ -16,6 +16,7 @@ import { type OpenStorage, openStorage } from './backend/open-storage.js';
 import { type Composition, compose } from './compose/main-thread.js';
 import { openTracing, type Tracing, tracedListeners } from './compose/observers.js';
 import type { ListenAddress, Protocol, ServerConfig } from './config/config.js';
+import { readContainerLimits } from './config/container-limits.js';
 import { createLogger, listenerLogFields } from './config/logger.js';
 import { isUnreachableByPeers, nodeUrl } from './config/node-url.js';
 import { type OpenedTls, openTls } from './config/tls.js';
@@ -58,6 +59,8 @@ export async function startServer(config: ServerConfig, open: OpenStorage = open
   refuseExposedPeers(config);
   const clock = systemClock;
   const logger = createLogger(config.logLevel);
+  const { workers, indexMemoryBytes, messageBudgetBytes } = config;
+  logger.info({ ...readContainerLimits(), workers, indexMemoryBytes, messageBudgetBytes }, 'resources');
   const listeners: ProtocolListener[] = [];
   // Workers count the connections of clients. With workers, the main thread has only forwarded connections.
   const connections = () => (config.workers > 0 ? 0 : listeners.reduce((sum, each) => sum + each.connections(), 0));
@@ -132,6 +135,7 @@ export async function startServer(config: ServerConfig, open: OpenStorage = open
     followIssuers: composition.followIssuers,
     reloadCertificates: async () => {
       await tls?.files.reload();
+      await composition.reloadPeerCertificates();
       await started.workers?.reloadCertificates();
     },
     close() {

@@ -149,6 +149,7 @@ async function renderAllMetrics(): Promise<string> {
     ],
     isReadOnly: () => false,
     freeBytes: async () => 0,
+    peerCertificateEnd: () => 0,
     ignoredTokens: () => 0,
     workerDeaths: () => 0,
     others: async () => [],

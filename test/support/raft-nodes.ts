@@ -25,6 +25,7 @@ export async function startNode(
   options: NodeOptions,
   metadata?: string,
   logger: RaftNodeDeps['logger'] = silent,
+  renewals?: RaftNodeDeps['renewals'],
 ): Promise<StartedNode> {
   const node = await RaftNode.open({
     options: { initialMembers: [], join: [], votes: true, tls: undefined, ...options },
@@ -34,6 +35,7 @@ export async function startNode(
     clock: systemClock,
     random: systemRandom,
     logger,
+    renewals,
     onFailed: () => {},
   });
   return { name: options.name, options, node, kv: new RaftKv(node) };

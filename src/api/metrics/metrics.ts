@@ -51,6 +51,8 @@ export interface MetricsDeps {
     isReadOnly(): boolean;
     /** Undefined without a data directory. */
     readonly freeBytes?: (() => Promise<number>) | undefined;
+    /** In Unix milliseconds. Undefined unless the server is a Raft node with mutual TLS. */
+    readonly peerCertificateEnd?: (() => number) | undefined;
     ignoredTokens(): number;
     workerDeaths(): number;
     /** The metrics of the other threads, which are added to these. */
@@ -126,7 +128,7 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
     });
   gauge(connectionsName, 'Open client connections.', connections);
   if (once !== undefined) {
-    const { freeBytes, scrub, cacheReads, difference } = once;
+    const { freeBytes, scrub, cacheReads, difference, peerCertificateEnd } = once;
     gauge('cairn_store_blobs', 'Number of blobs in the store.', async () => (await once.usage()).blobs);
     gauge(
       'cairn_store_bytes',
@@ -145,6 +147,10 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
     addHealthGauges(registry, once.health);
     if (freeBytes !== undefined) {
       gauge('cairn_disk_free_bytes', 'Free space in bytes on the disk that holds the data directory.', freeBytes);
+    }
+    if (peerCertificateEnd !== undefined) {
+      const expiry = 'Unix time at which the certificate that this node presents to its Raft peers expires.';
+      gauge('cairn_peer_certificate_expiry_timestamp_seconds', expiry, () => peerCertificateEnd() / 1000);
     }
     if (scrub !== undefined) {
       const damaged = 'Blobs found to be damaged. They count as missing until they are stored again.';

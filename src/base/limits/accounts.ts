@@ -11,7 +11,7 @@ export const accountsLimits = {
   tokensPerSessionCountMax: 64,
   /** How often certificate files are checked for changes, and how long before expiry a warning is raised. */
   certificatesPollMilliseconds: 10_000,
-  certificateExpiryWarningMilliseconds: 14 * 24 * 3600 * 1000,
+  certificateExpiryWarningMilliseconds: 21 * 24 * 3600 * 1000,
   /** Concurrent password hashes (32 MiB each), and queued ones. Further logins are refused. */
   passwordHashesConcurrencyMax: 2,
   passwordHashesWaitingCountMax: 64,

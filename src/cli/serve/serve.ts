@@ -60,7 +60,7 @@ async function run(config: ServerConfig, oidcFile: string | undefined): Promise<
   }
   if (config.cache !== undefined) await keepHeapsSmall();
   // With nothing to reload, SIGHUP keeps its default meaning and terminates the process.
-  if (config.tls !== undefined) process.on('SIGHUP', () => void server.reloadCertificates());
+  if ((config.tls ?? config.raft.tls) !== undefined) process.on('SIGHUP', () => void server.reloadCertificates());
   // A pipe can be read only once.
   if (oidcFile !== undefined && statSync(oidcFile, { throwIfNoEntry: false })?.isFile() !== false) {
     const reloadIssuers = server.followIssuers(() => readOidcFile(oidcFile));

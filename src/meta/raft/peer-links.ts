@@ -26,6 +26,7 @@ export interface PeerLinksDeps {
   readonly ownAddress: () => string;
   /** Undefined if the node is not known. */
   readonly addressOf: (id: NodeId) => string | undefined;
+  /** Read again for each connection and reconnection, so the node can renew the certificates in place. */
   readonly tls: PeerTls | undefined;
   readonly clock: Clock;
   /** Called when the stream to a peer fails. Repeats of the same error code are suppressed until `onRestored`. */

@@ -14,6 +14,8 @@ import { type PeerHost, peerService } from './peer-service.js';
 export interface PeerListener {
   readonly port: number;
   serve(): void;
+  /** Applies to new connections. */
+  setTls(tls: PeerTls): void;
   close(): Promise<void>;
 }
 
@@ -26,10 +28,9 @@ export interface ListenOptions {
 export async function listenToPeers(host: PeerHost, { listen, tls }: ListenOptions): Promise<PeerListener> {
   const sessions = new Set<ServerHttp2Session>();
   const settings = { settings: { maxConcurrentStreams: limits.streamsPerSessionCountMax } };
-  const server: Http2Server =
-    tls === undefined
-      ? createServer(settings)
-      : createSecureServer({ ...tls, ...settings, requestCert: true, rejectUnauthorized: true, allowHTTP1: false });
+  const secure =
+    tls && createSecureServer({ ...tls, ...settings, requestCert: true, rejectUnauthorized: true, allowHTTP1: false });
+  const server: Http2Server = secure ?? createServer(settings);
   server.on('session', (session) => {
     sessions.add(session);
     session.on('close', () => sessions.delete(session));
@@ -42,6 +43,7 @@ export async function listenToPeers(host: PeerHost, { listen, tls }: ListenOptio
   });
   return {
     port: (server.address() as AddressInfo).port,
+    setTls: (changed) => secure?.setSecureContext(changed),
     serve() {
       const routes = connectNodeAdapter({
         routes: (router) => router.service(PeerService, peerService(host)),

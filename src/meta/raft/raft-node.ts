@@ -67,6 +67,8 @@ export interface RaftNodeDeps {
   readonly onWaiting?: ((peers: readonly string[]) => void) | undefined;
   /** Called when the node has stopped participating because of `error`. */
   readonly onFailed: (error: CairnError) => void;
+  /** Delivers renewed certificates, which replace `options.tls` for new connections. */
+  readonly renewals?: Pick<Listeners<[PeerTls]>, 'add'> | undefined;
 }
 
 const accountRows = prefixRange(textKey('auth/account/'));
@@ -82,6 +84,7 @@ export class RaftNode implements PeerHost {
   /** The senders of messages since the last `#reportWaiting`. */
   readonly #heard = new Set<NodeId>();
   #isWaiting = false;
+  readonly #tls: PeerTls | undefined;
   #links!: PeerLinks;
   #listener!: PeerListener;
   #log: RaftLogStore | undefined;
@@ -97,6 +100,11 @@ export class RaftNode implements PeerHost {
 
   private constructor(private readonly deps: RaftNodeDeps) {
     this.clock = deps.clock;
+    this.#tls = deps.options.tls && { ...deps.options.tls };
+    deps.renewals?.add((tls) => {
+      Object.assign(this.#tls!, tls);
+      this.#listener?.setTls(tls);
+    });
     this.incarnation = Buffer.from(deps.random.bytes(16)).toString('hex');
     // Every peer call during bootstrap or join adds a listener to this signal.
     setMaxListeners(0, this.#closing.signal);
@@ -145,12 +153,12 @@ export class RaftNode implements PeerHost {
       ownAddress: () => this.self.address,
       groupId: () => this.group?.groupId ?? '',
       addressOf: (id) => this.#addressOf(id),
-      tls: options.tls,
+      tls: this.#tls,
       clock,
       onBroken: (to, err) => logger.warn({ err }, `${this.#describe(to)} is unreachable, or refuses this node`),
       onRestored: (to) => logger.info({}, `${this.#describe(to)} is reachable again`),
     });
-    this.#listener = await listenToPeers(this, options);
+    this.#listener = await listenToPeers(this, { listen: options.listen, tls: this.#tls });
     this.self = {
       id: identity.id,
       name: options.name,

@@ -23,12 +23,15 @@ import type { Members } from '../../meta/raft/members.js';
 import { tracedKv } from '../../meta/traced-kv.js';
 import { refuseDamagedAtStart } from '../../store/trust/checked-tables.js';
 import { knownMetadataFile } from '../../store/trust/known-metadata.js';
+import type { CertificateFiles } from '../config/certificate-files.js';
 import { checkEtcdPrefix } from '../config/check-etcd-prefix.js';
 import type { ServerConfig } from '../config/config.js';
 import { type EtcdAccessConfig, etcdAccess } from '../config/etcd-access.js';
 import type { createLogger } from '../config/logger.js';
-import { readPasswordFile, readPem } from '../config/read-pem.js';
+import { type OpenedPeerTls, openPeerTls } from '../config/peer-tls.js';
+import { readPasswordFile } from '../config/read-pem.js';
 import { newTaskRunner } from '../config/runtime.js';
+import { peerCertificateCheck } from '../health/certificate-check.js';
 import type { HealthCheck } from '../health/health-monitor.js';
 import { etcdCheck, postgresCheck, quorumCheck } from '../health/metadata-checks.js';
 import { type RaftThreadDeps, startRaftThread } from '../threads/raft-thread.js';
@@ -68,6 +71,8 @@ export interface OpenedMetadata {
   readonly kv: KvStore;
   /** The members of the Raft group; undefined for other engines. */
   readonly members: Members | undefined;
+  /** Set for a Raft group with mutual TLS. */
+  readonly peerCertificates?: Pick<CertificateFiles, 'validity' | 'reload'> | undefined;
   /** Resolves when the database has lost commits, and `kv` is unusable. Only PostgreSQL detects that. */
   readonly rolledBack?: Promise<Rollback> | undefined;
   /** Set together with `rolledBack`: where the metadata is. */
@@ -219,9 +224,20 @@ async function refuseEmptyEngine({ data, meta }: MetadataDeps['config'], kv: KvS
 }
 
 async function openGroup(deps: MetadataDeps): Promise<OpenedEngine> {
+  const { tls: paths } = deps.config.raft;
+  const tls = paths && (await openPeerTls(paths, deps));
+  try {
+    return await joinGroup(deps, tls);
+  } catch (error) {
+    tls?.files.close();
+    throw error;
+  }
+}
+
+async function joinGroup(deps: MetadataDeps, tls: OpenedPeerTls | undefined): Promise<OpenedEngine> {
   const { logger, clock, makeSpace, setReadOnly = () => {}, onWaiting } = deps;
   const { data, nodeId, role, raft } = deps.config;
-  const { listen, initialMembers, join: addresses, tls } = raft;
+  const { listen, initialMembers, join: addresses } = raft;
   const self = initialMembers.find(({ name }) => name === nodeId);
   if (initialMembers.length > 0 && self === undefined) {
     throw new CairnError('invalid_argument', `node ${nodeId} is not listed in --peers`);
@@ -235,7 +251,7 @@ async function openGroup(deps: MetadataDeps): Promise<OpenedEngine> {
     join: addresses,
     joinSecretFile: raft.joinSecretFile,
     votes: role !== 'data',
-    tls: tls && { cert: readPem(tls.cert), key: readPem(tls.key), ca: readPem(tls.ca) },
+    tls: tls?.initial,
   };
   const directory = join(data, 'raft');
   const state = join(directory, 'state');
@@ -253,13 +269,19 @@ async function openGroup(deps: MetadataDeps): Promise<OpenedEngine> {
     makeSpace,
     onFailed,
     onWaiting,
+    renewals: tls?.renewals,
   });
   if (await hasLocal(data))
     logger.warn({ directory: metadata }, "this directory is ignored: the node uses its Raft group's metadata");
   return {
     ...thread,
+    kv: { ...thread.kv, close: () => thread.kv.close().finally(() => tls?.files.close()) },
+    peerCertificates: tls?.files,
     directories: async () =>
       (await nodeFileSystem.list(state)).filter((name) => /^\d+$/.test(name)).map((name) => join(state, name)),
-    healthChecks: async ({ rows, serving }) => [quorumCheck('raft', rows, serving)],
+    healthChecks: async ({ rows, serving }) => [
+      quorumCheck('raft', rows, serving),
+      ...(tls === undefined ? [] : [peerCertificateCheck(tls.files, clock)]),
+    ],
   };
 }

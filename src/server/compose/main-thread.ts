@@ -59,6 +59,8 @@ export interface Composition extends Pick<Handlers, 'http' | 'shutdown' | 'liste
   readonly accounts: Pick<Accounts, 'exist'>;
   /** Polls the settings of the OIDC issuers from now on. The result reloads them immediately, and never rejects. */
   followIssuers(read: ReadIssuers): () => Promise<void>;
+  /** Does nothing without peer certificates. Never rejects. */
+  reloadPeerCertificates(): Promise<void>;
   /** Joins the cluster. Call it once the node is reachable at `url`. */
   join(url: string): Promise<void>;
   readonly serving: ServingState;
@@ -106,7 +108,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     },
   });
   const { metadata } = storage;
-  const { kv } = metadata;
+  const { kv, peerCertificates } = metadata;
   closers.add(() => storage.store.close());
   await tier?.startSaving();
   closers.add(() => tier?.stopSaving());
@@ -179,6 +181,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       isReadOnly: () => serving.reason !== undefined,
       ignoredTokens: () => tokens.ignoredCount,
       workerDeaths: deps.workerDeaths,
+      peerCertificateEnd: peerCertificates && (() => peerCertificates.validity.to),
       others: workerSnapshots,
     },
   });
@@ -290,6 +293,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       monitor.add(issuersReloadCheck(reload));
       return () => reload.runNow();
     },
+    reloadPeerCertificates: async () => peerCertificates?.reload(),
     async join(url) {
       await retention.beforeJoin();
       await cluster.join(url, [...(replication?.capabilities ?? []), keepsKeyValues, encodesBlobs, takesFrames]);

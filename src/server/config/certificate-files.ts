@@ -20,7 +20,15 @@ export interface CertificateFilesDeps {
   readonly onChange: (certificates: Certificates) => void;
 }
 
+/** When a certificate is valid, in Unix milliseconds. */
+export interface Validity {
+  readonly from: number;
+  readonly to: number;
+  readonly toText: string;
+}
+
 export class CertificateFiles {
+  #validity!: Validity;
   #lastFingerprint: string;
   #cancelPoll: () => void = () => {};
   #isClosed = false;
@@ -37,8 +45,14 @@ export class CertificateFiles {
   static async open(deps: CertificateFilesDeps): Promise<{ files: CertificateFiles; certificates: Certificates }> {
     const lastFingerprint = await fingerprint(deps.files);
     const certificates = await read(deps.files);
-    warnIfExpiring(certificates, deps);
-    return { files: new CertificateFiles(deps, lastFingerprint), certificates };
+    const files = new CertificateFiles(deps, lastFingerprint);
+    files.#recordValidity(certificates);
+    return { files, certificates };
+  }
+
+  /** Of the certificate in use. */
+  get validity(): Validity {
+    return this.#validity;
   }
 
   /** Never rejects: failures are logged. */
@@ -48,7 +62,7 @@ export class CertificateFiles {
       this.#lastFingerprint = await fingerprint(files);
       const certificates = await read(files);
       onChange(certificates);
-      warnIfExpiring(certificates, this.deps);
+      this.#recordValidity(certificates);
       logger.info({ certificate: files.cert }, 'certificates reloaded');
     } catch (error) {
       logger.error({ err: error }, 'reloading the certificates failed; keeping the old ones');
@@ -58,6 +72,14 @@ export class CertificateFiles {
   close(): void {
     this.#isClosed = true;
     this.#cancelPoll();
+  }
+
+  #recordValidity({ cert }: Certificates): void {
+    const { clock, files, logger } = this.deps;
+    const { validFrom, validTo } = new X509Certificate(cert);
+    this.#validity = { from: parseTime(validFrom), to: parseTime(validTo), toText: validTo };
+    if (this.#validity.to - clock.now() > limits.certificateExpiryWarningMilliseconds) return;
+    logger.warn({ certificate: files.cert, validTo }, 'the certificate has expired or expires soon');
   }
 
   #schedulePoll(): void {
@@ -99,13 +121,4 @@ async function withTlsError<T>(path: string, work: () => Promise<T> | T): Promis
     const reason = cause instanceof Error ? cause.message : String(cause);
     throw new CairnError('failed_precondition', `${path} cannot be used for TLS: ${reason}`, { cause });
   }
-}
-
-function warnIfExpiring({ cert }: Certificates, { clock, files, logger }: CertificateFilesDeps): void {
-  const end = parseTime(new X509Certificate(cert).validTo);
-  if (end - clock.now() > limits.certificateExpiryWarningMilliseconds) return;
-  logger.warn(
-    { certificate: files.cert, validTo: new X509Certificate(cert).validTo },
-    'the certificate has expired or expires soon',
-  );
 }

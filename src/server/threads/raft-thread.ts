@@ -2,8 +2,10 @@
 
 import { Worker } from 'node:worker_threads';
 import type { Logger } from 'pino';
+import type { Listeners } from '../../base/async/listeners.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { Members } from '../../meta/raft/members.js';
+import type { PeerTls } from '../../meta/raft/peer-links.js';
 import { Channel } from './channel.js';
 import { kvProxy } from './kv-proxy.js';
 import type { RaftFailure, RaftHostServices, RaftServices, RaftWorkerData } from './raft-worker.js';
@@ -22,6 +24,8 @@ export interface RaftThreadDeps {
   readonly onFailed: (failure?: RaftFailure) => void;
   /** See `RaftNodeDeps`. */
   readonly onWaiting?: ((peers: readonly string[]) => void) | undefined;
+  /** Delivers renewed peer certificates, also while the node waits for its group. */
+  readonly renewals?: Pick<Listeners<[PeerTls]>, 'add'> | undefined;
   /** The thread's entry point. Defaults to `raft-worker.js`. */
   readonly script?: URL | undefined;
 }
@@ -46,6 +50,7 @@ export async function startRaftThread(deps: RaftThreadDeps): Promise<RaftThread>
     },
   });
   const node = channel.proxy('node');
+  deps.renewals?.add((tls) => channel.notifier('node').renew(tls));
   let closing: Promise<void> | undefined;
   const exited = new Promise<void>((resolve) => {
     worker.once('exit', () => {

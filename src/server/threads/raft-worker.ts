@@ -3,10 +3,12 @@
 
 import { once } from 'node:events';
 import { parentPort, workerData } from 'node:worker_threads';
+import { Listeners } from '../../base/async/listeners.js';
 import { systemClock } from '../../base/clock.js';
 import { systemRandom } from '../../base/random.js';
 import { privateFileSystem } from '../../lib/log/node-file-system.js';
 import { type Members, membersOf } from '../../meta/raft/members.js';
+import type { PeerTls } from '../../meta/raft/peer-links.js';
 import { RaftKv } from '../../meta/raft/raft-kv.js';
 import { RaftNode, type RaftNodeOptions } from '../../meta/raft/raft-node.js';
 import { Channel, type PlainError } from './channel.js';
@@ -24,7 +26,7 @@ export type RaftFailure = Pick<PlainError, 'code' | 'message'>;
 
 /** What this thread exposes. `kv` and `members` exist once `open` has resolved. */
 export interface RaftServices {
-  readonly node: { open(): Promise<void>; close(): Promise<void> };
+  readonly node: { open(): Promise<void>; renew(tls: PeerTls): void; close(): Promise<void> };
   readonly kv: KvService;
   readonly members: Members;
 }
@@ -40,6 +42,7 @@ export interface RaftHostServices {
 }
 
 const { directory, metadata, options } = workerData as RaftWorkerData;
+const renewals = new Listeners<[PeerTls]>();
 const stop = new AbortController();
 let kv: RaftKv | undefined;
 let hasFailed = false;
@@ -56,6 +59,7 @@ channel.expose('node', {
         options,
         directory,
         metadata,
+        renewals,
         fs: privateFileSystem,
         clock: systemClock,
         random: systemRandom,
@@ -80,6 +84,7 @@ channel.expose('node', {
     channel.expose('kv', kvService(kv));
     channel.expose('members', membersOf(node));
   },
+  renew: (tls) => renewals.emit(tls),
   async close() {
     stop.abort();
     await kv?.close();

@@ -7,11 +7,12 @@ import { join } from 'node:path';
 import { createClient } from '@connectrpc/connect';
 import { createGrpcTransport } from '@connectrpc/connect-node';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { Listeners } from '../../../src/base/async/listeners.js';
 import { PeerService } from '../../../src/gen/cairn/raft/v1/peer_service_pb.js';
 import { textKey } from '../../../src/meta/keys.js';
 import type { PeerTls } from '../../../src/meta/raft/peer-links.js';
 import { type CertificateFile, useAuthority } from '../../support/certificates.js';
-import { bootstrapGroup, type StartedNode } from '../../support/raft-nodes.js';
+import { bootstrapGroup, type StartedNode, startNode } from '../../support/raft-nodes.js';
 
 let directory: string;
 const authority = useAuthority();
@@ -61,4 +62,19 @@ it.each([
 
 it('plain text', async () => {
   expect(await hello({}, 'http')).toBe('refused');
+});
+
+it('a node with an expired certificate rejoins once it has a renewed one', async () => {
+  const { options, kv } = nodes.pop()!;
+  await kv.close();
+  const tlsFor = (days: number) => ({ ...pems(authority.issue('node/OU=node', { days })), ca: `${authority.trusted}` });
+  const renewals = new Listeners<[PeerTls]>();
+  const warnings: string[] = [];
+  const logger = { info() {}, warn: (_: object, message: string) => void warnings.push(message) };
+  const node = await startNode(directory, { ...options, tls: tlsFor(0) }, undefined, logger, renewals);
+  nodes.push(node);
+  await expect.poll(() => warnings.join()).toContain('refuses this node');
+  renewals.emit(tlsFor(1));
+  const put = () => node.kv.txn({ success: [{ kind: 'put', key: textKey('renewed'), value: textKey('yes') }] });
+  await expect.poll(put).toMatchObject({ succeeded: true });
 });

@@ -1,0 +1,55 @@
+import { readFileSync } from 'node:fs';
+import { connect as connectTls } from 'node:tls';
+import { expect, it, onTestFinished } from 'vitest';
+import { peerCertificateCheck } from '../../../src/server/health/certificate-check.js';
+import { runCairn, startCairnServer } from '../../support/cairn-process.js';
+import { useAuthority } from '../../support/certificates.js';
+import { freePorts } from '../../support/free-ports.js';
+import { testDirectory } from '../../support/tiers.js';
+
+const day = 86_400_000;
+const authority = useAuthority();
+
+it.each([
+  { lifetime: 825, left: 22, want: [] },
+  { lifetime: 825, left: 20, want: ['peer_certificate_expires degraded'] },
+  { lifetime: 1, left: 0.3, want: [] },
+  { lifetime: 1, left: 0.2, want: ['peer_certificate_expires degraded'] },
+  { lifetime: 825, left: 0, want: ['peer_certificate_expired failing'] },
+])('reports $want with $left of $lifetime days left', async ({ lifetime, left, want }) => {
+  const validity = { from: 0, to: lifetime * day, toText: 'some day' };
+  const found = await peerCertificateCheck({ validity }, { now: () => (lifetime - left) * day }).read(false);
+  expect(found.map(({ code, state }) => `${code} ${state}`)).toEqual(want);
+});
+
+it('a node reports its expired peer certificate, and presents the renewed one without a restart', async () => {
+  const { files, put } = authority.place(authority.issue('old/OU=node', { days: 0 }));
+  const [port] = await freePorts(1);
+  const tls = ['--peer-tls-cert', files.cert, '--peer-tls-key', files.key, '--peer-tls-ca', authority.ca];
+  const flags = ['--data', await testDirectory(), '--meta', 'raft', '--peer-listen', `127.0.0.1:${port}`, ...tls];
+  const server = await startCairnServer(flags, { ownProcess: true });
+  onTestFinished(async () => void (await server.stop()));
+  const status = async () => (await runCairn(['status', '--json'], { server: server.url })).stdout;
+  const secondsLeft = async () => {
+    const metrics = await (await fetch(`${server.url}/metrics`)).text();
+    return Number(/^cairn_peer_certificate_expiry_timestamp_seconds (\S+)$/m.exec(metrics)![1]) - Date.now() / 1000;
+  };
+  const renewed = authority.issue('new/OU=node', { days: 90 });
+  const presentedName = () =>
+    new Promise((resolve) => {
+      const identity = { cert: readFileSync(renewed.cert), key: readFileSync(renewed.key), ca: authority.trusted };
+      const socket = connectTls({ host: '127.0.0.1', port, ALPNProtocols: ['h2'], ...identity }, () => {
+        resolve(socket.getPeerCertificate().subject.CN);
+        socket.destroy();
+      }).on('error', (error: NodeJS.ErrnoException) => resolve(error.code));
+    });
+  expect(await status()).toContain('"peer_certificate_expired"');
+  expect(await secondsLeft()).toBeLessThanOrEqual(0);
+  expect(await presentedName()).toBe('CERT_HAS_EXPIRED');
+
+  put(renewed);
+  server.child.kill('SIGHUP');
+  await expect.poll(presentedName).toBe('new');
+  expect(await status()).not.toContain('peer_certificate');
+  expect(await secondsLeft()).toBeGreaterThan(89 * 86_400);
+});
