@@ -17,14 +17,13 @@ export async function closeSharedServers(): Promise<void> {
   for (const server of shared.values()) await (await server).close();
 }
 
+const defaultWorkers = defaultsWithin(readContainerLimits()).workers;
 /** The flag for the server's default number of workers. */
-export const defaultThreads = `--workers=${defaultsWithin(readContainerLimits()).workers}` as const;
+export const defaultThreads = `--workers=${defaultWorkers}` as const;
 
 /** The row label for a server started with `defaultThreads`. */
 export const byDefault: string =
-  defaultsWithin(readContainerLimits()).workers === 0
-    ? 'by default (one thread)'
-    : `by default (${defaultWorkers()} workers)`;
+  defaultWorkers === 0 ? 'by default (one thread)' : `by default (${defaultWorkers} workers)`;
 
 /**
  * Single-threaded unless `flags` includes `defaultThreads`. `--no-lane` stands for `--no-fast-path`, because a
