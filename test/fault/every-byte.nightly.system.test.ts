@@ -18,6 +18,7 @@ import { allParentsBytes, computeParents } from '../../src/lib/blake3/slice/comp
 import { parentBytes, SubtreeHasher } from '../../src/lib/blake3/slice/subtree-hasher.js';
 import { checkLevelFiles } from '../../src/lib/leveldb/level-files.js';
 import { nodeFileSystem as fs } from '../../src/lib/log/node-file-system.js';
+import { readProgress } from '../../src/lib/log/progress-file.js';
 import { checkOutboards } from '../../src/server/offline/fsck/check-outboards.js';
 import { fsck } from '../../src/server/offline/fsck/fsck.js';
 import { type CheckedBlobs, checkBlobs } from '../../src/store/cas/fsck/check-blobs.js';
@@ -27,8 +28,8 @@ import { emptyScrubRecord, scrubFile } from '../../src/store/cas/scrub-record.js
 import { readStoreId } from '../../src/store/cas/store-file.js';
 import { shareLeases } from '../../src/store/gc/leases.js';
 import { readLeases, saveLeases } from '../../src/store/gc/leases-file.js';
+import { evidenceFiles } from '../../src/store/trust/evidence-files.js';
 import { knownMetadataFile } from '../../src/store/trust/known-metadata.js';
-import { readReachedRevision } from '../../src/store/trust/metadata-progress.js';
 import { serveDirectory } from '../support/full-store.js';
 import { itRandom } from '../support/it-random.js';
 import { type SeededRandom, seededRandom } from '../support/random.js';
@@ -120,8 +121,11 @@ const isCorrupt = (read: () => Promise<unknown>) =>
 /** For each kind of file, a check that reports whether it detects a corrupt byte. */
 const finders: readonly { readonly files: RegExp; readonly finds: (at: number) => Promise<boolean> }[] = [
   { files: /^CAIRN$/, finds: () => isCorrupt(() => readStoreId({ fs, directory: data })) },
-  { files: /^metadata-known$/, finds: () => isCorrupt(() => knownMetadataFile(data).read()) },
-  { files: /^metadata-reached$/, finds: async () => readReachedRevision(data) === undefined },
+  { files: /^(log\/\.)?metadata-known$/, finds: () => isCorrupt(() => knownMetadataFile(data).read()) },
+  {
+    files: /^(log\/\.)?metadata-reached$/,
+    finds: async () => evidenceFiles('metadata-reached').some((file) => readProgress(join(data, file)).length === 0),
+  },
   { files: /^log-reached$/, finds: async () => readLogProgress(data) === undefined },
   { files: /^scrub$/, finds: () => isCorrupt(() => scrubFile(fs, data).read()) },
   { files: /^history$/, finds: () => isCorrupt(() => historyFile(fs, data).load()) },
@@ -130,7 +134,7 @@ const finders: readonly { readonly files: RegExp; readonly finds: (at: number) =
   { files: /^index\//, finds: async () => (await checkLevelFiles(join(data, 'index'), true)).length > 0 },
   { files: /^meta\//, finds: async () => (await checkLevelFiles(join(data, 'meta'), true)).length > 0 },
   {
-    files: /^log\//,
+    files: /^log\/\w/,
     async finds() {
       let isFound = false;
       const checked = await check(() => {
@@ -214,6 +218,8 @@ async function expectFound({ files, finds }: (typeof finders)[number], random: S
       writeSync(file, Uint8Array.of(byte), 0, 1, at);
     }
     closeSync(file);
-    expect(missed, name).toEqual(name.startsWith('log/') ? deadIn(bytes).filter((at) => at % step === first) : []);
+    expect(missed, name).toEqual(
+      name.endsWith('.log') && name.startsWith('log/') ? deadIn(bytes).filter((at) => at % step === first) : [],
+    );
   }
 }

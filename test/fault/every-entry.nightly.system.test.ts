@@ -1,4 +1,4 @@
-// Harms each entry of a real data directory in turn, and then lets the server do everything that deletes. If status is
+// Harms each entry of a real data directory in turn, and each group that a shell pattern matches, and then lets the server do everything that deletes. If status is
 // healthy, all data must read back as it stands. Otherwise it must once the entry's top-level file or directory is put
 // back. No stranger is ever admitted, and the backup keeps every blob.
 
@@ -127,15 +127,41 @@ async function harmsOf(entry: string): Promise<Record<string, Harm>> {
   };
 }
 
-const cases: { entry: string; how: string; harm: Harm }[] = [];
+const cases: { name: string; entries: readonly string[]; how: string; harm: Harm }[] = [];
 for (const entry of (await readdir(sound, { recursive: true })).sort()) {
-  for (const [how, harm] of Object.entries(await harmsOf(entry))) cases.push({ entry, how, harm });
+  for (const [how, harm] of Object.entries(await harmsOf(entry)))
+    cases.push({ name: entry, entries: [entry], how, harm });
 }
 
-it.each(cases)('$entry: $how', async ({ entry, harm }) => {
+/** The groups of top-level entries with a common prefix or suffix, each under its longest pattern. */
+function patternsOf(names: readonly string[]): Map<string, string> {
+  const patterns = new Map<string, string>();
+  for (const name of names) {
+    for (let length = 1; length <= name.length; length++) {
+      const [prefix, suffix] = [name.slice(0, length), name.slice(-length)];
+      patterns.set(names.filter((each) => each.startsWith(prefix)).join(), `${prefix}*`);
+      patterns.set(names.filter((each) => each.endsWith(suffix)).join(), `*${suffix}`);
+    }
+  }
+  return patterns;
+}
+
+for (const [group, name] of patternsOf((await readdir(sound)).sort())) {
+  const entries = group.split(',');
+  if (entries.length === 1) continue;
+  const remove: Harm = (path) => rm(path, { recursive: true });
+  const restore: Harm = (path) =>
+    existsSync(join(older, basename(path))) ? copy(join(older, basename(path)), path) : remove(path);
+  cases.push(
+    { name, entries, how: 'all removed', harm: remove },
+    { name, entries, how: 'all older copies', harm: restore },
+  );
+}
+
+it.each(cases)('$name: $how', async ({ entries, harm }) => {
   const [data, repository] = [join(root, 'data'), join(root, 'repository')];
   await Promise.all([copy(sound, data), copy(backups, repository)]);
-  await harm(join(data, entry));
+  for (const entry of entries) await harm(join(data, entry));
 
   // A server may also refuse to start, with an error of its own.
   const server = await start(data).catch((error: Error) => void expect(error.message).toMatch(/^cairn: |: cairn: /m));
@@ -159,8 +185,7 @@ it.each(cases)('$entry: $how', async ({ entry, harm }) => {
     }
   }
 
-  const top = entry.split('/')[0]!;
-  await copy(join(sound, top), join(data, top));
+  for (const top of entries.map((entry) => entry.split('/')[0]!)) await copy(join(sound, top), join(data, top));
   await serving(data, async (url) => {
     await cairn(url, 'scrub', '--now');
     expect(await cairn(url, 'gc', '--accept-loss', '--trust-metadata')).toMatchObject({ code: 0 });

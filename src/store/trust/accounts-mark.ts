@@ -3,11 +3,12 @@
 //
 // Only the mark's existence matters. Only an operator's decision, recorded in the metadata, removes it.
 
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { nodeFileSystem as fs } from '../../lib/log/node-file-system.js';
 import type { ObjectStore } from '../../lib/object-store/object-store.js';
 import { textKey } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
+import { evidenceFiles, writeEvidence } from './evidence-files.js';
 
 export interface AccountsMark {
   isSet(): Promise<boolean>;
@@ -19,17 +20,19 @@ export interface AccountsMark {
 const name = 'has-accounts';
 const removedKey = textKey('retain/accounts-removed');
 
-/** The file is empty, so that it fits on a full disk. */
+/** The file and its copy are empty, so that they fit on a full disk. */
 export function accountsMarkFile(directory: string): AccountsMark {
-  const isSet = async () => (await fs.list(directory)).includes(name);
+  const exists = async (path: string) => (await fs.list(dirname(path))).includes(basename(path));
+  const paths = evidenceFiles(name).map((file) => join(directory, file));
   return {
-    isSet,
-    async set() {
-      if (await isSet()) return;
-      await (await fs.create(join(directory, name))).close();
-      await fs.syncDirectory(directory);
-    },
-    clear: () => fs.remove(join(directory, name)).then(() => fs.syncDirectory(directory)),
+    isSet: async () => (await Promise.all(paths.map(exists))).includes(true),
+    set: () =>
+      writeEvidence(directory, name, async (path) => {
+        if (await exists(path)) return;
+        await (await fs.create(path)).close();
+        await fs.syncDirectory(dirname(path));
+      }),
+    clear: () => writeEvidence(directory, name, (path) => fs.remove(path).then(() => fs.syncDirectory(dirname(path)))),
   };
 }
 

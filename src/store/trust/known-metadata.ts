@@ -9,6 +9,7 @@ import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
 import { checkedLines, readSmallFile } from '../../lib/log/small-file.js';
 import type { ObjectStore } from '../../lib/object-store/object-store.js';
+import { evidenceFiles, writeEvidence } from './evidence-files.js';
 
 export interface KnownMetadata {
   /** The cluster id. */
@@ -38,22 +39,31 @@ const encodeRevision = ({ revision }: KnownMetadata) =>
 const decodeRevision = (digits: string) => (Number(digits) === Number.MAX_SAFE_INTEGER ? 'distrusted' : Number(digits));
 
 export function knownMetadataFile(directory: string): KnownMetadataStorage {
-  const path = join(directory, 'metadata-known');
   const write = (known: KnownMetadata) => {
-    const lines = `metadata ${known.id}\nrevision ${encodeRevision(known)}\n`;
-    return replaceFile(nodeFileSystem, path, Buffer.from(checkedLines.encode(lines)));
+    const bytes = Buffer.from(checkedLines.encode(`metadata ${known.id}\nrevision ${encodeRevision(known)}\n`));
+    return writeEvidence(directory, 'metadata-known', (path) => replaceFile(nodeFileSystem, path, bytes));
   };
   return {
     async read() {
-      const bytes = await readSmallFile(nodeFileSystem, path);
-      if (bytes === undefined) return undefined;
-      const [, id, digits] = /^metadata (\S+)\nrevision (\d{1,16})\n$/.exec(checkedLines.decode(bytes) ?? '') ?? [];
-      if (id === undefined) throw new CairnError('corrupt', `${path} is damaged`);
-      return { id, revision: decodeRevision(digits!) };
+      const [file, copy] = await Promise.all(
+        evidenceFiles('metadata-known').map((name) => readKnown(join(directory, name))),
+      );
+      if (file === undefined || copy === undefined) return file ?? copy;
+      if (file.id !== copy.id) return { id: copy.id, revision: 'distrusted' };
+      return encodeRevision(file) > encodeRevision(copy) ? file : copy;
     },
     write,
     advance: write,
   };
+}
+
+/** Reads `metadata-known` or its copy. Throws `corrupt` if it is damaged. */
+export async function readKnown(path: string): Promise<KnownMetadata | undefined> {
+  const bytes = await readSmallFile(nodeFileSystem, path);
+  if (bytes === undefined) return undefined;
+  const [, id, digits] = /^metadata (\S+)\nrevision (\d{1,16})\n$/.exec(checkedLines.decode(bytes) ?? '') ?? [];
+  if (id === undefined) throw new CairnError('corrupt', `${path} is damaged`);
+  return { id, revision: decodeRevision(digits!) };
 }
 
 /** Objects are immutable, so the value is in the name, `known/REVISION-ID`, and the greatest name wins. */

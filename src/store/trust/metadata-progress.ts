@@ -14,20 +14,21 @@ import { ProgressFile, readProgress } from '../../lib/log/progress-file.js';
 import { currentRevision } from '../../meta/current-revision.js';
 import { compareKeys } from '../../meta/keys.js';
 import type { KvStore, Operation } from '../../meta/kv.js';
+import { evidenceFiles } from './evidence-files.js';
 import { distrustMetadata, knownMetadataFile } from './known-metadata.js';
 
-const reachedPath = (data: string) => join(data, 'metadata-reached');
+const reachedPaths = (data: string) => evidenceFiles('metadata-reached').map((file) => join(data, file));
 const writtenPath = (data: string) => join(data, 'metadata-written');
 
-/** Undefined if the file is missing or torn. */
+/** Undefined if the file and its copy are missing or torn. */
 export function readReachedRevision(data: string): number | undefined {
-  return readProgress(reachedPath(data))[0];
+  const revisions = reachedPaths(data).flatMap(readProgress);
+  return revisions.length === 0 ? undefined : Math.max(...revisions);
 }
 
 /** Call this when the metadata is replaced on purpose. No server may have the directory open. */
 export async function forgetReachedRevision(data: string): Promise<void> {
-  await nodeFileSystem.remove(reachedPath(data));
-  await nodeFileSystem.remove(writtenPath(data));
+  for (const path of [...reachedPaths(data), writtenPath(data)]) await nodeFileSystem.remove(path);
 }
 
 export interface ProgressDeps {
@@ -53,9 +54,12 @@ export async function trackProgress(deps: ProgressDeps): Promise<{ readonly kv: 
   const isRowOlder = ownRow !== undefined && ownRow.revision < (readProgress(writtenPath(data))[0] ?? 0);
   if (isRowOlder || opened < (reached ?? 0)) await distrustMetadata(knownMetadataFile(data));
   if (reached === undefined) await forgetReachedRevision(data);
-  const file = new ProgressFile(reachedPath(data), onFailed);
+  const files = reachedPaths(data).map((path) => new ProgressFile(path, onFailed));
+  const record = (revision: number) => {
+    for (const file of files) file.record(revision);
+  };
   const written = new ProgressFile(writtenPath(data), onFailed);
-  file.record(opened);
+  record(opened);
   const putsOwnRow = (operation: Operation) => operation.kind === 'put' && compareKeys(operation.key, ownKey!) === 0;
   const tracked: KvStore = {
     get: (...request) => kv.get(...request),
@@ -63,7 +67,7 @@ export async function trackProgress(deps: ProgressDeps): Promise<{ readonly kv: 
     count: (...request) => kv.count(...request),
     async txn(txn) {
       const result = await kv.txn(txn);
-      file.record(result.revision);
+      record(result.revision);
       if (isExternal && result.succeeded && txn.success?.some(putsOwnRow)) written.record(result.revision);
       return result;
     },
@@ -77,14 +81,13 @@ export async function trackProgress(deps: ProgressDeps): Promise<{ readonly kv: 
     name: 'metadata-progress',
     intervalMilliseconds: limits.reachedRevisionMilliseconds,
     hasFailureCondition: true,
-    run: async () => file.record(await currentRevision(kv)),
+    run: async () => record(await currentRevision(kv)),
   });
   if (isExternal) void recording.runNow();
   const stop = () => {
     // A database that does not respond must not delay the shutdown.
     void recording.close();
-    file.close();
-    written.close();
+    for (const file of [...files, written]) file.close();
   };
   return { kv: tracked, stop };
 }

@@ -19,7 +19,8 @@ import { openLevelRowDb } from '../../../meta/level-row-db.js';
 import { decodeUploadRow, uploadKeys } from '../../../names/file/upload-rows.js';
 import { CallbackMarks } from '../../../store/gc/marks.js';
 import { Reachability } from '../../../store/gc/reachability.js';
-import { knownMetadataFile } from '../../../store/trust/known-metadata.js';
+import { evidenceFiles } from '../../../store/trust/evidence-files.js';
+import { knownMetadataFile, readKnown } from '../../../store/trust/known-metadata.js';
 import { readReachedRevision } from '../../../store/trust/metadata-progress.js';
 import { dataKinds } from '../../data-kinds.js';
 import type { BlobsToCheck, CheckDeps } from './finding.js';
@@ -102,22 +103,24 @@ export async function findReferencedDamage(
 }
 
 async function checkKnown({ data, report }: CheckDeps, kv: LevelKv): Promise<void> {
-  const where = 'metadata-known';
-  try {
-    const known = await knownMetadataFile(data).read();
-    // If the metadata has no cluster id, this creates one, but only in the scratch copy.
-    const isSame = known?.id === (await ensureClusterId(kv, systemRandom));
-    // A member of a Raft group may have stopped before it applied all that it acknowledged.
-    const reached = (await fs.list(data)).includes('raft') ? 0 : (readReachedRevision(data) ?? 0);
-    if (known === undefined) return;
-    const { revision } = await kv.status();
-    if (isSame && known.revision !== 'distrusted' && Math.max(known.revision, reached) <= revision) return;
-    const advice = 'restore a backup, or accept the current metadata with `cairn gc --trust-metadata`';
-    report({ where, what: 'the metadata was rolled back or replaced', advice });
-  } catch (error) {
-    if (!(error instanceof CairnError)) throw error;
-    report({ where, what: 'the file is damaged', advice: 'delete it; the server recreates it' });
+  let isDamaged = false;
+  for (const where of evidenceFiles('metadata-known')) {
+    await readKnown(join(data, where)).catch((error: unknown) => {
+      if (!(error instanceof CairnError)) throw error;
+      isDamaged = true;
+      report({ where, what: 'the file is damaged', advice: 'delete it; the server recreates it' });
+    });
   }
+  const known = isDamaged ? undefined : await knownMetadataFile(data).read();
+  if (known === undefined) return;
+  // If the metadata has no cluster id, this creates one, but only in the scratch copy.
+  const isSame = known.id === (await ensureClusterId(kv, systemRandom));
+  // A member of a Raft group may have stopped before it applied all that it acknowledged.
+  const reached = (await fs.list(data)).includes('raft') ? 0 : (readReachedRevision(data) ?? 0);
+  const { revision } = await kv.status();
+  if (isSame && known.revision !== 'distrusted' && Math.max(known.revision, reached) <= revision) return;
+  const advice = 'restore a backup, or accept the current metadata with `cairn gc --trust-metadata`';
+  report({ where: 'metadata-known', what: 'the metadata was rolled back or replaced', advice });
 }
 
 /** Verifies the checksums of the staged tails of unfinished uploads. */

@@ -1,6 +1,7 @@
 // `cairn fsck` for a data directory that no server has open: verifies all live data, and that the log, index and
 // metadata are consistent. It takes the directory's lock, and modifies nothing unless `repair` or `cutMetadata` is set.
 
+import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { unfinishedRestoreFile } from '../../../backup/unfinished-restore.js';
@@ -12,6 +13,7 @@ import { systemRandom } from '../../../base/random.js';
 import { cutChanges, damagedChanges } from '../../../lib/leveldb/level-files.js';
 import { checkLog, type LogFlaw } from '../../../lib/log/check-log.js';
 import { nodeFileSystem as fs } from '../../../lib/log/node-file-system.js';
+import { readProgress } from '../../../lib/log/progress-file.js';
 import type { LogPosition } from '../../../lib/log/record.js';
 import { type CheckedBlobs, checkBlobs, compareRow } from '../../../store/cas/fsck/check-blobs.js';
 import { tablePath } from '../../../store/cas/load-known.js';
@@ -24,8 +26,8 @@ import { scrubFile } from '../../../store/cas/scrub-record.js';
 import { lockStore, readStoreId } from '../../../store/cas/store-file.js';
 import { readLeases } from '../../../store/gc/leases-file.js';
 import { findDamagedTable } from '../../../store/trust/checked-tables.js';
+import { evidenceFiles } from '../../../store/trust/evidence-files.js';
 import { distrustMetadata, knownMetadataFile } from '../../../store/trust/known-metadata.js';
-import { readReachedRevision } from '../../../store/trust/metadata-progress.js';
 import { isReadOnly, openDataDirectory, refuseBucket } from '../../backend/data-directory.js';
 import { serverConfig } from '../../config/config.js';
 import { createLogger } from '../../config/logger.js';
@@ -86,7 +88,7 @@ export async function fsck({ data, repair, cutMetadata, onFinding, progress }: F
     await checkSavedTables(deps, names);
     await checkScrubRecord(deps);
     await checkLeasesFile(deps, names);
-    checkReachedRevision(deps, names);
+    checkReachedRevision(deps);
     const onFlaw = (flaw: LogFlaw) => {
       if (flaw.isLoss) lost.push(flaw);
       report(flawFinding(data, flaw));
@@ -185,9 +187,11 @@ async function checkLeasesFile({ data, report }: CheckDeps, names: readonly stri
   report({ where: 'promises', what, ...derived });
 }
 
-function checkReachedRevision({ data, report }: CheckDeps, names: readonly string[]): void {
-  if (!names.includes('metadata-reached') || readReachedRevision(data) !== undefined) return;
-  report({ where: 'metadata-reached', what: 'the record of the last metadata revision is damaged', ...derived });
+function checkReachedRevision({ data, report }: CheckDeps): void {
+  for (const where of evidenceFiles('metadata-reached')) {
+    if (!existsSync(join(data, where)) || readProgress(join(data, where)).length > 0) continue;
+    report({ where, what: 'the record of the last metadata revision is damaged', ...derived });
+  }
 }
 
 async function checkScrubRecord({ data, report }: CheckDeps): Promise<void> {
