@@ -51,7 +51,10 @@ export interface StatOptions {
   readonly intent?: 'keep' | 'hold' | undefined;
   /** Matters only with an intent. */
   readonly protection?: Protection | undefined;
-  /** The caller will write a missing blob, so a tier may report one as missing without asking its upstream. */
+  /**
+   * The caller will write a missing blob, and drop the upload of an existing one. So a tier may report one as missing without
+   * asking its upstream, and a disk checks that the file of a large one exists.
+   */
   readonly precedesWrite?: boolean | undefined;
   /** A hint for a tier that the caller will read these blobs, which have these sizes, for one response. */
   readonly willRead?: readonly Digest[] | undefined;

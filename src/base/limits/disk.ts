@@ -9,6 +9,10 @@ export const diskLimits = {
   logRetryMilliseconds: 1000,
   /** Longest description of the owner in a lock file. */
   lockOwnerTextBytesMax: 64,
+  /** How often a server checks that its open files are still at their paths. */
+  fileWatchMilliseconds: 3000,
+  /** The large blobs whose files a start looks for. */
+  startFileSampleCount: 16,
   /** A log segment is sealed when it reaches this size. */
   segmentBytesTarget: 256 * mib,
   /** Concurrent appends during compaction. */

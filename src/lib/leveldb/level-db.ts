@@ -10,8 +10,10 @@ import { basename } from 'node:path';
 import { Level } from 'level';
 import { type Clock, sleep, systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
+import type { FileWatch } from '../../base/file-watch.js';
 import { limits } from '../../base/limits.js';
 import { systemCode } from '../../base/node/system-error.js';
+import { findDisplacedFile, lockIdentity } from './displaced-files.js';
 import { levelError } from './level-error.js';
 import { damagedChanges } from './level-files.js';
 import { type LevelChange, type LevelRows, RefusedRows, requireSpaceToOpen } from './level-recovery.js';
@@ -26,6 +28,8 @@ export interface LevelDbOptions {
   readonly makeSpace?: (() => Promise<void>) | undefined;
   /** Called with the error of each failed write, and with undefined when the database accepts writes again. */
   readonly onTrouble?: ((error: CairnError | undefined) => void) | undefined;
+  /** Gets a check that the database's files are still in its directory. */
+  readonly watch?: Pick<FileWatch, 'add'> | undefined;
   /** Creates the database; tests pass one that fails. */
   readonly create?: ((directory: string) => LevelRows) | undefined;
 }
@@ -74,7 +78,7 @@ export class LevelDb implements LevelReader {
   readonly #options: LevelDbOptions;
   readonly #clock: Clock;
   #db: LevelRows;
-  #writing: Promise<void> = Promise.resolve();
+  #writing: Promise<unknown> = Promise.resolve();
   /** The last change of the last successful write. */
   #lastChange: LevelChange | undefined;
   #trouble: Trouble | undefined;
@@ -82,6 +86,7 @@ export class LevelDb implements LevelReader {
   /** Cursors and snapshots in use. */
   #readers = 0;
   #onQuiet = () => {};
+  #stopWatching: (() => void) | undefined;
   #isClosed = false;
 
   private constructor(directory: string, name: string, options: LevelDbOptions, db: LevelRows) {
@@ -104,7 +109,18 @@ export class LevelDb implements LevelReader {
       await options.makeSpace();
       return open();
     });
-    return new LevelDb(directory, name, options, db);
+    const opened = new LevelDb(directory, name, options, db);
+    if (options.watch !== undefined) {
+      const lock = await lockIdentity(directory).catch(() => undefined);
+      opened.#stopWatching = options.watch.add(() => opened.#findDisplaced(lock));
+    }
+    return opened;
+  }
+
+  /** A write may replace the log, so a finding is confirmed between two writes. */
+  async #findDisplaced(lock: string | undefined): Promise<string | undefined> {
+    const find = () => findDisplacedFile(this.#db, this.#directory, lock);
+    return (await find()) && this.#inTurn(find);
   }
 
   getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
@@ -209,13 +225,14 @@ export class LevelDb implements LevelReader {
   }
 
   async close(): Promise<void> {
+    this.#stopWatching?.();
     await this.#inTurn(async () => {
       this.#isClosed = true;
       await this.#db.close();
     });
   }
 
-  #inTurn(work: () => Promise<void>): Promise<void> {
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
     const done = this.#writing.then(work);
     this.#writing = done.catch(() => {});
     return done;

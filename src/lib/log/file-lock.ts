@@ -35,7 +35,7 @@ async function attempt(ownerText: string, open: () => Promise<OpenFile>, tryLock
         writeOwnerText(file, '')
           .then(unlock)
           .finally(() => file.close());
-      return { release };
+      return { release, isAtPath: async () => (await file.isAtPath?.()) ?? true };
     }
     const heldBy = await readOwnerText(file);
     await file.close();
@@ -73,7 +73,7 @@ async function lockForProcess(path: string, ownerText: string, open: () => Promi
   }
   if ('heldBy' in lock) return lock;
   const { release } = lock;
-  return { release: () => release().finally(() => ownerTexts.delete(name)) };
+  return { ...lock, release: () => release().finally(() => ownerTexts.delete(name)) };
 }
 
 const lockThroughLevel: TryLock = async ({ path }) => {

@@ -20,11 +20,13 @@ export interface OpenFile {
   truncate(size: number): Promise<void>;
   /** Makes the file's bytes and size durable. After a failure nothing about its unsynced bytes is known. */
   sync(): Promise<void>;
+  /** Whether `path` still names this file. Absent where nothing else can change the disk. */
+  isAtPath?(): Promise<boolean>;
   /** Idempotent. */
   close(): Promise<void>;
 }
 
-export interface FileLock {
+export interface FileLock extends Pick<OpenFile, 'isAtPath'> {
   release(): Promise<void>;
 }
 

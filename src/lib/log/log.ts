@@ -6,6 +6,7 @@
 import type { Durability } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { assert, CairnError } from '../../base/errors.js';
+import type { FileWatch } from '../../base/file-watch.js';
 import type { Random } from '../../base/random.js';
 import type { AppendObserver } from './append-batch.js';
 import { Appender } from './appender.js';
@@ -14,7 +15,7 @@ import type { LogPosition, NewRecord, RecordPlace, ScannedRecord } from './recor
 import { RecordReader } from './record-reader.js';
 import { recoverLog } from './recovery.js';
 import { type DamagedStretch, type ScanReport, scanSealed } from './scanner.js';
-import type { Segment, SegmentInfo } from './segment.js';
+import { type Segment, type SegmentInfo, segmentFileName } from './segment.js';
 
 export type { AppendObserver } from './append-batch.js';
 export type { RecordReader } from './record-reader.js';
@@ -38,6 +39,8 @@ export interface LogDeps {
   readonly onRemoved?: (segment: number) => void;
   /** Called for every damaged run of bytes that an open or a scan had to skip. If it throws, they fail. */
   readonly onDamage?: (stretch: DamagedStretch) => void;
+  /** Gets a check that the segments are still at their paths. */
+  readonly watch?: Pick<FileWatch, 'add'> | undefined;
   /** Called after each group commit in 'disk' durability. */
   readonly onCommitted?: ((end: LogPosition) => void) | undefined;
 }
@@ -46,12 +49,16 @@ export class Log {
   readonly #deps: LogDeps;
   readonly #segments: Map<number, Segment>;
   readonly #appender: Appender;
+  /** Segments whose files this log has begun to remove. */
+  readonly #removing = new Set<number>();
+  readonly #stopWatching: (() => void) | undefined;
   #closing: Promise<void> | undefined;
 
   private constructor(deps: LogDeps, segments: Map<number, Segment>, appender: Appender) {
     this.#deps = deps;
     this.#segments = segments;
     this.#appender = appender;
+    this.#stopWatching = deps.watch?.add(() => this.#findDisplaced());
   }
 
   /**
@@ -114,6 +121,11 @@ export class Log {
     return Array.from(this.#segments.values(), (segment) => segment.info);
   }
 
+  /** The descriptor of each segment, for `SegmentFiles` in another thread. Valid until the segment is removed. */
+  descriptors(): Map<number, number> {
+    return new Map(Array.from(this.#segments, ([id, { file }]) => [id, file.fd]));
+  }
+
   /**
    * Opens one record and pins its segment synchronously. `lengthHint` is the size of the first read; pass the record's
    * length if known, so that a small record costs one read. Fails with `not_found` if the segment was removed, or
@@ -168,8 +180,10 @@ export class Log {
     // Only this segment's header records where the previous one ends, so truncate that one's file first.
     const previous = this.#segments.get(segment.header?.previousSegment ?? 0);
     if (previous !== undefined) await this.#appender.cut(previous);
+    this.#removing.add(id);
     await this.#deps.fs.remove(segment.file.path);
     await this.#appender.syncDirectory();
+    this.#removing.delete(id);
     if (!this.#segments.delete(id)) return;
     this.#deps.onRemoved?.(id);
     await segment.release();
@@ -182,6 +196,7 @@ export class Log {
   }
 
   async #close(): Promise<void> {
+    this.#stopWatching?.();
     try {
       await this.#appender.close();
     } finally {
@@ -189,6 +204,19 @@ export class Log {
       this.#segments.clear();
       await Promise.all(segments.map((segment) => segment.release()));
     }
+  }
+
+  /** One listing covers all segments. The last is also compared with its open file, to detect a copy in its place. */
+  async #findDisplaced(): Promise<string | undefined> {
+    const segments = [...this.#segments.values()];
+    const last = segments.at(-1);
+    if (last === undefined) return undefined;
+    last.acquire();
+    const isLastAtPath = await Promise.resolve(last.file.isAtPath?.() ?? true).finally(() => last.release());
+    const names = new Set(await this.#deps.fs.list(this.#deps.directory));
+    const isInPlace = ({ id }: Segment) => names.has(segmentFileName(id)) && (id !== last.id || isLastAtPath);
+    const isWanted = ({ id }: Segment) => this.#segments.has(id) && !this.#removing.has(id);
+    return segments.find((segment) => !isInPlace(segment) && isWanted(segment))?.file.path;
   }
 
   #pin(id: number): Segment {

@@ -53,6 +53,14 @@ class NodeFile implements OpenFile {
     return (await call<fs.Stats>('reading the size of', this.path, (done) => fs.fstat(this.fd, done))).size;
   }
 
+  async isAtPath(): Promise<boolean> {
+    const [own, named] = await Promise.all([
+      call<fs.BigIntStats>('examining', this.path, (done) => fs.fstat(this.fd, { bigint: true }, done)),
+      unlessAbsent(call<fs.BigIntStats>('examining', this.path, (done) => fs.stat(this.path, { bigint: true }, done))),
+    ]);
+    return own.dev === named?.dev && own.ino === named.ino;
+  }
+
   async read(target: Uint8Array, position: number): Promise<number> {
     let filled = 0;
     while (filled < target.length) {

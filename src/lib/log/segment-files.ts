@@ -16,10 +16,17 @@ export class SegmentFiles {
   /** Those of `#segments` that have been opened. */
   readonly #opened = new Map<number, Segment>();
 
+  #descriptors: ReadonlyMap<number, number> | undefined;
+
   constructor(
     private readonly fs: FileSystem,
     private readonly directory: string,
   ) {}
+
+  /** From now on, opens segments through the writer's `Log.descriptors`, because their paths name no files or other ones. */
+  useDescriptors(descriptors: ReadonlyMap<number, number>): void {
+    this.#descriptors = descriptors;
+  }
 
   /** As `Log.openRecord`: `not_found` when the segment is gone, `corrupt` when there is no such record. */
   async openRecord(at: LogPosition, lengthHint: number): Promise<RecordReader> {
@@ -64,7 +71,11 @@ export class SegmentFiles {
   }
 
   async #open(id: number): Promise<Segment> {
-    const file = await this.fs.open(join(this.directory, segmentFileName(id)), 'read');
+    const fd = this.#descriptors?.get(id);
+    const file = await this.fs.open(
+      fd === undefined ? join(this.directory, segmentFileName(id)) : `/dev/fd/${fd}`,
+      'read',
+    );
     if (file === undefined) throw new CairnError('not_found', `the log has no segment ${id}`);
     try {
       const area = new Uint8Array(segmentHeaderAreaBytes);

@@ -40,6 +40,7 @@ export interface StateMachineDeps {
   readonly clock: Clock;
   /** Frees some disk space for writes that cannot wait. */
   readonly makeSpace?: (() => Promise<void>) | undefined;
+  readonly watch?: LevelDbOptions['watch'];
   /** Called when a snapshot has replaced `state`. Anything read from the old one may be stale. */
   readonly onReplaced: () => void;
   /** The group's members, or their addresses, have changed. */
@@ -254,8 +255,8 @@ async function readGroup(reader: RowReader): Promise<Group> {
   return decodeGroup(row);
 }
 
-function levelOptions({ clock, makeSpace }: StateMachineDeps): LevelDbOptions {
-  return { clock, makeSpace };
+function levelOptions({ clock, makeSpace, watch }: StateMachineDeps): LevelDbOptions {
+  return { clock, makeSpace, watch };
 }
 
 async function openDatabase(deps: StateMachineDeps, number: number): Promise<Current> {

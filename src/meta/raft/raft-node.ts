@@ -7,6 +7,7 @@ import { join, resolve as resolvePath } from 'node:path';
 import { Listeners } from '../../base/async/listeners.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
+import type { FileWatch } from '../../base/file-watch.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
@@ -67,6 +68,8 @@ export interface RaftNodeDeps {
   readonly onWaiting?: ((peers: readonly string[]) => void) | undefined;
   /** Called when the node has stopped participating because of `error`. */
   readonly onFailed: (error: CairnError) => void;
+  /** Gets checks of the files of the log and of the state. */
+  readonly watch?: Pick<FileWatch, 'add'> | undefined;
   /** Delivers renewed certificates, which replace `options.tls` for new connections. */
   readonly renewals?: Pick<Listeners<[PeerTls]>, 'add'> | undefined;
 }
@@ -135,7 +138,7 @@ export class RaftNode implements PeerHost {
   }
 
   async #open(): Promise<void> {
-    const { options, directory, fs, clock, random, logger, makeSpace } = this.deps;
+    const { options, directory, fs, clock, random, logger, makeSpace, watch } = this.deps;
     const identity = await openNodeFile(fs, directory, options.name, random);
     this.hasBegun = identity.hasBegun;
     this.snapshots = await SnapshotStore.open(fs, join(directory, 'snapshots'));
@@ -145,6 +148,7 @@ export class RaftNode implements PeerHost {
       random,
       clock,
       makeSpace,
+      watch,
     });
     this.#log = store;
     this.#links = new PeerLinks({
@@ -179,6 +183,7 @@ export class RaftNode implements PeerHost {
         snapshots: this.snapshots,
         clock,
         makeSpace,
+        watch,
         onReplaced: () => {
           this.#replacedListeners.emit();
         },

@@ -16,7 +16,7 @@ import type { Runtime } from '../config/runtime.js';
 
 export interface DataDirectoryDeps
   extends Runtime,
-    Pick<LocalStoreOptions, 'onSyncFailure' | 'onFull' | 'quota' | 'compresses' | 'isOnlyCopy' | 'tasks'> {
+    Pick<LocalStoreOptions, 'onSyncFailure' | 'onFull' | 'quota' | 'compresses' | 'isOnlyCopy' | 'tasks' | 'watch'> {
   readonly config: Pick<ServerConfig, 'data' | 'durability' | 'indexMemoryBytes' | 'maintenanceIntervalMilliseconds'>;
   /** The default creates files that other users can read, as far as the umask allows. */
   readonly fs?: FileSystem | undefined;
@@ -29,10 +29,15 @@ export function bucketDirectory(data: string): string {
   return join(data, 'bucket');
 }
 
+/** Whether the directory has records of local blobs. */
+export async function hasLog(data: string): Promise<boolean> {
+  return (await nodeFileSystem.list(join(data, 'log'))).some((name) => !name.startsWith('.'));
+}
+
 /** Guards commands that work on local blobs: throws `failed_precondition` if the directory's blobs are in a bucket. */
 export async function refuseBucket(data: string): Promise<void> {
   const hasFiles = async (directory: string) => (await nodeFileSystem.list(directory)).length > 0;
-  if ((await hasFiles(join(data, 'log'))) || !(await hasFiles(bucketDirectory(data)))) return;
+  if ((await hasLog(data)) || !(await hasFiles(bucketDirectory(data)))) return;
   throw new CairnError(
     'failed_precondition',
     `the blobs of ${data} are in an object store: pass --store, and all other flags of its server`,

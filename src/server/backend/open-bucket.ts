@@ -29,7 +29,7 @@ import { distrustMetadata, type KnownMetadataStorage, knownMetadataObject } from
 import type { BucketConfig } from '../config/config.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
 import { watchBucket } from '../health/watched-bucket.js';
-import { bucketDirectory } from './data-directory.js';
+import { bucketDirectory, hasLog } from './data-directory.js';
 import { type OpenedMetadata, openMetadata } from './open-metadata.js';
 import type { OpenStoresDeps } from './open-stores.js';
 import type { Rollback } from './rollback.js';
@@ -66,7 +66,7 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
     closers.add(() => storeFile.release());
     closers.add(() => objects.close());
     await refuseBackups(objects);
-    if ((await nodeFileSystem.list(join(data, 'log'))).length > 0) {
+    if (await hasLog(data)) {
       throw new CairnError(
         'failed_precondition',
         `${data} has local blobs, which --store would hide: use another --data, or omit --store`,
@@ -78,6 +78,7 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
       clock,
       tracer,
       tasks: deps.tasks,
+      watch: deps.watch,
       onWaiting: deps.onWaiting,
       onEngineRequest: deps.onEngineRequest,
       setReadOnly: (...why) => setReadOnly('metadata', ...why),

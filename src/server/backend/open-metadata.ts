@@ -5,6 +5,7 @@ import type { ServingState } from '../../api/common/serving-state.js';
 import type { Clock } from '../../base/clock.js';
 import type { EngineObserver } from '../../base/engine-request.js';
 import { CairnError, type ErrorCode } from '../../base/errors.js';
+import { type FileWatch, filesAreDisplaced } from '../../base/file-watch.js';
 import { type Random, systemRandom } from '../../base/random.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import type { Tracer } from '../../base/tracer.js';
@@ -20,6 +21,7 @@ import { prefixRange, textKey } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
 import { LevelKv } from '../../meta/level-kv.js';
 import type { Members } from '../../meta/raft/members.js';
+import { refusingKv } from '../../meta/refusing-kv.js';
 import { tracedKv } from '../../meta/traced-kv.js';
 import { refuseDamagedAtStart } from '../../store/trust/checked-tables.js';
 import { knownMetadataFile } from '../../store/trust/known-metadata.js';
@@ -59,6 +61,8 @@ export interface MetadataDeps extends EngineObserver {
   /** Default: a runner of its own. */
   readonly tasks?: TaskRunner | undefined;
   readonly tracer?: Tracer | undefined;
+  /** Watches the files of local metadata. After any finding, all transactions are refused. */
+  readonly watch?: FileWatch | undefined;
   /** Frees some disk space for writes that cannot wait. */
   readonly makeSpace?: (() => Promise<void>) | undefined;
   /** Called with a reason when the local metadata refuses writes, and without one when it accepts them again. */
@@ -95,7 +99,7 @@ type OpenedEngine = Omit<OpenedMetadata, 'close'>;
 
 /** This process must hold the lock of the data directory. */
 export async function openMetadata(deps: MetadataDeps): Promise<OpenedMetadata> {
-  const { config, logger, clock, tracer, makeSpace, setReadOnly = () => {} } = deps;
+  const { config, logger, clock, makeSpace, setReadOnly = () => {} } = deps;
   if (config.meta === 'etcd') return openEtcd(deps);
   for (const name of ['meta', 'raft']) await warnIfOpen(logger, join(config.data, name));
   const onTrouble = (err: CairnError | undefined) => {
@@ -106,14 +110,14 @@ export async function openMetadata(deps: MetadataDeps): Promise<OpenedMetadata> 
   const engines = {
     raft: openGroup,
     postgres: openPostgres,
-    level: () => openLocal(config, { clock, makeSpace, onTrouble }),
+    level: () => openLocal(config, { clock, makeSpace, onTrouble, watch: deps.watch }),
   };
   const engine = await engines[config.meta](deps);
   const { kv } = engine;
   const compacting = compactRegularly(kv, deps.tasks ?? newTaskRunner(deps));
   return {
     ...engine,
-    kv: tracedKv(kv, tracer),
+    kv: decorated(kv, deps),
     async close() {
       // Closing the engine fails a compaction that waits for a quorum.
       await Promise.all([compacting.close(), kv.close()]);
@@ -121,9 +125,17 @@ export async function openMetadata(deps: MetadataDeps): Promise<OpenedMetadata> 
   };
 }
 
+/** A name must not be committed while the blobs that it references may be in a deleted log, whichever engine has the names. */
+function decorated(kv: KvStore, { tracer, watch }: MetadataDeps): KvStore {
+  return tracedKv(
+    watch === undefined ? kv : refusingKv(kv, () => (watch.isDisplaced ? filesAreDisplaced() : undefined)),
+    tracer,
+  );
+}
+
 /** Cairn does not compact etcd's history: other programs may use it, so that is left to its operators. */
 async function openEtcd(deps: MetadataDeps): Promise<OpenedMetadata> {
-  const { config, clock, tracer, onEngineRequest } = deps;
+  const { config, clock, onEngineRequest } = deps;
   const etcd = new EtcdKv({
     endpoints: config.etcd,
     prefix: config.etcdPrefix,
@@ -138,7 +150,7 @@ async function openEtcd(deps: MetadataDeps): Promise<OpenedMetadata> {
     throw error;
   }
   return {
-    kv: tracedKv(etcd, tracer),
+    kv: decorated(etcd, deps),
     members: undefined,
     directories: async () => [],
     healthChecks: async ({ kv, rows, serving, random }) => [
@@ -268,6 +280,7 @@ async function joinGroup(deps: MetadataDeps, tls: OpenedPeerTls | undefined): Pr
     logger,
     makeSpace,
     onFailed,
+    onDisplaced: (path) => deps.watch?.report(path),
     onWaiting,
     renewals: tls?.renewals,
   });

@@ -23,7 +23,7 @@ import { tierBackend } from './tier-backend.js';
 
 export interface StorageDeps
   extends BackendDeps,
-    Pick<OpenStoresDeps, 'setReadOnly' | 'onWaiting' | 'onEngineRequest'> {
+    Pick<OpenStoresDeps, 'setReadOnly' | 'onWaiting' | 'onEngineRequest' | 'watch'> {
   readonly tracer: Tracer | undefined;
   readonly monitor: Pick<HealthMonitor, 'add'>;
   readonly cache: Cache | undefined;

@@ -24,7 +24,8 @@ import type { MainRuntime } from '../config/runtime.js';
 import { type DataDirectoryDeps, openDataDirectory } from './data-directory.js';
 import { type MetadataDeps, type OpenedMetadata, openMetadata } from './open-metadata.js';
 
-export interface OpenStoresDeps extends Pick<DataDirectoryDeps, 'logger' | 'clock' | 'random' | 'fs' | 'tasks'> {
+export interface OpenStoresDeps
+  extends Pick<DataDirectoryDeps, 'logger' | 'clock' | 'random' | 'fs' | 'tasks' | 'watch'> {
   readonly config: ServerConfig;
   readonly tracer?: Tracer | undefined;
   readonly quota?: Quota | undefined;
@@ -81,6 +82,7 @@ async function open(deps: OpenStoresDeps, adaptIndex?: (home: IndexHome) => Inde
     clock,
     random,
     tasks: deps.tasks,
+    watch: deps.watch,
     quota,
     compresses: quota !== undefined && config.compressionAtRest,
     fs,

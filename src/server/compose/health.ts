@@ -1,5 +1,6 @@
 // Registers the health checks for the components that this server has, and records the history of its metrics.
 
+import { relative } from 'node:path';
 import { durationBounds } from '../../api/metrics/counters.js';
 import { historyFile } from '../../api/metrics/history-file.js';
 import { HistoryRecorder } from '../../api/metrics/history-recorder.js';
@@ -7,6 +8,7 @@ import type { Metrics } from '../../api/metrics/metrics.js';
 import { resultWithin } from '../../base/async/result-within.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { ErrorCode } from '../../base/errors.js';
+import { FileWatch } from '../../base/file-watch.js';
 import type { History } from '../../base/history.js';
 import { limits } from '../../base/limits.js';
 import { transportOver } from '../../client/grpc/connect-transport.js';
@@ -16,11 +18,18 @@ import { NamedTotal } from '../../names/namespace/named-total.js';
 import { idleSecondsBounds } from '../../store/gc/eviction-counts.js';
 import type { Scrubbing } from '../backend/backend.js';
 import type { Cache } from '../backend/open-cache.js';
-import { isStateless } from '../config/config.js';
+import { engineOf, isStateless } from '../config/config.js';
 import { ClusterHealth } from '../health/cluster-health.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
 import { diverged } from '../health/metadata-checks.js';
-import { cacheCheck, diskFailure, earlyEvictionCheck, scrubCheck, serverCheck } from '../health/node-checks.js';
+import {
+  cacheCheck,
+  diskFailure,
+  displacedFile,
+  earlyEvictionCheck,
+  scrubCheck,
+  serverCheck,
+} from '../health/node-checks.js';
 import { taskCheck } from '../health/task-check.js';
 import type { Foundation } from './foundation.js';
 
@@ -77,6 +86,25 @@ export function diskReporter(
     reporters.set(source, report);
     report(reason === undefined ? [] : [reason === 'conflict' ? diverged(message) : diskFailure(reason)]);
   };
+}
+
+/** Returns the watch to which the local store and metadata add their files. */
+export function watchFiles({
+  config,
+  clock,
+  logger,
+  monitor,
+}: Pick<Foundation, 'config' | 'clock' | 'logger' | 'monitor'>): FileWatch {
+  const watch = new FileWatch(clock);
+  watch.found.add((path) => {
+    const finding = displacedFile(
+      relative(config.data, path),
+      engineOf(config).isShared && config.bucket === undefined,
+    );
+    logger.error({ path, advice: finding.advice }, finding.message);
+    monitor.reporter('disk')([finding]);
+  });
+  return watch;
 }
 
 /** Returns a function that reads the last minutes, which the web UI charts. */

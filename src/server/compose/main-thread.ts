@@ -30,7 +30,7 @@ import { type CacheKeysComposition, composeCacheKeys, keyScanner } from './cache
 import { takesFrames } from './copies.js';
 import { composeGateways, composeTierCalls, keepsKeyValues } from './gateways.js';
 import { composeHandlers, type Handlers } from './handlers.js';
-import { composeHealth, composeHistory, diskReporter } from './health.js';
+import { composeHealth, composeHistory, diskReporter, watchFiles } from './health.js';
 import { composeNames } from './names.js';
 import { openNamespaces } from './namespaces.js';
 import { openAuditLog } from './observers.js';
@@ -102,6 +102,8 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     upstream: tier?.upstream,
     onEngineRequest: (request) => engines.observe(request),
     setReadOnly: diskReporter(monitor),
+    // A tier has only copies.
+    watch: tier === undefined ? watchFiles({ ...common, monitor }) : undefined,
     onWaiting(peers) {
       serving.awaited = peers;
       deps.onWaiting(peers);

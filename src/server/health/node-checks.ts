@@ -27,6 +27,15 @@ export function diskFailure(code: ErrorCode): Finding {
   return { ...failure, message: 'a write to the disk has failed: writes are refused', advice };
 }
 
+/** `file` is relative to the data directory. */
+export function displacedFile(file: string, mayHaveReplicas: boolean): Finding {
+  const message = `${file} in the data directory was deleted, moved or replaced: writes are refused`;
+  const save =
+    'do not stop the server yet, because it may hold the only copy of some data: run `cairn backup REPOSITORY`. Then stop it, and put the files back or restore that backup';
+  const advice = mayHaveReplicas ? `${save}. If other nodes have replicas, replace this node instead` : save;
+  return { code: 'file_displaced', state: 'failing', refusesWrites: true, message, advice };
+}
+
 export function serverCheck(deps: {
   readonly serving: Pick<ServingState, 'status'>;
   readonly clock: Pick<Clock, 'monotonic'>;

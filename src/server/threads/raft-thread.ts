@@ -22,6 +22,8 @@ export interface RaftThreadDeps {
   readonly makeSpace?: (() => Promise<void>) | undefined;
   /** Called once, when the node stops accepting writes or its thread exits unexpectedly. */
   readonly onFailed: (failure?: RaftFailure) => void;
+  /** Called once, when a file of the node's log or state is no longer at its path. */
+  readonly onDisplaced?: ((path: string) => void) | undefined;
   /** See `RaftNodeDeps`. */
   readonly onWaiting?: ((peers: readonly string[]) => void) | undefined;
   /** Delivers renewed peer certificates, also while the node waits for its group. */
@@ -44,6 +46,7 @@ export async function startRaftThread(deps: RaftThreadDeps): Promise<RaftThread>
     log: (level, fields, message) => logger[level](fields, message),
     makeSpace: async () => makeSpace?.(),
     waiting: (peers) => onWaiting?.(peers),
+    displaced: (path) => deps.onDisplaced?.(path),
     failed(failure) {
       logger.fatal(failure, "this node's metadata has failed: see `cairn status`");
       fail(failure);

@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { parentPort, workerData } from 'node:worker_threads';
 import { Listeners } from '../../base/async/listeners.js';
 import { systemClock } from '../../base/clock.js';
+import { FileWatch } from '../../base/file-watch.js';
 import { systemRandom } from '../../base/random.js';
 import { privateFileSystem } from '../../lib/log/node-file-system.js';
 import { type Members, membersOf } from '../../meta/raft/members.js';
@@ -37,6 +38,7 @@ export interface RaftHostServices {
     log(level: 'info' | 'warn', fields: object, message: string): void;
     makeSpace(): Promise<void>;
     waiting(peers: readonly string[]): void;
+    displaced(path: string): void;
     failed(failure: RaftFailure): void;
   };
 }
@@ -50,6 +52,8 @@ let awaited: readonly string[] = [];
 
 const channel = new Channel<RaftServices, RaftHostServices>(parentPort!);
 const host = channel.notifier('host');
+const watch = new FileWatch(systemClock);
+watch.found.add((path) => host.displaced(path));
 
 channel.expose('node', {
   /** Resolves when the node has joined its group and can serve reads. */
@@ -60,6 +64,7 @@ channel.expose('node', {
         directory,
         metadata,
         renewals,
+        watch,
         fs: privateFileSystem,
         clock: systemClock,
         random: systemRandom,

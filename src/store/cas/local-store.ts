@@ -20,6 +20,7 @@ import type {
 import { storeUsage } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, toDigest } from '../../base/digest.js';
 import { assert, CairnError } from '../../base/errors.js';
+import { filesAreDisplaced } from '../../base/file-watch.js';
 import { limits } from '../../base/limits.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
 import { refuseMoreReplicas } from '../../base/replicas-min.js';
@@ -36,6 +37,7 @@ import type { RecentKeyRecords } from './key-records/recent-key-records.js';
 import { LocalEncodings } from './local-encodings.js';
 import type { LogLoss } from './log-loss.js';
 import type { SharedChange, StoreShare } from './main-thread-store.js';
+import { confirmFiles } from './missing-files.js';
 import { liftQuarantine, quarantine, recordLoss } from './quarantine.js';
 import type { BlobRow, ShardBuffer } from './rows/blob-table.js';
 import type { CatalogListOptions } from './rows/catalog-listing.js';
@@ -61,6 +63,8 @@ export interface LocalStoreDeps extends BlobCommitsDeps, BlobDeletionsDeps {
   readonly recentKeyRecords: RecentKeyRecords;
   /** The store id in the file `CAIRN`. */
   readonly id: string;
+  /** Whether files have left their paths: see `FileWatch`. */
+  readonly isDisplaced: () => boolean;
   /** Runs a round of background maintenance now. */
   readonly keepUp: (isThorough?: boolean) => Promise<void>;
   /** See `Compactor`. */
@@ -85,7 +89,7 @@ export class LocalStore implements BlobStore {
 
   constructor(private readonly deps: LocalStoreDeps) {
     const { log, catalog, files, openFiles, uses } = deps;
-    this.#commits = new BlobCommits(deps);
+    this.#commits = new BlobCommits(deps, (hash) => confirmFiles(deps, [hash]));
     this.#deletions = new BlobDeletions(deps, this.commits);
     this.#locator = {
       find: (hash) => this.#findBlob(hash),
@@ -156,6 +160,9 @@ export class LocalStore implements BlobStore {
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
     this.#refuseWhenClosed();
     refuseMoreReplicas(1, options);
+    // The caller would take the result as a guarantee, and skip its upload.
+    if (options.intent === 'keep' && this.deps.isDisplaced()) throw filesAreDisplaced();
+    if (options.precedesWrite) await this.#confirmFiles(hashes);
     const stats = await this.deps.catalog.stat(hashes, options);
     for (let index = 0; index < stats.length; index++) {
       if (stats[index] === undefined && isEmptyBlob(hashes[index]!)) stats[index] = { size: 0 };
@@ -230,10 +237,26 @@ export class LocalStore implements BlobStore {
 
   #whenStored(hash: BlobHash, callback: (stored: Digest) => void): () => void {
     this.deps.quota?.want(hash);
-    const row = this.deps.catalog.find(hash);
+    const { catalog, syncFailure } = this.deps;
     const stopWaiting = this.commits.whenStored(hash, callback);
-    if (row !== undefined && !isHidden(row, { intent: 'keep' })) callback(toDigest(hash, row.size));
-    return stopWaiting;
+    let isWaiting = true;
+    const reportIfStored = () => {
+      const row = isWaiting && !syncFailure.isSet ? catalog.find(hash) : undefined;
+      if (row !== undefined && !isHidden(row, { intent: 'keep' })) callback(toDigest(hash, row.size));
+    };
+    const confirming = this.#confirmFiles([hash]);
+    if (confirming === undefined) reportIfStored();
+    // If the check fails, the upload continues.
+    else confirming.then(reportIfStored).catch(() => {});
+    return () => {
+      isWaiting = false;
+      stopWaiting();
+    };
+  }
+
+  #confirmFiles(hashes: readonly BlobHash[]): Promise<unknown> | undefined {
+    const confirming = confirmFiles(this.deps, hashes);
+    return confirming && this.#tracked(confirming);
   }
 
   async #quarantine(hash: BlobHash, copy: LogPosition, err: unknown): Promise<void> {
@@ -387,6 +410,7 @@ export class LocalStore implements BlobStore {
       commit: (spooled, options) => counted(this.#tracked(spooled.then((it) => this.#commits.commit(it, options)))),
       commitMany: (blobs, options) => counted(this.writeMany(blobs, { ...options, areVerified: true })),
       whenStored: (hash, callback) => this.#whenStored(hash, callback),
+      confirmFiles: async (hashes) => void (await this.#confirmFiles(hashes)),
       damaged: (hash, copy, error) => this.#quarantine(hash, copy, error),
     });
     return {
@@ -397,6 +421,7 @@ export class LocalStore implements BlobStore {
         compresses: this.deps.compresses,
         table,
         isFull: reserve.isFull,
+        displaced: this.deps.isDisplaced() ? this.deps.log.descriptors() : undefined,
         temporaryPrefix,
         uses: uses.shared,
         recentKeyRecords: this.deps.recentKeyRecords.memory,

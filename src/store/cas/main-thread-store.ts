@@ -26,6 +26,8 @@ export type SharedChange =
   | { readonly kind: 'segment-removed'; readonly segment: number }
   /** The blob was deleted, or has a new file. New readers must not get the old file, even if it is still open. */
   | { readonly kind: 'large-blob-removed'; readonly hash: BlobHash }
+  /** Files of the store have left their paths: see `FileWatch`. `descriptors` are those of the log's segments. */
+  | { readonly kind: 'displaced'; readonly descriptors: ReadonlyMap<number, number> }
   /** While the disk is full, nothing new is stored. */
   | { readonly kind: 'full'; readonly isFull: boolean };
 
@@ -43,6 +45,8 @@ export interface SharedDeps {
   readonly recentKeyRecords: SharedArrayBuffer;
   /** Whether the disk was full when the store was shared. */
   readonly isFull: boolean;
+  /** Set if files were displaced before the store was shared: the descriptors of the log's segments. */
+  readonly displaced?: ReadonlyMap<number, number> | undefined;
   /** The prefix for the worker's temporary file names. */
   readonly temporaryPrefix: string;
 }
@@ -62,6 +66,8 @@ export interface MainThreadStore extends CommonCalls {
   find(hashes: readonly BlobHash[]): Promise<(BlobRow | undefined)[]>;
   /** Reports the copy at this location as damaged. Resolves when it is quarantined. */
   damaged(hash: BlobHash, copy: LogPosition, reason: string): Promise<void>;
+  /** Quarantines those of the blobs whose files are gone. */
+  confirmFiles(hashes: readonly BlobHash[]): Promise<void>;
   /** Checks whether a full disk has free space again, and if so notifies all threads. */
   checkFreeSpace(): Promise<void>;
 }

@@ -6,6 +6,7 @@ import { Listeners } from '../../base/async/listeners.js';
 import type { Durability } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type CairnError, errorCode } from '../../base/errors.js';
+import { type FileWatch, filesAreDisplaced } from '../../base/file-watch.js';
 import { limits } from '../../base/limits.js';
 import type { Quota } from '../../base/quota.js';
 import type { Random } from '../../base/random.js';
@@ -59,6 +60,8 @@ export interface LocalStoreOptions {
   readonly compresses?: boolean | undefined;
   /** Whether a record that a read finds damaged is a loss. A cache may evict it, and a replica is repaired by others. */
   readonly isOnlyCopy?: boolean | undefined;
+  /** Watches the log, the lock and `large/`. After any finding, the store changes nothing more on the disk. */
+  readonly watch?: FileWatch | undefined;
   readonly report: StoreReport;
 }
 
@@ -100,7 +103,9 @@ export async function openLocalStore(options: LocalStoreOptions): Promise<LocalS
     };
     const loss = await LogLoss.open(fs, directory);
     const recovered = await recover({ ...options, files, log, syncFailure, reserve, loss, reached: progress?.read() });
+    const stopWatching = options.watch?.add(async () => (await storeFile.findDisplacedLock()) ?? files.findDisplaced());
     const release = async () => {
+      stopWatching?.();
       progress?.close();
       await reserve.close();
       await storeFile.release();
@@ -197,6 +202,7 @@ function assemble(options: LocalStoreOptions, assembly: Assembly): LocalStore {
     quota,
     report,
     allow,
+    isDisplaced: () => options.watch?.isDisplaced === true,
     reclaimableBytes: (): number => compactor.reclaimableBytes,
     keepUp: (isThorough) => upkeep.runNow(isThorough),
     id,
@@ -226,6 +232,12 @@ function assemble(options: LocalStoreOptions, assembly: Assembly): LocalStore {
     tasks: options.tasks ?? new TaskRunner({ clock, report }),
     intervalMilliseconds: options.maintenanceIntervalMilliseconds,
     report,
+  });
+  options.watch?.found.add(() => {
+    syncFailure.refuseWith(filesAreDisplaced());
+    watchers.emit({ kind: 'displaced', descriptors: log.descriptors() });
+    // Compaction removes segments by their paths, which may now be those of another copy of the store.
+    void upkeep.stop();
   });
   return store;
 }

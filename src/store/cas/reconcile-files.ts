@@ -3,7 +3,7 @@
 // and gets a new record instead.
 
 import { type BlobHash, type Digest, formatHash } from '../../base/digest.js';
-import { CairnError, errorCode } from '../../base/errors.js';
+import { errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { DiskReserve } from '../../lib/log/disk-reserve.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
@@ -13,7 +13,6 @@ import { identifyFile } from './files/identify-file.js';
 import { LargeFile } from './files/large-file.js';
 import type { LargeFileName, LargeFiles } from './files/large-files.js';
 import { fileOf } from './files/old-files.js';
-import { quarantine } from './quarantine.js';
 import { blobRecordBytes, decodeBlobRecord, type PlacedBlob, rowOf } from './rows/blob-records.js';
 import type { Catalog } from './rows/catalog.js';
 import type { StoreReport } from './store-report.js';
@@ -129,21 +128,4 @@ async function firstIntact(
     }
   }
   return undefined;
-}
-
-/** After a loss, an outdated record may be the last one of its blob. Its file is gone, so it must not count as present. */
-export async function quarantineWithoutFile(deps: ReconcileDeps): Promise<void> {
-  const { fs, files, catalog } = deps;
-  for (let after: BlobHash | undefined; ; ) {
-    const hashes = (await catalog.list({ after, limit: limits.indexStepRowsMax })).map(({ hash }) => hash);
-    if (hashes.length === 0) return;
-    for (const [index, row] of (await catalog.rows(hashes)).entries()) {
-      if (!row?.large) continue;
-      const name = await fileOf(deps, hashes[index]!, row);
-      const file = name && (await fs.open(files.pathOf(name), 'read'));
-      if (file !== undefined) await file.close();
-      else await quarantine(deps, hashes[index]!, row, new CairnError('corrupt', 'its file is missing'));
-    }
-    after = hashes.at(-1);
-  }
 }

@@ -21,14 +21,8 @@ import type { LargeFileName, LargeFiles } from './files/large-files.js';
 import { isSameRow } from './files/open-blob.js';
 import { type Known, type KnownDeps, later, loadKnown, removeTable, segmentIds, startOver } from './load-known.js';
 import { type Loss, resumedAt } from './log-loss.js';
-import {
-  adoptFiles,
-  findUnrecorded,
-  quarantineWithoutFile,
-  type ReconcileDeps,
-  removeOrphans,
-  settleUnsynced,
-} from './reconcile-files.js';
+import { quarantineWithoutFile, sampleFiles } from './missing-files.js';
+import { adoptFiles, findUnrecorded, type ReconcileDeps, removeOrphans, settleUnsynced } from './reconcile-files.js';
 import { decodeBlobRecord, rowOf } from './rows/blob-records.js';
 import { BlobTable } from './rows/blob-table.js';
 import { Catalog } from './rows/catalog.js';
@@ -215,7 +209,7 @@ async function replay(deps: RecoveryDeps, known: Known): Promise<Recovered> {
     for (const { digest, name } of inMemory.values()) {
       if (!(await settleUnsynced(reconciling, digest, name))) await dropUnsynced(deps, catalog, digest.hash);
     }
-    if (loss !== undefined) await salvage(reconciling, loss);
+    await (loss === undefined ? sampleFiles(reconciling) : salvage(reconciling, loss));
     await keepUp();
     if (loss === undefined && (!known.clean || replayed > 0)) await removeOrphans(reconciling);
     return { index, log, catalog, lagging, damagedSegments };
@@ -256,6 +250,7 @@ async function salvage(deps: ReconcileDeps, loss: Loss): Promise<void> {
   const { log, files } = deps;
   if (log.end.segment < resumedAt(loss)) await log.detach(resumedAt(loss));
   await adoptFiles(deps);
+  // An outdated record may now be the last one of its blob.
   await quarantineWithoutFile(deps);
   // The first start after the loss is accepted removes the remaining files.
   files.markOrphaned();

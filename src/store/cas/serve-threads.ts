@@ -26,6 +26,7 @@ export interface ServeThreadsDeps {
   commitMany(blobs: readonly PackedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]>;
   /** See `Committer`. */
   whenStored(hash: BlobHash, callback: (stored: Digest) => void): () => void;
+  confirmFiles(hashes: readonly BlobHash[]): Promise<void>;
   damaged(hash: BlobHash, copy: LogPosition, error: CairnError): Promise<void>;
 }
 
@@ -43,6 +44,7 @@ export function serveThreads(deps: ServeThreadsDeps): MainThreadStore {
     commitMany: (blobs, options) => deps.commitMany(blobs, options),
     stored: (hash, signal) => untilStored(deps, hash, signal),
     damaged: (hash, copy, reason) => deps.damaged(hash, copy, new CairnError('corrupt', reason)),
+    confirmFiles: (hashes) => deps.confirmFiles(hashes),
     delete: (hashes, options) => store.delete(hashes, options),
     list: (options) => store.list(options),
     usage: () => store.usage(),

@@ -13,6 +13,7 @@ import type {
 } from '../../base/blob-store.js';
 import { nextTurn } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
+import { filesAreDisplaced } from '../../base/file-watch.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
 import { refuseMoreReplicas } from '../../base/replicas-min.js';
 import { diskIsFull } from '../../lib/log/disk-reserve.js';
@@ -44,6 +45,7 @@ export class SharedStore extends WorkerStore<SharedStoreDeps> {
   readonly #uses: BlobUses;
   #chunks: ChunkSource = { open: (hash) => openBlob(this.#locator, hash) };
   #isFull: boolean;
+  #isDisplaced = false;
 
   constructor(deps: SharedStoreDeps) {
     super(deps);
@@ -75,6 +77,7 @@ export class SharedStore extends WorkerStore<SharedStoreDeps> {
     };
     const recent = new RecentKeyRecords(shared.recentKeyRecords);
     this.keyRecords = new SharedKeyRecords({ locator: keyRecordLocator, recent, mainThread, beforeSend, clock });
+    if (shared.displaced !== undefined) this.changed({ kind: 'displaced', descriptors: shared.displaced });
   }
 
   /** See `LocalStore.readChunksFrom`. */
@@ -96,6 +99,10 @@ export class SharedStore extends WorkerStore<SharedStoreDeps> {
         // There is no need to wait until the file is closed.
         this.#openFiles.forget(change.hash).catch(() => {});
         break;
+      case 'displaced':
+        this.#isDisplaced = true;
+        this.#segments.useDescriptors(change.descriptors);
+        break;
       case 'full':
         this.#isFull = change.isFull;
     }
@@ -108,9 +115,17 @@ export class SharedStore extends WorkerStore<SharedStoreDeps> {
     return row === 'unknown' ? this.deps.mainThread.find([hash]).then(([found]) => found) : row;
   }
 
+  #mayBeLarge(hash: BlobHash): boolean {
+    const row = this.#view.find(hash);
+    return row === 'unknown' || row?.large === true;
+  }
+
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
     this.refuseWhenClosed();
     refuseMoreReplicas(1, options);
+    if (this.#isDisplaced && options.intent === 'keep') throw filesAreDisplaced();
+    if (options.precedesWrite && hashes.some((hash) => this.#mayBeLarge(hash)))
+      await this.deps.mainThread.confirmFiles(hashes);
     const unknown: number[] = [];
     const stats = this.#view.sizesOf(hashes, hiddenFlags(options)).map((size, index): BlobStat | undefined => {
       if (typeof size === 'number') return { size };

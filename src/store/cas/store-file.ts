@@ -27,6 +27,8 @@ export interface StoreFile {
   readonly id: string;
   /** Makes versions that do not know such records refuse the directory. Resolves when that is durable. */
   allow(records: NewerRecords): Promise<void>;
+  /** The path of the lock if another process could now take it, because the file was deleted or replaced. */
+  findDisplacedLock(): Promise<string | undefined>;
   /** Releases the lock. Idempotent. */
   release(): Promise<void>;
 }
@@ -74,6 +76,7 @@ export async function openStoreFile(deps: StoreFileDeps): Promise<StoreFile> {
         }
         return allowing;
       },
+      findDisplacedLock: async () => ((await lock.isAtPath?.()) === false ? join(directory, lockName) : undefined),
       release() {
         released ??= lock.release();
         return released;

@@ -1,5 +1,5 @@
 // Makes a store refuse writes after a failed sync, until it is reopened. The disk's contents are then unknown, and a
-// successful retry proves nothing, since the kernel may have dropped the dirty pages.
+// successful retry proves nothing, since the kernel may have dropped the dirty pages. The same holds once its files are displaced.
 
 import { CairnError, errorCode } from '../../base/errors.js';
 
@@ -18,6 +18,11 @@ export class SyncFailure {
     if (this.#error !== undefined) return;
     this.#error = new CairnError('storage', 'the disk failed to make data durable; writes are refused', { cause });
     this.onSet(this.#error);
+  }
+
+  /** Like `set`, for a failure that the caller reports. */
+  refuseWith(error: CairnError): void {
+    this.#error ??= error;
   }
 
   refuseWrites(): void {

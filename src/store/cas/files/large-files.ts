@@ -67,6 +67,8 @@ export class LargeFiles {
   /** Paths to unlink when their last reader closes. */
   readonly #obsolete = new Set<string>();
   readonly #madeDirectories = new Set<string>();
+  /** Whether `large/` has had an entry since the store was opened. Only others remove its subdirectories. */
+  #wasUsed = false;
   #hasOrphans = false;
   /** Directories with removals that a power failure may still undo. */
   readonly #removedFrom = new Set<string>();
@@ -87,7 +89,13 @@ export class LargeFiles {
   ): Promise<LargeFiles> {
     const files = new LargeFiles(fs, random, directory, refuseWhenFull);
     await files.temporary.empty();
+    files.#wasUsed = (await fs.list(files.#root)).length > 0;
     return files;
+  }
+
+  /** The path of `large/` if it was removed or emptied. */
+  async findDisplaced(): Promise<string | undefined> {
+    return this.#wasUsed && (await this.#fs.list(this.#root)).length === 0 ? this.#root : undefined;
   }
 
   pathOf(name: LargeFileName): string {
@@ -105,6 +113,7 @@ export class LargeFiles {
     if (!this.#madeDirectories.has(directory)) {
       await this.#fs.makeDirectory(directory);
       this.#madeDirectories.add(directory);
+      this.#wasUsed = true;
     }
     await temporary.close();
     await this.#fs.rename(temporary.path, this.pathOf(name));

@@ -21,6 +21,7 @@ import {
   hasFlags,
   hashWords,
   homeOf,
+  isIntactLarge,
   isUsed,
   lowWord,
   mixHash,
@@ -286,6 +287,18 @@ export class BlobTable {
         if (isUsed(words, at)) visit(readHash(words, at), readRow(words, at));
       }
     }
+  }
+
+  /** Up to `count` large blobs that are not known to be damaged. The table's order makes them a random sample. */
+  sampleLarge(count: number): { readonly hash: BlobHash; readonly row: BlobRow }[] {
+    const found = [];
+    for (const words of this.#shards) {
+      for (let at = 0; at < words.length && found.length < count; at += wordsPerSlot) {
+        if (isUsed(words, at) && isIntactLarge(words, at))
+          found.push({ hash: readHash(words, at), row: readRow(words, at) });
+      }
+    }
+    return found;
   }
 
   /** The hashes of one shard whose rows point into a segment for which `isOne` is true. */

@@ -116,6 +116,11 @@ export function isUsed(words: Uint32Array, at: number): boolean {
   return (words[at + flagsWord]! & usedFlag) !== 0;
 }
 
+/** Whether a used slot is that of a large blob which is not known to be damaged. */
+export function isIntactLarge(words: Uint32Array, at: number): boolean {
+  return (words[at + flagsWord]! & (largeFlag | damagedFlag)) === largeFlag;
+}
+
 export function hasFlags(words: Uint32Array, at: number, flags: number): boolean {
   return (words[at + flagsWord]! & flags) !== 0;
 }

@@ -66,7 +66,11 @@ export class BlobCommits {
   readonly newFiles = new Listeners<[BlobHash]>();
   readonly #waitingForSpace = new NameLocks();
 
-  constructor(private readonly deps: BlobCommitsDeps) {}
+  constructor(
+    private readonly deps: BlobCommitsDeps,
+    /** See `confirmFiles` in `missing-files.ts`. */
+    private readonly confirmFile: (hash: BlobHash) => Promise<unknown> | undefined,
+  ) {}
 
   /** Takes ownership of `received`. */
   async commit(received: Spooled, { expect, collectable }: WriteOptions): Promise<WriteResult> {
@@ -79,7 +83,10 @@ export class BlobCommits {
       if (digest.size === 0) return this.result(emptyDigest, true);
       if (collectable) await this.deps.allow(recordsFor(collectable));
       if (spooledSize(spooled) < digest.size) await this.deps.allow('encoded');
+      const confirming = this.confirmFile(digest.hash);
+      if (confirming !== undefined) await confirming;
       await this.deps.log.waitForSpace();
+      this.deps.syncFailure.refuseWrites();
       // The fast path does not yield between this check and taking the space.
       const mayWait =
         quota !== undefined && (!quota.hasSpace(spooledSize(spooled)) || this.queue.settled(digest.hash) !== undefined);

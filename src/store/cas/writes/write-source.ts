@@ -19,7 +19,7 @@ export interface Committer {
   readonly compresses?: boolean | undefined;
   /** Commits the spooled blob, and takes ownership of it. */
   commit(spooled: Spooled, options: WriteOptions): Promise<WriteResult>;
-  /** Calls back when the blob is stored, immediately if it already is, and maybe again. Returns an unsubscriber. */
+  /** Calls back when the blob is stored, also if it already is, and maybe again. Returns an unsubscriber. */
   whenStored(hash: BlobHash, callback: (stored: Digest) => void): () => void;
   /** The result for a write whose blob another writer has stored. */
   existed(digest: Digest): WriteResult;
