@@ -168,7 +168,8 @@ function crashTests(durability: Durability): void {
   let compactions = 0;
   itRandom(
     'at any operation loses no durable write, and leaves nothing half done',
-    1,
+    // Without syncs, a life has fewer disk operations at which to crash.
+    durability === 'memory' ? 2 : 1,
     async (random) => {
       const run: Run = { durability, random, conversions: undefined, stops: 0, compactions: 0 };
       await liveThrough(run, random.seed);
