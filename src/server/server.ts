@@ -59,8 +59,6 @@ export async function startServer(config: ServerConfig, open: OpenStorage = open
   refuseExposedPeers(config);
   const clock = systemClock;
   const logger = createLogger(config.logLevel);
-  const { workers, indexMemoryBytes, messageBudgetBytes } = config;
-  logger.info({ ...readContainerLimits(), workers, indexMemoryBytes, messageBudgetBytes }, 'resources');
   const listeners: ProtocolListener[] = [];
   // Workers count the connections of clients. With workers, the main thread has only forwarded connections.
   const connections = () => (config.workers > 0 ? 0 : listeners.reduce((sum, each) => sum + each.connections(), 0));
@@ -126,6 +124,8 @@ export async function startServer(config: ServerConfig, open: OpenStorage = open
     await stop(started, 0);
     throw error;
   }
+  const { workers, indexMemoryBytes, messageBudgetBytes } = config;
+  logger.info({ ...readContainerLimits(), workers, indexMemoryBytes, messageBudgetBytes }, 'resources');
   logger.info({ listeners: bindings.map(({ protocol, url }) => listenerLogFields(protocol, url)) }, 'listening');
 
   let closing: Promise<void> | undefined;
