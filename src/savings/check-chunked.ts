@@ -5,6 +5,7 @@
 //   - a claim that the metadata has lost, as after a restore, is written again;
 //   - a record that the log has lost is written again from its claim.
 
+import { yieldTurn } from '../base/async/interruptible.js';
 import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobStore } from '../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash, hashesEqual, toDigest } from '../base/digest.js';
@@ -65,6 +66,17 @@ export function checkChunked(deps: CheckChunkedDeps, hash: BlobHash, pause: Paus
     if (elsewhere === undefined) await replicas.drop(hash);
     return elsewhere === undefined;
   });
+}
+
+/**
+ * Before a replica relies on its chunked record: afterwards a claim protects the chunks, or the blob is marked as damaged.
+ * A replica that has missed a delete, or runs on an old copy of its directory, has records whose claims were released.
+ */
+export async function confirmClaim(deps: CheckChunkedDeps, hash: BlobHash): Promise<void> {
+  const { backend, claims } = deps;
+  const manifest = await backend.store.manifestOf(hash);
+  if (manifest === undefined || (await claims.of(hash)).some((claim) => claims.covers(claim, manifest.root))) return;
+  await checkChunked(deps, hash, () => yieldTurn());
 }
 
 /** After a loss in the log: brings back a blob that this store claims but lacks, as a standalone one, if its chunks form it. */

@@ -1,6 +1,7 @@
 // Keeps the chunk claims in step with the store, in the background. It releases the claims of a blob right after the
 // blob is deleted or replaced. It checks all claims and all chunked blobs soon after the start, once a day, and whenever
-// a blob is found damaged, since that blob may be a chunk of any number of others.
+// a blob is found damaged, since that blob may be a chunk of any number of others. A replica also checks one claim
+// before it drops an upload as a duplicate of a chunked blob.
 
 import { Semaphore } from '../base/async/semaphore.js';
 import type { Clock } from '../base/clock.js';
@@ -10,7 +11,7 @@ import type { Task } from '../base/tasks/task.js';
 import type { TaskRunner } from '../base/tasks/task-runner.js';
 import type { KvStore } from '../meta/kv.js';
 import type { Pause } from '../store/cas/encoding/encodable-store.js';
-import { type CheckChunkedDeps, checkChunked, restoreChunked } from './check-chunked.js';
+import { type CheckChunkedDeps, checkChunked, confirmClaim, restoreChunked } from './check-chunked.js';
 import { allClaims } from './claim-rows.js';
 
 export interface ClaimTrackerDeps extends CheckChunkedDeps {
@@ -80,6 +81,7 @@ export class ClaimTracker {
     const checkSoon = () => this.#scheduleFullCheck(limits.firstClaimCheckMilliseconds);
     // Other nodes may have released claims of this one while it was offline.
     const unfollow = backend.onCaughtUp?.(() => backend.store.chunkedCount > 0 && checkSoon());
+    backend.confirmClaimsWith?.((hash) => confirmClaim(this.deps, hash));
     const unsubscribe = backend.store.subscribe({
       onUnchunked: (hash) => this.scheduleRelease(hash),
       onDamaged: () => this.scheduleCheck(),

@@ -31,6 +31,8 @@ export interface SavingsBackend {
   readonly compressionBatch?: { readonly countMax: number; readonly blobBytesMax: number } | undefined;
   /** For a replica: calls the listener when it has caught up with changes that it had missed. Returns its removal. */
   readonly onCaughtUp?: ((listener: () => void) => () => void) | undefined;
+  /** For a replica: the store awaits `confirm` before it drops an upload as a duplicate of a chunked blob, or expands one. */
+  readonly confirmClaimsWith?: ((confirm: (hash: BlobHash) => Promise<void>) => void) | undefined;
   writerStatus(writer: string): WriterStatus;
   /** Whether this server does the background work. Of the servers that share a bucket, only one does. */
   worksInBackground(): boolean;
@@ -44,7 +46,7 @@ export interface Replicas {
   /** The other nodes of the cluster. */
   readonly others: readonly OtherNode[];
   holdersOf(hash: BlobHash): readonly string[];
-  /** Deletes this node's replica only. */
+  /** Deletes this node's replica only, unless an upload has replaced the damaged copy. */
   drop(hash: BlobHash): Promise<void>;
 }
 

@@ -5,8 +5,10 @@ import { currentRevision } from '../../src/meta/current-revision.js';
 import { prefixRange, textKey } from '../../src/meta/keys.js';
 import { claimsPrefix, putClaim } from '../../src/savings/claim-rows.js';
 import type { SavingsBackend } from '../../src/savings/savings-backend.js';
+import type { ConfirmChunks } from '../../src/store/cas/missing-files.js';
 import { damage } from '../fault/damage.js';
 import { readBlob } from '../support/converted-blobs.js';
+import { streamOf } from '../support/file-service.js';
 import { listClaims } from '../support/saving-server.js';
 import { blobOfParts, type RunningServer, runServer } from './running-server.js';
 
@@ -105,13 +107,18 @@ it('has the rollback guard record each claim, so that metadata without it is dis
 describe('in a cluster', () => {
   async function runNode() {
     const dropped: unknown[] = [];
+    let confirm: ConfirmChunks | undefined;
     const adaptBackend = (backend: SavingsBackend): SavingsBackend => ({
       ...backend,
+      confirmClaimsWith(given) {
+        confirm = given;
+      },
       writerStatus: (writer) =>
         writer === 'departed' || writer === 'replica' || writer === 'offline' ? writer : 'own',
       replicas: () => ({ required: 1, others: [], holdersOf: () => ['a'], drop: async (it) => void dropped.push(it) }),
     });
     const server = await runServer({ adaptBackend });
+    if (confirm !== undefined) server.local.confirmChunksWith(confirm);
     await server.share(first);
     const [claim] = await listClaims(server.kv);
     const claimAs = (writer: string) => server.kv.txn({ success: [putClaim({ ...claim!, writer })] });
@@ -159,6 +166,32 @@ describe('in a cluster', () => {
     await claimAs('offline');
     await pass(10);
     expect(await writers()).toEqual(['replica']);
+  });
+
+  describe.each([
+    { name: 'bytes', source: () => first.bytes },
+    { name: 'a stream', source: () => streamOf(first.parts) },
+  ])('an upload of $name that finds a record without a claim', ({ source }) => {
+    it.each([
+      { name: 'claims the chunks again', lost: [], want: ['chunked', 1] },
+      { name: 'replaces the record if a chunk is gone', lost: [common.digest.hash], want: ['plain', 0] },
+    ])('$name', async ({ lost, want }) => {
+      const node = await runNode();
+      await node.pass(10);
+      await loseClaims(node);
+      await node.local.delete(lost);
+      await node.local.write(source(), { expect: first.digest });
+      expect([node.formOf(first), (await node.writers()).length]).toEqual(want);
+      expect(await readBlob(node.store, hash)).toEqual(first.bytes);
+    });
+  });
+
+  it('keeps the upload that has replaced a damaged record when it drops that record', async () => {
+    const { local, check, isPresent } = await runNode();
+    await local.delete([common.digest.hash]);
+    await check();
+    await local.write(first.bytes);
+    expect([await local.deleteDamaged([hash]), await isPresent(first)]).toEqual([[false], true]);
   });
 
   it('drops a replica that lacks a chunk only if nothing claims the chunks', async () => {

@@ -4,7 +4,6 @@
 
 import { type Clock, sleep } from '../../src/base/clock.js';
 import { hashHex } from '../../src/base/digest.js';
-import { errorCode } from '../../src/base/errors.js';
 import type { Savings } from '../../src/savings/savings.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';
 import type { RetainingStore } from '../../src/store/gc/retaining-store.js';
@@ -81,14 +80,7 @@ export class SharingClients {
     const check = () => this.#alone(blob, () => this.#check(node, blob));
     const share = () => savings.shareBlob(digest.hash, lengths);
     const expand = async () => {
-      await local.paths.keep(digest.hash).catch(async (error: unknown) => {
-        if (this.world.deletesAreFinal || errorCode(error) !== 'corrupt') throw error;
-        // A replica that missed a delete has a record without a claim. Only such a record may lose its chunks.
-        const isClaimed = (await savings.claims.of(digest.hash)).some(
-          ({ writer }) => writer === local.encodings.writer,
-        );
-        if (isClaimed && local.encodings.findStored(digest.hash)?.isDamaged) throw error;
-      });
+      await local.paths.keep(digest.hash);
       await local.paths.forget(digest.hash);
     };
     await this.random.pick<() => Promise<unknown>>([

@@ -15,7 +15,7 @@ export function replicatedSavings(
   replication: Replication,
   { rows, nodes }: NodeView,
 ): SavingsBackend {
-  const { map, local, replicaInfo } = replication;
+  const { map, replicaInfo } = replication;
   const chunks = localChunksFirst(
     { stat: (hashes) => disk.stat(hashes), open: base.chunks.open },
     () => replication.store,
@@ -24,6 +24,9 @@ export function replicatedSavings(
   return {
     ...base,
     chunks,
+    confirmClaimsWith(confirm) {
+      disk.confirmChunksWith(async (hash) => (replication.isReplicated ? confirm(hash) : undefined));
+    },
     writerStatus(writer) {
       if (writer === disk.encodings.writer) return 'own';
       if (!rows.isCurrent) return 'replica';
@@ -53,7 +56,7 @@ export function replicatedSavings(
           shareBlob: (...blob) => replication.agentOf(nodeId).shareBlob(...blob),
         })),
         holdersOf: replicaInfo.replicasOf,
-        drop: async (hash) => void (await local.delete([hash])),
+        drop: async (hash) => void (await disk.deleteDamaged([hash])),
       };
     },
   };

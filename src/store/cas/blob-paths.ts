@@ -21,6 +21,8 @@ export interface BlobPathsDeps extends BlobCommitsDeps {
   run<T>(change: () => Promise<T>): Promise<T>;
   /** Runs the write after checking whether a full disk has free space again. */
   checkFreeSpace<T>(write: () => Promise<T>): Promise<T>;
+  /** See `confirmFiles` in `missing-files.ts`. */
+  confirm(hash: BlobHash): Promise<unknown> | undefined;
 }
 
 export class BlobPaths {
@@ -49,6 +51,10 @@ export class BlobPaths {
       if (isPlainFile(row) && row.isMovable) {
         await this.#setMovable(hash, undefined);
         continue;
+      }
+      if (row.encoding === 'chunked') {
+        await this.deps.confirm(hash);
+        if (catalog.find(hash)?.damaged) return undefined;
       }
       const handle = await openBlob(locator, hash);
       try {

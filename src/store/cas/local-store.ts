@@ -37,7 +37,7 @@ import type { RecentKeyRecords } from './key-records/recent-key-records.js';
 import { LocalEncodings } from './local-encodings.js';
 import type { LogLoss } from './log-loss.js';
 import type { SharedChange, StoreShare } from './main-thread-store.js';
-import { confirmFiles } from './missing-files.js';
+import { type ConfirmChunks, confirmFiles } from './missing-files.js';
 import { liftQuarantine, quarantine, recordLoss } from './quarantine.js';
 import type { BlobRow, ShardBuffer } from './rows/blob-table.js';
 import type { CatalogListOptions } from './rows/catalog-listing.js';
@@ -84,12 +84,13 @@ export class LocalStore implements BlobStore {
   readonly #locator: BlobLocator;
   readonly #committer: Committer;
   #chunks: ChunkSource = { open: (hash) => openBlob(this.#locator, hash) };
+  #confirmChunks: ConfirmChunks | undefined;
   #sharesCount = 0;
   #closing: Promise<void> | undefined;
 
   constructor(private readonly deps: LocalStoreDeps) {
     const { log, catalog, files, openFiles, uses } = deps;
-    this.#commits = new BlobCommits(deps, (hash) => confirmFiles(deps, [hash]));
+    this.#commits = new BlobCommits(deps, (hash) => confirmFiles(deps, [hash], this.#confirmChunks));
     this.#deletions = new BlobDeletions(deps, this.commits);
     this.#locator = {
       find: (hash) => this.#findBlob(hash),
@@ -112,7 +113,11 @@ export class LocalStore implements BlobStore {
       },
     };
     this.encodings = new LocalEncodings(rewriting);
-    this.paths = new BlobPaths({ ...rewriting, checkFreeSpace: (write) => this.#checkFreeSpace(write) });
+    this.paths = new BlobPaths({
+      ...rewriting,
+      checkFreeSpace: (write) => this.#checkFreeSpace(write),
+      confirm: (hash) => this.#confirmFiles([hash]),
+    });
     this.#committer = {
       durability: deps.durability,
       compresses: deps.compresses,
@@ -146,6 +151,11 @@ export class LocalStore implements BlobStore {
   /** For a replica, whose chunked blobs may have their chunks on other nodes. */
   readChunksFrom(source: ChunkSource): void {
     this.#chunks = source;
+  }
+
+  /** For a replica, whose chunked records may outlive their claims. */
+  confirmChunksWith(confirm: ConfirmChunks): void {
+    this.#confirmChunks = confirm;
   }
 
   #refuseWhenClosed(): void {
@@ -255,7 +265,7 @@ export class LocalStore implements BlobStore {
   }
 
   #confirmFiles(hashes: readonly BlobHash[]): Promise<unknown> | undefined {
-    const confirming = confirmFiles(this.deps, hashes);
+    const confirming = confirmFiles(this.deps, hashes, this.#confirmChunks);
     return confirming && this.#tracked(confirming);
   }
 
@@ -292,6 +302,11 @@ export class LocalStore implements BlobStore {
   evict(hashes: readonly BlobHash[]): Promise<boolean[]> {
     const isExempt = ({ keyRecord, collectable }: BlobRow) => keyRecord === true || collectable !== undefined;
     return this.#delete(hashes, { isExempt, isHeld: (hash) => this.deps.quota?.isWanted(hash) === true });
+  }
+
+  /** Deletes those of the blobs that are still damaged when their turn comes. */
+  deleteDamaged(hashes: readonly BlobHash[]): Promise<boolean[]> {
+    return this.#delete(hashes, { isExempt: ({ keyRecord, damaged }) => keyRecord === true || !damaged });
   }
 
   async #delete(hashes: readonly BlobHash[], exemptions: Exemptions): Promise<boolean[]> {

@@ -37,14 +37,27 @@ export async function sampleFiles(deps: MissingFilesDeps): Promise<void> {
   }
 }
 
-/** Before uploads are dropped as duplicates: quarantines the blobs whose files are gone. Undefined if none has a file. */
-export function confirmFiles(deps: MissingFilesDeps, hashes: readonly BlobHash[]): Promise<unknown> | undefined {
+/** Resolves once the chunks of a chunked blob are protected, or the blob is quarantined. */
+export type ConfirmChunks = (hash: BlobHash) => Promise<void>;
+
+/**
+ * Before uploads are dropped as duplicates: quarantines the blobs whose files are gone, and passes the chunked ones to
+ * `confirmChunks`. Undefined if there is nothing to check.
+ */
+export function confirmFiles(
+  deps: MissingFilesDeps,
+  hashes: readonly BlobHash[],
+  confirmChunks?: ConfirmChunks,
+): Promise<unknown> | undefined {
   let checks: Promise<void>[] | undefined;
   for (const hash of hashes) {
     const row = deps.catalog.find(hash);
-    if (!row?.large || row.damaged) continue;
+    if (row === undefined || row.damaged) continue;
+    const isChunked = row.encoding === 'chunked';
+    const check = isChunked ? confirmChunks?.(hash) : row.large && confirmFile(deps, hash, row);
+    if (!check) continue;
     checks ??= [];
-    checks.push(confirmFile(deps, hash, row));
+    checks.push(check);
   }
   return checks && Promise.all(checks);
 }

@@ -117,7 +117,7 @@ export class SharedStore extends WorkerStore<SharedStoreDeps> {
 
   #mayBeLarge(hash: BlobHash): boolean {
     const row = this.#view.find(hash);
-    return row === 'unknown' || row?.large === true;
+    return row === 'unknown' || row?.large === true || row?.encoding === 'chunked';
   }
 
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
