@@ -16,6 +16,11 @@ export function systemCode(error: unknown): string | undefined {
   return isSystems && typeof error.code === 'string' ? error.code : undefined;
 }
 
+/** The remedy for `EACCES` in a data directory or a backup repository. */
+export function permissionAdvice(): string {
+  return `if another user owns it, run chown -R ${process.geteuid?.() ?? 'USER'} on the data directory or repository`;
+}
+
 export function errorCodeOf(systemCode: string | undefined): ErrorCode {
   return codes[systemCode ?? ''] ?? 'storage';
 }

@@ -6,16 +6,18 @@
 // later write, and periodically. The database is closed only if the disk has space to reopen it; until then reads
 // continue.
 
+import { existsSync } from 'node:fs';
 import { basename } from 'node:path';
 import { Level } from 'level';
 import { type Clock, sleep, systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import type { FileWatch } from '../../base/file-watch.js';
 import { limits } from '../../base/limits.js';
+import { inheritOwner } from '../../base/node/inherit-owner.js';
 import { systemCode } from '../../base/node/system-error.js';
 import { findDisplacedFile, lockIdentity } from './displaced-files.js';
-import { levelError } from './level-error.js';
-import { damagedChanges } from './level-files.js';
+import { isPermissionError, levelError } from './level-error.js';
+import { damagedChanges, inheritLevelOwner } from './level-files.js';
 import { type LevelChange, type LevelRows, RefusedRows, requireSpaceToOpen } from './level-recovery.js';
 
 type Snapshot = ReturnType<LevelRows['snapshot']>;
@@ -105,7 +107,8 @@ export class LevelDb implements LevelReader {
     await refuseDamagedChanges(directory, name);
     const open = () => openRows(directory, name, options);
     const db = await open().catch(async (error: CairnError) => {
-      if (options.makeSpace === undefined || error.code === 'corrupt' || error.code === 'unavailable') throw error;
+      const mayBeFull = error.code !== 'corrupt' && error.code !== 'unavailable' && !isPermissionError(error);
+      if (options.makeSpace === undefined || !mayBeFull) throw error;
       await options.makeSpace();
       return open();
     });
@@ -119,6 +122,8 @@ export class LevelDb implements LevelReader {
 
   /** A write may replace the log, so a finding is confirmed between two writes. */
   async #findDisplaced(lock: string | undefined): Promise<string | undefined> {
+    // A server may be killed before it closes the database.
+    await inheritLevelOwner(this.#directory);
     const find = () => findDisplacedFile(this.#db, this.#directory, lock);
     return (await find()) && this.#inTurn(find);
   }
@@ -229,6 +234,7 @@ export class LevelDb implements LevelReader {
     await this.#inTurn(async () => {
       this.#isClosed = true;
       await this.#db.close();
+      await inheritLevelOwner(this.#directory);
     });
   }
 
@@ -348,6 +354,7 @@ async function openRows(
 ): Promise<LevelRows> {
   // The binding does not treat an undefined option as absent.
   const buffer = writeBufferBytes === undefined ? {} : { writeBufferSize: writeBufferBytes };
+  const isNew = !existsSync(directory);
   const db: LevelRows =
     create?.(directory) ?? new Level(directory, { keyEncoding: 'view', valueEncoding: 'view', ...buffer });
   try {
@@ -356,5 +363,8 @@ async function openRows(
   } catch (error) {
     await db.close();
     throw levelError(error, `${name} in ${directory}`);
+  } finally {
+    if (isNew) inheritOwner(directory);
+    await inheritLevelOwner(directory);
   }
 }

@@ -4,7 +4,7 @@
 import fs from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { CairnError, type ErrorCode, type ErrorReason } from '../../base/errors.js';
-import { errorCodeOf, systemCode } from '../../base/node/system-error.js';
+import { errorCodeOf, permissionAdvice, systemCode } from '../../base/node/system-error.js';
 
 const closed: ReadonlySet<unknown> = new Set([
   'LEVEL_DATABASE_NOT_OPEN',
@@ -26,9 +26,18 @@ export function levelError(error: unknown, what: string): CairnError {
     new CairnError(as, `${what} ${words}: ${message}`, { cause: error, reason });
   if (code === 'LEVEL_LOCKED') return failed('unavailable', 'is in use by another process');
   if (closed.has(code)) return failed('unavailable', 'is closed');
+  if (isDenied(cause)) {
+    const denied = `${what} cannot be used: ${message}; ${permissionAdvice()}`;
+    return new CairnError('storage', denied, { cause: error, reason: 'disk_failed' });
+  }
   const trouble = troubleOf(cause);
   if (trouble === 'corrupt') return failed(trouble, 'is damaged');
   return failed(trouble, trouble === 'no_space' ? 'has no space left' : 'cannot be used', 'disk_failed');
+}
+
+/** Whether a result of `levelError` is due to the permissions of a file. */
+export function isPermissionError(error: CairnError): boolean {
+  return isDenied(rootCause(error));
 }
 
 interface Cause {
@@ -46,9 +55,27 @@ function rootCause(error: unknown): Cause {
   return { code: 'code' in root ? root.code : undefined, message: root.message, system: systemCode(root) };
 }
 
+function pathIn(message: string): string | undefined {
+  return /^IO error: (.*?)(?:: [^:]*)?$/s.exec(message)?.[1];
+}
+
+/** Opening the file is the only test that uses the effective user. A lock that failed is not held, so closing is safe. */
+function isDenied({ message, system }: Cause): boolean {
+  const path = pathIn(message);
+  if (system !== undefined || path === undefined) return system === 'EACCES';
+  try {
+    fs.closeSync(fs.openSync(path, /\.(ldb|sst)$/.test(path) ? 'r' : 'r+'));
+    return false;
+  } catch (error) {
+    return (
+      systemCode(error) === 'EACCES' || (systemCode(error) === 'ENOENT' && refusalOfWrite(dirname(path)) === 'EACCES')
+    );
+  }
+}
+
 function troubleOf({ message, system }: Cause): ErrorCode {
   if (system !== undefined) return errorCodeOf(system);
-  const [, path] = /^IO error: (.*?)(?:: [^:]*)?$/s.exec(message) ?? [];
+  const path = pathIn(message);
   if (path === undefined || isMissing(path)) return 'corrupt';
   const refusal = refusalOfWrite(dirname(path));
   if (refusal !== undefined) return errorCodeOf(refusal);

@@ -5,6 +5,7 @@
 
 import { copyFile, readdir, readFile, rm, symlink, truncate } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
+import { foreignOwnerOf, inheritOwner } from '../../base/node/inherit-owner.js';
 import { decompressSnappy } from './snappy.js';
 
 const footerBytes = 48;
@@ -94,6 +95,15 @@ export async function cutChanges(directory: string): Promise<void> {
 async function changeLogs(directory: string): Promise<string[]> {
   const names = (await readdir(directory)).filter((name) => /^\d+\.log$/.test(name));
   return names.sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10)).map((name) => join(directory, name));
+}
+
+/** See `inheritOwner`. LevelDB creates its files by itself. Never rejects. */
+export async function inheritLevelOwner(directory: string): Promise<void> {
+  const owner = foreignOwnerOf(directory);
+  if (owner === undefined) return;
+  for (const name of await readdir(directory).catch(() => [])) {
+    if (/^(\d+\.[a-z]+|MANIFEST-\d+|CURRENT|LOCK|LOG|LOG\.old)$/.test(name)) inheritOwner(join(directory, name), owner);
+  }
 }
 
 /** Copies a closed database, so that it can be opened without changing the original. */

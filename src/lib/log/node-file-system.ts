@@ -1,12 +1,13 @@
 // The `FileSystem` of the operating system. It uses `node:fs` callbacks: with 16 concurrent readers, a positioned read
-// costs half as much as through promise file handles.
+// costs half as much as through promise file handles. What root creates gets the owner of its directory.
 
 import fs from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
-import { errorCodeOf } from '../../base/node/system-error.js';
+import { inheritOwner } from '../../base/node/inherit-owner.js';
+import { errorCodeOf, permissionAdvice } from '../../base/node/system-error.js';
 import { lockFile } from './file-lock.js';
 import type { FileSystem, OpenFile } from './file-system.js';
 import { processorWaitMilliseconds } from './processor-wait.js';
@@ -26,7 +27,8 @@ function call<T>(
 }
 
 function storageError(error: Failure, doing: string, path: string): CairnError {
-  return new CairnError(errorCodeOf(error.code), `${doing} ${path}: ${error.message}`, {
+  const advice = error.code === 'EACCES' ? `; ${permissionAdvice()}` : '';
+  return new CairnError(errorCodeOf(error.code), `${doing} ${path}: ${error.message}${advice}`, {
     cause: error,
     reason: 'disk_failed',
   });
@@ -159,6 +161,12 @@ function openDescriptor(path: string, flags: string, mode?: number): Promise<num
   return call<number>('opening', path, (done) => fs.open(path, flags, mode, done));
 }
 
+async function createFile(path: string, flags: string, mode: number): Promise<NodeFile> {
+  const file = new NodeFile(path, await openDescriptor(path, flags, mode));
+  inheritOwner(path);
+  return file;
+}
+
 async function syncDirectory(path: string): Promise<void> {
   const fd = await openDescriptor(path, 'r');
   try {
@@ -181,10 +189,10 @@ async function makeDirectory(given: string, mode: number): Promise<void> {
     });
     return;
   }
-  for (let made = path; ; made = dirname(made)) {
-    await syncDirectory(dirname(made));
-    if (made === topMade || made === dirname(made)) return;
-  }
+  const made = [path];
+  while (made[0] !== topMade && made[0] !== dirname(made[0]!)) made.unshift(dirname(made[0]!));
+  for (const each of made) inheritOwner(each);
+  for (const each of made.reverse()) await syncDirectory(dirname(each));
 }
 
 async function unlessAbsent<T>(result: Promise<T>): Promise<T | undefined> {
@@ -198,9 +206,7 @@ async function unlessAbsent<T>(result: Promise<T>): Promise<T | undefined> {
 
 /** `modes` are those of new files and directories, before the umask is applied. */
 const fileSystemWith = (modes: { readonly file: number; readonly directory: number }): FileSystem => ({
-  async create(path) {
-    return new NodeFile(path, await openDescriptor(path, 'wx+', modes.file));
-  },
+  create: (path) => createFile(path, 'wx+', modes.file),
 
   async open(path, mode, hint) {
     const small = mode === 'read' && hint?.isSmall ? SmallFile.openNow(path) : undefined;
@@ -228,8 +234,7 @@ const fileSystemWith = (modes: { readonly file: number; readonly directory: numb
   syncDirectory,
   space: diskSpaceOf,
 
-  lock: (path, ownerText) =>
-    lockFile(path, ownerText, async () => new NodeFile(path, await openDescriptor(path, 'a+', modes.file))),
+  lock: (path, ownerText) => lockFile(path, ownerText, () => createFile(path, 'a+', modes.file)),
 });
 
 export const nodeFileSystem: FileSystem = fileSystemWith({ file: 0o644, directory: 0o777 });

@@ -3,6 +3,7 @@
 // reports a false one.
 
 import { closeSync, constants, fdatasyncSync, openSync, readFileSync, writeSync } from 'node:fs';
+import { inheritOwner } from '../../base/node/inherit-owner.js';
 import { checksumCodec } from './small-file.js';
 
 const codec = checksumCodec({ separator: ' ', end: '\n' });
@@ -39,7 +40,10 @@ export class ProgressFile {
     const line = encode(numbers);
     if (line <= this.#line || this.#isClosed) return;
     this.#attempt(() => {
-      this.#fd ??= openSync(this.path, constants.O_WRONLY | constants.O_CREAT, this.mode);
+      if (this.#fd === undefined) {
+        this.#fd = openSync(this.path, constants.O_WRONLY | constants.O_CREAT, this.mode);
+        inheritOwner(this.path);
+      }
       writeSync(this.#fd, line, 0);
       this.#line = line;
     });

@@ -12,6 +12,7 @@ import { isForNodes } from '../../api/listener/dispatcher.js';
 import type { Metrics } from '../../api/metrics/metrics.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
+import { inheritOwner } from '../../base/node/inherit-owner.js';
 import type { Random } from '../../base/random.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import type { TraceSettings } from '../../lib/trace/trace-settings.js';
@@ -125,7 +126,7 @@ function isRoutine(headers: IncomingHttpHeaders, path: string | undefined): bool
 
 /** Throws `failed_precondition` if the file cannot be written, so that a server never runs unaudited from its start. */
 export async function openAuditLog(path: string, { clock, logger }: Runtime): Promise<AuditLog> {
-  const append = (text: string) => appendFile(path, text, { mode: 0o600 });
+  const append = (text: string) => appendFile(path, text, { mode: 0o600 }).then(() => inheritOwner(path));
   await append('').catch((cause: Error) => {
     throw new CairnError('failed_precondition', `the audit log cannot be written: ${cause.message}`, { cause });
   });

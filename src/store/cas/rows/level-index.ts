@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { type BlobHash, hashKey } from '../../../base/digest.js';
 import { assert, CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import { inheritOwner } from '../../../base/node/inherit-owner.js';
 import { LevelDb, type LevelDbOptions, type SetRow } from '../../../lib/leveldb/level-db.js';
 import { damagedTable } from '../../../lib/leveldb/level-files.js';
 import { nodeFileSystem } from '../../../lib/log/node-file-system.js';
@@ -227,6 +228,7 @@ export class LevelIndex implements IndexDb {
     if (errorCode(error) !== 'corrupt') return;
     try {
       writeFileSync(this.#damageMarker, '');
+      inheritOwner(this.#damageMarker);
     } catch {
       // Without the marker, the damage is found again later.
     }
