@@ -2,7 +2,7 @@
 // it admits only nodes: certificates signed by the group's CA that have `OU=node`.
 
 import { createSecureServer, createServer, type Http2Server, type ServerHttp2Session } from 'node:http2';
-import type { AddressInfo } from 'node:net';
+import type { AddressInfo, Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { connectNodeAdapter } from '@connectrpc/connect-node';
 import { limits } from '../../base/limits.js';
@@ -27,10 +27,15 @@ export interface ListenOptions {
 /** Throws `unavailable` if it cannot listen on the address. */
 export async function listenToPeers(host: PeerHost, { listen, tls }: ListenOptions): Promise<PeerListener> {
   const sessions = new Set<ServerHttp2Session>();
+  const sockets = new Set<Socket>();
   const settings = { settings: { maxConcurrentStreams: limits.streamsPerSessionCountMax } };
   const secure =
     tls && createSecureServer({ ...tls, ...settings, requestCert: true, rejectUnauthorized: true, allowHTTP1: false });
   const server: Http2Server = secure ?? createServer(settings);
+  server.on('connection', (socket: Socket) => {
+    sockets.add(socket);
+    socket.on('close', () => sockets.delete(socket));
+  });
   server.on('session', (session) => {
     sessions.add(session);
     session.on('close', () => sessions.delete(session));
@@ -66,6 +71,8 @@ export async function listenToPeers(host: PeerHost, { listen, tls }: ListenOptio
         server.close(() => resolve());
       });
       for (const session of sessions) session.destroy();
+      // A session only ends its side of the connection, and a peer that hangs never ends the other.
+      for (const socket of sockets) socket.destroy();
       await closed;
     },
   };

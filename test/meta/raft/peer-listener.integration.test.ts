@@ -1,16 +1,19 @@
 // Mutual TLS between nodes rejects a missing or expired certificate, one from another CA, and one that is not a node's.
 
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
+import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createClient } from '@connectrpc/connect';
 import { createGrpcTransport } from '@connectrpc/connect-node';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { Listeners } from '../../../src/base/async/listeners.js';
 import { PeerService } from '../../../src/gen/cairn/raft/v1/peer_service_pb.js';
 import { textKey } from '../../../src/meta/keys.js';
 import type { PeerTls } from '../../../src/meta/raft/peer-links.js';
+import { listenToPeers } from '../../../src/meta/raft/peer-listener.js';
 import { type CertificateFile, useAuthority } from '../../support/certificates.js';
 import { bootstrapGroup, type StartedNode, startNode } from '../../support/raft-nodes.js';
 
@@ -77,4 +80,13 @@ it('a node with an expired certificate rejoins once it has a renewed one', async
   renewals.emit(tlsFor(1));
   const put = () => node.kv.txn({ success: [{ kind: 'put', key: textKey('renewed'), value: textKey('yes') }] });
   await expect.poll(put).toMatchObject({ succeeded: true });
+});
+
+it('closes although a peer never closes its side, as when that peer hangs', async () => {
+  const listener = await listenToPeers(nodes[0]!.node, { listen: { host: '127.0.0.1', port: 0 }, tls: undefined });
+  const peer = connect({ host: '127.0.0.1', port: listener.port, allowHalfOpen: true });
+  onTestFinished(() => void peer.destroy());
+  peer.on('error', () => {});
+  await once(peer, 'data');
+  await expect(listener.close()).resolves.toBeUndefined();
 });
