@@ -23,6 +23,7 @@ import { type OpenedTls, openTls } from './config/tls.js';
 import { drainListeners } from './drain.js';
 import { StartupListeners } from './health/startup-listeners.js';
 import { RequestWorkers } from './request-workers.js';
+import { ShutdownDeadline } from './shutdown-deadline.js';
 import { type ForwardingSockets, openForwardingSockets } from './threads/forwarding-sockets.js';
 
 export interface RunningServer extends Pick<Composition, 'followIssuers'> {
@@ -30,7 +31,7 @@ export interface RunningServer extends Pick<Composition, 'followIssuers'> {
   readonly listeners: readonly { readonly protocol: Protocol; readonly url: string }[];
   /**
    * Shuts down gracefully: reports not serving, stops accepting requests, waits up to the drain timeout for calls in
-   * flight, aborts the rest, and closes the store. Idempotent.
+   * flight, aborts the rest, and closes the store. See `ShutdownDeadline`. Idempotent.
    */
   close(): Promise<void>;
   /** Reloads the TLS certificates, if there are any. Never rejects: failures are logged. */
@@ -44,6 +45,7 @@ interface Started {
   readonly composition: Composition;
   readonly listeners: readonly ProtocolListener[];
   readonly clock: Clock;
+  readonly deadline: ShutdownDeadline;
   readonly tracing: Tracing | undefined;
   workers?: RequestWorkers;
   forwardingSockets?: ForwardingSockets;
@@ -55,9 +57,12 @@ interface Started {
  * Resolves when every address is being served. Throws `failed_precondition` for a non-loopback address without accounts
  * or `insecure`, `unavailable` if an address cannot be bound, and any error from opening the store.
  */
-export async function startServer(config: ServerConfig, open: OpenStorage = openStorage): Promise<RunningServer> {
+export async function startServer(
+  config: ServerConfig,
+  open: OpenStorage = openStorage,
+  clock: Clock = systemClock,
+): Promise<RunningServer> {
   refuseExposedPeers(config);
-  const clock = systemClock;
   const logger = createLogger(config.logLevel);
   const listeners: ProtocolListener[] = [];
   // Workers count the connections of clients. With workers, the main thread has only forwarded connections.
@@ -67,9 +72,12 @@ export async function startServer(config: ServerConfig, open: OpenStorage = open
   const tracing = await openTracing({ config, logger, clock, random: systemRandom });
   const starting = new StartupListeners({ config, clock, logger });
   starting.openLater();
+  const deadline = new ShutdownDeadline(clock);
+  deadline.signal.addEventListener('abort', () => logger.info('the shutdown no longer waits for other services'));
   const composition = await compose({
     config,
     openStorage: open,
+    shutdownDeadline: deadline.signal,
     logger,
     clock,
     random: systemRandom,
@@ -85,7 +93,7 @@ export async function startServer(config: ServerConfig, open: OpenStorage = open
     await starting.close();
     throw error;
   });
-  const started: Started = { composition, listeners, clock, tracing, acceptors: [] };
+  const started: Started = { composition, listeners, clock, deadline, tracing, acceptors: [] };
   const { promise: failed, resolve: fail } = deferred<Error>();
   void composition.failed?.then((error) => {
     logger.fatal({ err: error }, 'the server must be started again');
@@ -201,8 +209,13 @@ function urlOf({ tls }: Pick<ServerConfig, 'tls'>, host: string, port: number): 
   return `${tls === undefined ? 'http' : 'https'}://${host.includes(':') ? `[${host}]` : host}:${port}`;
 }
 
-async function stop(
-  { composition, listeners, clock, tracing, acceptors, workers, forwardingSockets }: Started,
+function stop(started: Started, milliseconds: number): Promise<void> {
+  started.deadline.start(milliseconds);
+  return drainAndClose(started, milliseconds).finally(() => started.deadline.cancel());
+}
+
+async function drainAndClose(
+  { composition, listeners, clock, deadline, tracing, acceptors, workers, forwardingSockets }: Started,
   milliseconds: number,
 ) {
   const { serving, shutdown, http } = composition;
@@ -218,6 +231,7 @@ async function stop(
   }
   await forwardingSockets?.close();
   await drainListeners(listeners, shutdown, clock, workers === undefined ? milliseconds : 0);
+  deadline.start(0);
   await http.settled();
   await composition.close();
   await tracing?.close();

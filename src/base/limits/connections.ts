@@ -75,4 +75,8 @@ export const connectionsLimits = {
   drainSecondsMax: 24 * 3600,
   /** Grace period in which calls aborted at the end of a drain can still send their errors. */
   abortGraceMillisecondsMax: 500,
+  /** After the drain, all closing steps together wait this long for the metadata engine and the upstream. */
+  shutdownMillisecondsMax: 4000,
+  /** The bucket gets this much longer, so that a database that is down cannot prevent a session's last objects. */
+  shutdownBucketMilliseconds: 2000,
 } as const;

@@ -207,6 +207,11 @@ export class PostgresKv implements KvStore {
     };
   }
 
+  /** Fails the calls in flight, for which `close` would wait, and all later ones. */
+  disconnect(): Promise<void> {
+    return this.client.close();
+  }
+
   async close(): Promise<void> {
     const committed = this.#writes.close();
     if (this.failure === undefined) await committed.then(() => this.#scans.settled());

@@ -65,6 +65,12 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
   return closingOnFailure(async (closers) => {
     closers.add(() => storeFile.release());
     closers.add(() => objects.close());
+    const { shutdownDeadline } = deps;
+    let cancelDisconnect = () => {};
+    closers.add(() => cancelDisconnect());
+    shutdownDeadline?.addEventListener('abort', () => {
+      cancelDisconnect = clock.after(limits.shutdownBucketMilliseconds, () => void objects.close());
+    });
     await refuseBackups(objects);
     if (await hasLog(data)) {
       throw new CairnError(
@@ -79,6 +85,7 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
       tracer,
       tasks: deps.tasks,
       watch: deps.watch,
+      shutdownDeadline,
       onWaiting: deps.onWaiting,
       onEngineRequest: deps.onEngineRequest,
       setReadOnly: (...why) => setReadOnly('metadata', ...why),
@@ -114,6 +121,7 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
       keepDeletedSeconds: bucket.keepDeletedSeconds,
       indexMemoryBytes: config.indexMemoryBytes,
       maintenanceIntervalMilliseconds: config.maintenanceIntervalMilliseconds,
+      shutdownDeadline,
       findHeld,
       use,
       isGuest,

@@ -63,6 +63,8 @@ export interface MetadataDeps extends EngineObserver {
   readonly tracer?: Tracer | undefined;
   /** Watches the files of local metadata. After any finding, all transactions are refused. */
   readonly watch?: FileWatch | undefined;
+  /** Interrupts the calls that wait for other machines: see `ShutdownDeadline`. */
+  readonly shutdownDeadline?: AbortSignal | undefined;
   /** Frees some disk space for writes that cannot wait. */
   readonly makeSpace?: (() => Promise<void>) | undefined;
   /** Called with a reason when the local metadata refuses writes, and without one when it accepts them again. */
@@ -125,6 +127,11 @@ export async function openMetadata(deps: MetadataDeps): Promise<OpenedMetadata> 
   };
 }
 
+function atDeadline({ shutdownDeadline }: MetadataDeps, disconnect: () => Promise<void>): void {
+  // Closing the metadata later reports a failure.
+  shutdownDeadline?.addEventListener('abort', () => void disconnect().catch(() => {}));
+}
+
 /** A name must not be committed while the blobs that it references may be in a deleted log, whichever engine has the names. */
 function decorated(kv: KvStore, { tracer, watch }: MetadataDeps): KvStore {
   return tracedKv(
@@ -149,6 +156,7 @@ async function openEtcd(deps: MetadataDeps): Promise<OpenedMetadata> {
     await etcd.close();
     throw error;
   }
+  atDeadline(deps, () => etcd.close());
   return {
     kv: decorated(etcd, deps),
     members: undefined,
@@ -161,7 +169,8 @@ async function openEtcd(deps: MetadataDeps): Promise<OpenedMetadata> {
   };
 }
 
-async function openPostgres({ config, clock, onEngineRequest }: MetadataDeps): Promise<OpenedEngine> {
+async function openPostgres(deps: MetadataDeps): Promise<OpenedEngine> {
+  const { config, clock, onEngineRequest } = deps;
   // Other deployments need not load the driver.
   const { PostgresKv } = await import('../../meta/postgres/postgres-kv.js');
   const { postgres: url, postgresSchema: schema, postgresPasswordFile: file } = config;
@@ -185,6 +194,7 @@ async function openPostgres({ config, clock, onEngineRequest }: MetadataDeps): P
     await kv.close();
     throw error;
   }
+  atDeadline(deps, () => kv.disconnect());
   return {
     kv,
     members: undefined,
@@ -284,6 +294,7 @@ async function joinGroup(deps: MetadataDeps, tls: OpenedPeerTls | undefined): Pr
     onWaiting,
     renewals: tls?.renewals,
   });
+  atDeadline(deps, () => thread.kv.close());
   if (await hasLocal(data))
     logger.warn({ directory: metadata }, "this directory is ignored: the node uses its Raft group's metadata");
   return {

@@ -23,7 +23,7 @@ import { tierBackend } from './tier-backend.js';
 
 export interface StorageDeps
   extends BackendDeps,
-    Pick<OpenStoresDeps, 'setReadOnly' | 'onWaiting' | 'onEngineRequest' | 'watch'> {
+    Pick<OpenStoresDeps, 'setReadOnly' | 'onWaiting' | 'onEngineRequest' | 'watch' | 'shutdownDeadline'> {
   readonly tracer: Tracer | undefined;
   readonly monitor: Pick<HealthMonitor, 'add'>;
   readonly cache: Cache | undefined;

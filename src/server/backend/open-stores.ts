@@ -31,6 +31,7 @@ export interface OpenStoresDeps
   readonly quota?: Quota | undefined;
   /** Called with a reason when a component refuses writes, and without one when it accepts them again. */
   setReadOnly(source: string, reason: ErrorCode | undefined, message?: string): void;
+  readonly shutdownDeadline?: MetadataDeps['shutdownDeadline'];
   readonly onWaiting?: MetadataDeps['onWaiting'];
   readonly onEngineRequest?: MetadataDeps['onEngineRequest'];
 }

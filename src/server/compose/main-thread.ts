@@ -40,6 +40,8 @@ import { encodesBlobs } from './savings.js';
 export interface ComposeDeps extends Runtime {
   readonly config: ServerConfig;
   readonly openStorage: OpenStorage;
+  /** See `ShutdownDeadline`. */
+  readonly shutdownDeadline?: AbortSignal | undefined;
   /** Undefined if tracing is off. */
   readonly tracer: CallTracer | undefined;
   /** The number of open connections, on all listeners. */
@@ -78,6 +80,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const { logger, clock, random, tracer, connections, workerSnapshots, lastWorkerDeathAt } = deps;
   const tier = deps.config.upstream && (await openTier(deps.config, deps.config.upstream, deps));
   closers.add(() => tier?.upstream.close());
+  deps.shutdownDeadline?.addEventListener('abort', () => tier?.upstream.close());
   const config = tier?.config ?? deps.config;
   const auditLog = config.auditLog === undefined ? undefined : await openAuditLog(config.auditLog, deps);
   closers.add(() => auditLog?.close());
@@ -99,6 +102,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     cache,
     numbers,
     voter,
+    shutdownDeadline: deps.shutdownDeadline,
     upstream: tier?.upstream,
     onEngineRequest: (request) => engines.observe(request),
     setReadOnly: diskReporter(monitor),

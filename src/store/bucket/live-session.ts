@@ -109,6 +109,8 @@ export interface LiveSessionDeps {
   readonly compressesChunks?: boolean | undefined;
   /** The part of compression and chunk sharing that outlives a session. */
   readonly encodings: EncodingListener & { readonly uses: Pick<BlobUses, 'touch'>; readonly chunks: ChunkSource };
+  /** See `SessionChangesDeps`. */
+  readonly shutdownDeadline?: AbortSignal | undefined;
   /** Runs the background work. Default: a runner of the store's own. */
   readonly tasks?: TaskRunner | undefined;
   readonly clock: Clock;
@@ -223,7 +225,14 @@ export class LiveSession {
       onPrepared: (pending) => void twoPhaseDelete.vote(pending),
       onTrouble: (err) => report('warn', "following the bucket's commit log failed; retrying", { err }),
     });
-    const changes = new SessionChanges({ kv, clock, random, session: id, onSessionLost: over });
+    const changes = new SessionChanges({
+      kv,
+      clock,
+      random,
+      session: id,
+      onSessionLost: over,
+      shutdownDeadline: deps.shutdownDeadline,
+    });
     const progress = { applied: () => this.#commitLog.applied, confirmedChange: () => changes.confirmed };
     this.#heartbeat = new Heartbeat(
       { kv, clock, session: id, reading: () => reads.oldest, ...progress, onSessionLost: over },
@@ -489,17 +498,20 @@ export class LiveSession {
     await this.#commitLog.close();
     await this.#upkeep;
     await this.maintenance.lost.settled();
-    if (isWhole) await this.#saveRows();
-    // Ends the session explicitly; if this fails, the other nodes wait for it to time out.
+    const change = this.#changes.next;
+    // Ends the session explicitly; if this fails, the other nodes wait for it to time out. It precedes the checkpoint, whose
+    // writing may outlast the deadline of a shutdown.
     await this.#changes.make({ success: endOfSession(this.#id) }).catch(() => {});
+    if (isWhole) await this.#saveRows(change);
     await this.#index.close();
     await this.#keyIndex?.close(isWhole ? this.#commitLog.applied : undefined);
   }
 
-  async #saveRows(): Promise<void> {
+  /** The checkpoint is usable only with metadata that has this change of the session. */
+  async #saveRows(change: number): Promise<void> {
     const { savedRows, report } = this.deps;
     const objects = [...this.#rows.objects()];
-    const manifest = { revision: this.#commitLog.applied, session: this.#id, change: this.#changes.next, objects };
+    const manifest = { revision: this.#commitLog.applied, session: this.#id, change, objects };
     await savedRows
       .save(this.#rows.catalog, manifest)
       .catch((err: unknown) =>

@@ -24,6 +24,8 @@ export interface SessionChangesDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly session: string;
+  /** Aborted when a server that stops has given up on the metadata. No change is retried from then on. */
+  readonly shutdownDeadline?: AbortSignal | undefined;
   /** Called when a change is refused because the session is over. */
   readonly onSessionLost: (reason: unknown) => void;
 }
@@ -55,7 +57,7 @@ export class SessionChanges {
   }
 
   async #make({ compares = [], success }: Change, end: number): Promise<boolean> {
-    const { kv, clock, random, session, onSessionLost } = this.deps;
+    const { kv, clock, random, session, onSessionLost, shutdownDeadline } = this.deps;
     // The deadline may have passed while this change was queued.
     if (clock.monotonic() >= end) throw new CairnError('unavailable', 'the metadata does not respond');
     const number = ++this.#last;
@@ -75,13 +77,13 @@ export class SessionChanges {
         return await kv.txn(txn);
       } catch (error) {
         const isTransient = ['unavailable', 'timeout', 'overloaded'].includes(errorCode(error));
-        if (!isTransient || clock.monotonic() >= end) throw error;
+        if (!isTransient || clock.monotonic() >= end || shutdownDeadline?.aborted) throw error;
         return undefined;
       }
     };
     let response = await attempt();
     for (let failures = 0; response === undefined; failures++) {
-      await sleep(clock, backoff(failures, limits.bucketRetryMilliseconds, random));
+      await sleep(clock, backoff(failures, limits.bucketRetryMilliseconds, random), shutdownDeadline);
       response = await attempt();
     }
     if (response.succeeded) {
