@@ -24,12 +24,12 @@ itRandom('stays consistent across nodes, and loses nothing', roundsFor({ usual: 
 
 describe('a planted bug is found', () => {
   it.each<{ bug: PlantedBug; seed: number }>([
-    { bug: 'the head of the commit log is never read', seed: 53 },
-    { bug: 'a node never sees its session expire', seed: 45 },
-    { bug: 'changes are made twice', seed: 122 },
-    { bug: 'deletes do not wait for votes', seed: 25 },
-    { bug: 'objects are deleted immediately', seed: 265 },
-    { bug: 'all deletions are forgotten', seed: 9 },
+    { bug: 'the head of the commit log is never read', seed: 78 },
+    { bug: 'a node never sees its session expire', seed: 47 },
+    { bug: 'changes are made twice', seed: 135 },
+    { bug: 'deletes do not wait for votes', seed: 26 },
+    { bug: 'objects are deleted immediately', seed: 267 },
+    { bug: 'all deletions are forgotten', seed: 12 },
   ])('$bug', async ({ bug, seed }) => {
     expect(await findPlantedBug(seed, (random) => live(random, bug))).toBeDefined();
   });
