@@ -25,6 +25,8 @@ export interface KeyRecordStore {
 export interface KeyReadOptions {
   /** Fail with `unavailable` unless an absence is certain. Without this, a tier whose upstream is away reports a miss. */
   readonly provesAbsence?: boolean;
+  /** For a client's lookup of cache keys: a server that knows that it is cut off from the metadata reports them all as absent. */
+  readonly missesIfCutOff?: boolean;
 }
 
 export interface ListedKeyRecord {

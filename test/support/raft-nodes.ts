@@ -26,6 +26,7 @@ export async function startNode(
   metadata?: string,
   logger: RaftNodeDeps['logger'] = silent,
   renewals?: RaftNodeDeps['renewals'],
+  more: Partial<RaftNodeDeps> = {},
 ): Promise<StartedNode> {
   const node = await RaftNode.open({
     options: { initialMembers: [], join: [], votes: true, tls: undefined, ...options },
@@ -37,6 +38,7 @@ export async function startNode(
     logger,
     renewals,
     onFailed: () => {},
+    ...more,
   });
   return { name: options.name, options, node, kv: new RaftKv(node) };
 }
@@ -51,12 +53,20 @@ export async function bootstrapGroup(
   directory: string,
   count: number,
   more: Partial<RaftNodeOptions> = {},
+  deps: Partial<RaftNodeDeps> = {},
 ): Promise<StartedNode[]> {
   const ports = await freePorts(count);
   const initialMembers = ports.map((port, i) => ({ name: `node-${i + 1}`, address: `127.0.0.1:${port}` }));
   return Promise.all(
     initialMembers.map(({ name }, i) =>
-      startNode(directory, { name, listen: { host: '127.0.0.1', port: ports[i]! }, initialMembers, ...more }),
+      startNode(
+        directory,
+        { name, listen: { host: '127.0.0.1', port: ports[i]! }, initialMembers, ...more },
+        undefined,
+        silent,
+        undefined,
+        deps,
+      ),
     ),
   );
 }

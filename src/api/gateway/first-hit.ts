@@ -4,8 +4,8 @@ import { isWriteOnceIn } from '../../base/namespace.js';
 import {
   type CacheKeyName,
   type LiveCacheKey,
+  lookUpCacheKey,
   nameOfKey,
-  readCacheKey,
   storedNamesOf,
 } from '../../names/cache-key/cache-key.js';
 import type { Principal } from '../auth/principal.js';
@@ -27,7 +27,7 @@ export async function firstHit<T>(
     // that name, so it must not hide a write-once value there.
     if (stored.length > 1 && (forwarded || isWriteOnceIn(settings, nameOfKey(name)))) stored.reverse();
     for (const each of stored) {
-      const cacheKey = await readCacheKey(keyRecords, each);
+      const cacheKey = await lookUpCacheKey(keyRecords, each);
       const hit = cacheKey && (await open({ ...cacheKey, namespace: name.namespace, key: name.key }));
       if (hit !== undefined) return hit;
     }

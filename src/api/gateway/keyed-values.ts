@@ -8,8 +8,8 @@ import {
   type CacheKeyName,
   type KeyWrite,
   type LiveCacheKey,
+  lookUpCacheKey,
   nameOfKey,
-  readCacheKey,
   storedNamesOf,
 } from '../../names/cache-key/cache-key.js';
 import { type KeyHit, type KeyLookup, keyExists, type ValueOptions } from '../../names/cache-key/forwarded-calls.js';
@@ -79,7 +79,7 @@ export async function readStoredKeys(
   names: readonly CacheKeyName[],
   options?: StatOptions,
 ): Promise<(LiveCacheKey | undefined)[]> {
-  const found = await Promise.all(names.map((name) => readCacheKey(keyRecords, name)));
+  const found = await Promise.all(names.map((name) => lookUpCacheKey(keyRecords, name)));
   const hashes = found.flatMap((cacheKey) => (cacheKey ? [cacheKey.blob.hash] : []));
   // A tier finds a record only together with its blob.
   if (forwarded !== undefined || hashes.length === 0) return found;

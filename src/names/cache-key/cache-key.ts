@@ -5,7 +5,7 @@
 import { hash } from 'node:crypto';
 import { type BlobHash, type Digest, hashesEqual, hashLength, hashOfKey, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import type { KeyRecordStore } from '../../base/key-record-store.js';
+import type { KeyReadOptions, KeyRecordStore } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
 import { defaultInstanceName, withoutGateway } from '../../base/namespace.js';
 import { smallBytes } from '../../base/small-bytes.js';
@@ -95,15 +95,30 @@ export function timeOf(record: Uint8Array): number {
 }
 
 /** Returns the latest record under the name, which may be a tombstone. */
-export async function findCacheKey(keyRecords: KeyRecordStore, name: CacheKeyName): Promise<CacheKey | undefined> {
-  const [record] = await keyRecords.read([recordKeyOf(name)]);
+export async function findCacheKey(
+  keyRecords: KeyRecordStore,
+  name: CacheKeyName,
+  options?: KeyReadOptions,
+): Promise<CacheKey | undefined> {
+  const [record] = await keyRecords.read([recordKeyOf(name)], options);
   return record && decodeCacheKey(record);
 }
 
 /** Returns undefined for a missing or deleted key. Callers must treat a missing blob as a miss too. */
-export async function readCacheKey(keyRecords: KeyRecordStore, name: CacheKeyName): Promise<LiveCacheKey | undefined> {
-  const cacheKey = await findCacheKey(keyRecords, name);
+export async function readCacheKey(
+  keyRecords: KeyRecordStore,
+  name: CacheKeyName,
+  options?: KeyReadOptions,
+): Promise<LiveCacheKey | undefined> {
+  const cacheKey = await findCacheKey(keyRecords, name, options);
   return cacheKey?.blob && (cacheKey as LiveCacheKey);
+}
+
+const asLookup: KeyReadOptions = { missesIfCutOff: true };
+
+/** Like `readCacheKey`, for a client's lookup. A write or a delete must not rely on its miss. */
+export function lookUpCacheKey(keyRecords: KeyRecordStore, name: CacheKeyName): Promise<LiveCacheKey | undefined> {
+  return readCacheKey(keyRecords, name, asLookup);
 }
 
 const httpResultKey = /(?:^|\/)ac\/[0-9a-f]{64}$/;

@@ -4,7 +4,7 @@ import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { hashKey } from '../../base/digest.js';
 import type { LocalKeyRecordStore } from '../../base/key-record-store.js';
-import { isLater } from '../../names/cache-key/cache-key.js';
+import { isCacheKey, isLater } from '../../names/cache-key/cache-key.js';
 import { ReferencedBlobs } from '../../names/cache-key/referenced-blobs.js';
 import type { NamingKeyRecord } from '../../names/cache-key/stale-key-records.js';
 import type { NodeKeyRecords } from '../../store/replicated/key-records/node-key-records.js';
@@ -51,7 +51,8 @@ export function clusterKeyRecordsOf(deps: ClusterKeyRecordsDeps): ClusterKeyReco
     clock,
   });
   const written = keyRecords.written.bind(keyRecords);
-  const replicated = new ReplicatedKeyRecords({ map, nodes, staleMarks, clock, isLater, written });
+  const isMutable = ({ length }: Uint8Array) => isCacheKey(length);
+  const replicated = new ReplicatedKeyRecords({ map, nodes, staleMarks, clock, isLater, isMutable, written });
   return {
     local,
     replicated,

@@ -3,6 +3,7 @@
 
 import type { StatOptions } from '../../base/blob-store.js';
 import { type BlobHash, hashLength, toHash } from '../../base/digest.js';
+import type { KeyReadOptions } from '../../base/key-record-store.js';
 import type { BucketCalls } from '../../store/bucket/workers/bucket-calls.js';
 import type { Notifier, Remote } from './channel.js';
 
@@ -11,15 +12,18 @@ type Sizes = (number | undefined)[];
 
 export interface BucketService extends Omit<BucketCalls, 'stat' | 'readKeyRecords'> {
   stat(hashes: Uint8Array, options: StatOptions): Promise<Sizes>;
-  readKeyRecords(keys: Uint8Array): Promise<{ readonly sizes: Sizes; readonly bytes: Uint8Array }>;
+  readKeyRecords(
+    keys: Uint8Array,
+    options?: KeyReadOptions,
+  ): Promise<{ readonly sizes: Sizes; readonly bytes: Uint8Array }>;
 }
 
 export function bucketService(bucket: BucketCalls): BucketService {
   return {
     ...bucket,
     stat: async (hashes, options) => (await bucket.stat(splitHashes(hashes), options)).map((stat) => stat?.size),
-    async readKeyRecords(keys) {
-      const values = await bucket.readKeyRecords(splitHashes(keys));
+    async readKeyRecords(keys, options) {
+      const values = await bucket.readKeyRecords(splitHashes(keys), options);
       return {
         sizes: values.map((value) => value?.length),
         bytes: Buffer.concat(values.filter((value) => value !== undefined)),
@@ -45,8 +49,8 @@ export function bucketProxy(remote: Remote<BucketService>, { forget, release }: 
       const sizes = await remote.stat(Buffer.concat(hashes), { intent, protection, withoutChunks, copiesMin });
       return sizes.map((size) => (size === undefined ? undefined : { size }));
     },
-    async readKeyRecords(keys) {
-      const { sizes, bytes } = await remote.readKeyRecords(Buffer.concat(keys));
+    async readKeyRecords(keys, options) {
+      const { sizes, bytes } = await remote.readKeyRecords(Buffer.concat(keys), options);
       let end = 0;
       return sizes.map((size) => {
         if (size === undefined) return undefined;

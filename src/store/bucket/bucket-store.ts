@@ -177,7 +177,7 @@ export class BucketStore implements BlobStore {
       get count() {
         return count();
       },
-      read: (keys) => this.#call(({ keyRecords }) => keyRecords.read(keys)),
+      read: (keys, options) => this.#call(({ keyRecords }) => keyRecords.read(keys, options)),
       write: (batch) => this.#change(({ keyRecords }) => keyRecords.write(batch)),
       keep: (batch) => this.#change(({ keyRecords }) => keyRecords.keep(batch)),
       written: (key, signal) => this.#call(({ keyRecords }) => keyRecords.written(key, signal)),

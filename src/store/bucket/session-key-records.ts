@@ -8,7 +8,13 @@ import { allDone } from '../../base/async/all-done.js';
 import { concurrently } from '../../base/async/concurrently.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
 import { assert, errorCode } from '../../base/errors.js';
-import { type FoundKeyRecord, type KeyRecord, type KeyRecordStore, writeMissing } from '../../base/key-record-store.js';
+import {
+  type FoundKeyRecord,
+  type KeyReadOptions,
+  type KeyRecord,
+  type KeyRecordStore,
+  writeMissing,
+} from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
 import { RecentKeyRecords } from '../cas/key-records/recent-key-records.js';
 import { encodeKeyRecord } from '../cas/rows/blob-records.js';
@@ -27,7 +33,7 @@ export interface SessionKeyRecordsDeps {
   readonly twoPhaseDelete: Pick<TwoPhaseDelete, 'prepare' | 'untilReleased'>;
   readonly rows: ObjectRows;
   readonly keyIndex: Pick<KeyIndex, 'read' | 'copy'> | undefined;
-  readonly store: Pick<SessionStore, 'openKeyRecord' | 'catchUp' | 'refuseOutdatedMiss'>;
+  readonly store: Pick<SessionStore, 'openKeyRecord' | 'catchUp' | 'hasLease' | 'isCutOff' | 'refuseOutdatedMiss'>;
   readonly writer: Pick<CommitWriter, 'append' | 'waitForSpace' | 'settle'>;
   /** Announces every applied key record, and serializes the writers of a key. */
   readonly commits: CommitQueue;
@@ -49,10 +55,15 @@ export class SessionKeyRecords implements KeyRecordStore {
     return isLoading ? Number.POSITIVE_INFINITY : usage.keyRecords;
   }
 
-  async read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
-    await this.deps.twoPhaseDelete.untilReleased(keys, 'rely');
+  async read(keys: readonly BlobHash[], options?: KeyReadOptions): Promise<(Uint8Array | undefined)[]> {
+    const { store, twoPhaseDelete } = this.deps;
+    if (options?.missesIfCutOff && !store.hasLease) {
+      if (await store.isCutOff()) return keys.map(() => undefined);
+      await store.catchUp();
+    }
+    await twoPhaseDelete.untilReleased(keys, 'rely');
     const values = await this.#read(keys);
-    if (values.includes(undefined)) this.deps.store.refuseOutdatedMiss();
+    if (values.includes(undefined)) store.refuseOutdatedMiss();
     return values;
   }
 

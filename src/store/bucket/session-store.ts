@@ -134,11 +134,20 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
 
   /** Like `CommitLog.catchUp`, but fails fast once the metadata has been unreachable for as long as a lease lasts. */
   async catchUp(): Promise<void> {
-    const { commitLog, heartbeat } = this.deps;
-    if (!heartbeat.isValid && !(await heartbeat.tryToRenew()) && !heartbeat.isMetadataFull) {
+    if (!this.hasLease && (await this.isCutOff())) {
       throw new CairnError('unavailable', 'this node cannot reach the metadata');
     }
-    await commitLog.catchUp();
+    await this.deps.commitLog.catchUp();
+  }
+
+  get hasLease(): boolean {
+    return this.deps.heartbeat.isValid;
+  }
+
+  /** Tries briefly to renew an expired lease. Metadata that is only full still delivers all changes. */
+  async isCutOff(): Promise<boolean> {
+    const { heartbeat } = this.deps;
+    return !(await heartbeat.tryToRenew()) && !heartbeat.isMetadataFull;
   }
 
   /** The index of superseded metadata may lack any blob. A guest's commands report on that index itself. */

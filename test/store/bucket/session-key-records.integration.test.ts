@@ -1,10 +1,13 @@
 // A bucket's key records are visible on all its servers, and are not blobs.
 
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { sleep } from '../../../src/base/clock.js';
+import { CairnError } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import { refusingKv } from '../../../src/meta/refusing-kv.js';
 import type { BucketStore } from '../../../src/store/bucket/bucket-store.js';
-import { BucketNodes } from '../../support/bucket-nodes.js';
+import { BucketNodes, withTurningNodes } from '../../support/bucket-nodes.js';
 import { MemoryObjectStore } from '../../support/memory-object-store.js';
 
 const text = (bytes: Uint8Array | undefined) => bytes && Buffer.from(bytes).toString();
@@ -73,3 +76,19 @@ it('are invisible to blob operations', async () => {
   await expect(store.write(other, { expect: { hash: key } })).rejects.toMatchObject({ code: 'digest_mismatch' });
   expect(await read(store, 'no blob')).toEqual(['a value']);
 });
+
+it('are missed by a lookup ten seconds after their server was cut off from the metadata', () =>
+  withTurningNodes(async (apart, clock) => {
+    let failure: CairnError | undefined;
+    const store = await apart.start({ kv: refusingKv(apart.kv, () => failure) });
+    await store.keyRecords.write([keyRecord('a', 'a')]);
+    const lookUp = async () => text((await store.keyRecords.read([keyOf('a')], { missesIfCutOff: true }))[0]);
+    failure = new CairnError('unavailable', 'cut off');
+    expect(await lookUp()).toBe('a');
+    await sleep(clock, 10_000);
+    expect(await lookUp()).toBeUndefined();
+    // An alias never changes, and is read without the option.
+    expect(await read(store, 'a')).toEqual(['a']);
+    failure = undefined;
+    expect(await lookUp()).toBe('a');
+  }));

@@ -7,7 +7,7 @@ import { type BlobHash, hashesEqual, hashHex, toDigest, toHash } from '../../../
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { createHasher, hashBytes } from '../../../lib/blake3/hasher.js';
-import { type CacheKeyName, type LiveCacheKey, readCacheKey } from '../../../names/cache-key/cache-key.js';
+import { type CacheKeyName, type LiveCacheKey, lookUpCacheKey } from '../../../names/cache-key/cache-key.js';
 import { sha256Digest } from '../../../names/cache-key/sha256-store.js';
 import { encodeAlias } from '../../../names/cache-key/target.js';
 import { recordUploads } from '../../auth/object-access.js';
@@ -49,7 +49,7 @@ export async function readHashed(
     () => serveIfPresent(deps, deps.blobs, exchange, hash),
   ];
   const findKey = async () =>
-    name === undefined || name.key.startsWith('cas/') ? undefined : readCacheKey(deps.keyRecords, name);
+    name === undefined || name.key.startsWith('cas/') ? undefined : lookUpCacheKey(deps.keyRecords, name);
   // On a tier each lookup costs a round trip, so they all start together. At most one hash function finds a blob.
   const begun = deps.forwarded && { attempts: attempts.map((attempt) => attempt()), key: findKey() };
   if (begun) void Promise.allSettled([...begun.attempts, begun.key]);

@@ -6,7 +6,7 @@ import { yieldTurn } from '../../../base/async/interruptible.js';
 import { type Digest, hashHex } from '../../../base/digest.js';
 import { errorCode, errorReason } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
-import { type CacheKeyName, readCacheKey } from '../../../names/cache-key/cache-key.js';
+import { type CacheKeyName, lookUpCacheKey } from '../../../names/cache-key/cache-key.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { readWhole } from '../read-whole.js';
 import { type NamedDigests, namedDigests } from '../remote-execution/named-digests.js';
@@ -95,7 +95,7 @@ async function hasValue(
   name: CacheKeyName,
   { protection }: Cancelable,
 ): Promise<boolean> {
-  const cacheKey = await readCacheKey(keyRecords, name);
+  const cacheKey = await lookUpCacheKey(keyRecords, name);
   if (cacheKey === undefined) return false;
   const [stat] = await blobs.stat([cacheKey.blob.hash], { intent: 'hold', protection });
   return stat !== undefined;

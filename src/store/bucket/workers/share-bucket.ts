@@ -117,7 +117,7 @@ function bucketCalls({ store, keyRecords, uses, cache, inSession }: ShareBucketD
     },
     forget: (name) => cache.forget(name),
     release: (id) => held.release(id),
-    readKeyRecords: (keys) => keyRecords.read(keys),
+    readKeyRecords: (keys, options) => keyRecords.read(keys, options),
     keepKeyRecords: (batch) => keyRecords.keep(batch),
   };
 }

@@ -3,13 +3,14 @@
 //     marked stale.
 //   - Read one: a replica that is not stale has the latest write, so its response is enough. Stale marks reach the
 //     other nodes with a short delay, during which a read may return the previous value.
+//   - A node that is cut off from the metadata receives no stale marks, so it returns no record that can change.
 
 import { unlessCanceled } from '../../../base/async/interruptible.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import type { KeyRecord, KeyRecordStore } from '../../../base/key-record-store.js';
+import type { KeyReadOptions, KeyRecord, KeyRecordStore } from '../../../base/key-record-store.js';
 import type { NodeStores } from '../peers/node-stores.js';
-import { type ClusterMap, throwIfCutOff } from '../placement/cluster-map.js';
+import { type ClusterMap, cutOff, throwIfCutOff } from '../placement/cluster-map.js';
 import { majority, partitionOf } from '../placement/placement.js';
 import type { StaleMarks } from '../placement/stale-marks.js';
 import { awaitQuorum, type NodeCall, type Outcomes } from '../quorum/await-quorum.js';
@@ -31,6 +32,8 @@ export interface ReplicatedKeyRecordsDeps extends QueryReplicasDeps<NodeKeyRecor
   readonly nodes: NodeStores<NodeKeyRecords>;
   readonly staleMarks: Pick<StaleMarks, 'mark'>;
   readonly isLater: (keyRecord: Uint8Array, other: Uint8Array) => boolean;
+  /** Whether a later write can give the record's key another meaning. True for a cache key, and false for an alias. */
+  readonly isMutable: (keyRecord: Uint8Array) => boolean;
   /** That of the local replica, which sees most writes. */
   readonly written: KeyRecordStore['written'];
 }
@@ -42,23 +45,31 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
     this.written = deps.written;
   }
 
-  async read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
+  /** Fails with `unavailable` instead of returning a record that may have been overwritten. */
+  async read(keys: readonly BlobHash[], options?: KeyReadOptions): Promise<(Uint8Array | undefined)[]> {
+    const { map, isMutable } = this.deps;
+    if (options?.missesIfCutOff && !map.isCurrent) return keys.map(() => undefined);
+    const isFinal = (keyRecord: Uint8Array | undefined) => keyRecord !== undefined && !isMutable(keyRecord);
     const call = (keyRecords: NodeKeyRecords, some: readonly BlobHash[]) => keyRecords.readNotes(some);
     /** The partitions whose nearest reader has every acknowledged write. */
     const believed = new Set<number>();
     const nearestOf = (partition: number) => {
       const [nearest] = this.#readers(partition);
       if (nearest === undefined) return [];
-      if (missesNothing(this.deps.map, nearest, partition)) believed.add(partition);
+      if (missesNothing(map, nearest, partition)) believed.add(partition);
       return [nearest];
     };
     const nearest = await queryReplicas(this.deps, keys, nearestOf, call, ({ unresponsive }) =>
-      unresponsive.has(this.deps.map.self) ? 'open' : 'enough',
+      unresponsive.has(map.self) ? 'open' : 'enough',
     );
     const found = nearest.map(({ values }) => values[0]);
+    const refuseIfCutOff = () => {
+      if (!map.isCurrent && found.some((keyRecord) => keyRecord !== undefined && isMutable(keyRecord))) throw cutOff();
+    };
+    refuseIfCutOff();
     const left = keys.flatMap((key, at) => {
       const isKnown =
-        found[at] !== undefined || (nearest[at]!.unresponsive.size === 0 && believed.has(this.#partitionOf(key)));
+        isFinal(found[at]) || (nearest[at]!.unresponsive.size === 0 && believed.has(this.#partitionOf(key)));
       return isKnown ? [] : [at];
     });
     const others = await queryReplicas(
@@ -72,16 +83,20 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
         return isHidden ? 'open' : verdictWithout(this.deps, unresponsive);
       },
     );
-    for (const [i, { values, unresponsive }] of others.entries()) {
+    for (const [i, { values, responders, unresponsive }] of others.entries()) {
       const at = left[i]!;
       const keyRecords = values.filter((keyRecord) => keyRecord !== undefined);
       found[at] = keyRecords.reduce<Uint8Array | undefined>(
         (last, keyRecord) => (last === undefined || this.deps.isLater(keyRecord, last) ? keyRecord : last),
-        undefined,
+        found[at],
       );
-      if (found[at] === undefined)
+      const isConfirmed =
+        found[at] !== undefined &&
+        responders.some((nodeId) => missesNothing(map, nodeId, this.#partitionOf(keys[at]!)));
+      if (!isFinal(found[at]) && !isConfirmed)
         this.#throwIfInconclusive(keys[at]!, [...nearest[at]!.unresponsive, ...unresponsive]);
     }
+    refuseIfCutOff();
     return found;
   }
 
@@ -98,7 +113,7 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
     return mayHideWrite(this.deps.map, this.#partitionOf(key), unresponsive);
   }
 
-  /** Throws if a record that was not found could be on a quorum of unresponsive nodes. */
+  /** Throws if the key's latest record could be only on a quorum of unresponsive nodes. */
   #throwIfInconclusive(key: BlobHash, unresponsive: readonly string[]): void {
     if (!this.#mayHideWrite(key, unresponsive)) return;
     throw new CairnError('unavailable', `cannot read the key: no response from ${unresponsive.join(', ')}`);

@@ -1,4 +1,5 @@
-// Replicated key records merge by last-writer-wins. The values here are single letters, and Z is the latest.
+// Replicated key records merge by last-writer-wins. The values here are single letters, and Z is the latest. A digit
+// stands for an alias, which never changes.
 
 import { afterEach, expect, it } from 'vitest';
 import { systemClock } from '../../../../src/base/clock.js';
@@ -52,6 +53,7 @@ async function open(names: string, partition: Partial<Partition> = {}): Promise<
       staleMarks,
       clock: systemClock,
       isLater,
+      isMutable: (record) => !/\d/.test(String(record)),
       written,
     });
     nodes[self] = {
@@ -94,6 +96,33 @@ it('a replica that missed a write is not trusted until it has backfilled', async
   await c!.partitions.backfill(0, ['a', 'b'], undefined);
   expect(await heldBy(c!)).toBe('B');
   expect(await heldBy(b!)).toBe('B');
+});
+
+it('a stale replica does not return its record while it reaches no other', async () => {
+  const { a, c } = await open('abc');
+  await a!.replicated.write([keyRecord('A')]);
+  cluster.silent.add('c');
+  await a!.replicated.write([keyRecord('B')]);
+  expect(await cluster.readBehind()).toEqual(['c/0']);
+  cluster.silent.clear();
+  for (const name of 'ab') cluster.silent.add(name);
+  // The second read finds the others backed off, and begins with the local replica.
+  for (const _ of [1, 2]) await expect(readAt(c!)).rejects.toMatchObject({ code: 'unavailable' });
+  cluster.silent.delete('b');
+  expect(await readAt(c!)).toBe('B');
+});
+
+it('a node that is cut off misses a lookup, fails the read of a writer, and still finds an alias', async () => {
+  const { a } = await open('abc');
+  await a!.replicated.write([keyRecord('A'), { key: blob, bytes: Buffer.from('1') }]);
+  const lookUp = async () => String((await a!.replicated.read([key], { missesIfCutOff: true }))[0]);
+  cluster.cutOff.add('a');
+  for (const name of 'bc') cluster.silent.add(name);
+  expect(await lookUp()).toBe('undefined');
+  await expect(readAt(a!)).rejects.toMatchObject({ code: 'unavailable' });
+  expect(String(await a!.replicated.read([blob]))).toBe('1');
+  cluster.cutOff.clear();
+  expect(await lookUp()).toBe('A');
 });
 
 it('a backed-off node is tried again when it is needed for a quorum', async () => {
