@@ -42,9 +42,13 @@ export function openPeerTransport(
       span?.end(error);
       if (errorCode(error) !== 'unauthenticated') throw error;
       // One node has not seen a new signing key yet, the clocks are skewed, or the nodes use different metadata.
-      throw new CairnError('unavailable', `${address.host} rejected this node's token: are their clocks in sync?`, {
-        cause: error,
-      });
+      throw new CairnError(
+        'unavailable',
+        `${address.host} rejected this node's token: it is in another cluster, or their clocks differ`,
+        {
+          cause: error,
+        },
+      );
     }
   };
   return {

@@ -318,7 +318,7 @@ describeWith('the examples of the manual', 'curl', curl, () => {
     const alone = await start('cairn serve --listen 127.0.0.1:0 --data cairn-data');
     await run('bash', strict, 'cairn file put README.md', alone.urls[0]);
     await alone.stop();
-    const documented = exampleWith('--join', 'docs/operating/cluster.md')
+    const documented = exampleWith('--data cairn-data', 'docs/operating/cluster.md')
       .replace('--data cairn', '--listen 127.0.0.1:9000 --data cairn')
       // The previous test has used n2.
       .replace('--data n2', '--data joining');
@@ -327,6 +327,10 @@ describeWith('the examples of the manual', 'curl', curl, () => {
     const [first, second] = [0, 1].map((i) => cluster.urls.find((each) => each.endsWith(`:${ports[i]}`)));
     expect(await run('bash', strict, 'cairn file ls', second)).toContain('README.md');
     expect(await run('bash', strict, 'cairn cluster nodes', first)).toMatch(/^node-1\tonline.*\nnode-2\tonline.*\n$/);
+    const adding = exampleWith('--join', 'docs/operating/cluster.md').replace(':9100', `:${ports[2]}`);
+    const added = await start((await onFreePorts(adding, [9006, 9106]))[0]);
+    expect(await run('bash', strict, 'cairn file ls', added.urls[0])).toContain('README.md');
+    await added.stop();
     await cluster.stop();
   });
 

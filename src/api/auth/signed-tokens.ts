@@ -131,6 +131,9 @@ export class SignedTokens {
   }
 }
 
+/** The same in every release. Only this text shows another node that its token has a wrong signature, and has not expired. */
+export const invalidTokenMessage = 'the token is invalid';
+
 function invalidToken(): CairnError {
-  return new CairnError('unauthenticated', 'the token is invalid');
+  return new CairnError('unauthenticated', invalidTokenMessage);
 }

@@ -50,6 +50,8 @@ export const raftLimits = {
   raftHelloMillisecondsMax: 1000,
   /** How often a leaderless node searches for members at other addresses, and a moved node announces its own. */
   raftAddressMilliseconds: 500,
+  /** How long a node that has bootstrapped a group alone on an empty directory must run before no other group can stop it. */
+  raftProbationMilliseconds: 3_600_000,
   /** Entries by which a learner may lag and still be promoted to voter. */
   raftVoterLagMax: 1000,
   /** Largest message between nodes: the largest entry plus framing. */

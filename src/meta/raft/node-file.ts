@@ -14,6 +14,8 @@ export interface NodeIdentity {
   readonly name: string;
   /** Whether the node has created its log, and so may have voted or acknowledged entries. */
   readonly hasBegun: boolean;
+  /** Set while the node's group is on probation; see probation.ts. */
+  readonly isOnProbation?: true | undefined;
 }
 
 const fileName = 'NODE';
@@ -52,9 +54,9 @@ export async function readNodeFile(fs: FileSystem, directory: string): Promise<N
   const bytes = await readSmallFile(fs, path);
   if (bytes === undefined) return undefined;
   try {
-    const { id, name, hasBegun } = JSON.parse(`${bytes}`) as NodeIdentity;
+    const { id, name, hasBegun, isOnProbation } = JSON.parse(`${bytes}`) as NodeIdentity;
     if (!Number.isSafeInteger(id) || id < 1 || typeof name !== 'string') throw new Error('invalid node id or name');
-    return { id, name, hasBegun };
+    return { id, name, hasBegun, isOnProbation };
   } catch (cause) {
     throw new CairnError('corrupt', `${path} is damaged`, { cause });
   }

@@ -133,6 +133,18 @@ export async function identify(
   return (await Promise.all([...addresses].map((at) => probe(at).catch(() => [])))).flat();
 }
 
+/** Whether a member of another group responds at the address. Never rejects. */
+export async function isOtherGroupAt({ links, signal, secret = '' }: PeerContext, address: string): Promise<boolean> {
+  const options = { signal, headers: { [secretHeader]: secret }, timeoutMs: limits.raftHelloMillisecondsMax };
+  try {
+    const { groupId } = await links.clientAt(address).hello({}, options);
+    return groupId !== '' && groupId !== secret;
+  } catch (error) {
+    // A group with accounts refuses this group's secret.
+    return ConnectError.from(error).code === Code.Unauthenticated;
+  }
+}
+
 /** Requests a membership change from each address in turn, until one succeeds. */
 export async function requestChange(
   { links, signal }: PeerContext,

@@ -26,6 +26,7 @@ export interface PeerLinksDeps {
   readonly ownAddress: () => string;
   /** Undefined if the node is not known. */
   readonly addressOf: (id: NodeId) => string | undefined;
+  readonly nameOf: (id: NodeId) => string | undefined;
   /** Read again for each connection and reconnection, so the node can renew the certificates in place. */
   readonly tls: PeerTls | undefined;
   readonly clock: Clock;
@@ -195,8 +196,9 @@ class PeerLink {
   }
 
   async *#requests(signal: AbortSignal) {
-    const { id, incarnation, groupId, ownAddress } = this.deps;
-    yield { hail: { from: BigInt(id), to: BigInt(this.#to), groupId: groupId(), incarnation, address: ownAddress() } };
+    const { id, incarnation, groupId, ownAddress, nameOf } = this.deps;
+    const [from, to, toName] = [BigInt(id), BigInt(this.#to), nameOf(this.#to) ?? ''];
+    yield { hail: { from, to, toName, groupId: groupId(), incarnation, address: ownAddress() } };
     while (!signal.aborted) {
       if (this.#queue.length === 0) {
         await new Promise<void>((resolve) => {

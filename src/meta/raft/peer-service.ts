@@ -48,6 +48,8 @@ export interface PeerHost {
   readonly secretPath: string;
   /** Whether `hello` currently requires the group's secret. Throws `unavailable` while the node cannot know. */
   isClosed(): Promise<boolean>;
+  /** Called when a member of another group expects another node of this name at this address. */
+  onMistaken(callerAddress: string): void;
   receive(message: Message): void;
   /** Leader only. `unavailable` means that it was not proposed; after `timeout` the outcome is unknown. */
   proposeHere(command: Uint8Array): Promise<KvOutcome>;
@@ -100,8 +102,15 @@ export function peerService(host: PeerHost): ServiceImpl<typeof PeerService> {
     );
   };
 
+  /** A caller that knows this node's id is not mistaken: it belongs to the group that `cluster recover` has left. */
+  const isForPredecessor = ({ groupId, to, toName }: Hail) =>
+    !isSecret(groupId, host.group?.groupId ?? '') &&
+    to !== BigInt(host.self.id) &&
+    [host.self.name, ''].includes(toName);
+
   const greet = (hail: Hail | undefined): PeerProcess => {
     if (hail === undefined) throw refused('invalid_argument', 'a stream must start with a hail');
+    if (isForPredecessor(hail)) host.onMistaken(hail.address);
     const id = checkMember(hail);
     if (safeNumber(hail.to) !== host.self.id) {
       throw refused('failed_precondition', `this address belongs to ${host.self.name} now`);

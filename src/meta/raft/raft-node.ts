@@ -31,11 +31,12 @@ import { KvStateMachine } from './kv-state-machine.js';
 import { changeMembersAsLeader, raiseVersionAsLeader } from './lead-changes.js';
 import { LeaderCalls } from './leader-calls.js';
 import { chooseOwnAddress, followAddresses, MemberAddresses } from './member-addresses.js';
-import { openNodeFile, writeNodeFile } from './node-file.js';
-import { changeRequest, groupOfResponse } from './peer-calls.js';
+import { type NodeIdentity, openNodeFile, writeNodeFile } from './node-file.js';
+import { changeRequest, groupOfResponse, isOtherGroupAt } from './peer-calls.js';
 import { PeerLinks, type PeerTls } from './peer-links.js';
 import { listenToPeers, type PeerListener } from './peer-listener.js';
 import type { MemberRequest, PeerHost, PeerProgress } from './peer-service.js';
+import { Probation, probationAdvice } from './probation.js';
 import { noLeader, settled } from './proposal-outcome.js';
 import { RaftLogStore } from './raft-log-store.js';
 import { safeNumber } from './raft-messages.js';
@@ -68,6 +69,8 @@ export interface RaftNodeDeps {
   readonly onWaiting?: ((peers: readonly string[]) => void) | undefined;
   /** Called when the node has stopped participating because of `error`. */
   readonly onFailed: (error: CairnError) => void;
+  /** Called when the node has stopped because it has taken the place of another group's member; see probation.ts. */
+  readonly onWrongDirectory?: ((message: string, advice: string) => void) | undefined;
   /** Gets checks of the files of the log and of the state. */
   readonly watch?: Pick<FileWatch, 'add'> | undefined;
   /** Delivers renewed certificates, which replace `options.tls` for new connections. */
@@ -87,6 +90,11 @@ export class RaftNode implements PeerHost {
   /** The senders of messages since the last `#reportWaiting`. */
   readonly #heard = new Set<NodeId>();
   #isWaiting = false;
+  #probation: Probation | undefined;
+  /** The address of a mistaken caller that came before the node had started. */
+  #earlyCaller: string | undefined;
+  /** The error for all reads and writes, once the probation has failed. */
+  #refusal: CairnError | undefined;
   readonly #tls: PeerTls | undefined;
   #links!: PeerLinks;
   #listener!: PeerListener;
@@ -139,7 +147,7 @@ export class RaftNode implements PeerHost {
 
   async #open(): Promise<void> {
     const { options, directory, fs, clock, random, logger, makeSpace, watch } = this.deps;
-    const identity = await openNodeFile(fs, directory, options.name, random);
+    let identity = await openNodeFile(fs, directory, options.name, random);
     this.hasBegun = identity.hasBegun;
     this.snapshots = await SnapshotStore.open(fs, join(directory, 'snapshots'));
     const { store, stored } = await RaftLogStore.open({
@@ -157,6 +165,7 @@ export class RaftNode implements PeerHost {
       ownAddress: () => this.self.address,
       groupId: () => this.group?.groupId ?? '',
       addressOf: (id) => this.#addressOf(id),
+      nameOf: (id) => this.#memberOf(id)?.name,
       tls: this.#tls,
       clock,
       onBroken: (to, err) => logger.warn({ err }, `${this.#describe(to)} is unreachable, or refuses this node`),
@@ -214,9 +223,12 @@ export class RaftNode implements PeerHost {
         );
       }
       await store.begin(emptyLog(group));
-      await writeNodeFile(fs, directory, { ...identity, hasBegun: true });
+      const isOnProbation = (this.bootstrap.names.length === 1 && this.deps.metadata === undefined) || undefined;
+      identity = { ...identity, hasBegun: true, isOnProbation };
+      await writeNodeFile(fs, directory, identity);
     }
     this.#start(stored ?? emptyLog(group));
+    if (identity.isOnProbation) await this.#startProbation(identity);
     if (membersOf(group.configuration).length === 0) {
       await requestJoin(this.#joinContext(), {
         group: () => this.group!,
@@ -238,6 +250,38 @@ export class RaftNode implements PeerHost {
       () => this.group!,
       (changes) => this.changeMembers(changes),
     );
+  }
+
+  async #startProbation(identity: NodeIdentity): Promise<void> {
+    const { fs, directory, clock, logger, onWrongDirectory } = this.deps;
+    this.#probation = new Probation({
+      name: identity.name,
+      clock,
+      isAlone: () => this.group!.members.length === 1,
+      isClosed: () => this.isClosed(),
+      onFailed: (error) => {
+        this.#refusal = error;
+        onWrongDirectory?.(error.message, probationAdvice(identity.name));
+        this.#cutOffListeners.emit();
+      },
+      onPassed: () =>
+        void writeNodeFile(fs, directory, { ...identity, isOnProbation: undefined }).catch((err: unknown) =>
+          logger.warn({ err }, "failed to write the node's file"),
+        ),
+    });
+    this.#probation.start();
+    if (this.#earlyCaller !== undefined) await this.#probation.onMistaken(this.#earlyCaller);
+  }
+
+  onMistaken(callerAddress: string): void {
+    if (this.#probation === undefined) this.#earlyCaller = callerAddress;
+    else void this.#probation.onMistaken(callerAddress);
+  }
+
+  /** Whether a node of another group responds at the address of the member `name`. */
+  async isInOtherGroup(name: string): Promise<boolean> {
+    const member = this.group!.members.find((each) => each.name === name);
+    return member !== undefined && isOtherGroupAt(this.#joinContext().context, this.#addressOf(member.id)!);
   }
 
   #reportWaiting(): void {
@@ -358,9 +402,12 @@ export class RaftNode implements PeerHost {
     return this.addresses.of(id) ?? this.#earlyMembers.get(id)?.address;
   }
 
+  #memberOf(id: NodeId): Member | undefined {
+    return this.group?.members.find((each) => each.id === id) ?? this.#earlyMembers.get(id);
+  }
+
   #describe(id: NodeId): string {
-    const member = this.group?.members.find((each) => each.id === id) ?? this.#earlyMembers.get(id);
-    return `${member?.name ?? 'a new member'} at ${this.#addressOf(id)}`;
+    return `${this.#memberOf(id)?.name ?? 'a new member'} at ${this.#addressOf(id)}`;
   }
 
   #fetchSnapshot(from: NodeId, index: number): Promise<SnapshotFile> {
@@ -395,7 +442,7 @@ export class RaftNode implements PeerHost {
 
   /** Calls back once leaderless for `raftCutOffTicks`, immediately if already so. Returns an unsubscribe function. */
   onCutOff(listener: () => void): () => void {
-    if (this.#leaderlessTicks >= limits.raftCutOffTicks) listener();
+    if (this.#leaderlessTicks >= limits.raftCutOffTicks || this.#refusal !== undefined) listener();
     return this.#cutOffListeners.add(listener);
   }
 
@@ -418,6 +465,7 @@ export class RaftNode implements PeerHost {
 
   /** Proposes a command through the leader. After `timeout` or `unavailable` it may have been or still be applied. */
   async propose(command: Uint8Array): Promise<KvOutcome> {
+    if (this.#refusal !== undefined) throw this.#refusal;
     return this.#leader.call(
       () => this.proposeHere(command),
       (client, options) =>
@@ -428,6 +476,7 @@ export class RaftNode implements PeerHost {
 
   /** Resolves once the applied state includes every write that any node acknowledged before the call. */
   readable(): Promise<void> {
+    if (this.#refusal !== undefined) return Promise.reject(this.#refusal);
     return new Promise((resolve, reject) => {
       this.#driver!.read((outcome) => {
         if (outcome === 'ready') resolve();
@@ -439,6 +488,7 @@ export class RaftNode implements PeerHost {
   }
 
   async changeMembers(changes: readonly MemberRequest[]): Promise<Group> {
+    if (this.#refusal !== undefined) throw this.#refusal;
     return this.#leader.call(
       async () => {
         await changeMembersAsLeader(this.#driver!, this.group!, changes);
@@ -493,6 +543,7 @@ export class RaftNode implements PeerHost {
 
   async close(): Promise<void> {
     this.#closing.abort();
+    this.#probation?.close();
     this.#leader.close();
     this.#driver?.stop();
     this.#links?.close();

@@ -34,7 +34,7 @@ import { type OpenedPeerTls, openPeerTls } from '../config/peer-tls.js';
 import { readPasswordFile } from '../config/read-pem.js';
 import { newTaskRunner } from '../config/runtime.js';
 import { peerCertificateCheck } from '../health/certificate-check.js';
-import type { HealthCheck } from '../health/health-monitor.js';
+import type { Finding, HealthCheck } from '../health/health-monitor.js';
 import { etcdCheck, postgresCheck, quorumCheck } from '../health/metadata-checks.js';
 import { type RaftThreadDeps, startRaftThread } from '../threads/raft-thread.js';
 import { type Rollback, rollbackOf, rowKindOf } from './rollback.js';
@@ -77,6 +77,8 @@ export interface OpenedMetadata {
   readonly kv: KvStore;
   /** The members of the Raft group; undefined for other engines. */
   readonly members: Members | undefined;
+  /** Set for a Raft group. Whether a node of another group responds at the peer address of this member. */
+  readonly isInOtherGroup?: ((name: string) => Promise<boolean>) | undefined;
   /** Set for a Raft group with mutual TLS. */
   readonly peerCertificates?: Pick<CertificateFiles, 'validity' | 'reload'> | undefined;
   /** Resolves when the database has lost commits, and `kv` is unusable. Only PostgreSQL detects that. */
@@ -285,12 +287,24 @@ async function joinGroup(deps: MetadataDeps, tls: OpenedPeerTls | undefined): Pr
   }
   const onFailed: RaftThreadDeps['onFailed'] = (failure) =>
     failure?.code === 'conflict' ? setReadOnly('conflict', failure.message) : setReadOnly('storage');
+  let wrongDirectory: Finding | undefined;
   const thread = await startRaftThread({
     data: { directory, metadata, options },
     logger,
     makeSpace,
     onFailed,
     onDisplaced: (path) => deps.watch?.report(path),
+    onWrongDirectory(message, advice) {
+      logger.error({ advice }, message);
+      wrongDirectory = {
+        code: 'wrong_directory',
+        state: 'failing',
+        refusesWrites: true,
+        refusesReads: true,
+        message,
+        advice,
+      };
+    },
     onWaiting,
     renewals: tls?.renewals,
   });
@@ -304,7 +318,7 @@ async function joinGroup(deps: MetadataDeps, tls: OpenedPeerTls | undefined): Pr
     directories: async () =>
       (await nodeFileSystem.list(state)).filter((name) => /^\d+$/.test(name)).map((name) => join(state, name)),
     healthChecks: async ({ rows, serving }) => [
-      quorumCheck('raft', rows, serving),
+      quorumCheck('raft', rows, serving, () => wrongDirectory),
       ...(tls === undefined ? [] : [peerCertificateCheck(tls.files, clock)]),
     ],
   };

@@ -42,7 +42,7 @@ export interface HealthDeps extends Foundation {
 export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
   const { config, clock, monitor, backend, cache, scrub } = deps;
   const { replication } = backend;
-  const { members, healthChecks } = deps.metadata;
+  const { members, isInOtherGroup, healthChecks } = deps.metadata;
   const { rows, nodes, peers } = deps.nodeView;
   const isOnBucket = config.bucket !== undefined;
   const isReplicated = () => replication?.isReplicated === true && nodes.list().length > 1;
@@ -69,6 +69,7 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
     rows,
     nodes,
     members,
+    isInOtherGroup,
     isOnBucket,
     areStateless: isStateless(config),
     map: () => (replication?.isReplicated ? replication.map : undefined),

@@ -2,11 +2,14 @@
 // many missed heartbeats, and never a full disk, so a report queries every node for its own conditions. While this node
 // is cut off from the metadata, its view of nodes and replicas is stale, and they are reported as unknown.
 
+import { invalidTokenMessage } from '../../api/auth/signed-tokens.js';
 import type { Clock } from '../../base/clock.js';
 import { errorCode } from '../../base/errors.js';
 import { type Condition, type HealthPart, type HealthReport, healthReport } from '../../base/health.js';
 import { limits } from '../../base/limits.js';
+import { shellWord } from '../../base/shell-word.js';
 import type { ClusterHealthSource } from '../../cluster/cluster.js';
+import type { ClusterNode } from '../../cluster/node-rows.js';
 import { type Nodes, noNode } from '../../cluster/nodes.js';
 import { settingsIn } from '../../cluster/settings.js';
 import type { FollowedRows } from '../../meta/followed-rows.js';
@@ -23,6 +26,8 @@ export interface ClusterHealthDeps {
   readonly rows: Pick<FollowedRows, 'get' | 'isCurrent'>;
   readonly nodes: Pick<Nodes, 'list' | 'find'>;
   readonly members: Pick<Members, 'list'> | undefined;
+  /** See `OpenedMetadata`. */
+  readonly isInOtherGroup?: ((nodeId: string) => Promise<boolean>) | undefined;
   readonly isOnBucket: boolean;
   readonly areStateless?: ClusterView['areStateless'];
   /** Undefined unless blobs are replicated over the nodes' disks. */
@@ -44,6 +49,22 @@ const staleView: Omit<Condition, 'part'> = {
   advice: 'restore the metadata first, or query another node',
 };
 
+function otherCluster(nodeId: string): Condition {
+  return {
+    part: 'nodes',
+    code: 'other_cluster',
+    state: 'degraded',
+    message: 'a server of another cluster responds at its address, as after a start without its volume',
+    advice: `stop that server, and start the node with its own --data and metadata; if its directory is lost, run \`cairn cluster replace ${shellWord(nodeId)}\` and add it again`,
+    refusesWrites: true,
+  };
+}
+
+/** Whether the node itself has responded, and not another cluster's server in its place. */
+function hasResponded(responses: Responses, nodeId: string): boolean {
+  return responses.get(nodeId)?.every(({ code }) => code !== 'other_cluster') === true;
+}
+
 export class ClusterHealth implements ClusterHealthSource {
   #round: Promise<Responses> | undefined;
 
@@ -54,7 +75,7 @@ export class ClusterHealth implements ClusterHealthSource {
   }
 
   async report(): Promise<HealthReport> {
-    return this.#reportOf(...(await Promise.all([this.#query(), this.#findSkewedOffline()])));
+    return this.#reportOf(...(await Promise.all([this.#query(), this.#diagnoseOffline()])));
   }
 
   /** Queries no other node and probes no bucket. For metrics, which are scraped from every node. */
@@ -73,9 +94,10 @@ export class ClusterHealth implements ClusterHealthSource {
     const [responses, voters] = await Promise.all([this.#query(), this.#voters()]);
     if (!rows.isCurrent) return [staleView.message];
     const votes = (name: string) =>
-      responses
-        .get(name)
-        ?.some(({ part, state }) => state === 'failing' && (part === 'metadata' || part === 'server')) === false;
+      hasResponded(responses, name) &&
+      !responses
+        .get(name)!
+        .some(({ part, state }) => state === 'failing' && (part === 'metadata' || part === 'server'));
     return stopObstacles({ ...this.#viewOf(responses), voters, isOnBucket, votes }, nodeId);
   }
 
@@ -85,7 +107,7 @@ export class ClusterHealth implements ClusterHealthSource {
     return members?.filter(({ isVoter }) => isVoter).map(({ name }) => name);
   }
 
-  async #reportOf(responses: Responses, skewed: readonly Condition[] = []): Promise<HealthReport> {
+  async #reportOf(responses: Responses, causes: readonly Condition[] = []): Promise<HealthReport> {
     const voters = (await this.#voters()) ?? [];
     const { monitor, rows } = this.deps;
     const view = this.#viewOf(responses);
@@ -94,7 +116,7 @@ export class ClusterHealth implements ClusterHealthSource {
     const ofCluster = rows.isCurrent
       ? [...nodeConditions(view), ...voterConditions(view, voters), ...replicaConditions(view)]
       : [{ ...staleView, part: parts.at(-1)! }, ...silent];
-    const ofNodes = [...responses.values(), skewed.filter(({ node }) => !responses.has(node!))].flat();
+    const ofNodes = [...responses.values(), causes.filter(({ node }) => !responses.has(node!))].flat();
     return healthReport([...monitor.parts, ...parts], [...ofNodes, ...ofCluster]);
   }
 
@@ -106,7 +128,7 @@ export class ClusterHealth implements ClusterHealthSource {
       map: this.deps.map(),
       areStateless: this.deps.areStateless,
       replicationFactor: hasAlwaysBeenAlone ? 1 : (settingsIn(rows)?.replicas ?? 1),
-      responds: (name) => responses.has(name),
+      responds: (name) => hasResponded(responses, name),
       acceptsWrites: (name) =>
         nodes.find(name)?.state !== 'maintenance' &&
         responses.get(name)?.some(({ refusesWrites, code }) => refusesWrites || code === 'draining') === false,
@@ -130,7 +152,7 @@ export class ClusterHealth implements ClusterHealthSource {
     const cancel = clock.after(limits.healthPeerMillisecondsMax, () => timeout.abort());
     const queryEach = async () => {
       for (let node = waiting.shift(); node !== undefined; node = waiting.shift()) {
-        const conditions = await this.#queryNode(node.url, timeout.signal);
+        const conditions = await this.#queryNode(node, timeout.signal);
         if (conditions !== undefined)
           responses.set(
             node.nodeId,
@@ -144,22 +166,26 @@ export class ClusterHealth implements ClusterHealthSource {
     return responses.set(nodeId, own);
   }
 
-  /** A running node goes offline if a wrong clock invalidates its heartbeats. The operator must not take it for lost. */
-  async #findSkewedOffline(): Promise<Condition[]> {
+  /** A running server counts as offline if its clock is wrong, or if it is in another cluster. The operator must learn which. */
+  async #diagnoseOffline(): Promise<Condition[]> {
     const { nodeId, nodes, clock } = this.deps;
     const offline = nodes.list().filter((node) => node.nodeId !== nodeId && !node.isOnline);
     const timeout = new AbortController();
     const cancel = clock.after(limits.healthOfflinePeerMillisecondsMax, () => timeout.abort());
-    const queries = offline.slice(0, limits.healthPeersConcurrencyMax).map(async ({ nodeId: node, url }) => {
-      const conditions = (await this.#queryNode(url, timeout.signal)) ?? [];
-      return conditions.filter(({ code }) => code === 'clock_skew').map((skew) => ({ ...skew, node }));
+    const queries = offline.slice(0, limits.healthPeersConcurrencyMax).map(async (node) => {
+      const conditions = (await this.#queryNode(node, timeout.signal)) ?? [];
+      const causes = conditions.filter(({ code }) => code === 'clock_skew' || code === 'other_cluster');
+      return causes.map((cause) => ({ ...cause, node: node.nodeId }));
     });
     return (await Promise.all(queries).finally(cancel)).flat();
   }
 
   /** Undefined if the node does not respond. */
-  async #queryNode(url: string, signal: AbortSignal): Promise<readonly Condition[] | undefined> {
-    const { nodeId, clock, healthAt } = this.deps;
+  async #queryNode(
+    node: Pick<ClusterNode, 'nodeId' | 'url'>,
+    signal: AbortSignal,
+  ): Promise<readonly Condition[] | undefined> {
+    const { nodeId, clock, healthAt, isInOtherGroup } = this.deps;
     const skew = {
       part: 'nodes',
       code: 'clock_skew',
@@ -167,7 +193,7 @@ export class ClusterHealth implements ClusterHealthSource {
       advice: 'synchronize the clocks, for example with NTP',
     } as const;
     try {
-      const { conditions, time = clock.now() } = await healthAt(url, signal);
+      const { conditions, time = clock.now() } = await healthAt(node.url, signal);
       const difference = Math.abs(time - clock.now());
       if (difference <= limits.clockSkewMillisecondsMax) return conditions;
       return [
@@ -175,7 +201,13 @@ export class ClusterHealth implements ClusterHealthSource {
         { ...skew, message: `its clock differs by ${Math.round(difference / 1000)} s from that of ${nodeId}` },
       ];
     } catch (error) {
-      if (errorCode((error as Error).cause) !== 'unauthenticated') return undefined;
+      const { cause } = error as Error;
+      if (errorCode(cause) !== 'unauthenticated') {
+        // A server that has stopped its metadata cannot check a token, but its peer port still names its group.
+        const isForeign = !signal.aborted && (await isInOtherGroup?.(node.nodeId).catch(() => false));
+        return isForeign ? [otherCluster(node.nodeId)] : undefined;
+      }
+      if ((cause as Error).message.endsWith(invalidTokenMessage)) return [otherCluster(node.nodeId)];
       const message = `it rejects the requests of ${nodeId}, probably because their clocks differ by half an hour or more`;
       return [{ ...skew, message, refusesWrites: true }];
     }

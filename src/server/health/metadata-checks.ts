@@ -37,16 +37,22 @@ export function diverged(message: string): Finding {
   return { ...refusal, code: 'metadata_diverged', message, advice };
 }
 
-/** The watch of the cluster's rows ends when this node is cut off, so this check costs no request. */
+/**
+ * The watch of the cluster's rows ends when this node is cut off, so this check costs no request.
+ * `stoppedBy` returns the cause if the node has withdrawn by itself.
+ */
 export function quorumCheck(
   engine: 'raft' | 'etcd',
   rows: Pick<FollowedRows, 'isCurrent'>,
   serving: Pick<ServingState, 'awaited'>,
+  stoppedBy?: () => Finding | undefined,
 ): HealthCheck {
   return {
     part: 'metadata',
     everyMilliseconds: limits.healthCheckMilliseconds,
     read() {
+      const cause = stoppedBy?.();
+      if (cause !== undefined) return [cause];
       if (rows.isCurrent) return [];
       if (engine === 'etcd') return [etcdUnreachable];
       const silent = serving.awaited.length > 0 ? `; no response from ${serving.awaited.join(', ')}` : '';

@@ -13,6 +13,8 @@ import type { RaftFailure, RaftHostServices, RaftServices, RaftWorkerData } from
 export interface RaftThread {
   readonly kv: KvStore;
   readonly members: Members;
+  /** See `RaftNode`. */
+  isInOtherGroup(name: string): Promise<boolean>;
 }
 
 export interface RaftThreadDeps {
@@ -26,6 +28,8 @@ export interface RaftThreadDeps {
   readonly onDisplaced?: ((path: string) => void) | undefined;
   /** See `RaftNodeDeps`. */
   readonly onWaiting?: ((peers: readonly string[]) => void) | undefined;
+  /** See `RaftNodeDeps`. */
+  readonly onWrongDirectory?: ((message: string, advice: string) => void) | undefined;
   /** Delivers renewed peer certificates, also while the node waits for its group. */
   readonly renewals?: Pick<Listeners<[PeerTls]>, 'add'> | undefined;
   /** The thread's entry point. Defaults to `raft-worker.js`. */
@@ -47,6 +51,7 @@ export async function startRaftThread(deps: RaftThreadDeps): Promise<RaftThread>
     makeSpace: async () => makeSpace?.(),
     waiting: (peers) => onWaiting?.(peers),
     displaced: (path) => deps.onDisplaced?.(path),
+    wrongDirectory: (message, advice) => deps.onWrongDirectory?.(message, advice),
     failed(failure) {
       logger.fatal(failure, "this node's metadata has failed: see `cairn status`");
       fail(failure);
@@ -77,5 +82,9 @@ export async function startRaftThread(deps: RaftThreadDeps): Promise<RaftThread>
     await close();
     throw error;
   }
-  return { kv: { ...kvProxy(channel.proxy('kv')), close }, members: channel.proxy('members') };
+  return {
+    kv: { ...kvProxy(channel.proxy('kv')), close },
+    members: channel.proxy('members'),
+    isInOtherGroup: node.isInOtherGroup,
+  };
 }

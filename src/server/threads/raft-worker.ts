@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { parentPort, workerData } from 'node:worker_threads';
 import { Listeners } from '../../base/async/listeners.js';
 import { systemClock } from '../../base/clock.js';
+import { CairnError } from '../../base/errors.js';
 import { FileWatch } from '../../base/file-watch.js';
 import { systemRandom } from '../../base/random.js';
 import { privateFileSystem } from '../../lib/log/node-file-system.js';
@@ -27,7 +28,12 @@ export type RaftFailure = Pick<PlainError, 'code' | 'message'>;
 
 /** What this thread exposes. `kv` and `members` exist once `open` has resolved. */
 export interface RaftServices {
-  readonly node: { open(): Promise<void>; renew(tls: PeerTls): void; close(): Promise<void> };
+  readonly node: {
+    open(): Promise<void>;
+    renew(tls: PeerTls): void;
+    isInOtherGroup(name: string): Promise<boolean>;
+    close(): Promise<void>;
+  };
   readonly kv: KvService;
   readonly members: Members;
 }
@@ -39,6 +45,7 @@ export interface RaftHostServices {
     makeSpace(): Promise<void>;
     waiting(peers: readonly string[]): void;
     displaced(path: string): void;
+    wrongDirectory(message: string, advice: string): void;
     failed(failure: RaftFailure): void;
   };
 }
@@ -46,8 +53,10 @@ export interface RaftHostServices {
 const { directory, metadata, options } = workerData as RaftWorkerData;
 const renewals = new Listeners<[PeerTls]>();
 const stop = new AbortController();
+let node: RaftNode | undefined;
 let kv: RaftKv | undefined;
 let hasFailed = false;
+let startFailure: CairnError | undefined;
 let awaited: readonly string[] = [];
 
 const channel = new Channel<RaftServices, RaftHostServices>(parentPort!);
@@ -58,7 +67,7 @@ watch.found.add((path) => host.displaced(path));
 channel.expose('node', {
   /** Resolves when the node has joined its group and can serve reads. */
   async open() {
-    const node = await RaftNode.open(
+    node = await RaftNode.open(
       {
         options,
         directory,
@@ -77,6 +86,10 @@ channel.expose('node', {
           awaited = peers;
           host.waiting(peers);
         },
+        onWrongDirectory(message, advice) {
+          startFailure = new CairnError('failed_precondition', `${message}: ${advice}`);
+          host.wrongDirectory(message, advice);
+        },
         onFailed({ code, message }) {
           hasFailed = true;
           host.failed({ code, message });
@@ -90,6 +103,7 @@ channel.expose('node', {
     channel.expose('members', membersOf(node));
   },
   renew: (tls) => renewals.emit(tls),
+  isInOtherGroup: (name) => node!.isInOtherGroup(name),
   async close() {
     stop.abort();
     await kv?.close();
@@ -104,6 +118,7 @@ async function untilReadable(node: RaftNode): Promise<void> {
       await (hasFailed ? once(stop.signal, 'abort') : node.readable());
       return;
     } catch (err) {
+      if (startFailure !== undefined) throw startFailure;
       log('warn', { err }, `waiting for a leader of the group; no response from: ${awaited.join(', ') || 'none'}`);
     }
   }

@@ -23,6 +23,7 @@ it.each(Object.entries(endings))('opens a new stream after the peer %s', async (
     incarnation: 'a',
     groupId: () => 'group',
     ownAddress: () => '',
+    nameOf: () => 'two',
     tls: undefined,
     clock: systemClock,
     addressOf: () => `127.0.0.1:${(server.address() as AddressInfo).port}`,
