@@ -132,8 +132,11 @@ export async function startServer(
     await stop(started, 0);
     throw error;
   }
-  const { workers, indexMemoryBytes, messageBudgetBytes } = config;
-  logger.info({ ...readContainerLimits(), workers, indexMemoryBytes, messageBudgetBytes }, 'resources');
+  const { workers, indexMemoryBytes, messageBudgetBytes, streamBudgetBytes } = config;
+  logger.info(
+    { ...readContainerLimits(), workers, indexMemoryBytes, messageBudgetBytes, streamBudgetBytes },
+    'resources',
+  );
   logger.info({ listeners: bindings.map(({ protocol, url }) => listenerLogFields(protocol, url)) }, 'listening');
 
   let closing: Promise<void> | undefined;

@@ -5,11 +5,14 @@ const mib = 1024 * kib;
 
 export const memoryLimits = {
   defaultIndexMemoryBytes: 1024 * mib,
-  /** Within a container's memory limit: the memory for each default worker, and the shares of the index and of messages. */
+  /** Within a container's memory limit: the memory for each default worker, and the shares of the index, messages and streams. */
   memoryPerDefaultWorkerBytes: 512 * mib,
   indexMemoryDivisor: 4,
   messageBudgetMemoryDivisor: 8,
   messageBudgetBytesMin: 64 * mib,
+  streamBudgetMemoryDivisor: 8,
+  /** Above `largeWindowsBudgetBytes`, so that a few streams cannot take it all. */
+  streamBudgetBytesMin: 32 * mib,
   /** Memory budget shared by all streams, in addition to each stream's minimum. */
   streamBudgetBytes: 64 * mib,
   /** The share of `streamBudgetBytes` open to any stream. The rest is reserved for readers that have proved fast. */

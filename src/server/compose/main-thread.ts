@@ -10,7 +10,6 @@ import { connectionsIn, createMetrics, type Snapshot } from '../../api/metrics/m
 import { TransportTokens } from '../../api/rpc/call/transport-tokens.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import { type Closers, closingOnFailure } from '../../base/async/closers.js';
-import { limits } from '../../base/limits.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import { openCache } from '../backend/open-cache.js';
 import { DeleteVoter, type OpenStorage } from '../backend/open-storage.js';
@@ -208,7 +207,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   stackClosers.add(() => retaining.close());
 
   // Files, trees and streams, and this node's membership in the cluster. Among peers, the coordinator runs the full GC scans.
-  const budget = new ByteBudget(limits.streamBudgetBytes, numbers.budgetBytes);
+  const budget = new ByteBudget(config.streamBudgetBytes, numbers.budgetBytes);
   const files = await composeNames({
     ...base,
     budget,

@@ -117,7 +117,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     { config, clock, logger, metrics, tracer, audit },
     () => `${name}.${ids()}`,
   );
-  const budget = new ByteBudget(limits.streamBudgetBytes, numbers.budgetBytes, shares.budgetBytes);
+  const budget = new ByteBudget(config.streamBudgetBytes, numbers.budgetBytes, shares.budgetBytes);
   const anonymous = new AnonymousRequests();
   const proxies = new TrustedProxies(config.trustedProxies);
   const hasAccounts = () => Atomics.load(numbers.needsCredentials, 0) !== 0;

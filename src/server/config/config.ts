@@ -143,6 +143,8 @@ export interface ServerConfig {
   readonly indexMemoryBytes: number;
   /** Memory for the buffered messages of all calls. Beyond this limit, calls are refused as overloaded. */
   readonly messageBudgetBytes: number;
+  /** Memory for the buffers of all transfers, beyond the minimum of each. Without it, they are slower. */
+  readonly streamBudgetBytes: number;
   /** Runs the server as a cache, with this size limit and lease duration. If undefined, blobs are never evicted. */
   readonly cache: CacheConfig | undefined;
   /** The build tool protocols to serve. */
@@ -234,6 +236,7 @@ export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig
     coldAfterSeconds: 3600,
     indexMemoryBytes: limits.defaultIndexMemoryBytes,
     messageBudgetBytes: limits.messageBudgetBytes,
+    streamBudgetBytes: limits.streamBudgetBytes,
     cache: undefined,
     gateways: [],
     maintenanceIntervalMilliseconds: 5000,

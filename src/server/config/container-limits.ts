@@ -18,7 +18,7 @@ export interface ContainerLimits {
   readonly memoryBytes: number | undefined;
 }
 
-type FittedSettings = Pick<ServerConfig, 'workers' | 'indexMemoryBytes' | 'messageBudgetBytes'>;
+type FittedSettings = Pick<ServerConfig, 'workers' | 'indexMemoryBytes' | 'messageBudgetBytes' | 'streamBudgetBytes'>;
 
 /** The defaults of `cairn serve` within these limits. */
 export function defaultsWithin({
@@ -27,10 +27,12 @@ export function defaultsWithin({
 }: ContainerLimits): FittedSettings {
   const fitting = Math.floor(memoryBytes / limits.memoryPerDefaultWorkerBytes);
   const messageShare = Math.floor(memoryBytes / limits.messageBudgetMemoryDivisor);
+  const streamShare = Math.floor(memoryBytes / limits.streamBudgetMemoryDivisor);
   return {
     workers: processors > 1 && canPassSockets() ? Math.min(processors, fitting, limits.defaultWorkersCountMax) : 0,
     indexMemoryBytes: Math.min(limits.defaultIndexMemoryBytes, Math.floor(memoryBytes / limits.indexMemoryDivisor)),
     messageBudgetBytes: Math.min(limits.messageBudgetBytes, Math.max(messageShare, limits.messageBudgetBytesMin)),
+    streamBudgetBytes: Math.min(limits.streamBudgetBytes, Math.max(streamShare, limits.streamBudgetBytesMin)),
   };
 }
 

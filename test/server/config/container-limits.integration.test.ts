@@ -66,25 +66,34 @@ it.each([
 );
 
 it.each([
-  { processors: 1, memory: undefined, workers: 0, index: 1024, messages: 256 },
-  { processors: 2, memory: undefined, workers: 2, index: 1024, messages: 256 },
-  { processors: 64, memory: undefined, workers: 4, index: 1024, messages: 256 },
-  { processors: 64, memory: 256, workers: 0, index: 64, messages: 64 },
-  { processors: 64, memory: 1024, workers: 2, index: 256, messages: 128 },
-  { processors: 3, memory: 8192, workers: 3, index: 1024, messages: 256 },
-])('has defaults for $processors processors and $memory MiB', ({ processors, memory, workers, index, messages }) => {
-  expect(defaultsWithin({ processors, memoryBytes: memory && memory * mib })).toEqual({
-    workers,
-    indexMemoryBytes: index * mib,
-    messageBudgetBytes: messages * mib,
-  });
-});
+  { processors: 1, memory: undefined, workers: 0, index: 1024, messages: 256, streams: 64 },
+  { processors: 2, memory: undefined, workers: 2, index: 1024, messages: 256, streams: 64 },
+  { processors: 64, memory: undefined, workers: 4, index: 1024, messages: 256, streams: 64 },
+  { processors: 64, memory: 256, workers: 0, index: 64, messages: 64, streams: 32 },
+  { processors: 64, memory: 1024, workers: 2, index: 256, messages: 128, streams: 64 },
+  { processors: 3, memory: 8192, workers: 3, index: 1024, messages: 256, streams: 64 },
+])(
+  'has defaults for $processors processors and $memory MiB',
+  ({ processors, memory, workers, index, messages, streams }) => {
+    expect(defaultsWithin({ processors, memoryBytes: memory && memory * mib })).toEqual({
+      workers,
+      indexMemoryBytes: index * mib,
+      messageBudgetBytes: messages * mib,
+      streamBudgetBytes: streams * mib,
+    });
+  },
+);
 
 it('logs what the server has chosen, and prefers the flags', () =>
   withDirectory(async (data) => {
     const server = await startCairnServer(['--data', data, '--log-level', 'info', '--index-memory', '32MiB']);
     await server.stop();
     const line = server.stderr().match(/^.*"resources".*$/m)![0];
-    const { messageBudgetBytes } = defaultsWithin(readContainerLimits());
-    expect(JSON.parse(line)).toMatchObject({ workers: 0, indexMemoryBytes: 32 * mib, messageBudgetBytes });
+    const { messageBudgetBytes, streamBudgetBytes } = defaultsWithin(readContainerLimits());
+    expect(JSON.parse(line)).toMatchObject({
+      workers: 0,
+      indexMemoryBytes: 32 * mib,
+      messageBudgetBytes,
+      streamBudgetBytes,
+    });
   }));
