@@ -66,6 +66,12 @@ export async function queryReplicas<T, Store = BlobStore>(
   });
   const judgeAll = () => verdictOnAll(responses.length, (index) => judge(responses[index]!, index));
   const { failed } = await awaitQuorum(attempts, judgeAll, clock);
-  for (const error of failed.values()) if (!isUnreachable(error) && errorCode(error) !== 'canceled') throw error;
+  for (const error of failed.values()) if (!countsAsUnresponsive(error)) throw error;
   return responses;
+}
+
+/** One replica whose disk has failed must not fail the queries of the whole cluster. */
+function countsAsUnresponsive(error: unknown): boolean {
+  const code = errorCode(error);
+  return isUnreachable(error) || code === 'canceled' || code === 'storage';
 }
