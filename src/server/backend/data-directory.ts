@@ -1,5 +1,6 @@
 // Opens the local store in a data directory.
 
+import { existsSync } from 'node:fs';
 import { access, constants } from 'node:fs/promises';
 import { join } from 'node:path';
 import { CairnError } from '../../base/errors.js';
@@ -11,6 +12,7 @@ import { logProgress } from '../../store/cas/log-progress.js';
 import { type LocalStoreOptions, openLocalStore } from '../../store/cas/open-local-store.js';
 import type { IndexHome } from '../../store/cas/rows/index-db.js';
 import { levelIndexHome } from '../../store/cas/rows/level-index.js';
+import { readReachedRevision } from '../../store/trust/metadata-progress.js';
 import type { ServerConfig } from '../config/config.js';
 import type { Runtime } from '../config/runtime.js';
 
@@ -64,6 +66,8 @@ export function openDataDirectory({ config, logger, adaptIndex, fs, ...deps }: D
       directory: config.data,
       clock: deps.clock,
       mode: fs === privateFileSystem ? 0o600 : undefined,
+      // A server makes `log/` before it first records the metadata's revision.
+      isLogGone: !existsSync(join(config.data, 'log')) && readReachedRevision(config.data) !== undefined,
       onFailed: (err) => logger.warn({ err }, "recording the log's end failed"),
     }),
     durability: config.durability,

@@ -27,11 +27,13 @@ export interface LogProgressDeps {
   readonly clock: Pick<Clock, 'after'>;
   /** The mode of a new file, if it is not the default. */
   readonly mode: number | undefined;
+  /** Whether other files show that the store has had a log which is gone. It then counts as lost even without this file. */
+  readonly isLogGone: boolean;
   onFailed(error: unknown): void;
 }
 
 /** Commits in quick succession share one write, and none waits for it. */
-export function logProgress({ directory, clock, mode, onFailed }: LogProgressDeps): LogProgress {
+export function logProgress({ directory, clock, mode, isLogGone, onFailed }: LogProgressDeps): LogProgress {
   const file = new ProgressFile(join(directory, logProgressFile), onFailed, mode);
   let unwritten: LogPosition | undefined;
   const write = () => {
@@ -39,7 +41,7 @@ export function logProgress({ directory, clock, mode, onFailed }: LogProgressDep
     unwritten = undefined;
   };
   return {
-    read: () => readLogProgress(directory),
+    read: () => readLogProgress(directory) ?? (isLogGone ? { segment: 1, offset: 0 } : undefined),
     record(end) {
       if (unwritten === undefined) clock.after(limits.logProgressMilliseconds, write);
       unwritten = end;
