@@ -23,7 +23,8 @@ import { cacheCapabilities, checkCacheSettings } from '../../store/replicated/pl
 import { clientNodes, supportsTwoPhaseDelete } from '../../store/replicated/placement/client-nodes.js';
 import { holdsBlobs, writesTombstones } from '../../store/replicated/placement/data-nodes.js';
 import type { FollowedMap } from '../../store/replicated/placement/followed-map.js';
-import { partitionOf, placementKey } from '../../store/replicated/placement/placement.js';
+import { type Placement, partitionOf, placementKey } from '../../store/replicated/placement/placement.js';
+import type { PartitionReplica } from '../../store/replicated/placement/stale-marks.js';
 import { currentReplicasMin } from '../../store/replicated/quorum/replica-set.js';
 import { locateReplicas } from '../../store/replicated/read/locate-replicas.js';
 import type { DeleteParticipant } from '../../store/replicated/replica/delete-participant.js';
@@ -111,6 +112,10 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
       }),
   });
   const { map, staleMarks, local, stores, tombstones, replicated, clients } = cluster;
+  // A node that starts with damaged blobs, as after a copy without `large/`, is not current until it is backfilled.
+  await staleMarks
+    .mark(() => (deps.store.damagedCount > 0 ? sharedReplicasOf(map.placement, self) : []))
+    .catch((err: unknown) => deps.logger.warn({ err }, 'marking this node as stale for its damaged blobs failed'));
   const { agentOf, copiesOf, onlineAgents } = peerAgents(self, deps.nodeView);
   const clusterKeyRecords = clusterKeyRecordsOf({
     keyRecords: deps.store.keyRecords,
@@ -246,4 +251,11 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
       map.close();
     },
   };
+}
+
+/** The node's replicas that it can backfill from another node. */
+function sharedReplicasOf({ partitions }: Placement, nodeId: string): PartitionReplica[] {
+  return partitions.flatMap(({ replicas }, partition) =>
+    replicas.length > 1 && replicas.includes(nodeId) ? [{ nodeId, partition }] : [],
+  );
 }
