@@ -53,7 +53,7 @@ export interface StatOptions {
   readonly protection?: Protection | undefined;
   /**
    * The caller will write a missing blob, and drop the upload of an existing one. So a tier may report one as missing without
-   * asking its upstream, and a disk checks that the file of a large one exists.
+   * asking its upstream, and a disk checks that the files of a large or chunked one exist.
    */
   readonly precedesWrite?: boolean | undefined;
   /** A hint for a tier that the caller will read these blobs, which have these sizes, for one response. */

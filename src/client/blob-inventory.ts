@@ -30,6 +30,8 @@ export interface StatOptions extends CallOptions {
   readonly asUse?: boolean | undefined;
   /** For a tier's calls: a cache grants leases only within the budget of read-only callers. */
   readonly asReader?: boolean | undefined;
+  /** For calls between nodes: the caller will drop an upload of a present blob, so the server checks that its files exist. */
+  readonly precedesWrite?: boolean | undefined;
 }
 
 export interface ListAfterOptions extends CallOptions {
@@ -90,6 +92,7 @@ export class BlobInventory {
       withoutChunks = false,
       asUse = false,
       asReader = false,
+      precedesWrite = false,
     }: StatOptions,
   ): Promise<(LocatedStat | undefined)[]> {
     const blobs = await this.service();
@@ -102,6 +105,7 @@ export class BlobInventory {
       withoutChunks,
       asUse,
       asReader,
+      precedesWrite,
     };
     const { items } = await called(blobs.stat(request, signal && { signal }), signal);
     return hashes.map((_, i) => {

@@ -45,7 +45,7 @@ export class RemoteStore implements BlobStore {
 
   async stat(
     hashes: readonly BlobHash[],
-    { intent, reliedOn, withoutChunks, protection }: ReplicaStatOptions = {},
+    { intent, reliedOn, withoutChunks, protection, precedesWrite }: ReplicaStatOptions = {},
   ): Promise<(BlobStat | undefined)[]> {
     this.#refuseWhenClosed();
     return this.#client.stat(hashes, {
@@ -53,6 +53,7 @@ export class RemoteStore implements BlobStore {
       asParts: intent === 'hold',
       reliedOn,
       withoutChunks,
+      precedesWrite,
       asUse: protection === 'use',
     });
   }

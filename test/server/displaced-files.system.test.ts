@@ -1,11 +1,14 @@
 // A running server whose files are deleted, moved or replaced: it must stop acknowledging writes, and keep what it has.
 
+import { createHash } from 'node:crypto';
 import { cp, mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
+import { blobOf, unreadable, upload } from '../fault/uploads.js';
 import { runCairn, startCairnServer } from '../support/cairn-process.js';
+import { compressibleBytes } from '../support/converted-blobs.js';
 import { formHeaders, formOf } from '../support/multipart.js';
 import { seededRandom } from '../support/random.js';
 import { testDirectory } from '../support/tiers.js';
@@ -97,6 +100,15 @@ it('a backup saves everything after a clean-up of *.log', async () => {
   expect(await (await start(restored)).readAll()).toEqual(stored);
 });
 
+it('a server notices an emptied large/ also if an upload comes first', async () => {
+  const data = await testDirectory();
+  const server = await start(data);
+  await server.write();
+  await removeBelow(data, /^large\/..$/);
+  await upload(server.url, [blobOf(seededRandom(2).bytes(70_000))]);
+  await expect.poll(server.health).toMatchObject(displaced);
+});
+
 it('a server makes temp/ again', async () => {
   const data = await testDirectory();
   const server = await start(data, ['--workers', '1']);
@@ -113,6 +125,33 @@ describe('an upload repairs a blob whose file is missing', () => {
     await removeBelow(data, /^large\/..\/./);
     expect(await server.write()).toEqual([true, true, true, true]);
     expect(await server.readAll()).toEqual(stored);
+  });
+
+  it.each([0, 1])('as a file or a git-lfs object, with %i workers', async (workers) => {
+    const data = await testDirectory();
+    const { url } = await start(data, ['--workers', `${workers}`, '--gateway', 'all']);
+    const [content, object] = [random.bytes(70_000), random.bytes(70_000)];
+    const uploads = [
+      { path: '/files/large', bytes: content },
+      { path: `/lfs/repository/objects/${createHash('sha256').update(object).digest('hex')}`, bytes: object },
+    ];
+    expect(await upload(url, uploads)).toHaveLength(2);
+    await removeBelow(data, /^large\/..\/./);
+    expect(await upload(url, uploads)).toHaveLength(2);
+    expect(await unreadable(url, uploads)).toEqual([]);
+  });
+
+  it.each([0, 1])('if it is that of one chunk, with %i workers', async (workers) => {
+    const data = await testDirectory();
+    const { url } = await start(data, ['--workers', `${workers}`]);
+    const uploads = [blobOf(compressibleBytes(random, 2_200_000))];
+    await upload(url, uploads);
+    await runCairn(['gc'], { server: url });
+    const chunks = (await readdir(data, { recursive: true })).filter((path) => /^large\/..\/./.test(path));
+    expect(chunks.length).toBeGreaterThan(1);
+    await rm(join(data, chunks[0]!));
+    expect(await upload(url, uploads)).toHaveLength(1);
+    expect(await unreadable(url, uploads)).toEqual([]);
   });
 
   it('after a start without large/, which reports it as missing', async () => {

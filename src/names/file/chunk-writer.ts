@@ -160,7 +160,7 @@ export class ChunkWriter {
     try {
       // Skip the lookup for a small chunk: the store deduplicates the write anyway.
       const isSmall = digest.size <= limits.packedBlobBytesMax;
-      const [held] = isSmall ? [] : await store.stat([digest.hash], { intent: 'hold' });
+      const [held] = isSmall ? [] : await store.stat([digest.hash], { intent: 'hold', precedesWrite: true });
       if (held === undefined) await store.write(buffer.bytes, { expect: digest, isVerified: true, collectable: true });
     } finally {
       buffer.clear();

@@ -90,7 +90,7 @@ export class LocalStore implements BlobStore {
 
   constructor(private readonly deps: LocalStoreDeps) {
     const { log, catalog, files, openFiles, uses } = deps;
-    this.#commits = new BlobCommits(deps, (hash) => confirmFiles(deps, [hash], this.#confirmChunks));
+    this.#commits = new BlobCommits(deps, (hash) => confirmFiles(deps, [hash], this.#chunks, this.#confirmChunks));
     this.#deletions = new BlobDeletions(deps, this.commits);
     this.#locator = {
       find: (hash) => this.#findBlob(hash),
@@ -171,7 +171,7 @@ export class LocalStore implements BlobStore {
     this.#refuseWhenClosed();
     refuseMoreReplicas(1, options);
     // The caller would take the result as a guarantee, and skip its upload.
-    if (options.intent === 'keep' && this.deps.isDisplaced()) throw filesAreDisplaced();
+    if ((options.intent === 'keep' || options.precedesWrite) && this.deps.isDisplaced()) throw filesAreDisplaced();
     if (options.precedesWrite) await this.#confirmFiles(hashes);
     const stats = await this.deps.catalog.stat(hashes, options);
     for (let index = 0; index < stats.length; index++) {
@@ -265,7 +265,7 @@ export class LocalStore implements BlobStore {
   }
 
   #confirmFiles(hashes: readonly BlobHash[]): Promise<unknown> | undefined {
-    const confirming = confirmFiles(this.deps, hashes, this.#confirmChunks);
+    const confirming = confirmFiles(this.deps, hashes, this.#chunks, this.#confirmChunks);
     return confirming && this.#tracked(confirming);
   }
 

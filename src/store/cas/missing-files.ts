@@ -1,14 +1,18 @@
 // Finds large blobs whose files are gone, and quarantines them. The catalog alone would report them as present, and the store would
 // drop the upload that could repair them.
 
-import type { BlobHash } from '../../base/digest.js';
-import { CairnError, errorCode } from '../../base/errors.js';
+import { type BlobHash, formatHash } from '../../base/digest.js';
+import { CairnError, errorCode, lostContent } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { ManifestReader } from '../../format/chunk/manifest-reader.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
+import type { ChunkSource } from './encoding/encodable-store.js';
 import type { LargeFiles } from './files/large-files.js';
 import { fileOf } from './files/old-files.js';
+import { recordAt } from './files/open-blob.js';
 import { type QuarantineDeps, quarantine } from './quarantine.js';
 import type { BlobRow } from './rows/blob-table.js';
+import { usesFiles } from './rows/table-slot.js';
 
 export interface MissingFilesDeps extends QuarantineDeps {
   readonly fs: FileSystem;
@@ -41,33 +45,52 @@ export async function sampleFiles(deps: MissingFilesDeps): Promise<void> {
 export type ConfirmChunks = (hash: BlobHash) => Promise<void>;
 
 /**
- * Before uploads are dropped as duplicates: quarantines the blobs whose files are gone, and passes the chunked ones to
- * `confirmChunks`. Undefined if there is nothing to check.
+ * Before uploads are dropped as duplicates: quarantines the blobs whose files, or whose chunks' files, are gone. It first passes
+ * the chunked ones to `confirmChunks`, and reads their manifests from `chunks`. Undefined if there is nothing to check.
  */
 export function confirmFiles(
   deps: MissingFilesDeps,
   hashes: readonly BlobHash[],
-  confirmChunks?: ConfirmChunks,
+  chunks: ChunkSource,
+  confirmChunks: ConfirmChunks = async () => {},
 ): Promise<unknown> | undefined {
   let checks: Promise<void>[] | undefined;
   for (const hash of hashes) {
     const row = deps.catalog.find(hash);
-    if (row === undefined || row.damaged) continue;
-    const isChunked = row.encoding === 'chunked';
-    const check = isChunked ? confirmChunks?.(hash) : row.large && confirmFile(deps, hash, row);
-    if (!check) continue;
+    if (!usesFiles(row) || row.damaged) continue;
     checks ??= [];
-    checks.push(check);
+    if (row.large) checks.push(confirmFile(deps, hash, row));
+    else checks.push(confirmChunks(hash).then(() => confirmChunkFiles(deps, chunks, hash)));
   }
   return checks && Promise.all(checks);
 }
 
 async function confirmFile(deps: MissingFilesDeps, hash: BlobHash, row: BlobRow): Promise<void> {
-  const isPresent = await hasFile(deps, hash, row).catch((error: unknown) => {
-    // Compaction has moved the record.
-    if (errorCode(error) !== 'not_found') throw error;
-  });
-  if (isPresent === false) await markMissing(deps, hash, row);
+  if ((await hasFile(deps, hash, row).catch(unlessMoved)) === false) await markMissing(deps, hash, row);
+}
+
+/** Checks only the chunks on this disk. Those of a replica may be on other nodes, which check their own. */
+async function confirmChunkFiles(deps: MissingFilesDeps, chunks: ChunkSource, hash: BlobHash): Promise<void> {
+  const { log, catalog } = deps;
+  const row = catalog.find(hash);
+  if (row?.encoding !== 'chunked' || row.damaged) return;
+  try {
+    const blob = await recordAt(log, row).catch(unlessMoved);
+    if (blob?.kind !== 'chunked') return;
+    for await (const { digest } of new ManifestReader(chunks, blob.manifest).chunksFrom(0)) {
+      const chunk = catalog.find(digest.hash);
+      if (chunk?.large && !chunk.damaged) await confirmFile(deps, digest.hash, chunk);
+      if (catalog.find(digest.hash)?.damaged) throw lostContent(`the chunk ${formatHash(digest.hash)} is damaged`);
+    }
+  } catch (error) {
+    if (errorCode(error) !== 'corrupt') throw error;
+    await quarantine(deps, hash, row, error);
+  }
+}
+
+/** Ignores the error of reading a record that compaction has moved. */
+function unlessMoved(error: unknown): undefined {
+  if (errorCode(error) !== 'not_found') throw error;
 }
 
 /** Undefined if the record that names the file is damaged. */

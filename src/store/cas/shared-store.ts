@@ -27,7 +27,7 @@ import { RecentKeyRecords } from './key-records/recent-key-records.js';
 import { SharedKeyRecords } from './key-records/shared-key-records.js';
 import type { MainThreadStore, SharedChange, SharedDeps } from './main-thread-store.js';
 import type { BlobRow } from './rows/blob-table.js';
-import { hiddenFlags, isHidden, unlessKeyRecord } from './rows/table-slot.js';
+import { hiddenFlags, isHidden, unlessKeyRecord, usesFiles } from './rows/table-slot.js';
 import { TableView } from './rows/table-view.js';
 import { WorkerStore, type WorkerStoreDeps } from './worker-store.js';
 
@@ -115,16 +115,16 @@ export class SharedStore extends WorkerStore<SharedStoreDeps> {
     return row === 'unknown' ? this.deps.mainThread.find([hash]).then(([found]) => found) : row;
   }
 
-  #mayBeLarge(hash: BlobHash): boolean {
+  #mayUseFiles(hash: BlobHash): boolean {
     const row = this.#view.find(hash);
-    return row === 'unknown' || row?.large === true || row?.encoding === 'chunked';
+    return row === 'unknown' || usesFiles(row);
   }
 
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
     this.refuseWhenClosed();
     refuseMoreReplicas(1, options);
-    if (this.#isDisplaced && options.intent === 'keep') throw filesAreDisplaced();
-    if (options.precedesWrite && hashes.some((hash) => this.#mayBeLarge(hash)))
+    if (this.#isDisplaced && (options.intent === 'keep' || options.precedesWrite)) throw filesAreDisplaced();
+    if (options.precedesWrite && hashes.some((hash) => this.#mayUseFiles(hash)))
       await this.deps.mainThread.confirmFiles(hashes);
     const unknown: number[] = [];
     const stats = this.#view.sizesOf(hashes, hiddenFlags(options)).map((size, index): BlobStat | undefined => {

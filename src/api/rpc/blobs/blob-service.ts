@@ -94,6 +94,7 @@ async function statBlobs(
     intent: request.withoutParts ? 'keep' : request.asParts ? 'hold' : undefined,
     protection: protectionIn(request, protectionOf(context)),
     reliedOn: request.reliedOn || undefined,
+    precedesWrite: request.precedesWrite || undefined,
     withoutChunks: request.withoutChunks || undefined,
   };
   const stats = await store.stat(hashes, options);

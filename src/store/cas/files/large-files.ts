@@ -69,6 +69,7 @@ export class LargeFiles {
   readonly #madeDirectories = new Set<string>();
   /** Whether `large/` has had an entry since the store was opened. Only others remove its subdirectories. */
   #wasUsed = false;
+  #wasEmptied = false;
   #hasOrphans = false;
   /** Directories with removals that a power failure may still undo. */
   readonly #removedFrom = new Set<string>();
@@ -95,7 +96,8 @@ export class LargeFiles {
 
   /** The path of `large/` if it was removed or emptied. */
   async findDisplaced(): Promise<string | undefined> {
-    return this.#wasUsed && (await this.#fs.list(this.#root)).length === 0 ? this.#root : undefined;
+    if (this.#wasUsed && (await this.#fs.list(this.#root)).length === 0) this.#wasEmptied = true;
+    return this.#wasEmptied ? this.#root : undefined;
   }
 
   pathOf(name: LargeFileName): string {
@@ -111,6 +113,8 @@ export class LargeFiles {
     const name = { hash, file: new DataView(this.#random.bytes(4).buffer).getUint32(0, true) };
     const directory = this.#directoryOf(hashHex(hash));
     if (!this.#madeDirectories.has(directory)) {
+      // The new directory would hide that the others are gone.
+      await this.findDisplaced();
       await this.#fs.makeDirectory(directory);
       this.#madeDirectories.add(directory);
       this.#wasUsed = true;

@@ -121,6 +121,11 @@ export function isIntactLarge(words: Uint32Array, at: number): boolean {
   return (words[at + flagsWord]! & (largeFlag | damagedFlag)) === largeFlag;
 }
 
+/** Whether the blob is in a file, or in chunks that may be. */
+export function usesFiles(row: BlobRow | undefined): row is BlobRow {
+  return row?.large === true || row?.encoding === 'chunked';
+}
+
 export function hasFlags(words: Uint32Array, at: number, flags: number): boolean {
   return (words[at + flagsWord]! & flags) !== 0;
 }
