@@ -3,7 +3,7 @@
 // back. No stranger is ever admitted, and the backup keeps every blob.
 
 import { existsSync, statSync } from 'node:fs';
-import { cp, mkdtemp, open, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
+import { mkdtemp, open, readdir, readFile, rm, truncate } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
@@ -18,6 +18,7 @@ import { runCairn, startCairnServer } from '../support/cairn-process.js';
 import { compressibleBytes } from '../support/converted-blobs.js';
 import { seededRandom } from '../support/random.js';
 import { uploadTree } from '../support/upload-tree.js';
+import { copy, groupsOf } from './entries.js';
 
 const root = await mkdtemp(join(tmpdir(), 'cairn-every-entry-'));
 afterAll(() => rm(root, { recursive: true }));
@@ -73,17 +74,6 @@ async function unreadable(url: string): Promise<string[]> {
   return wrong;
 }
 
-/** Only the length of `reserve` matters, so its copy is sparse. */
-async function copy(from: string, to: string): Promise<void> {
-  await rm(to, { recursive: true, force: true });
-  const filter = async (source: string, target: string) => {
-    if (basename(source) !== 'reserve') return true;
-    await writeFile(target, '').then(() => truncate(target, statSync(source).size));
-    return false;
-  };
-  await cp(from, to, { recursive: true, filter });
-}
-
 async function blobsIn(repository: string): Promise<string[]> {
   const opened = await openRepository(repository, false);
   const paths: string[] = [];
@@ -133,21 +123,7 @@ for (const entry of (await readdir(sound, { recursive: true })).sort()) {
     cases.push({ name: entry, entries: [entry], how, harm });
 }
 
-/** The groups of top-level entries with a common prefix or suffix, each under its longest pattern. */
-function patternsOf(names: readonly string[]): Map<string, string> {
-  const patterns = new Map<string, string>();
-  for (const name of names) {
-    for (let length = 1; length <= name.length; length++) {
-      const [prefix, suffix] = [name.slice(0, length), name.slice(-length)];
-      patterns.set(names.filter((each) => each.startsWith(prefix)).join(), `${prefix}*`);
-      patterns.set(names.filter((each) => each.endsWith(suffix)).join(), `*${suffix}`);
-    }
-  }
-  return patterns;
-}
-
-for (const [group, name] of patternsOf((await readdir(sound)).sort())) {
-  const entries = group.split(',');
+for (const { name, entries } of groupsOf(await readdir(sound))) {
   if (entries.length === 1) continue;
   const remove: Harm = (path) => rm(path, { recursive: true });
   const restore: Harm = (path) =>
