@@ -1,0 +1,43 @@
+// A directory goes back to the last release and forward again. Each program must find all data, collect, and be healthy.
+
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { blobOf, type Upload, unreadable, upload, uploadsOf } from '../fault/uploads.js';
+import { runCairn, startCairnServer } from '../support/cairn-process.js';
+import { compressibleBytes } from '../support/converted-blobs.js';
+import { freePorts } from '../support/free-ports.js';
+import { seededRandom } from '../support/random.js';
+import { compileRelease, findRelease } from '../support/released-program.js';
+import { describeWith } from '../support/shared.js';
+import { testDirectory } from '../support/tiers.js';
+
+describeWith('a directory of this version', 'the whole git history', findRelease('0.4.0'), (release) => {
+  it.each([
+    { kind: 'store', signal: 'SIGTERM' },
+    { kind: 'store', signal: 'SIGKILL' },
+    { kind: 'cache', signal: 'SIGTERM' },
+    { kind: 'node', signal: 'SIGTERM' },
+  ] as const)('goes back to the last release and forward again: $kind, $signal', async ({ kind, signal }) => {
+    const [random, released, [port]] = [seededRandom(1), await compileRelease(release), await freePorts(1)];
+    const flags = {
+      store: [],
+      cache: ['--max-size', '1GiB'],
+      node: ['--meta', 'raft', '--peer-listen', `127.0.0.1:${port}`],
+    }[kind];
+    const args = ['--data', join(await testDirectory(), 'data'), '--gateway', 'http', ...flags];
+    const stored: Upload[] = [];
+    for (const [step, program] of [undefined, released, undefined].entries()) {
+      const { url, stop } = await startCairnServer(args, { program, ownProcess: true });
+      try {
+        const uploads = [...uploadsOf(random, `step-${step}`), blobOf(compressibleBytes(random, 2_200_000))];
+        await expect.poll(async () => (await upload(url, uploads)).length).toBe(uploads.length);
+        stored.push(...uploads);
+        expect(await runCairn(['gc'], { server: url })).toMatchObject({ code: 0 });
+        expect(await unreadable(url, stored)).toEqual([]);
+        await expect.poll(() => runCairn(['status'], { server: url })).toMatchObject({ code: 0 });
+      } finally {
+        await stop(signal);
+      }
+    }
+  });
+});
