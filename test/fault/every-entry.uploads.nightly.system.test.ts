@@ -115,8 +115,10 @@ async function run({ kind, how, matches }: Case): Promise<void> {
     await putBack(data, aside, moved);
     await using(await start(kind, data), async (url) => {
       await cairn(url, 'scrub', '--now');
+      // A lone node that has once counted as lost serves no keys until the operator accepts that.
+      if (kind === 'node') await cairn(url, 'cluster', 'accept-loss', '--yes');
       await cairn(url, 'gc', '--accept-loss', '--trust-metadata');
-      expect(await unreadable(url, all), 'destroyed').toEqual([]);
+      await eventually(async () => expect(await unreadable(url, all), 'destroyed').toEqual([]));
     });
   }
   await rm(home, { recursive: true });
