@@ -115,7 +115,7 @@ async function run({ kind, how, matches }: Case): Promise<void> {
     await putBack(data, aside, moved);
     await using(await start(kind, data), async (url) => {
       await cairn(url, 'scrub', '--now');
-      // A lone node that has once counted as lost serves no keys until the operator accepts that.
+      // A node without peers serves no keys while its store counts as lost.
       if (kind === 'node') await cairn(url, 'cluster', 'accept-loss', '--yes');
       await cairn(url, 'gc', '--accept-loss', '--trust-metadata');
       await eventually(async () => expect(await unreadable(url, all), 'destroyed').toEqual([]));
