@@ -17,6 +17,9 @@ process.env.NPM_EXTRA_CA_CERTS ??= process.env.NODE_EXTRA_CA_CERTS ?? '';
 delete process.env.NODE_EXTRA_CA_CERTS;
 process.env.NODE_COMPILE_CACHE = compileCache;
 
+// Every returned buffer is overwritten, also in child processes. See src/base/node/buffers.ts.
+process.env.CAIRN_CHECK_BUFFERS = '1';
+
 // No test may use the developer's AWS account, or query a real instance metadata service. Child processes inherit this.
 for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) delete process.env[name];
 process.env.AWS_EC2_METADATA_DISABLED = 'true';
@@ -46,7 +49,7 @@ function project(tier: Tier, groupOrder: number, isNightly = false): TestProject
       // Servers that compete for the processors miss their heartbeats and elect new leaders. The soak wants such chances.
       ...(tier === 'multi-server' && process.env.CAIRN_SECONDS === undefined && { maxWorkers: 1 }),
       tags,
-      setupFiles: ['test/support/equal-bytes.ts', 'test/support/watch-tests.ts'],
+      setupFiles: ['test/support/equal-bytes.ts', 'test/support/watch-tests.ts', 'test/support/watch-buffers.ts'],
       testTimeout: timeout,
       hookTimeout: timeout,
       expect: {

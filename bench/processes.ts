@@ -16,6 +16,8 @@ export interface ServerProcess {
   close(): Promise<void>;
   /** Sends SIGKILL. */
   kill(): Promise<void>;
+  /** Those of all threads since the server began to listen. Requires Node's flag `--trace-gc`. */
+  fullCollections?(): number;
 }
 
 export interface SpawnOptions {
@@ -94,7 +96,11 @@ async function start(args: readonly string[], env: Readonly<Record<string, strin
   const { child, ending } = launch(process.execPath, [...process.execArgv, ...args], env);
   const url = await readUrl(child);
   if (url === undefined) throw new Error(`the server ended before it was ready, ${await ending}`);
-  return handleOf(child, url);
+  let count = 0;
+  createInterface({ input: child.stdout! }).on('line', (line) => {
+    if (line.includes('Mark-Compact')) count++;
+  });
+  return { fullCollections: () => count, ...handleOf(child, url) };
 }
 
 /** Starts a program. `ending` resolves with its exit status and the tail of its stderr. */

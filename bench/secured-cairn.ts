@@ -2,7 +2,7 @@
 
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { cairn, type ServerProcess, spawnCairn } from './processes.js';
+import { cairn, type ServerProcess, type SpawnOptions, spawnCairn } from './processes.js';
 import { byDefault, defaultThreads } from './servers.js';
 
 export interface SecuredCairn extends ServerProcess {
@@ -19,11 +19,12 @@ export async function spawnSecuredCairn(
   directory: string,
   flags: readonly string[] = [],
   allow = 'read,write',
+  options: SpawnOptions = {},
 ): Promise<SecuredCairn> {
   const offline = async (...args: string[]) =>
     (await promisify(execFile)(process.execPath, [cairn, ...args, '--data', directory])).stdout.trim();
   await offline('user', 'add', 'admin', '--role', 'admin', '--no-password');
   const token = await offline('token', 'create', '--account', 'admin', '--allow', allow);
-  const server = await spawnCairn(directory, [defaultThreads, ...flags]);
+  const server = await spawnCairn(directory, [defaultThreads, ...flags], options);
   return { ...server, token, headers: { authorization: `Bearer ${token}` } };
 }

@@ -27,7 +27,7 @@ interface Cache {
   readonly url: string;
   readonly headers?: Readonly<Record<string, string>>;
   /** The totals at the end of the previous run, so that background work between two runs counts too. */
-  before: { readonly cpuSeconds: number; readonly writtenMib: number };
+  before: { readonly cpuSeconds: number; readonly writtenMib: number; readonly collections: number };
 }
 
 type Figures = Awaited<ReturnType<typeof run>>;
@@ -41,7 +41,8 @@ const rows: readonly (readonly [string, keyof Figures, ('≤' | '≥')?, ((their
   ['MiB written to disk', 'writtenMib', '≤', (theirs) => 1.5 * theirs],
   ['CPU seconds', 'cpuSeconds', '≤', (theirs) => theirs],
   ['p99 of a store, ms', 'p99', '≤', (theirs) => theirs],
-  ['peak memory, MiB', 'peakMib', '≤', () => 350],
+  ['peak memory, MiB', 'peakMib', '≤', () => 300],
+  ['full garbage collections for each GiB uploaded', 'collectionsPerGib', '≤', () => 10],
   ['data directory, MiB', 'directoryMib'],
 ];
 
@@ -59,7 +60,8 @@ async function run(cache: Cache, actions: readonly TracedAction[], perSecond = N
   for (const connection of connections) connection.close();
   const { before, process } = cache;
   const writtenMib = (await counterOf(process, 'io', 'write_bytes')) / mib;
-  cache.before = { cpuSeconds: await processorSeconds(process), writtenMib };
+  const collections = process.fullCollections?.() ?? Number.NaN;
+  cache.before = { cpuSeconds: await processorSeconds(process), writtenMib, collections };
   const stores = client.storeMilliseconds.sort((a, b) => a - b);
   return {
     rate: actions.length / seconds,
@@ -70,6 +72,7 @@ async function run(cache: Cache, actions: readonly TracedAction[], perSecond = N
     cpuSeconds: cache.before.cpuSeconds - before.cpuSeconds,
     p99: stores[Math.floor(0.99 * stores.length)] ?? Number.NaN,
     peakMib: (await counterOf(process, 'status', 'VmHWM')) / 1024,
+    collectionsPerGib: (collections - before.collections) / (client.uploadedBytes / 2 ** 30),
     directoryMib: (await allocatedBytes(cache.directory)) / mib,
   };
 }
@@ -88,9 +91,9 @@ async function allocatedBytes(directory: string): Promise<number> {
 /** bazel-remote takes its limit in whole GiB, so a smaller run only shows that the scenario works. */
 export async function fullCache(directory: string, limitMib: number): Promise<string> {
   const [ours, theirs] = [join(directory, 'cairn'), join(directory, 'bazel-remote')];
-  const cairn = await spawnSecuredCairn(ours, [`--cache=${limitMib}MiB`]);
+  const cairn = await spawnSecuredCairn(ours, [`--cache=${limitMib}MiB`], undefined, { nodeFlags: ['--trace-gc'] });
   const peer = await spawnBazelRemote(theirs, { storage_mode: 'zstd', max_size: `${Math.ceil(limitMib / 1024)}` });
-  const before = { cpuSeconds: 0, writtenMib: 0 };
+  const before = { cpuSeconds: 0, writtenMib: 0, collections: 0 };
   const caches: Cache[] = [{ process: cairn, directory: ours, url: cairn.url, headers: cairn.headers, before }];
   if (peer !== undefined) caches.push({ process: peer, directory: theirs, url: peer.grpcUrl, before });
   const trace = new BuildTrace(limitMib * mib);
@@ -126,7 +129,7 @@ function tableOf(title: string, [ours, theirs]: readonly Figures[]): string[] {
     const bound = theirs && boundOf?.(theirs[figure]);
     const isMissed = bound !== undefined && (relation === '≤' ? ours![figure] > bound : ours![figure] < bound);
     const budget = bound === undefined ? '' : `${relation} ${formatNumber(bound)}${isMissed ? ' **missed**' : ''}`;
-    return `| ${label} | ${formatNumber(ours![figure])} | ${theirs ? formatNumber(theirs[figure]) : ''} | ${budget} |`;
+    return `| ${label} | ${formatNumber(ours![figure])} | ${theirs && !Number.isNaN(theirs[figure]) ? formatNumber(theirs[figure]) : ''} | ${budget} |`;
   });
   return [`| ${title} | Cairn | bazel-remote | budget |`, '|---|---:|---:|---|', ...lines, ''];
 }

@@ -12,6 +12,7 @@
 import type { BlobHash, Digest } from './digest.js';
 import type { CairnError } from './errors.js';
 import type { ExpectedBlob } from './expected-blob.js';
+import type { KeyRecord } from './key-record-store.js';
 import type { NamespaceQuota } from './namespace.js';
 import type { ByteRange } from './range.js';
 
@@ -98,6 +99,11 @@ export interface WriteOptions {
    * `failed_precondition` if this exceeds the replication factor.
    */
   readonly copiesMin?: number | undefined;
+  /**
+   * A hint. A store whose log also has the key records may call this with the verified digest, and then commits the
+   * returned record together with the blob. Otherwise the caller writes the record afterwards.
+   */
+  readonly keyRecordOf?: ((digest: Digest) => Promise<KeyRecord | undefined>) | undefined;
   /** Aborts the write with `canceled`; nothing is stored. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -155,7 +161,7 @@ export interface BlobHandle {
    * Present only if the blob is stored compressed. Like `read`, but returns zstd frames that decompress to the range.
    * Stored frames are returned unchanged, so a range that starts and ends at multiples of 64 KiB costs no compression.
    */
-  readCompressed?(range: ByteRange): Promise<Uint8Array>;
+  readCompressed?(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array>;
   /** A hint that the next reads cover this range in order, so that a store with slow reads can prefetch it. */
   readonly willRead?: ((range: ByteRange) => void) | undefined;
   /** Set if the bytes arrive over a slow link: a longer read would keep a client waiting in silence. */

@@ -11,10 +11,15 @@ export async function* slicesOf(file: Blob): AsyncGenerator<Uint8Array> {
 
 /** Concatenates the pieces. A single piece is returned without copying. */
 export function concatBytes(pieces: readonly Uint8Array[]): Uint8Array {
-  if (pieces.length === 1) return pieces[0]!;
+  return pieces.length === 1 ? pieces[0]! : joinInto(undefined, pieces);
+}
+
+/** Copies the pieces to the start of `scratch` if they fit, and otherwise into new memory. */
+export function joinInto(scratch: Uint8Array | undefined, pieces: readonly Uint8Array[]): Uint8Array {
   let length = 0;
   for (const piece of pieces) length += piece.length;
-  const whole = new Uint8Array(length);
+  const whole =
+    scratch !== undefined && scratch.length >= length ? scratch.subarray(0, length) : new Uint8Array(length);
   let offset = 0;
   for (const piece of pieces) {
     whole.set(piece, offset);

@@ -7,13 +7,14 @@
 // Sketches are metadata rows, so that a blob is read once, and finds relatives on other nodes and after a restart. They
 // are hints and protect nothing: a lost one is computed again.
 
-import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobHandle, BlobStore } from '../base/blob-store.js';
 import { concatBytes } from '../base/bytes.js';
 import { type BlobHash, hashHex, hashKey, hashLength, hashOfKey, parseHash, toHash } from '../base/digest.js';
 import { limits } from '../base/limits.js';
+import { withBuffer } from '../base/node/buffers.js';
+import { GrowingBuffer } from '../base/node/growing-buffer.js';
 import { createCutter } from '../format/chunk/chunking.js';
-import { wholeChunks } from '../format/chunk/cutter.js';
+import { StreamCutter } from '../format/chunk/cutter.js';
 import { hashBytes } from '../lib/blake3/hasher.js';
 import { keyText, textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
@@ -136,12 +137,28 @@ export class Sketches {
 
   /** A chunk that the blob repeats is also repeated in the sketch. */
   async #compute(handle: BlobHandle, pause: Pause): Promise<Uint8Array> {
-    const cutter = createCutter({ kind: 'fastcdc', averageBytes: this.deps.averageBytes });
+    const { size } = handle.digest;
+    const cutter = new StreamCutter(createCutter({ kind: 'fastcdc', averageBytes: this.deps.averageBytes }));
+    const chunk = new GrowingBuffer();
     let smallest: BlobHash[] = [];
-    for await (const chunk of wholeChunks(blobPieces(handle), cutter)) {
-      smallest = [...smallest, hashBytes(chunk)].sort(Buffer.compare).slice(0, limits.sketchChunksCount);
-      await pause();
-    }
+    const endChunk = () => {
+      smallest = [...smallest, hashBytes(chunk.bytes)].sort(Buffer.compare).slice(0, limits.sketchChunksCount);
+      chunk.release();
+    };
+    handle.willRead?.({ start: 0, end: size });
+    await withBuffer(limits.readBytesMax, async (scratch) => {
+      for (let start = 0; start < size; start += scratch.length) {
+        const piece = await handle.read({ start, end: Math.min(start + scratch.length, size) }, scratch);
+        for (const { bytes, ends } of cutter.push(piece)) {
+          chunk.append(bytes, size);
+          if (!ends) continue;
+          endChunk();
+          await pause();
+        }
+      }
+      chunk.append(cutter.rest(), size);
+      if (chunk.length > 0) endChunk();
+    }).finally(() => chunk.release());
     return concatBytes(smallest);
   }
 

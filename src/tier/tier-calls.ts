@@ -5,7 +5,7 @@ import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobSource, WriteOptions } from '../base/blob-store.js';
 import { type BlobHash, type Digest, hashesEqual, hashKey, toHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
-import type { WholeBlobs } from '../base/whole-blobs.js';
+import type { WholeBlobs } from '../base/node/whole-blobs.js';
 import type { ValueResult } from '../client/services/tier-client.js';
 import { protectionFields, storedRecord } from '../client/services/tier-client.js';
 import { digestBlob } from '../lib/blake3/hasher.js';

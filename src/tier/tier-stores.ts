@@ -4,7 +4,7 @@ import type { BlobStore } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import type { LocalKeyRecordStore } from '../base/key-record-store.js';
 import { limits } from '../base/limits.js';
-import type { WholeBlobs } from '../base/whole-blobs.js';
+import type { WholeBlobs } from '../base/node/whole-blobs.js';
 import type { TemporaryFiles } from '../store/cas/files/temporary-files.js';
 import { SpaceRefusals } from './space-refusals.js';
 import { TierCalls } from './tier-calls.js';

@@ -65,11 +65,13 @@ export class Http2Request extends Readable {
       return;
     }
     if (piece.length === 0) return;
+    // The reader owns what it gets, as with HTTP/1.1.
+    const copy = Buffer.from(piece);
     if (this.#isWanted) {
-      this.#pass([piece]);
+      this.#pass([copy]);
       return;
     }
-    this.#held.push(piece);
+    this.#held.push(copy);
     this.#heldBytes += piece.length;
   }
 

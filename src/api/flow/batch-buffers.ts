@@ -4,7 +4,7 @@
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
-import { giveBuffer, takeBuffer } from '../../base/node/large-buffers.js';
+import { abandonBuffer, returnBuffer, takeBuffer } from '../../base/node/buffers.js';
 
 /** The number of uploads in this thread whose buffers have grown. */
 let grown = 0;
@@ -16,13 +16,13 @@ export class BatchBuffers {
   readonly #budget: ByteBudget;
   readonly #clock: Clock;
   /** The buffer being filled; allocated on its first bytes. */
-  #buffer: Buffer | undefined;
+  #buffer: Uint8Array | undefined;
   /** Length of the buffer being filled, or of the next one. */
   #length: number;
   #filled = 0;
   /** The other buffer, unless the store is reading it. */
-  #idle: Buffer | undefined;
-  #lent: Buffer | undefined;
+  #idle: Uint8Array | undefined;
+  #lent: Uint8Array | undefined;
   #grantedBytes = 0;
   #cancelWatch: (() => void) | undefined;
 
@@ -84,7 +84,7 @@ export class BatchBuffers {
     return wanted;
   }
 
-  #makeBuffer(): Buffer {
+  #makeBuffer(): Uint8Array {
     const idle = this.#idle;
     if (idle?.length !== this.#length) return takeBuffer(this.#length);
     this.#idle = undefined;
@@ -92,7 +92,7 @@ export class BatchBuffers {
   }
 
   #dropIdle(): void {
-    if (this.#idle !== undefined) giveBuffer(this.#idle);
+    if (this.#idle !== undefined) returnBuffer(this.#idle);
     this.#idle = undefined;
   }
 
@@ -122,10 +122,15 @@ export class BatchBuffers {
     this.#grantedBytes = 0;
   }
 
-  /** Returns the memory to the budget. A lent buffer stays with the store. */
+  /** Returns the memory to the budget. A lent buffer stays with the store, which may still be reading it. Idempotent. */
   close(): void {
     this.#cancelWatch?.();
     this.#dropIdle();
     this.#giveBack();
+    if (this.#buffer !== undefined) returnBuffer(this.#buffer);
+    if (this.#lent !== undefined) abandonBuffer(this.#lent);
+    this.#buffer = undefined;
+    this.#lent = undefined;
+    this.#filled = 0;
   }
 }

@@ -7,6 +7,7 @@ import type { BlobHandle } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 import { BufferPair, blockStart } from '../../base/node/buffer-pair.js';
+import type { BufferScope } from '../../base/node/buffer-scope.js';
 import { PieceSize } from '../../base/piece-size.js';
 import type { ByteRange } from '../../base/range.js';
 
@@ -20,8 +21,8 @@ export interface ReadAheadDeps {
   /** Pays for pieces larger than the first. */
   readonly budget: ByteBudget;
   readonly clock: Clock;
-  /** Set if the caller has finished with a piece when it requests the next. Two buffers then alternate. */
-  readonly recycles?: true;
+  /** Set if the caller has finished with a piece when it requests the next. Two of these buffers then alternate. */
+  readonly buffers?: BufferScope | undefined;
 }
 
 /** The start of a piece within the list of parts. */
@@ -42,7 +43,7 @@ export class ReadAhead {
   /** Whether the prefetched piece was dropped and must be read again. */
   #dropped = false;
   readonly #size: PieceSize;
-  readonly #buffers = new BufferPair();
+  readonly #buffers: BufferPair | undefined;
   #cancelWatch: (() => void) | undefined;
 
   /** Starts reading. The caller keeps the handle, and may close it after `settle`. */
@@ -56,6 +57,7 @@ export class ReadAhead {
     this.#signal = signal;
     this.#pieces = pieces;
     this.#size = new PieceSize(deps.budget);
+    this.#buffers = deps.buffers && new BufferPair(deps.buffers);
     this.#ahead = this.#read();
   }
 
@@ -83,11 +85,6 @@ export class ReadAhead {
     await this.#ahead?.catch(() => {});
   }
 
-  /** Returns recycled buffers to the pool. The caller must have finished with all pieces. */
-  recycle(): void {
-    this.#buffers.giveBack();
-  }
-
   #watch(): void {
     this.#cancelWatch = this.deps.clock.after(limits.stalledPieceMilliseconds, () => this.#drop());
   }
@@ -96,7 +93,7 @@ export class ReadAhead {
   #drop(): void {
     this.#dropped = true;
     this.#position = this.#aheadPosition;
-    this.#buffers.forget();
+    this.#buffers?.forget();
     this.#size.shrink();
     // Keep the promise until the read ends, because the handle is in use until then.
     const reading = this.#ahead;
@@ -117,8 +114,8 @@ export class ReadAhead {
   }
 
   #readRange(range: ByteRange): Promise<Uint8Array> {
-    const { recycles } = this.deps;
-    return this.#handle.read(range, recycles && this.#buffers.scratchFor(range, this.#handle.digest.size));
+    const isLast = this.#position.index === this.#pieces.length;
+    return this.#handle.read(range, this.#buffers?.scratchFor(range, this.#handle.digest.size, isLast));
   }
 
   /** Advances the position, and returns the piece to read. */

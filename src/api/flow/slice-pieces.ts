@@ -2,6 +2,7 @@
 
 import type { BlobHandle } from '../../base/blob-store.js';
 import { limits } from '../../base/limits.js';
+import { BufferScope } from '../../base/node/buffer-scope.js';
 import type { ByteRange } from '../../base/range.js';
 import { SliceEncoder } from '../../lib/blake3/slice/slice-encoder.js';
 import { SubtreeHasher } from '../../lib/blake3/slice/subtree-hasher.js';
@@ -30,9 +31,10 @@ export class SlicePieces {
     private readonly parents: OpenParents,
     private readonly encoder: SliceEncoder,
     private readonly blocks: Blocks,
-
-    /** See `ReadAheadDeps`. */
-    private readonly recycles: true | undefined,
+    /** For the blob's bytes, which only the encoder reads. */
+    private readonly blockBuffers: BufferScope,
+    /** Whether the caller has finished with a piece when it requests the next. */
+    private readonly recycles: boolean,
   ) {}
 
   /** Takes ownership of the handle, and closes it in `close` or on failure. */
@@ -40,7 +42,7 @@ export class SlicePieces {
     handle: BlobHandle,
     range: ByteRange,
     signal: AbortSignal,
-    { outboards, budget, clock, recycles }: SlicePiecesDeps,
+    { outboards, budget, clock, buffers }: SlicePiecesDeps,
   ): Promise<OpenSlice> {
     const forwarded = handle.readSlice?.(range);
     if (forwarded !== undefined) {
@@ -54,11 +56,12 @@ export class SlicePieces {
       const parents = await outboards.open(handle.digest, signal);
       const encoder = new SliceEncoder(hasher, handle.digest, range, parents);
       const { covered } = encoder;
+      const blockBuffers = new BufferScope();
       const blocks =
         covered.end - covered.start <= onePieceBytesMax
           ? readInOnePiece(handle, covered)
-          : new ReadAhead(handle, [covered], signal, { budget, clock, recycles: true });
-      return new SlicePieces(handle, parents, encoder, blocks, recycles);
+          : new ReadAhead(handle, [covered], signal, { budget, clock, buffers: blockBuffers });
+      return new SlicePieces(handle, parents, encoder, blocks, blockBuffers, buffers !== undefined);
     } catch (error) {
       await handle.close();
       throw error;
@@ -90,6 +93,7 @@ export class SlicePieces {
   async close(): Promise<void> {
     await this.blocks.settle();
     await this.#making.catch(() => {});
+    this.blockBuffers.end(true);
     await this.parents.close();
     await this.handle.close();
   }

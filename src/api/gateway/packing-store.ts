@@ -4,7 +4,7 @@
 import type { BlobSource, NamedBlob, NamedBlobs, WriteManyOptions, WriteOptions } from '../../base/blob-store.js';
 import { toDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import type { WholeBlobs } from '../../base/whole-blobs.js';
+import type { WholeBlobs } from '../../base/node/whole-blobs.js';
 
 export function packingStore(store: NamedBlobs, wholeBlobs: WholeBlobs): NamedBlobs {
   const writeMany = (blobs: readonly NamedBlob[], options?: WriteManyOptions) =>

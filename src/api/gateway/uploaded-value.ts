@@ -9,7 +9,7 @@ import { Refusal } from '../http/response.js';
 export function uploadedValue(exchange: Exchange): UploadedBlob {
   if (encodingOf(exchange) === 'identity') return uploadedBlob(exchange);
   try {
-    return { size: undefined, pieces: decodedBody(exchange) };
+    return { size: undefined, pieces: decodedBody(exchange, { recycles: true }) };
   } catch (error) {
     throw error instanceof CairnError ? new Refusal(error, { 'accept-encoding': 'gzip, zstd' }, 415) : error;
   }

@@ -1,6 +1,7 @@
 // Builds a response body from ranges of an open blob.
 
 import { limits } from '../../base/limits.js';
+import { scratchBytes } from '../../base/node/buffer-pair.js';
 import type { ByteRange } from '../../base/range.js';
 import { type Part, type PieceSource, ReadAhead } from '../flow/read-ahead.js';
 import type { Exchange } from './exchange.js';
@@ -25,14 +26,14 @@ export async function blobBody(
   const range = onlyShortRange(parts);
   if (range !== undefined || parts.length === 0) {
     try {
-      return range && (await handle.read(range, exchange.borrowScratch()));
+      return range && (await handle.read(range, exchange.buffers.take(scratchBytes(range, handle.digest.size))));
     } finally {
       await handle.close();
     }
   }
   // A multipart body has short pieces, which the response acknowledges before sending them, so it cannot recycle
   // buffers.
-  const memory = parts.length === 1 ? ({ recycles: true, ...exchange.memory } as const) : exchange.memory;
+  const memory = parts.length === 1 ? { buffers: exchange.buffers, ...exchange.memory } : exchange.memory;
   const pieces = new ReadAhead(handle, parts, exchange, memory);
   return {
     next: () => pieces.next(),

@@ -4,6 +4,7 @@
 import { finished, type Readable } from 'node:stream';
 import { assert, CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { freeBuffer } from '../../base/node/buffers.js';
 import { BatchBuffers } from '../flow/batch-buffers.js';
 import { BatchedSource, type BatchFeed } from '../flow/batched-source.js';
 import type { Exchange } from './exchange.js';
@@ -21,7 +22,8 @@ class BodyBatches implements BatchFeed {
   hasEnded = false;
   readonly #exchange: Exchange;
   readonly #batches: BatchBuffers;
-  /** The remainder of the last piece, which did not fit. */
+  /** The last piece, and its remainder that did not fit. */
+  #piece: Uint8Array | undefined;
   #rest: Uint8Array | undefined;
   #isComplete = false;
   #failure: CairnError | undefined;
@@ -59,6 +61,7 @@ class BodyBatches implements BatchFeed {
 
   #take(piece: Uint8Array): void {
     assert(this.#rest === undefined, 'a paused request emits no data');
+    this.#piece = piece;
     this.#rest = piece;
     this.#receivedBytes += piece.length;
     this.#exchange.bytesIn += piece.length;
@@ -93,6 +96,7 @@ class BodyBatches implements BatchFeed {
       if (this.#batches.freeBytes === 0)
         throw new CairnError('invalid_argument', 'the body is longer than its Content-Length');
       this.#rest = this.#batches.add(this.#rest);
+      if (this.#rest === undefined) freeBuffer(this.#piece!);
     }
     this.hasEnded = this.#isComplete && this.#rest === undefined;
   }

@@ -8,14 +8,17 @@ import { expandsTooMuch } from '../flow/expansion.js';
 import { HeldBytes } from '../flow/held-bytes.js';
 import { readBatches } from './body-batches.js';
 import type { Exchange } from './exchange.js';
-import { declaredBytes, readBody } from './request-body.js';
+import { borrowBody, declaredBytes, readBody } from './request-body.js';
 import { throughZlib } from './through-zlib.js';
 
-/** Throws `invalid_argument` for other encodings or invalid data, and `too_large` above the ratio limit. */
-export function decodedBody(exchange: Exchange): AsyncIterable<Uint8Array> {
+/**
+ * Throws `invalid_argument` for other encodings or invalid data, and `too_large` above the ratio limit. With `recycles`,
+ * each piece is valid only until the next is requested.
+ */
+export function decodedBody(exchange: Exchange, { recycles = false } = {}): AsyncIterable<Uint8Array> {
   const encoding = encodingOf(exchange);
-  if (encoding === 'identity') return readBody(exchange);
-  if (encoding === 'zstd') return withinRatio(exchange, decompressed(exchange));
+  if (encoding === 'identity') return recycles ? borrowBody(exchange) : readBody(exchange);
+  if (encoding === 'zstd') return withinRatio(exchange, decompressed(exchange, recycles));
   if (encoding === 'gzip' || encoding === 'x-gzip') return withinRatio(exchange, gunzipped(exchange));
   throw new CairnError(
     'invalid_argument',
@@ -33,7 +36,7 @@ export interface UploadedBlob {
 /** The body of a request that uploads one blob, decompressed if it has `Content-Encoding: zstd`. */
 export function uploadedBlob(exchange: Exchange): UploadedBlob {
   const size = declaredBytes(exchange);
-  if (encodingOf(exchange) === 'zstd') return { size: undefined, pieces: decodedBody(exchange) };
+  if (encodingOf(exchange) === 'zstd') return { size: undefined, pieces: decodedBody(exchange, { recycles: true }) };
   return { size, pieces: { [Symbol.asyncIterator]: () => readBatches(exchange, size) } };
 }
 
@@ -46,12 +49,12 @@ export function encodingOf(exchange: Exchange): string {
   return (exchange.header('content-encoding') ?? 'identity').trim().toLowerCase();
 }
 
-function decompressed(exchange: Exchange): AsyncGenerator<Uint8Array> {
+function decompressed(exchange: Exchange, recycles: boolean): AsyncGenerator<Uint8Array> {
   const memory = new HeldBytes(exchange.memory.messageBudget);
   void exchange.whenClosed.then(() => memory.release());
   const bytesMax = limits.blobBytesMax;
   const tooLong = () => new CairnError('too_large', `a blob must not exceed ${bytesMax} bytes`);
-  return decompressStream(readBody(exchange), { bytesMax, tooLong, memory });
+  return decompressStream(borrowBody(exchange), { bytesMax, tooLong, memory, recycles });
 }
 
 async function* gunzipped(exchange: Exchange): AsyncGenerator<Uint8Array> {

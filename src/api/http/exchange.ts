@@ -1,12 +1,12 @@
 // One HTTP request and its response, over HTTP/1.1 or HTTP/2. The exchange owns the response until it closes, counts
 // the bytes of both bodies, and aborts its signal if the client disconnects early.
 
-import { BufferPool } from '../../base/async/buffer-pool.js';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Protection } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { BufferScope } from '../../base/node/buffer-scope.js';
 import { refusalMark } from '../audit/audit-entry.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { protectionFor } from '../auth/blob-protection.js';
@@ -26,8 +26,6 @@ export interface ExchangeDeps {
   /** Memory for buffered bodies, shared with RPC messages. */
   readonly messageBudget: ByteBudget;
 }
-
-const scratchPool = new BufferPool(limits.bufferPoolBytesMax);
 
 export class Exchange {
   method: string;
@@ -57,12 +55,13 @@ export class Exchange {
   principal = anonymousPrincipal;
   /** Set if the request was refused. */
   refusal: AuditMark | undefined;
+  /** For the response. They return to the pool when it has been sent, and its handler has ended. */
+  readonly buffers = new BufferScope();
   #search = '';
   #query: URLSearchParams | undefined;
   #cancelTimeout: (() => void) | undefined;
   #abort: AbortController | undefined;
   #stopWatching: (() => void) | undefined;
-  #scratch: Uint8Array | undefined;
   #isClosed = false;
   #clientLeft = false;
   readonly #whenClosed: Promise<void>;
@@ -130,6 +129,11 @@ export class Exchange {
     return this.#clientLeft;
   }
 
+  /** Whether the response has closed after the connection had taken all of it. */
+  get isSent(): boolean {
+    return this.#isClosed && !this.#clientLeft;
+  }
+
   /** Resolves when the response is closed, complete or not. */
   get whenClosed(): Promise<void> {
     return this.#whenClosed;
@@ -160,12 +164,6 @@ export class Exchange {
     return /\b100-continue\b/i.test(this.header('expect') ?? '');
   }
 
-  /** A buffer for reading a short body that is passed to `respond`. Undefined for HTTP/2, which sends bodies later. */
-  borrowScratch(): Uint8Array | undefined {
-    if (this.request.httpVersion === '1.1') this.#scratch ??= scratchPool.take(limits.shortRangeBufferBytes);
-    return this.#scratch;
-  }
-
   /** Sends a complete response, and aborts it if the client takes too long to read it. */
   respond(status: number, headers: ResponseHeaders, body: Uint8Array): void {
     if (this.aborted) return;
@@ -178,11 +176,7 @@ export class Exchange {
     this.bytesOut += body.length;
     this.response.end(body);
     // The kernel usually accepts a small response immediately, and a timer would cost more than the write.
-    if (this.response.writableFinished) {
-      if (this.#scratch !== undefined) scratchPool.give(this.#scratch);
-      this.#scratch = undefined;
-      return;
-    }
+    if (this.response.writableFinished) return;
     const giveUp = () => this.respondWithError(new CairnError('timeout', 'the download stalled'));
     this.#cancelTimeout = this.clock.after(limits.stalledBodyMillisecondsMax, giveUp);
   }

@@ -64,6 +64,7 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
     const id = deps.nextCallId();
     const call = ended(deps, exchange, address, handle).then(() => {
       inFlight.delete(call);
+      exchange.buffers.end(exchange.isSent);
       const { account, principal: caller, code, bytesIn, bytesOut, fault } = exchange;
       if (fault !== undefined) deps.logger.error({ err: fault, code, method: name, call: id }, 'call failed');
       const milliseconds = deps.clock.monotonic() - started;

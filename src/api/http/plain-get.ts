@@ -3,11 +3,11 @@
 // request, and the general handler then serves or refuses it.
 
 import type { Socket } from 'node:net';
-import { BufferPool } from '../../base/async/buffer-pool.js';
 import type { BlobHandle, BlobStore } from '../../base/blob-store.js';
 import { type Clock, dateAt } from '../../base/clock.js';
 import { hashHex } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
+import { abandonBuffer, returnBuffer, takeBuffer } from '../../base/node/buffers.js';
 import type { ByteRange } from '../../base/range.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { clientOf, type ProxyDeps } from '../auth/connection.js';
@@ -38,9 +38,7 @@ const bearer = /^bearer /i;
 /** Space reserved in front of the body; more than the longest response head. */
 const headBytesMax = 512;
 const wholeBufferBytes = headBytesMax + limits.fastPathCopiedBytesMax;
-const wholePool = new BufferPool(wholeBufferBytes * limits.fastPathPoolCountMax);
 const rangeBufferBytes = headBytesMax + limits.shortRangeBufferBytes;
-const rangePool = new BufferPool(limits.bufferPoolBytesMax);
 const encoder = new TextEncoder();
 const keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${limits.idleConnectionMillisecondsMax / 1000}\r\n\r\n`;
 
@@ -76,13 +74,13 @@ function admit(deps: PlainGetDeps, { headers }: PlainGet, socket: Socket) {
 
 /** Serves a blob that the store can read synchronously. */
 function serveWhole(deps: PlainGetDeps, request: Admitted): boolean {
-  const memory = wholePool.take(wholeBufferBytes);
+  const memory = takeBuffer(wholeBufferBytes);
   const size = deps.store.readNow?.(request.hash, memory.subarray(headBytesMax));
   if (size === undefined) {
-    wholePool.give(memory);
+    returnBuffer(memory);
     return false;
   }
-  send(deps, request, { size, memory, body: { start: headBytesMax, end: headBytesMax + size }, pool: wholePool });
+  send(deps, request, { size, memory, body: { start: headBytesMax, end: headBytesMax + size } });
   return true;
 }
 
@@ -91,14 +89,14 @@ async function serveRange(deps: PlainGetDeps, request: Admitted, range: ByteRang
   if (range.start >= range.end || range.end - range.start > limits.firstReadBytes) return false;
   const handle = await deps.store.open(request.hash, { range }).catch(() => undefined);
   if (handle === undefined) return false;
-  const memory = rangePool.take(rangeBufferBytes);
+  const memory = takeBuffer(rangeBufferBytes);
   const body = await readInto(memory, handle, range).catch(() => undefined);
   await handle.close().catch(() => {});
   if (body === undefined) {
-    rangePool.give(memory);
+    returnBuffer(memory);
     return false;
   }
-  send(deps, request, { size: handle.digest.size, memory, body, pool: rangePool });
+  send(deps, request, { size: handle.digest.size, memory, body });
   return true;
 }
 
@@ -115,14 +113,13 @@ async function readInto(memory: Uint8Array, handle: BlobHandle, range: ByteRange
 interface Content {
   /** The size of the whole blob. */
   readonly size: number;
-  /** Returns to `pool` only if the kernel accepts the whole response immediately. */
+  /** Returns to the pool only if the kernel accepts the whole response immediately. */
   readonly memory: Uint8Array;
-  readonly pool: BufferPool;
   /** The position of the body in `memory`; at least `headBytesMax` from its start. */
   readonly body: ByteRange;
 }
 
-function send(deps: PlainGetDeps, request: Admitted, { size, memory, pool, body }: Content): void {
+function send(deps: PlainGetDeps, request: Admitted, { size, memory, body }: Content): void {
   const { clock, authorizer } = deps;
   const { socket, principal, started } = request;
   const bytesOut = body.end - body.start;
@@ -153,9 +150,10 @@ function send(deps: PlainGetDeps, request: Admitted, { size, memory, pool, body 
     });
   });
   if (socket.writableLength === 0) {
-    pool.give(memory);
+    returnBuffer(memory);
     return;
   }
+  abandonBuffer(memory);
   const abortWith = (code: typeof failure) => () => {
     failure = code;
     socket.destroy();

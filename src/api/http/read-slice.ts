@@ -34,7 +34,11 @@ export async function readSlice(
   try {
     range = requestedRange(exchange, size);
     if (exchange.method !== 'HEAD')
-      body = await SlicePieces.open(handle, range, exchange.signal, { outboards, ...exchange.memory, recycles: true });
+      body = await SlicePieces.open(handle, range, exchange.signal, {
+        outboards,
+        ...exchange.memory,
+        buffers: exchange.buffers,
+      });
   } finally {
     if (body === undefined) await handle.close();
   }

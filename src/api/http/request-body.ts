@@ -5,6 +5,7 @@ import type { BlobHash } from '../../base/digest.js';
 import { formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { freeBuffer } from '../../base/node/buffers.js';
 import { createHasher } from '../../lib/blake3/hasher.js';
 import type { Exchange } from './exchange.js';
 
@@ -53,6 +54,14 @@ export async function* readBody(
       await change(exchange, silentMillisecondsMax);
       exchange.waitedMilliseconds += exchange.clock.monotonic() - begun;
     }
+  }
+}
+
+/** Like `readBody`, but each piece is valid only until the next is requested. */
+export async function* borrowBody(exchange: Exchange): AsyncGenerator<Uint8Array> {
+  for await (const piece of readBody(exchange)) {
+    yield piece;
+    freeBuffer(piece);
   }
 }
 

@@ -16,9 +16,8 @@ export const http2Limits = {
   floodTokensPerSecond: 1000,
   floodTokensPerDataFrame: 4,
   windowUpdateBytesMin: kib,
-  /** Size of the buffers in which small frames are coalesced, and how many idle ones are pooled. */
+  /** Size of the buffers in which small frames are coalesced. */
   frameBufferBytes: 64 * kib,
-  frameBufferPoolCountMax: 64,
   /** Largest payload that is copied into a frame buffer. */
   copiedPayloadBytesMax: 8 * kib,
   /** Largest frame sent, if the peer allows it, and bytes per socket write. */

@@ -28,19 +28,25 @@ export const memoryLimits = {
   /**
    * Size of the buffers that an upload passes to the store: initially, at most, and at most while other uploads run, so
    * as not to delay other calls. Each upload has two. The initial size covers `streamWindowBytes`, since data left
-   * waiting elsewhere would pin the whole socket buffer that it arrived in.
+   * waiting elsewhere is copied once more.
    */
   uploadBatchBytesMin: 64 * kib,
   uploadBatchBytesMax: mib,
   uploadBatchBytesContendedMax: 256 * kib,
   /** V8's young generation in a cache's worker. The default of 48 MiB or more saves a cache no CPU time. */
   cacheWorkerYoungHeapMebibytes: 12,
-  /** How much a cache's heaps grow between full collections. Dead body buffers wait for those. */
+  /** How much a cache's heaps grow between full collections. */
   cacheHeapGrowthPercent: 60,
   /** The delay before that is set. At least that of `bin/cairn`, whose setting it replaces. */
   cacheHeapGrowthDelayMilliseconds: 1000,
-  /** Idle body buffers pooled per thread. */
-  bufferPoolBytesMax: 4 * mib,
+  /** Shorter buffers are cheaper to leave to the garbage collector than to pool, or to free. */
+  pooledBufferBytesMin: kib + 1,
+  freedBufferBytesMin: 8 * kib,
+  /** What the pool of each thread keeps for reuse. It frees the rest. */
+  idleBuffersBytesMax: 12 * mib,
+  idleBuffersCountMax: 256,
+  /** The blocks in which a request's bytes wait for their consumer. */
+  queueBlockBytesMax: 64 * kib,
   /** A transfer is stalled if one piece is not consumed or sent for this long. Its buffers are then freed. */
   stalledPieceMilliseconds: 1000,
   /** Received fragments kept without copying. Further ones up to `copiedRunBytesMax` are copied into larger blocks. */

@@ -14,13 +14,8 @@ export const rpcLimits = {
   fastPathHeldBytesMax: 32 * kib,
   /** Memory budget shared by all RPCs, for fully buffered messages and for responses assembled from blobs. */
   messageBudgetBytes: 256 * mib,
-  /** Messages in this size range use pooled buffers. The pool keeps at most `fastPathPoolBytesMax` idle. */
-  fastPathPooledBufferBytesMin: 64 * kib,
-  fastPathPooledBufferBytesMax: 4 * mib + 512 * kib,
-  fastPathPoolBytesMax: 18 * mib,
-  /** Responses up to this size are copied next to their envelope header; the pool keeps this many idle buffers. */
+  /** Responses up to this size are copied next to their envelope header. */
   fastPathCopiedBytesMax: 16 * kib,
-  fastPathPoolCountMax: 256,
   /** In JSON on the fast path, `bytes` values of at least this length use Node's base64. */
   nativeBase64BytesMin: 256,
   /** Payload of one Download message. */

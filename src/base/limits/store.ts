@@ -70,9 +70,6 @@ export const storeLimits = {
   promptFileBytesMax: 2 * mib,
   /** Buffer for a range of up to one block, which can touch two. */
   shortRangeBufferBytes: 128 * kib,
-  /** Size of the pooled buffers for small synchronous reads, and how many are kept idle. */
-  pooledRecordBytes: 17 * kib,
-  pooledRecordsCountMax: 64,
   /** Least credit that a synchronous read earns: the cost of a thread pool hand-off. See `lib/log/prompt-reads.ts`. */
   promptReadCreditMicrosecondsMin: 20,
   /** Window of the moving average of the measured hand-off cost, in reads. */

@@ -1,47 +1,45 @@
-// Double buffering for a reader that is done with piece N when it requests piece N + 2. Reusing memory is much cheaper
-// than reading into fresh memory.
+// Double buffering for a reader that is done with piece N when it requests piece N + 2.
 
 import { limits } from '../limits.js';
 import type { ByteRange } from '../range.js';
-import { giveBuffer, takeBuffer } from './large-buffers.js';
+import type { BufferScope } from './buffer-scope.js';
 
 export class BufferPair {
-  #last: Buffer | undefined;
-  #done: Buffer | undefined;
+  #last: Uint8Array | undefined;
+  #done: Uint8Array | undefined;
+
+  constructor(private readonly scope: BufferScope) {}
 
   /**
-   * Returns a buffer for all blocks that the range touches in a blob of this size. Returns undefined for a short range,
-   * whose buffer is cheap to allocate and may outlive the reader.
+   * Returns a buffer for reading the range from a blob of this size. Returns undefined for a short piece that others
+   * follow, because a stream accepts a short write before it has sent it.
    */
-  scratchFor({ start, end }: ByteRange, size: number): Uint8Array | undefined {
-    const length = Math.min(blockEnd(end), size) - blockStart(start);
-    if (length <= limits.firstReadBytes) return undefined;
+  scratchFor(range: ByteRange, size: number, isLast = false): Uint8Array | undefined {
+    if (range.end - range.start < limits.firstReadBytes && !isLast) return undefined;
+    const length = scratchBytes(range, size);
     const done = this.#done;
     const isEnough = done !== undefined && done.length >= length;
-    if (done !== undefined && !isEnough) giveBuffer(done);
-    const buffer = isEnough ? done : takeBuffer(length);
+    if (done !== undefined && !isEnough) this.scope.release(done, true);
+    const buffer = isEnough ? done : this.scope.take(length);
     this.#done = this.#last;
     this.#last = buffer;
     return buffer;
   }
 
-  /** Returns both buffers to the pool. The reader must be done with all pieces. */
-  giveBack(): void {
-    for (const buffer of [this.#last, this.#done]) if (buffer !== undefined) giveBuffer(buffer);
-    this.forget();
-  }
-
+  /** Gives up both buffers, which may still be in use. */
   forget(): void {
+    for (const buffer of [this.#last, this.#done]) if (buffer !== undefined) this.scope.release(buffer, false);
     this.#last = undefined;
     this.#done = undefined;
   }
 }
 
+/** The length of all blocks that the range touches in a blob of this size. */
+export function scratchBytes({ start, end }: ByteRange, size: number): number {
+  return Math.min(blockStart(end + limits.blockBytes - 1), size) - blockStart(start);
+}
+
 /** Start of the block that contains a position. */
 export function blockStart(position: number): number {
   return position - (position % limits.blockBytes);
-}
-
-function blockEnd(position: number): number {
-  return blockStart(position + limits.blockBytes - 1);
 }

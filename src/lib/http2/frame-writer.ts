@@ -2,9 +2,9 @@
 // their frame headers in pooled buffers; long ones are sent without copying.
 
 import type { Socket } from 'node:net';
-import { BufferPool } from '../../base/async/buffer-pool.js';
 import { nextTurn } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
+import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
 import {
   type ErrorCode,
   frameFlags,
@@ -14,8 +14,6 @@ import {
   initialTableBytes,
   writeUint32,
 } from './protocol.js';
-
-const bufferPool = new BufferPool(limits.frameBufferBytes * limits.frameBufferPoolCountMax);
 
 /** A dynamic table size update to 0 (RFC 7541, section 6.3). */
 const emptyTable = Uint8Array.of(0x20);
@@ -138,7 +136,7 @@ export class FrameWriter {
   /** Returns the buffer, with at least `bytes` free after `#end`. */
   #reserve(bytes: number): Uint8Array {
     if (this.#end + bytes > limits.frameBufferBytes) this.#giveUpBuffer();
-    this.#buffer ??= bufferPool.take(limits.frameBufferBytes);
+    this.#buffer ??= takeBuffer(limits.frameBufferBytes);
     return this.#buffer;
   }
 
@@ -159,10 +157,10 @@ export class FrameWriter {
     if (this.#start === 0 && this.socket.writableLength > 0) {
       // The socket is backed up, so copy these bytes instead of pinning the whole buffer while they wait.
       this.#push(buffer.slice(0, this.#end));
-      bufferPool.give(buffer);
+      returnBuffer(buffer);
     } else {
       this.#cut();
-      this.#callbacks.push(() => bufferPool.give(buffer));
+      this.#callbacks.push(() => returnBuffer(buffer));
     }
     this.#buffer = undefined;
     this.#start = 0;

@@ -7,7 +7,7 @@ import type { RequestHeaders } from './request-headers.js';
 
 /** The methods are called in this order. An exception resets the stream. */
 export interface StreamListener {
-  /** Bytes of the request body. They count against the flow-control window until `taken` is called. */
+  /** Bytes of the request body, valid only during the call. They count against the flow-control window until `taken` is called. */
   data(piece: Buffer): void;
   /** The request is complete. */
   end(): void;

@@ -7,6 +7,7 @@ import type { Socket } from 'node:net';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
+import { freeBuffer } from '../../base/node/buffers.js';
 import { TransientMap } from '../../base/transient-map.js';
 import { FloodBudget } from './flood-budget.js';
 import { FrameReader } from './frame-reader.js';
@@ -192,6 +193,8 @@ export class Session {
     this.#cancelWatch();
     this.#closeStreams();
     this.#owner.overdraft.release();
+    // The socket discards the frames, which releases their memory.
+    this.#writer.send();
   }
 
   #closeStreams(): void {
@@ -237,6 +240,7 @@ export class Session {
         error instanceof ConnectionError ? error : new ConnectionError(errorCodes.internalError, 'internal error'),
       );
     }
+    freeBuffer(chunk);
     // Backpressure: stop reading requests from a peer that does not read its responses.
     const isHeldUp = this.#writer.isFull && this.#writer.unsentBytes > limits.unsentSessionBytesMax;
     if (isHeldUp && !this.#isOver) this.#socket.pause();

@@ -1,9 +1,9 @@
 // An open record. Its head is verified on opening, and each read verifies the blocks it touches. A small record is
 // loaded whole with one file read.
 
-import { BufferPool } from '../../base/async/buffer-pool.js';
 import { assert, CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
 import type { ByteRange } from '../../base/range.js';
 import { verifyBlocks } from './block-checksums.js';
 import type { OpenFile } from './file-system.js';
@@ -17,9 +17,6 @@ import {
 } from './record.js';
 
 const { blockBytes } = limits;
-
-/** For small records. Callers get copies of the bytes in these buffers. */
-const pool = new BufferPool(limits.pooledRecordBytes * limits.pooledRecordsCountMax);
 
 /** A container of records, such as a segment. */
 export interface RecordSource {
@@ -43,7 +40,7 @@ export class RecordReader {
   readonly #table: Uint8Array;
   /** The whole payload, if it came with the head and no caller has received it yet. */
   #payload: Uint8Array | undefined;
-  /** The pooled buffer that holds the record; returned on `close`. */
+  /** The pooled buffer that holds the record; returned on `close`. Callers get copies of its payload. */
   #lent: Uint8Array | undefined;
   #closing: Promise<void> | undefined;
 
@@ -81,16 +78,15 @@ export class RecordReader {
     const length = firstReadBytes(segment, offset, lengthHint);
     if (file.readNow === undefined || saltChecksum === undefined || length > limits.promptReadBytesMax)
       return undefined;
-    const lent = length <= limits.pooledRecordBytes ? pool.take(limits.pooledRecordBytes) : undefined;
-    const bytes = lent?.subarray(0, length) ?? newBytes(length);
+    const bytes = takeBuffer(length);
     const header = file.readNow(bytes, offset) === length ? validHead(bytes, segment, offset) : undefined;
     if (header === undefined) {
-      if (lent !== undefined) pool.give(lent);
+      returnBuffer(bytes);
       return undefined;
     }
     segment.acquire();
     const reader = new RecordReader(segment, offset, header, bytes);
-    reader.#lent = lent;
+    reader.#lent = bytes;
     return reader;
   }
 
@@ -146,7 +142,7 @@ export class RecordReader {
   /** Idempotent. */
   close(): Promise<void> {
     if (this.#closing === undefined) {
-      if (this.#lent !== undefined) pool.give(this.#lent);
+      if (this.#lent !== undefined) returnBuffer(this.#lent);
       this.#payload = undefined;
       this.#closing = this.#segment.release();
     }

@@ -19,7 +19,7 @@ export function compressIfSmaller(bytes: Uint8Array): Promise<Uint8Array | undef
 
 /** Returns frames for any bytes: raw ones if the bytes do not shrink. */
 export async function framesOf(bytes: Uint8Array): Promise<Uint8Array> {
-  return (await compressIfSmaller(bytes)) ?? concatBytes(piecesOf(bytes).map(rawFrame));
+  return (await compressIfSmaller(bytes)) ?? concatBytes(piecesOf(bytes).map((piece) => rawFrame(piece)));
 }
 
 /** Compresses the message in a gRPC or Connect envelope. Returns the same envelope if that would not be smaller. */

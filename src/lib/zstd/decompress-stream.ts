@@ -3,8 +3,8 @@
 // A short frame is buffered and decompressed in one call, which needs no window whatever its header asks for. Bazel and
 // Cairn's clients send only short frames. A longer frame is decoded block by block, and its window is charged meanwhile.
 
-import { concatBytes } from '../../base/bytes.js';
 import { limits } from '../../base/limits.js';
+import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
 import {
   blockBytesMax,
   decodeBlockHeader,
@@ -27,65 +27,100 @@ export interface StreamOptions {
   readonly memory: MemoryAccount;
   /** Called before each read of the source, with whether a block or a short frame is incomplete. */
   readonly onRead?: (isInside: boolean) => void;
+  /** Set if the caller has finished with a piece when it requests the next. Otherwise it gets copies, which it owns. */
+  readonly recycles?: boolean | undefined;
 }
 
 /**
- * Yields the content in pieces of at most 512 KiB, which the caller owns. Throws `invalid_argument` for data that is
+ * Yields the content in pieces of at most 512 KiB. Throws `invalid_argument` for data that is
  * damaged, is cut off inside a frame, needs a dictionary, or has a window above the limit. Rethrows the errors of the
  * source and of `memory`. Ending early does not wait for the next input.
  */
 export async function* decompressStream(
   source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
-  { bytesMax, tooLong, memory, onRead }: StreamOptions,
+  { bytesMax, tooLong, memory, onRead, recycles }: StreamOptions,
 ): AsyncGenerator<Uint8Array> {
   const pieces = Symbol.asyncIterator in source ? source[Symbol.asyncIterator]() : source[Symbol.iterator]();
   const input = new StreamInput(pieces, memory, onRead);
-  let allowedBytes = bytesMax;
-  // Consumers are faster with a few large pieces than with the content of each small frame.
-  let [batch, batchBytes] = [[] as Uint8Array[], 0];
+  const output = new Output(bytesMax, tooLong);
   try {
     while (await input.has(1)) {
-      for await (const part of nextFrame(input, allowedBytes, memory)) {
-        if (part === undefined || part.length > allowedBytes) throw tooLong();
-        allowedBytes -= part.length;
-        batchBytes += Math.max(part.length, limits.zstdStepBytesMin);
-        batch.push(part);
-        if (batchBytes < limits.zstdFrameContentBytes && input.unread.length > 0) continue;
-        yield* joined(batch);
-        [batch, batchBytes] = [[], 0];
+      for await (const _ of decodeFrame(input, output, memory)) {
+        // Consumers are faster with a few large pieces than with the content of each small frame.
+        if (output.workBytes < limits.zstdFrameContentBytes && input.unread.length > 0) continue;
+        yield* output.flush(recycles);
       }
     }
-    yield* joined(batch);
+    yield* output.flush(recycles);
   } finally {
+    output.release();
     await input.close();
   }
 }
 
-function joined(parts: readonly Uint8Array[]): Uint8Array[] {
-  const whole = concatBytes(parts);
-  return whole.length === 0 ? [] : [whole];
+/** The content that has been decoded and not yet yielded. It has memory only while there is some. */
+class Output {
+  /** The length of the content, with a minimum for each part. */
+  workBytes = 0;
+  #buffer: Uint8Array | undefined;
+  #length = 0;
+
+  constructor(
+    /** How much more content the stream may have. */
+    public allowedBytes: number,
+    private readonly tooLong: () => Error,
+  ) {}
+
+  /** `decode` writes up to `bytesMax` to its target. It returns their number, or undefined if there are more. */
+  add(bytesMax: number, decode: (target: Uint8Array) => number | undefined): number {
+    const end = this.#length + bytesMax;
+    if (this.#buffer === undefined || this.#buffer.length < end) {
+      const grown = takeBuffer(Math.max(end, Math.min(2 * this.#length, limits.zstdFrameContentBytes)));
+      if (this.#buffer !== undefined) {
+        grown.set(this.#buffer.subarray(0, this.#length));
+        returnBuffer(this.#buffer);
+      }
+      this.#buffer = grown;
+    }
+    const length = decode(this.#buffer.subarray(this.#length, end));
+    if (length === undefined || length > this.allowedBytes) throw this.tooLong();
+    this.allowedBytes -= length;
+    this.#length += length;
+    this.workBytes += Math.max(length, limits.zstdStepBytesMin);
+    return length;
+  }
+
+  *flush(recycles: boolean | undefined): Generator<Uint8Array> {
+    const content = this.#buffer?.subarray(0, this.#length);
+    if (content?.length) yield recycles ? content : content.slice();
+    this.release();
+  }
+
+  release(): void {
+    if (this.#buffer !== undefined) returnBuffer(this.#buffer);
+    this.#buffer = undefined;
+    this.#length = 0;
+    this.workBytes = 0;
+  }
 }
 
-/** Yields the content of the next frame, or undefined if it is a short frame with more than `allowedBytes`. */
-async function* nextFrame(
-  input: StreamInput,
-  allowedBytes: number,
-  memory: MemoryAccount,
-): AsyncGenerator<Uint8Array | undefined> {
+/** Decodes the next frame. Yields whenever it has added to the output. */
+async function* decodeFrame(input: StreamInput, output: Output, memory: MemoryAccount): AsyncGenerator<void> {
   const header = await input.peek(decodeFrameHeader);
   if (header.isSkippable) {
     await takeTurn(0);
     await input.skip(header.frameBytes);
     return;
   }
-  const frame = await takeShortFrame(input, header, allowedBytes);
+  const frame = await takeShortFrame(input, header, output.allowedBytes);
   if (frame === undefined) {
-    yield* longFrame(input, header, memory);
+    yield* decodeLongFrame(input, header, output, memory);
     return;
   }
-  await takeTurn(Math.min(frame.contentBytesMax, allowedBytes));
-  const content = decompressFrame(frame, allowedBytes);
-  yield content && new Uint8Array(content);
+  const bytesMax = Math.min(frame.contentBytesMax, output.allowedBytes);
+  await takeTurn(bytesMax);
+  output.add(bytesMax, (target) => decompressFrame(frame, target)?.length);
+  yield;
 }
 
 /** Consumes the frame if it is short. Otherwise it leaves the frame unread, and returns undefined. */
@@ -109,7 +144,12 @@ async function takeShortFrame(
   return { bytes: await input.take(end + header.trailerBytes), contentBytesMax };
 }
 
-async function* longFrame(input: StreamInput, header: FrameHeader, memory: MemoryAccount): AsyncGenerator<Uint8Array> {
+async function* decodeLongFrame(
+  input: StreamInput,
+  header: FrameHeader,
+  output: Output,
+  memory: MemoryAccount,
+): AsyncGenerator<void> {
   const heldBytes = header.windowBytes + limits.zstdDecoderBytes;
   memory.take(heldBytes);
   const decoder = zstdEngine.openDecoder();
@@ -117,17 +157,20 @@ async function* longFrame(input: StreamInput, header: FrameHeader, memory: Memor
   const decode = async (partBytes: number) => {
     const part = await input.take(partBytes);
     await takeTurn(blockBytesMax);
-    const content = await decoder.decode(part).catch((error: unknown) => {
-      throw invalidZstd('a frame is damaged', error);
+    contentBytes += output.add(blockBytesMax, (target) => {
+      try {
+        return decoder.decode(part, target);
+      } catch (error) {
+        throw invalidZstd('a frame is damaged', error);
+      }
     });
-    contentBytes += content.length;
-    return content;
   };
   try {
     await decode(header.headerBytes);
     for (let isLast = false; !isLast; ) {
       const block = await input.peek(decodeBlockHeader);
-      yield await decode(block.blockBytes);
+      await decode(block.blockBytes);
+      yield;
       isLast = block.isLast;
     }
     if (header.trailerBytes > 0) await decode(header.trailerBytes);

@@ -1,7 +1,7 @@
 // The framing of Zstandard (RFC 8878, section 3.1): frame headers, block headers, and frames of raw blocks. Reading the
 // framing here lets Cairn check sizes and windows before an engine allocates anything, and in the same way for all engines.
 
-import { CairnError } from '../../base/errors.js';
+import { assert, CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 
 const frameMagic = 0xfd2fb528;
@@ -139,11 +139,16 @@ export function cutOff(): CairnError {
   return invalidZstd('it ends inside a frame');
 }
 
-/** Wraps the bytes in a frame of raw blocks, which declares its size. Adds 10 bytes, and 3 for every 128 KiB. */
-export function rawFrame(bytes: Uint8Array): Uint8Array {
+/**
+ * Wraps the bytes in a frame of raw blocks, which declares its size. Adds 10 bytes, and 3 for every 128 KiB. Writes it to
+ * the start of `target`, if that is given.
+ */
+export function rawFrame(bytes: Uint8Array, target?: Uint8Array): Uint8Array {
   const headerBytes = 10;
   const blockCount = Math.max(1, Math.ceil(bytes.length / blockBytesMax));
-  const frame = Buffer.allocUnsafeSlow(headerBytes + blockCount * blockHeaderBytes + bytes.length);
+  const length = headerBytes + blockCount * blockHeaderBytes + bytes.length;
+  assert(target === undefined || target.length >= length, 'the target is large enough for the frame');
+  const frame = target ? Buffer.from(target.buffer, target.byteOffset, length) : Buffer.allocUnsafeSlow(length);
   frame.writeUInt32LE(frameMagic, 0);
   // A content size of four bytes, and a window of one block.
   frame[4] = 0x80;
@@ -156,7 +161,7 @@ export function rawFrame(bytes: Uint8Array): Uint8Array {
     frame.set(block, offset);
     offset += block.length;
   }
-  return new Uint8Array(frame.buffer);
+  return new Uint8Array(frame.buffer, frame.byteOffset, length);
 }
 
 /** The size of the largest frame that an engine makes of `sizeBytes`: libzstd's `ZSTD_COMPRESSBOUND`, rounded up. */

@@ -2,6 +2,7 @@
 // until the next is requested, so the unread rest is copied before that.
 
 import { limits } from '../../base/limits.js';
+import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
 import { cutOff } from './frame-format.js';
 
 /** Accounts for memory. `take` throws to refuse it. */
@@ -16,7 +17,7 @@ export const unaccounted: MemoryAccount = { take() {}, give() {} };
 export class StreamInput {
   /** Valid until the next call that waits for the source. */
   unread: Uint8Array = new Uint8Array(0);
-  #buffer: Uint8Array = new Uint8Array(0);
+  #buffer: Uint8Array | undefined;
   #chargedBytes = 0;
 
   constructor(
@@ -65,30 +66,36 @@ export class StreamInput {
 
   async close(): Promise<void> {
     this.memory.give(this.#chargedBytes);
+    if (this.#buffer !== undefined) returnBuffer(this.#buffer);
     await this.source.return?.();
   }
 
   #append(piece: Uint8Array): void {
     const { length } = this.unread;
-    this.#reserve(piece.length);
-    this.#buffer.set(piece, length);
-    this.unread = this.#buffer.subarray(0, length + piece.length);
+    const buffer = this.#reserve(piece.length);
+    buffer.set(piece, length);
+    this.unread = buffer.subarray(0, length + piece.length);
   }
 
   /** Moves the unread bytes to the start of the buffer, and makes space for `extraBytes` after them. */
-  #reserve(extraBytes: number): void {
+  #reserve(extraBytes: number): Uint8Array {
     const { unread } = this;
-    const neededBytes = unread.length + extraBytes;
-    if (neededBytes > this.#buffer.length) {
-      const capacity = neededBytes + Math.min(neededBytes, limits.zstdFrameContentBytes);
-      // As with messages, the first bytes are not charged.
-      const chargedBytes = Math.max(0, capacity - limits.fastPathHeldBytesMax);
-      this.memory.take(chargedBytes - this.#chargedBytes);
-      this.#chargedBytes = chargedBytes;
-      this.#buffer = new Uint8Array(capacity);
-    }
-    if (unread.buffer === this.#buffer.buffer && unread.byteOffset === 0) return;
-    this.#buffer.set(unread);
-    this.unread = this.#buffer.subarray(0, unread.length);
+    const { length } = unread;
+    const previous = this.#buffer;
+    const buffer = previous && previous.length >= length + extraBytes ? previous : this.#take(length + extraBytes);
+    if (unread.buffer !== buffer.buffer || unread.byteOffset !== buffer.byteOffset) buffer.set(unread);
+    if (previous !== undefined && previous !== buffer) returnBuffer(previous);
+    this.#buffer = buffer;
+    this.unread = buffer.subarray(0, length);
+    return buffer;
+  }
+
+  #take(neededBytes: number): Uint8Array {
+    const capacity = neededBytes + Math.min(neededBytes, limits.zstdFrameContentBytes);
+    // As with messages, the first bytes are not charged.
+    const chargedBytes = Math.max(0, capacity - limits.fastPathHeldBytesMax);
+    this.memory.take(chargedBytes - this.#chargedBytes);
+    this.#chargedBytes = chargedBytes;
+    return takeBuffer(capacity);
   }
 }

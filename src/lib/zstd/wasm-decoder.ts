@@ -54,14 +54,15 @@ export function openWasmDecoder(): FrameDecoder {
   const fields = () => new Uint32Array(library.memory.buffer, structures, 6);
   openCount++;
   return {
-    async decode(part) {
+    decode(part, target) {
       new Uint8Array(library.memory.buffer, input, bufferBytes).set(part);
       fields().set([output, bufferBytes, 0, input, part.length, 0]);
       const result = library.ZSTD_decompressStream(context, structures, structures + structureBytes);
       if (result < 0) throw new Error(`libzstd reports error ${-result}`);
       const [, , producedBytes, , , consumedBytes] = fields();
       if (consumedBytes !== part.length) throw new Error('libzstd did not consume the whole block');
-      return new Uint8Array(library.memory.buffer, output, producedBytes).slice();
+      target.set(new Uint8Array(library.memory.buffer, output, producedBytes));
+      return producedBytes!;
     },
     close() {
       library.free(structures);

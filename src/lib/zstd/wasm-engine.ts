@@ -4,7 +4,6 @@
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { assert } from '../../base/errors.js';
-import { frameBytesMax } from './frame-format.js';
 import { openWasmDecoder } from './wasm-decoder.js';
 import { compileWasm, instantiateWasm } from './web-assembly.js';
 import type { ZstdEngine } from './zstd-engine.js';
@@ -50,17 +49,14 @@ const outputTooLong = -70;
 /** The one allocation that holds the input and the output of a call. */
 let scratch = { start: 0, sizeBytes: 0 };
 
-/**
- * Copies the input into the library's memory and runs `call`. The result is valid until the next call. It is undefined
- * if the output does not fit.
- */
+/** Copies the input into the library's memory, runs `call`, and copies its output. Undefined if that does not fit. */
 function run(
   library: Library,
   bytes: Uint8Array,
-  outputBytesMax: number,
+  target: Uint8Array,
   call: (output: Pointer, input: Pointer) => number,
-): Uint8Array | undefined {
-  const sizeBytes = bytes.length + outputBytesMax;
+): number | undefined {
+  const sizeBytes = bytes.length + target.length;
   if (sizeBytes > scratch.sizeBytes) {
     library._free(scratch.start);
     const start = sizeBytes < 2 ** 31 ? library._malloc(sizeBytes) : 0;
@@ -72,24 +68,24 @@ function run(
   const result = call(output, scratch.start);
   if (result === outputTooLong) return undefined;
   if (result < 0) throw new Error(`libzstd reports error ${-result}`);
-  return library.HEAPU8.subarray(output, output + result);
+  target.set(library.HEAPU8.subarray(output, output + result));
+  return result;
 }
 
 export const wasmEngine: ZstdEngine = {
   name: 'wasm',
-  compress(bytes, level) {
+  compress(bytes, level, target) {
     loaded ??= load();
     const { library, compressor } = loaded;
-    const capacity = frameBytesMax(bytes.length);
-    return run(library, bytes, capacity, (output, input) =>
-      library._ZSTD_compress_usingDict(compressor, output, capacity, input, bytes.length, 0, 0, level),
-    )!.slice();
+    return run(library, bytes, target, (output, input) =>
+      library._ZSTD_compress_usingDict(compressor, output, target.length, input, bytes.length, 0, 0, level),
+    )!;
   },
-  decompressFrame(frame, sizeBytesMax) {
+  decompressFrame(frame, target) {
     loaded ??= load();
     const { library, decompressor } = loaded;
-    return run(library, frame, sizeBytesMax, (output, input) =>
-      library._ZSTD_decompress_usingDict(decompressor, output, sizeBytesMax, input, frame.length, 0, 0),
+    return run(library, frame, target, (output, input) =>
+      library._ZSTD_decompress_usingDict(decompressor, output, target.length, input, frame.length, 0, 0),
     );
   },
   openDecoder: openWasmDecoder,

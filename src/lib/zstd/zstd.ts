@@ -2,7 +2,8 @@
 // synchronous and work in any thread. 64 KiB take about half a millisecond, so callers work in pieces of that order.
 
 import { assert } from '../../base/errors.js';
-import { type Frame, invalidZstd, splitFrames } from './frame-format.js';
+import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
+import { type Frame, frameBytesMax, invalidZstd, splitFrames } from './frame-format.js';
 import { nodeEngine } from './node-engine.js';
 import { wasmEngine } from './wasm-engine.js';
 import type { ZstdEngine } from './zstd-engine.js';
@@ -13,7 +14,17 @@ export const zstdEngine: ZstdEngine = nodeEngine ?? wasmEngine;
 
 /** Returns one frame that declares its content size. The caller owns the result. */
 export function compress(bytes: Uint8Array, level: number): Uint8Array {
-  return zstdEngine.compress(bytes, level);
+  const target = takeBuffer(frameBytesMax(bytes.length));
+  const frame = compressInto(target, bytes, level).slice();
+  returnBuffer(target);
+  return frame;
+}
+
+/** Like `compress`, into the start of `target`, which must have at least `frameBytesMax` bytes. */
+export function compressInto(target: Uint8Array, bytes: Uint8Array, level: number): Uint8Array {
+  const lengthMax = frameBytesMax(bytes.length);
+  assert(target.length >= lengthMax, 'the target is large enough for any frame');
+  return target.subarray(0, zstdEngine.compress(bytes, level, target.subarray(0, lengthMax)));
 }
 
 /**
@@ -40,22 +51,22 @@ export function decompressAtMost(frames: Uint8Array, sizeBytesMax: number): Uint
 function decompressInto(target: Uint8Array, frames: Iterable<Frame>): Uint8Array | undefined {
   let offset = 0;
   for (const frame of frames) {
-    const part = decompressFrame(frame, target.length - offset);
+    const part = decompressFrame(frame, target.subarray(offset));
     if (part === undefined) return undefined;
-    target.set(part, offset);
     offset += part.length;
   }
   return target.subarray(0, offset);
 }
 
-/** Returns undefined if the content is longer than `sizeBytesMax`. The result is valid only until the next call. */
-export function decompressFrame({ bytes, contentBytesMax }: Frame, sizeBytesMax: number): Uint8Array | undefined {
-  let content: Uint8Array | undefined;
+/** Returns the filled start of `target`, or undefined if the content does not fit. */
+export function decompressFrame({ bytes, contentBytesMax }: Frame, target: Uint8Array): Uint8Array | undefined {
+  let length: number | undefined;
   try {
-    content = zstdEngine.decompressFrame(bytes, Math.min(contentBytesMax, sizeBytesMax));
+    length = zstdEngine.decompressFrame(bytes, target.subarray(0, contentBytesMax));
   } catch (error) {
     throw invalidZstd('a frame is damaged', error);
   }
-  if (content === undefined && contentBytesMax <= sizeBytesMax) throw invalidZstd('a frame exceeds its declared size');
-  return content;
+  if (length !== undefined) return target.subarray(0, length);
+  if (contentBytesMax <= target.length) throw invalidZstd('a frame exceeds its declared size');
+  return undefined;
 }

@@ -9,8 +9,8 @@ import { type Digest, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecord, KeyRecordStore } from '../../base/key-record-store.js';
 import { overwriteRefusal, type WriteRules } from '../../base/namespace.js';
+import { WholeBlobs } from '../../base/node/whole-blobs.js';
 import { holdBlob } from '../../base/readable-blobs.js';
-import { WholeBlobs } from '../../base/whole-blobs.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import { type Retention, referrerOf } from '../../store/gc/retaining-store.js';
 import {
@@ -105,22 +105,25 @@ export class CacheKeyWriter {
       this.#putWhole(name, bytes, details ?? {}, { collectable, isValue }),
     );
     if (putting !== undefined) return putting;
-    const { digest } = await store.write(value, { ...options, collectable, isValue });
+    let record: KeyRecord | undefined;
+    const keyRecordOf = async (digest: Digest) => {
+      record = await this.#earlyRecord(name, digest, details);
+      return record;
+    };
+    const { digest } = await store.write(value, { ...options, collectable, isValue, keyRecordOf });
     const release = retention.hold(referrerOf([digest.hash]));
-    await this.set(name, digest, details, isValue).finally(release);
+    await (record ? this.#confirm(name, digest, record, isValue) : this.set(name, digest, details, isValue)).finally(
+      release,
+    );
   }
 
-  /**
-   * A new key shares one group commit with its value. If the value is refused, the key refers to a missing blob, which is
-   * a miss. A key that has a record, or another writer, is written only after its value is durable.
-   */
   async #putWhole(
     name: KeyWrite,
     bytes: Uint8Array,
     details: CacheKey['details'],
     { collectable, isValue }: WriteOptions,
   ) {
-    const { store, keyRecords, retention, sharesLog, rules } = this.deps;
+    const { store, keyRecords, retention } = this.deps;
     const digest = digestBlob(bytes);
     const writeValue = async () => {
       const [result] = await store.writeMany([{ digest, bytes }], {
@@ -134,24 +137,36 @@ export class CacheKeyWriter {
     };
     const release = retention.hold(referrerOf([digest.hash]));
     try {
-      const known = await findCacheKey(keyRecords, name);
-      const isNew = known === undefined && this.#writers.get(textOf(name)) === 1;
-      if (!isNew || rules.isWriteOnce(nameOfKey(name)) || this.#isRefusing || !sharesLog?.()) {
-        await writeValue();
-        return await this.set(name, digest, details, isValue);
-      }
-      this.deps.refuseWrites();
-      const record = this.#record(name, known, digest, details);
-      await allDone([writeValue(), keyRecords.write([record])]);
-      // A delete may have missed the key, or the key may have been dropped as stale before its value arrived.
-      await retention.commitRoot(
-        () => this.#checkBlob(digest, isValue),
-        () => keyRecords.keep([record]),
-      );
-      this.#onWritten(name, digest);
+      const record = await this.#earlyRecord(name, digest, details);
+      await allDone([writeValue(), record ? keyRecords.write([record]) : Promise.resolve()]);
+      await (record ? this.#confirm(name, digest, record, isValue) : this.set(name, digest, details, isValue));
     } finally {
       release();
     }
+  }
+
+  /**
+   * Returns the key's record if it may share one group commit with its value, as that of a new key may. If the value is
+   * then refused, the key refers to a missing blob, which is a miss. A key that has a record, or another writer, is
+   * written only after its value is durable.
+   */
+  async #earlyRecord(name: KeyWrite, value: Digest, details: CacheKey['details'] = {}): Promise<KeyRecord | undefined> {
+    const { keyRecords, sharesLog, rules, refuseWrites } = this.deps;
+    const known = await findCacheKey(keyRecords, name);
+    const isNew = known === undefined && this.#writers.get(textOf(name)) === 1;
+    if (!isNew || rules.isWriteOnce(nameOfKey(name)) || this.#isRefusing || !sharesLog?.()) return undefined;
+    refuseWrites();
+    return this.#record(name, known, value, details);
+  }
+
+  /** A delete may have missed an early record, or the record may have been dropped as stale before its value arrived. */
+  async #confirm(name: KeyWrite, value: Digest, record: KeyRecord, isValue: true | undefined): Promise<void> {
+    const { retention, keyRecords } = this.deps;
+    await retention.commitRoot(
+      () => this.#checkBlob(value, isValue),
+      () => keyRecords.keep([record]),
+    );
+    this.#onWritten(name, value);
   }
 
   /** Resolves when the cache key is durable. Throws `not_found` if the blob is missing, and `already_exists` for a write-once key with another value. */

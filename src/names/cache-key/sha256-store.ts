@@ -3,6 +3,7 @@
 // have been deleted.
 
 import { createHash, hash as hashOnce } from 'node:crypto';
+import { allDone } from '../../base/async/all-done.js';
 import { Interruptible } from '../../base/async/interruptible.js';
 import type {
   BlobHandle,
@@ -30,7 +31,6 @@ import { assert, CairnError } from '../../base/errors.js';
 import { checkExpected, type ExpectedBlob } from '../../base/expected-blob.js';
 import type { KeyReadOptions, KeyRecord, KeyRecordStore } from '../../base/key-record-store.js';
 import { isReadLookup } from '../../base/readable-blobs.js';
-import { WholeBlobs } from '../../base/whole-blobs.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import { decodeTarget, encodeAlias, isAlias } from './target.js';
 
@@ -42,8 +42,6 @@ export interface Sha256StoreDeps {
 }
 
 export const emptySha256 = parseHash('e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855');
-
-const smallBlobs = new WholeBlobs();
 
 export class Sha256Store implements NamedBlobs {
   readonly hashName = 'sha256';
@@ -83,19 +81,13 @@ export class Sha256Store implements NamedBlobs {
 
   /** Requires `expect`, the SHA-256 under which the blob is stored. */
   async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
-    const { expect, signal } = options;
+    const { expect } = options;
     assert(expect !== undefined, 'a SHA-256 write requires an expected digest');
-    const writeWhole = async (bytes: Uint8Array) => {
-      const digest = toDigest(expect.hash, expect.size ?? bytes.length);
-      const [result] = await this.writeMany([{ digest, bytes }], options);
-      if (result instanceof CairnError) throw result;
-      return result!;
-    };
-    if (source instanceof Uint8Array) return writeWhole(source);
-    return (
-      smallBlobs.receive(source, { size: expect.size, signal }, writeWhole) ??
-      this.#writeStream(source, expect, options)
-    );
+    if (!(source instanceof Uint8Array)) return this.#writeStream(source, expect, options);
+    const digest = toDigest(expect.hash, expect.size ?? source.length);
+    const [result] = await this.writeMany([{ digest, bytes: source }], options);
+    if (result instanceof CairnError) throw result;
+    return result!;
   }
 
   async #writeStream(
@@ -116,17 +108,24 @@ export class Sha256Store implements NamedBlobs {
     };
     // If the check fails, this upload simply runs to completion.
     if (!options.readsAll) watchForConcurrentWrite().catch(() => {});
+    let alias: KeyRecord | undefined;
+    // The alias is written even if it exists, because concurrent uploads of the same bytes wait for that write. It keeps
+    // the bytes of a 0.2.0 alias, which protect the blob from eviction.
+    const aliasOf = async (blob: Digest) => {
+      waiting.abort();
+      const [known] = await keyRecords.read([expect.hash]);
+      alias = { key: expect.hash, bytes: known ?? encodeAlias(blob) };
+      return alias;
+    };
     try {
       const { digest, ...result } = await store.write(checkedSha256(pieces, expect), {
         ...options,
         expect: undefined,
         size: expect.size,
+        keyRecordOf: aliasOf,
       });
-      waiting.abort();
-      // Write the alias even if it exists, because concurrent uploads of the same bytes wait for that write. Keep the
-      // bytes of a 0.2.0 alias, which protect the blob from eviction.
-      const [known] = await keyRecords.read([expect.hash]);
-      await keyRecords.write([{ key: expect.hash, bytes: known ?? encodeAlias(digest) }]);
+      // If the store has committed the alias, `keep` writes only where replication has begun meanwhile.
+      await (alias ? keyRecords.keep([alias]) : keyRecords.write([await aliasOf(digest)]));
       return { ...result, digest: toDigest(expect.hash, digest.size) };
     } catch (error) {
       if (overtakenBy === undefined) throw error;
@@ -146,7 +145,7 @@ export class Sha256Store implements NamedBlobs {
       .map(({ digest }, index): KeyRecord => ({ key: digest.hash, bytes: encodeAlias(named[index]!.digest) }))
       .filter(({ key }) => !hashesEqual(key, emptySha256));
     // Write both concurrently, so that they wait for the disk only once.
-    const [results] = await Promise.all([
+    const [results] = await allDone([
       store.writeMany(named, { ...options, areVerified: true }),
       keyRecords.keep(names),
     ]);

@@ -3,9 +3,12 @@
 
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import { limits } from '../../base/limits.js';
+import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
+
+const noBytes = new Uint8Array(0);
 
 export class ChunkBuffer {
-  #buffer = new Uint8Array(0);
+  #buffer: Uint8Array = noBytes;
   #length = 0;
   #taken = 0;
 
@@ -31,10 +34,15 @@ export class ChunkBuffer {
     const more = Math.max(0, size - free) - this.#taken;
     if (!this.budget.take(more)) return false;
     this.#taken += more;
-    const grown = Buffer.allocUnsafeSlow(size);
+    const grown = takeBuffer(size);
     grown.set(this.bytes);
-    this.#buffer = grown;
+    this.#replaceBuffer(grown);
     return true;
+  }
+
+  #replaceBuffer(next: Uint8Array): void {
+    if (this.#buffer !== noBytes) returnBuffer(this.#buffer);
+    this.#buffer = next;
   }
 
   /** Empties the buffer, but keeps its memory for reuse. */
@@ -42,11 +50,11 @@ export class ChunkBuffer {
     this.#length = 0;
   }
 
-  /** Returns the memory to the budget. Idempotent. */
+  /** Returns the memory to the budget and the pool. Idempotent. */
   release(): void {
     this.budget.give(this.#taken);
     this.#taken = 0;
-    this.#buffer = new Uint8Array(0);
+    this.#replaceBuffer(noBytes);
     this.#length = 0;
   }
 }

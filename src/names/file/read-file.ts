@@ -9,6 +9,7 @@ import type { Clock } from '../../base/clock.js';
 import { lostContent } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { BufferPair } from '../../base/node/buffer-pair.js';
+import { BufferScope } from '../../base/node/buffer-scope.js';
 import { PieceSize } from '../../base/piece-size.js';
 import type { ByteRange } from '../../base/range.js';
 import { formatChunkId } from '../../format/chunk/chunk.js';
@@ -74,7 +75,8 @@ async function* readOnlyPiece(deps: ReadFileDeps): AsyncGenerator<Uint8Array> {
 
 async function* readPieces(deps: ReadFileDeps): AsyncGenerator<Uint8Array> {
   const size = new PieceSize(deps.budget);
-  const buffers = deps.recycles && new BufferPair();
+  const scope = new BufferScope();
+  const buffers = deps.recycles && new BufferPair(scope);
   const prefetch = prefetchOf(deps);
   const pieces = cutPieces(deps, size, buffers, prefetch);
   const onStalled = () => {
@@ -83,17 +85,20 @@ async function* readPieces(deps: ReadFileDeps): AsyncGenerator<Uint8Array> {
   };
   const readAhead = () => new ReadAheadPiece(pieces, deps.clock, onStalled);
   let ahead = readAhead();
+  let isComplete = false;
   try {
     for (let piece = await ahead.take(); piece !== undefined; piece = await ahead.take()) {
       size.taken(piece.length);
       ahead = readAhead();
       yield piece;
     }
+    isComplete = true;
   } finally {
     prefetch?.close();
     await ahead.drop();
     await pieces.return(undefined);
     size.giveBack();
+    scope.end(isComplete);
   }
 }
 

@@ -17,8 +17,8 @@ import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { NamedBlobs } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
+import { WholeBlobs } from '../../base/node/whole-blobs.js';
 import { uniqueName } from '../../base/random.js';
-import { WholeBlobs } from '../../base/whole-blobs.js';
 import { ensureClusterId } from '../../cluster/cluster-id.js';
 import { defaultChunking } from '../../format/chunk/chunking.js';
 import { CacheKeyWriter, type CacheKeyWriterDeps } from '../../names/cache-key/cache-key-writer.js';
@@ -167,11 +167,11 @@ function gatewayChunks(deps: GatewaysDeps, lfsAccess: GatewayDeps['lfsAccess']):
       return {
         lfsAccess,
         blobs: splicing,
-        sha256: new Sha256Store({
-          keyRecords: deps.backend.keyRecords,
-          store: splicing,
-          durability: config.durability,
-        }),
+        // Without a budget, only a blob of one block bypasses the splice.
+        sha256: packingStore(
+          new Sha256Store({ keyRecords: deps.backend.keyRecords, store: splicing, durability: config.durability }),
+          new WholeBlobs(),
+        ),
       };
     },
   };

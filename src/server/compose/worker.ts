@@ -43,7 +43,7 @@ import { ByteBudget } from '../../base/async/byte-budget.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import { limits } from '../../base/limits.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
-import { WholeBlobs } from '../../base/whole-blobs.js';
+import { WholeBlobs } from '../../base/node/whole-blobs.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import { LfsFilter } from '../../names/cache-key/lfs-filter.js';
 import type { Outboards } from '../../store/cas/outboards/outboards.js';

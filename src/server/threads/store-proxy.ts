@@ -5,6 +5,7 @@ import type { WriteManyOptions, WriteResult } from '../../base/blob-store.js';
 import { hashLength, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecord } from '../../base/key-record-store.js';
+import { freeBuffer } from '../../base/node/buffers.js';
 import type { CommonCalls, MainThreadStore } from '../../store/cas/main-thread-store.js';
 import type { PackedBlob } from '../../store/cas/writes/packed-blob.js';
 import { fromPlainError, type PlainError, type Remote, toPlainError } from './channel.js';
@@ -36,6 +37,7 @@ export function storeService({ commitMany, writeKeyRecords, ...store }: CommonCa
         form: forms?.[at]?.[0],
       }));
       const results = await commitMany(blobs, { ...options, signal });
+      freeBuffer(new Uint8Array(buffer));
       // The caller knows the digests.
       return results.map((result) =>
         result instanceof CairnError
@@ -69,7 +71,7 @@ export function storeProxy(remote: Remote<StoreService>): CommonCalls {
         pack(keyRecords),
         keyRecords.map(({ bytes }) => bytes.length),
       ),
-    commitLarge: (digest, path, form, { collectable } = {}) => remote.commitLarge(digest, path, form, { collectable }),
+    commitLarge: remote.commitLarge,
     async commitMany(blobs, { signal, collectable, packs } = {}) {
       const sizes = blobs.map(({ bytes }) => bytes.length);
       const buffer = pack(blobs.map(({ digest, bytes }) => ({ key: digest.hash, bytes })));
@@ -102,7 +104,8 @@ function pack(items: readonly KeyRecord[]): ArrayBuffer {
 function unpack(buffer: ArrayBuffer, sizes: readonly number[]): KeyRecord[] {
   let at = sizes.length * hashLength;
   return sizes.map((size, index) => {
-    const key = toHash(new Uint8Array(buffer, index * hashLength, hashLength));
+    // A copy, since leases and events keep the hash.
+    const key = toHash(new Uint8Array(buffer, index * hashLength, hashLength).slice());
     const bytes = new Uint8Array(buffer, at, size);
     at += size;
     return { key, bytes };

@@ -19,13 +19,8 @@ import type { KeyWrite } from '../../names/cache-key/cache-key.js';
 import type { TreeNames } from '../../names/tree/tree-names.js';
 import type { SharedBucket } from '../../store/bucket/workers/bucket-calls.js';
 import type { BucketShare } from '../../store/bucket/workers/share-bucket.js';
-import type {
-  CommitOptions,
-  CommonCalls,
-  SharedChange,
-  SharedDeps,
-  StoreShare,
-} from '../../store/cas/main-thread-store.js';
+import type { CommonCalls, SharedChange, SharedDeps, StoreShare } from '../../store/cas/main-thread-store.js';
+import type { CommitOptions } from '../../store/cas/writes/write-blob.js';
 import type { Unrecord } from '../../store/gc/leases.js';
 import type { LocalReplica } from '../../store/replicated/replica/local-replica.js';
 import type { ReplicatedStore } from '../../store/replicated/replicated-store.js';

@@ -80,7 +80,9 @@ export async function openAtRow(deps: OpenAtRowDeps, hash: BlobHash, placed: Rec
     (ahead === undefined ? read() : ahead.advance(range).then(read)).catch(onFailed);
   const uncaching: BlobContent = {
     read: (range, scratch) => reading(range, () => content.read(range, scratch)),
-    ...(content.readCompressed && { readCompressed: (range) => reading(range, () => content.readCompressed!(range)) }),
+    ...(content.readCompressed && {
+      readCompressed: (range, scratch) => reading(range, () => content.readCompressed!(range, scratch)),
+    }),
     willRead(range) {
       ahead?.close();
       ahead = range.end - range.start > limits.firstReadBytes ? prefetch?.(range) : undefined;

@@ -39,7 +39,7 @@ import { isHidden } from '../cas/rows/table-slot.js';
 import type { StoreReport } from '../cas/store-report.js';
 import type { CommitQueue } from '../cas/writes/commit-queue.js';
 import { dropSpooled, type Spooled } from '../cas/writes/spool.js';
-import { type Committer, writeSource } from '../cas/writes/write-source.js';
+import { type Committer, writeBlob } from '../cas/writes/write-blob.js';
 import { isLoss, openAtRow, type RecordLocation } from './blob-reader.js';
 import { framesItem } from './copied-encodings.js';
 import type { Deletions } from './delete/deletions.js';
@@ -282,7 +282,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     const isChunk = options.collectable === 'chunk';
     const inMemoryMax = isChunk ? limits.bucketCompressedInMemoryBytesMax : limits.sharedObjectBlobBytesMax;
     if (!(source instanceof Uint8Array) || source.length > inMemoryMax) {
-      return writeSource(this.committer, this.deps.temporary, source, options);
+      return writeBlob(this.committer, this.deps.temporary, source, options);
     }
     if (options.signal?.aborted) throw new CairnError('canceled', 'canceled', { cause: options.signal.reason });
     // The hash is copied, since the caller may reuse its memory.

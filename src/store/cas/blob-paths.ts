@@ -107,7 +107,7 @@ export class BlobPaths {
         if (isCommitted) spooled = undefined;
       } finally {
         quota?.settle(addedBytes);
-        await spool.discard();
+        await spool.close();
         if (spooled !== undefined) await dropSpooled(files.temporary, spooled);
       }
     });

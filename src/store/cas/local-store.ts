@@ -50,7 +50,7 @@ import { BatchWriter } from './writes/batch-writer.js';
 import { BlobCommits, type BlobCommitsDeps } from './writes/blob-commits.js';
 import type { CommitQueue } from './writes/commit-queue.js';
 import { type PackedBlob, packedKindOf } from './writes/packed-blob.js';
-import { type Committer, writeSource } from './writes/write-source.js';
+import { type Committer, writeBlob } from './writes/write-blob.js';
 
 export interface LocalStoreDeps extends BlobCommitsDeps, BlobDeletionsDeps {
   readonly fs: FileSystem;
@@ -90,7 +90,11 @@ export class LocalStore implements BlobStore {
 
   constructor(private readonly deps: LocalStoreDeps) {
     const { log, catalog, files, openFiles, uses } = deps;
-    this.#commits = new BlobCommits(deps, (hash) => confirmFiles(deps, [hash], this.#chunks, this.#confirmChunks));
+    this.#commits = new BlobCommits(
+      deps,
+      (hash) => confirmFiles(deps, [hash], this.#chunks, this.#confirmChunks),
+      (keyRecord) => this.keyRecords.write([keyRecord]),
+    );
     this.#deletions = new BlobDeletions(deps, this.commits);
     this.#locator = {
       find: (hash) => this.#findBlob(hash),
@@ -121,6 +125,7 @@ export class LocalStore implements BlobStore {
     this.#committer = {
       durability: deps.durability,
       compresses: deps.compresses,
+      takesKeyRecords: true,
       commit: (spooled, options) => this.#commits.commit(spooled, options),
       whenStored: (hash, callback) => this.#whenStored(hash, callback),
       existed: (digest) => this.#commits.result(digest, true),
@@ -236,7 +241,7 @@ export class LocalStore implements BlobStore {
 
   #write(source: BlobSource, options: WriteOptions): Promise<WriteResult> {
     // Eviction waits for the commit, so that an upload that fails or is a duplicate evicts nothing.
-    return this.#checkFreeSpace(() => writeSource(this.#committer, this.deps.files.temporary, source, options));
+    return this.#checkFreeSpace(() => writeBlob(this.#committer, this.deps.files.temporary, source, options));
   }
 
   /** Before the write, checks whether a full disk has free space again. */

@@ -8,7 +8,6 @@ import type {
   ListOptions,
   StoreUsage,
   WriteManyOptions,
-  WriteOptions,
   WriteResult,
 } from '../../base/blob-store.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
@@ -19,6 +18,7 @@ import type { SharedBlobUses } from './encoding/blob-uses.js';
 import type { BlobRow, ShardBuffer, SharedTable } from './rows/blob-table.js';
 import type { FileForm } from './writes/file-encoder.js';
 import type { PackedBlob } from './writes/packed-blob.js';
+import type { CommitOptions } from './writes/write-blob.js';
 
 /** A change that the main thread broadcasts to the workers. */
 export type SharedChange =
@@ -58,8 +58,6 @@ export interface StoreShare {
   /** Call it when the thread has died. Waits for the commits that the thread requested, and removes its temporary files. */
   end(): Promise<void>;
 }
-
-export type CommitOptions = Pick<WriteOptions, 'collectable'>;
 
 export interface MainThreadStore extends CommonCalls {
   /** For each blob, in order: its current row, or undefined if there is no such blob. */

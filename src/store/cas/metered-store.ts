@@ -99,7 +99,9 @@ export class MeteredStore extends ForwardingStore {
       pieceBytesMax: handle.pieceBytesMax,
       readSlice: handle.readSlice,
       read: (range, scratch) => metered(range, () => handle.read(range, scratch)),
-      ...(readCompressed && { readCompressed: (range) => metered(range, () => readCompressed(range)) }),
+      ...(readCompressed && {
+        readCompressed: (range, scratch) => metered(range, () => readCompressed(range, scratch)),
+      }),
       close: () => handle.close(),
     };
   }

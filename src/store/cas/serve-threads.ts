@@ -7,11 +7,12 @@ import type { DiskReserve } from '../../lib/log/disk-reserve.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import type { LogPosition } from '../../lib/log/record.js';
 import type { LocalKeyRecords } from './key-records/local-key-records.js';
-import type { CommitOptions, MainThreadStore } from './main-thread-store.js';
+import type { MainThreadStore } from './main-thread-store.js';
 import type { Catalog } from './rows/catalog.js';
 import type { FileForm } from './writes/file-encoder.js';
 import type { PackedBlob } from './writes/packed-blob.js';
 import type { Spooled } from './writes/spool.js';
+import type { CommitOptions } from './writes/write-blob.js';
 
 export interface ServeThreadsDeps {
   readonly fs: FileSystem;

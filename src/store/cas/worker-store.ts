@@ -24,6 +24,7 @@ import { CairnError } from '../../base/errors.js';
 import { checkExpected } from '../../base/expected-blob.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
+import { type BufferScope, withBuffers } from '../../base/node/buffer-scope.js';
 import type { Random } from '../../base/random.js';
 import { refuseMoreReplicas } from '../../base/replicas-min.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
@@ -33,7 +34,7 @@ import { TemporaryFiles } from './files/temporary-files.js';
 import type { CommonCalls, SharedDeps } from './main-thread-store.js';
 import { compressPacked, isPackable, type PackedBlob } from './writes/packed-blob.js';
 import { dropSpooled, type Spooled } from './writes/spool.js';
-import { type Committer, writeSource } from './writes/write-source.js';
+import { type CommitOptions, type Committer, writeBlob } from './writes/write-blob.js';
 
 export interface WorkerStoreDeps {
   readonly shared: Pick<SharedDeps, 'directory' | 'durability' | 'temporaryPrefix'> & {
@@ -58,7 +59,11 @@ export abstract class WorkerStore<Deps extends WorkerStoreDeps = WorkerStoreDeps
   readonly #inFlight = new Set<Promise<unknown>>();
   #closing: Promise<void> | undefined;
 
-  constructor(protected readonly deps: Deps) {
+  /** `takesKeyRecords` is as in `Committer`. */
+  constructor(
+    protected readonly deps: Deps,
+    takesKeyRecords = false,
+  ) {
     const { shared, mainThread, fs, clock, random } = deps;
     this.#temporary = new TemporaryFiles(
       fs,
@@ -70,6 +75,7 @@ export abstract class WorkerStore<Deps extends WorkerStoreDeps = WorkerStoreDeps
     this.#committer = {
       durability: shared.syncsSpools === false ? 'memory' : shared.durability,
       compresses: shared.compresses,
+      takesKeyRecords,
       commit: (spooled, options) => this.commit(spooled, options),
       whenStored: (hash, callback) => {
         let stop: AbortController | undefined;
@@ -110,17 +116,18 @@ export abstract class WorkerStore<Deps extends WorkerStoreDeps = WorkerStoreDeps
   }
 
   protected spoolAndCommit(source: BlobSource, options: WriteOptions): Promise<WriteResult> {
-    return writeSource(this.#committer, this.#temporary, source, options);
+    return writeBlob(this.#committer, this.#temporary, source, options);
   }
 
-  protected async commit(spooled: Spooled, { expect, collectable }: WriteOptions): Promise<WriteResult> {
+  protected async commit(spooled: Spooled, { collectable, keyRecord }: CommitOptions): Promise<WriteResult> {
     const { mainThread, shared } = this.deps;
     const { digest } = spooled;
     try {
-      checkExpected(expect, digest);
       if (digest.size === 0) return this.#committer.existed(emptyDigest);
       if (spooled.kind === 'packed') {
-        return await this.#batchOf({ collectable }).write(shared.compresses ? compressPacked(spooled) : spooled);
+        const batch = this.#batchOf({ collectable });
+        if (!shared.compresses) return await batch.write(spooled);
+        return await withBuffers((buffers) => batch.write(compressPacked(spooled, buffers)));
       }
       await spooled.file.close();
     } catch (error) {
@@ -129,7 +136,12 @@ export abstract class WorkerStore<Deps extends WorkerStoreDeps = WorkerStoreDeps
     }
     // From here on the main thread owns the file, even if the commit fails.
     const { file, table, storedSize, isIncompressible } = spooled;
-    return mainThread.commitLarge(digest, file.path, { table, storedSize, isIncompressible }, { collectable });
+    return mainThread.commitLarge(
+      digest,
+      file.path,
+      { table, storedSize, isIncompressible },
+      { collectable, keyRecord },
+    );
   }
 
   async writeMany(blobs: readonly NamedBlob[], options: WriteManyOptions = {}): Promise<(WriteResult | CairnError)[]> {
@@ -139,7 +151,9 @@ export abstract class WorkerStore<Deps extends WorkerStoreDeps = WorkerStoreDeps
     const good = blobs.filter((_blob, index) => refused[index] === undefined);
     const { compresses } = this.deps.shared;
     const results = await this.#tracked(
-      compresses ? this.#compressMany(good, options) : this.#commitMany(good, options),
+      compresses
+        ? withBuffers((buffers) => this.#compressMany(good, options, buffers))
+        : this.#commitMany(good, options),
     );
     let next = 0;
     return refused.map((refusal) => refusal ?? results[next++]!);
@@ -154,12 +168,16 @@ export abstract class WorkerStore<Deps extends WorkerStoreDeps = WorkerStoreDeps
   }
 
   /** Like `#commitMany`, but leaves no compression to the main thread. */
-  async #compressMany(blobs: readonly NamedBlob[], options: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
+  async #compressMany(
+    blobs: readonly NamedBlob[],
+    options: WriteManyOptions,
+    buffers: BufferScope,
+  ): Promise<(WriteResult | CairnError)[]> {
     const { packs, collectable, signal } = options;
     const packed: PackedBlob[] = [];
     for (const blob of blobs.filter((blob) => isPackable(blob, packs))) {
       if (packed.length > 0) await takeTurn(blob.bytes.length);
-      packed.push(compressPacked(blob));
+      packed.push(compressPacked(blob, buffers));
     }
     const committing = this.#commitMany(packed, options);
     if (packed.length === blobs.length) return committing;

@@ -25,7 +25,7 @@ import type {
 } from '../../base/blob-store.js';
 import { storeUsage } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
-import { type BlobHash, type Digest, hashKey } from '../../base/digest.js';
+import { type BlobHash, type Digest, hashKey, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { deleteReplicas } from './delete/delete-replicas.js';
@@ -83,14 +83,17 @@ export class ReplicatedStore implements BlobStore {
     return openNearest(this.#deps, hash, options);
   }
 
+  /** Writes copy the bytes that are in memory, because a slow replica still reads them after the quorum has responded. */
   async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
     this.#refuseWhenClosed();
-    return this.#tracked(writeBlob(this.#deps, source, options));
+    return this.#tracked(
+      writeBlob(this.#deps, source instanceof Uint8Array ? new Uint8Array(source) : source, options),
+    );
   }
 
   async writeMany(blobs: readonly NamedBlob[], options: WriteManyOptions = {}): Promise<(WriteResult | CairnError)[]> {
     this.#refuseWhenClosed();
-    return this.#tracked(writeManyQuorum(this.#deps, blobs, options));
+    return this.#tracked(writeManyQuorum(this.#deps, copyBlobs(blobs), options));
   }
 
   /** Replicates a blob that was written only to the local store. */
@@ -168,4 +171,20 @@ export class ReplicatedStore implements BlobStore {
       this.#inFlight.delete(work);
     }
   }
+}
+
+/** Copies into one allocation, since a batch may have thousands of small blobs. */
+function copyBlobs(blobs: readonly NamedBlob[]): NamedBlob[] {
+  const memory = new Uint8Array(blobs.reduce((sum, { bytes }) => sum + bytes.length, 0));
+  let end = 0;
+  const copy = (bytes: Uint8Array) => {
+    memory.set(bytes, end);
+    end += bytes.length;
+    return memory.subarray(end - bytes.length, end);
+  };
+  return blobs.map(({ digest, bytes, frame }) => ({
+    digest: toDigest(toHash(new Uint8Array(digest.hash)), digest.size),
+    bytes: copy(bytes),
+    frame: frame && new Uint8Array(frame),
+  }));
 }

@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { BatchBuffers } from '../../../src/api/flow/batch-buffers.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
@@ -11,13 +11,19 @@ const {
   uploadBatchBytesContendedMax: largestBeside,
 } = limits;
 
+function newBatches(...args: ConstructorParameters<typeof BatchBuffers>): BatchBuffers {
+  const batches = new BatchBuffers(...args);
+  onTestFinished(() => batches.close());
+  return batches;
+}
+
 /** The lengths and contents of all batches of a blob. */
 function batchesOf(size: number, budget: ByteBudget): { lengths: number[]; bytes: Buffer; batches: BatchBuffers } {
   const source = Buffer.alloc(
     size,
     Uint8Array.from({ length: 256 }, (_, at) => at),
   );
-  const batches = new BatchBuffers(size, streamMemory({ budget }));
+  const batches = newBatches(size, streamMemory({ budget }));
   const taken: Buffer[] = [];
   let rest: Uint8Array | undefined = source;
   while (rest !== undefined) {
@@ -71,7 +77,7 @@ describe('BatchBuffers', () => {
   });
 
   it('do not overwrite a lent buffer', () => {
-    const batches = new BatchBuffers(4 * first, streamMemory({ budget: new ByteBudget(0) }));
+    const batches = newBatches(4 * first, streamMemory({ budget: new ByteBudget(0) }));
     batches.add(Buffer.alloc(first, 1));
     const lent = batches.take()!;
     batches.add(Buffer.alloc(first, 2));
@@ -88,7 +94,7 @@ describe('BatchBuffers', () => {
         return () => {};
       },
     };
-    const batches = new BatchBuffers(100 * first, { budget, clock });
+    const batches = newBatches(100 * first, { budget, clock });
     for (let round = 0; round < 3; round++) {
       batches.add(Buffer.alloc(batches.freeBytes));
       batches.take();

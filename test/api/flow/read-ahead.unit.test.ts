@@ -4,6 +4,7 @@ import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import type { BlobHandle } from '../../../src/base/blob-store.js';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
 import { limits } from '../../../src/base/limits.js';
+import { withBuffers } from '../../../src/base/node/buffer-scope.js';
 import type { ByteRange } from '../../../src/base/range.js';
 import { freshBlob } from '../../conformance/wire-blobs.js';
 import { streamMemory } from '../../support/stream-memory.js';
@@ -62,12 +63,14 @@ describe('ReadAhead', () => {
   });
 
   it('recycles two buffers, and never the one that was handed out', async () => {
-    const { handle, scratches } = watchedHandle();
-    const { bytes } = await readAll(handle, { start: 0, end: blob.bytes.length }, { recycles: true });
+    const { handle, ranges, scratches } = watchedHandle();
+    const { bytes } = await withBuffers((buffers) =>
+      readAll(handle, { start: 0, end: blob.bytes.length }, { buffers }),
+    );
     expect(bytes.equals(blob.bytes)).toBe(true);
-    const large = scratches.filter((scratch) => scratch?.length === unprovenReadBytesMax);
+    const large = scratches.filter((_, at) => ranges[at]!.end - ranges[at]!.start === unprovenReadBytesMax);
     expect(large.length).toBeGreaterThan(2);
-    expect(new Set(large.map((scratch) => scratch?.buffer)).size).toBeLessThanOrEqual(2);
+    expect(new Set(large).size).toBe(2);
   });
 
   it('grows only within the budget, and refunds it', async () => {
@@ -88,7 +91,7 @@ describe('ReadAhead', () => {
     const { handle, ranges } = watchedHandle(32 << 20);
     const budget = new ByteBudget(limits.streamBudgetBytes);
     budget.take(limits.unprovenBudgetBytes);
-    await readAll(handle, { start: 0, end: handle.digest.size }, { budget, recycles: true });
+    await withBuffers((buffers) => readAll(handle, { start: 0, end: handle.digest.size }, { budget, buffers }));
     const early = ranges.filter(({ start }) => start < limits.provenReaderBytes);
     expect(largest(early)).toBe(firstReadBytes);
     expect(largest(ranges)).toBe(readBytesMax);

@@ -4,7 +4,7 @@ import { packingStore } from '../../../src/api/gateway/packing-store.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import type { Digest } from '../../../src/base/digest.js';
 import { limits } from '../../../src/base/limits.js';
-import { WholeBlobs } from '../../../src/base/whole-blobs.js';
+import { WholeBlobs } from '../../../src/base/node/whole-blobs.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
 import { openStoreIn, withDirectory } from '../../support/local-store.js';

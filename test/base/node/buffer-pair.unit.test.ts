@@ -1,18 +1,25 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { limits } from '../../../src/base/limits.js';
 import { BufferPair } from '../../../src/base/node/buffer-pair.js';
+import { BufferScope } from '../../../src/base/node/buffer-scope.js';
 
 const block = limits.blockBytes;
 const size = 100 * block + 7;
 
+function newPair(): BufferPair {
+  const scope = new BufferScope();
+  onTestFinished(() => scope.end(true));
+  return new BufferPair(scope);
+}
+
 describe('BufferPair', () => {
   it('alternates between its buffers once both are large enough', () => {
-    const pair = new BufferPair();
+    const pair = newPair();
     const first = pair.scratchFor({ start: 0, end: 4 * block }, size);
     const second = pair.scratchFor({ start: 0, end: 8 * block }, size);
     expect(second).not.toBe(first);
     const third = pair.scratchFor({ start: 0, end: 8 * block }, size);
-    expect([first, second]).not.toContain(third);
+    expect([first, second].includes(third)).toBe(false);
     expect(pair.scratchFor({ start: 0, end: 2 * block }, size)).toBe(second);
     expect(pair.scratchFor({ start: 0, end: 8 * block }, size)).toBe(third);
     pair.forget();
@@ -26,10 +33,12 @@ describe('BufferPair', () => {
     { start: block - 1, end: 2 * block + 1, bytes: 3 * block },
     { start: 98 * block, end: size, bytes: 2 * block + 7 },
   ])('covers all blocks of $start to $end', ({ start, end, bytes }) => {
-    expect(new BufferPair().scratchFor({ start, end }, size)?.length).toBe(bytes);
+    expect(newPair().scratchFor({ start, end }, size)?.length).toBe(bytes);
   });
 
-  it('returns no buffer for a short range', () => {
-    expect(new BufferPair().scratchFor({ start: 0, end: limits.firstReadBytes }, size)).toBeUndefined();
+  it('returns no buffer for a short piece that others follow, even if it touches two blocks', () => {
+    const range = { start: block - 1, end: block + 1 };
+    expect(newPair().scratchFor(range, size)).toBeUndefined();
+    expect(newPair().scratchFor(range, size, true)).toHaveLength(2 * block);
   });
 });

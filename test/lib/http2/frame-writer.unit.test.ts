@@ -9,7 +9,11 @@ it.each([
   { name: 'only a copy for frames queued behind others', waiting: 1, bytes: 17 },
 ])('holds $name', ({ waiting, bytes }) => {
   const written: Uint8Array[] = [];
-  const socket = { writableLength: waiting, write: (piece: Uint8Array) => written.push(piece) };
+  const write = (piece: Uint8Array, sent: () => void) => {
+    written.push(piece);
+    queueMicrotask(sent);
+  };
+  const socket = { writableLength: waiting, write };
   const writer = new FrameWriter(socket as unknown as Socket);
   writer.frame(frameTypes.ping, 0, 0, new Uint8Array(8));
   writer.send();

@@ -39,7 +39,7 @@ const open = () => openLog(readyFileSystem, { directory });
 const whole = (bytes: number) => ({ start: 0, end: bytes });
 
 describe('a record opened synchronously', () => {
-  it.each([0, 1, 100, 4096, limits.pooledRecordBytes, limits.packedBlobBytesMax])('returns %i bytes', async (bytes) => {
+  it.each([0, 1, 100, 4096, 17_000, limits.packedBlobBytesMax])('returns %i bytes', async (bytes) => {
     const { log } = await open();
     await append(log, numbered(7, 333));
     const place = await append(log, numbered(1, bytes));

@@ -1,43 +1,70 @@
 import { describe, expect, it } from 'vitest';
+import { blockBytesMax, decodeFrameHeader, frameBytesMax } from '../../../src/lib/zstd/frame-format.js';
 import { nodeEngine } from '../../../src/lib/zstd/node-engine.js';
 import { wasmEngine } from '../../../src/lib/zstd/wasm-engine.js';
 import { compress, decompress, decompressAtMost, rawFrame } from '../../../src/lib/zstd/zstd.js';
+import type { ZstdEngine } from '../../../src/lib/zstd/zstd-engine.js';
 import { compressibleBytes, referenceFrame, skippableFrame, unsizedFrame } from '../../support/zstd-frames.js';
 
 const text = compressibleBytes(400_000);
 const engines = nodeEngine === undefined ? [wasmEngine] : [wasmEngine, nodeEngine];
 const invalid = expect.objectContaining({ code: 'invalid_argument' });
 
+function frameBy(engine: ZstdEngine, bytes: Uint8Array): Buffer {
+  const target = Buffer.alloc(frameBytesMax(bytes.length));
+  return target.subarray(0, engine.compress(bytes, 3, target));
+}
+
 describe.each(engines)('the engine $name', (engine) => {
+  const contentOf = (frame: Uint8Array, bytesMax: number) => {
+    const target = Buffer.alloc(bytesMax);
+    const length = engine.decompressFrame(frame, target);
+    return length === undefined ? undefined : target.subarray(0, length);
+  };
+  const damaged = Buffer.from(referenceFrame.bytes);
+  damaged[damaged.length - 1]! ^= 1;
+
   it('reads the frames of every engine, and of the reference program', () => {
-    for (const other of engines) {
-      expect(text.equals(engine.decompressFrame(other.compress(text, 3), text.length)!)).toBe(true);
+    for (const other of engines) expect(text.equals(contentOf(frameBy(other, text), text.length)!)).toBe(true);
+    expect(contentOf(referenceFrame.bytes, 1000)).toEqual(referenceFrame.content);
+  });
+
+  it('declares the content size in every frame of a reused context', () => {
+    for (const size of [300, 70_000, 0, 5]) {
+      const frame = frameBy(engine, text.subarray(0, size));
+      expect(decodeFrameHeader(frame, 0)).toMatchObject({ contentBytesMax: size });
     }
-    expect(Buffer.from(engine.decompressFrame(referenceFrame.bytes, 1000)!)).toEqual(referenceFrame.content);
   });
 
   it('stops at the size limit', () => {
-    expect(engine.decompressFrame(unsizedFrame(text), text.length - 1)).toBeUndefined();
-    expect(engine.decompressFrame(unsizedFrame(text.subarray(0, 1)), 0)).toBeUndefined();
+    expect(contentOf(unsizedFrame(text), text.length - 1)).toBeUndefined();
+    expect(contentOf(unsizedFrame(text.subarray(0, 1)), 0)).toBeUndefined();
   });
 
-  it('verifies a checksum, in one call and as a stream', async () => {
-    const damaged = Buffer.from(referenceFrame.bytes);
-    damaged[damaged.length - 1]! ^= 1;
-    expect(() => engine.decompressFrame(damaged, 1000)).toThrow();
+  it('shows nothing of a refused frame in the content of the next', () => {
+    const next = () => contentOf(referenceFrame.bytes, 1000);
+    expect(contentOf(unsizedFrame(text), 100)).toBeUndefined();
+    expect(next()).toEqual(referenceFrame.content);
+    expect(() => contentOf(damaged, 1000)).toThrow();
+    expect(next()).toEqual(referenceFrame.content);
+  });
+
+  it('verifies a checksum, in one call and as a stream', () => {
+    expect(() => contentOf(damaged, 1000)).toThrow();
     const decoder = engine.openDecoder();
-    await decoder.decode(damaged.subarray(0, 6));
-    expect(Buffer.from(await decoder.decode(damaged.subarray(6, -4)))).toEqual(referenceFrame.content);
-    await expect(decoder.decode(damaged.subarray(-4))).rejects.toThrow();
+    const target = Buffer.alloc(blockBytesMax);
+    decoder.decode(damaged.subarray(0, 6), target);
+    expect(target.subarray(0, decoder.decode(damaged.subarray(6, -4), target))).toEqual(referenceFrame.content);
+    expect(() => decoder.decode(damaged.subarray(-4), target)).toThrow();
     decoder.close();
   });
+});
 
-  it('returns frames that a later call does not change', () => {
-    const frame = engine.compress(text, 1);
-    const copy = Buffer.from(frame);
-    engine.compress(text.subarray(1), 1);
-    expect(copy.equals(frame)).toBe(true);
-  });
+it('compress returns frames that a later call does not change', () => {
+  const frame = compress(text, 1);
+  const copy = Buffer.from(frame);
+  compress(text.subarray(1), 1);
+  expect(copy.equals(frame)).toBe(true);
 });
 
 describe('decompress', () => {

@@ -21,14 +21,16 @@ function decompressed(
   pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   { size }: Digest,
   memory = unaccounted,
+  recycles = false,
 ): AsyncGenerator<Uint8Array> {
   const tooLong = () => new CairnError('digest_mismatch', `the data expands to more than the ${size} bytes declared`);
-  return decompressStream(pieces, { bytesMax: size, tooLong, memory });
+  return decompressStream(pieces, { bytesMax: size, tooLong, memory, recycles });
 }
 
 /**
  * Like `decompressed`, for the messages of one call. Stops when the call ends, even within a message. There is no ratio
- * limit: a build may produce an empty disk image, and the store has admitted the declared size.
+ * limit: a build may produce an empty disk image, and the store has admitted the declared size. Each piece is valid
+ * until the next is requested.
  */
 export async function* decompressedUpload(
   pieces: AsyncIterable<Uint8Array>,
@@ -36,7 +38,7 @@ export async function* decompressedUpload(
   memory: MemoryAccount | undefined,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
-  for await (const piece of decompressed(pieces, digest, memory)) {
+  for await (const piece of decompressed(pieces, digest, memory, true)) {
     throwIfCanceled(signal);
     yield piece;
   }

@@ -90,15 +90,14 @@ export function remoteMethods(all: GatewayReading, lookups: Lookups): FastPathMe
     const first = await messages.next(readWriteRequest);
     const sequence = new WriteSequence(first);
     const { resource, sent } = sequence;
-    // Copy the data, because the message's memory is reused.
-    const data = new Uint8Array(first!.data);
+    const { data } = first!;
     if (isWhole(first!, resource)) return encodeWriteResponse(await writeWhole(deps, resource, data));
     const batches = new BatchBuffers(sent.size, call.memory);
+    const chunks = new UploadChunks(messages, sent, batches, writeRequests(sequence, data));
     try {
-      const chunks = new UploadChunks(messages, sent, batches, writeRequests(sequence, data));
       return encodeWriteResponse(await writeResource(deps, sequence, chunks.source, call, call.principal));
     } finally {
-      batches.close();
+      chunks.close();
     }
   };
   const findMissing: Serve = async (call, messages) => {

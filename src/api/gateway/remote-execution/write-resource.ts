@@ -44,7 +44,7 @@ async function storeWithFrame(deps: GatewayReading, { digestFunction }: BlobReso
   if (result instanceof CairnError) throw result;
 }
 
-/** For an upload that arrived in one message. `bytes` must not change afterwards. */
+/** For an upload that arrived in one message. */
 export async function writeWhole(deps: GatewayReading, resource: BlobResource, bytes: Uint8Array) {
   if (!(await isStored(deps, resource, { precedesWrite: true }))) await store(deps, resource, bytes);
   return completed(resource);

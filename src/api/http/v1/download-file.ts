@@ -3,6 +3,7 @@
 
 import { constants, createGzip } from 'node:zlib';
 import contentDisposition from 'content-disposition';
+import { limits } from '../../../base/limits.js';
 import type { Random } from '../../../base/random.js';
 import type { FileInfo } from '../../../names/file/file-info.js';
 import type { OpenFile } from '../../../names/file/open-file.js';
@@ -57,7 +58,8 @@ export async function downloadFile(
   }
   const { parts, ...head } = contentResponse(exchange, random, { size: info.size, tag, contentType, headers });
   const range = head.status === 206 ? onlyShortRange(parts) : undefined;
-  if (range !== undefined) return { ...head, body: await file.read(range, exchange.borrowScratch()) };
+  if (range !== undefined)
+    return { ...head, body: await file.read(range, exchange.buffers.take(limits.shortRangeBufferBytes)) };
   return { ...head, body: piecesOf(partsOf(file, parts, exchange.signal)) };
 }
 

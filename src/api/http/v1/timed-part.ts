@@ -8,7 +8,7 @@ import { RunList } from '../../flow/run-list.js';
 import { decodedBody, isEncoded } from '../decoded-body.js';
 import type { Exchange } from '../exchange.js';
 
-/** Runs `store`, which gets the decoded body from `part`. */
+/** Runs `store`, which gets the decoded body from `part`. Each piece is valid until the next is requested. */
 export async function timedPart<T>(
   exchange: Exchange,
   store: (part: () => AsyncIterable<Uint8Array>) => Promise<T>,
@@ -19,7 +19,7 @@ export async function timedPart<T>(
   const isProbe = exchange.header(probeHeader) !== undefined && isShort && !expectsContinue;
   // Work that overlaps the transfer would hide a slow link.
   const received = isProbe ? await receiveWhole(exchange) : undefined;
-  const stored = await store(() => received ?? decodedBody(exchange));
+  const stored = await store(() => received ?? decodedBody(exchange, { recycles: true }));
   const workMilliseconds = exchange.clock.monotonic() - begun - exchange.waitedMilliseconds;
   exchange.response.setHeader('server-timing', `work;dur=${workMilliseconds.toFixed(1)}`);
   return stored;

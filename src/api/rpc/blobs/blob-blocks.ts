@@ -9,9 +9,9 @@ export async function* blobBlocks(
   handle: PieceSource,
   range: ByteRange,
   signal: AbortSignal,
-  { budget, clock }: ReadAheadDeps,
+  { budget, clock, buffers }: ReadAheadDeps,
 ): AsyncGenerator<Uint8Array, void, undefined> {
-  const blocks = new ReadAhead(handle, [range], signal, { budget, clock });
+  const blocks = new ReadAhead(handle, [range], signal, { budget, clock, buffers });
   const close = () => blocks.settle().then(() => handle.close());
   yield* untilCanceled({ next: () => blocks.next(), close }, signal);
 }

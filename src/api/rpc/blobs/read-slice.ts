@@ -11,7 +11,7 @@ import { untilCanceled } from './blob-blocks.js';
 import type { BlobDeps } from './blob-deps.js';
 import { expectedRange } from './download.js';
 
-type Deps = Pick<BlobDeps, 'store' | 'outboards' | 'budget' | 'clock'> & Pick<ReadAheadDeps, 'recycles'>;
+type Deps = Pick<BlobDeps, 'store' | 'outboards' | 'budget' | 'clock'> & Pick<ReadAheadDeps, 'buffers'>;
 
 export async function* readSlice(
   deps: Deps,

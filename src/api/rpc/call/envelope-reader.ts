@@ -3,25 +3,20 @@
 
 import { Code, ConnectError } from '@connectrpc/connect';
 import { envelopeHeadBytes } from '../../../base/envelope.js';
-import { RunList } from '../../flow/run-list.js';
+import { ByteQueue } from '../../flow/byte-queue.js';
 import { type MessageLimits, messageTooLong } from './message-limits.js';
 
 /**
  * Feed it with `push`, then alternate `readHead` and `takeRun` until they need more bytes. Pushed bytes are buffered
- * until taken, so the caller must bound them.
+ * until taken, so the caller must bound them. `ByteQueue` states how long pieces and runs are valid.
  */
 export class EnvelopeReader {
   /** The flags and length of the current message, and how much of it is still to be taken. */
   flags = 0;
   length = 0;
   remaining = 0;
-  /** Bytes pushed and not yet taken. */
-  heldBytes = 0;
-  readonly #pieces = new RunList();
-  /** How much of the first piece has been taken. */
-  #taken = 0;
-  /** Buffers a head that spans pieces. */
-  #head: Uint8Array | undefined;
+  readonly #bytes = new ByteQueue();
+  readonly #head = new Uint8Array(envelopeHeadBytes);
   #headBytes = 0;
   readonly #limits: MessageLimits;
 
@@ -30,9 +25,21 @@ export class EnvelopeReader {
   }
 
   push(piece: Uint8Array): void {
-    if (piece.length === 0) return;
-    this.#pieces.push(piece);
-    this.heldBytes += piece.length;
+    this.#bytes.push(piece);
+  }
+
+  /** Copies the bytes of the last piece that are not taken yet. A caller of this must finally call `clear`. */
+  keep(): void {
+    this.#bytes.keep();
+  }
+
+  clear(): void {
+    this.#bytes.clear();
+  }
+
+  /** Bytes pushed and not yet taken. */
+  get heldBytes(): number {
+    return this.#bytes.length;
   }
 
   /** Whether the bytes so far end inside an envelope. */
@@ -42,61 +49,30 @@ export class EnvelopeReader {
 
   /** Returns false if the next head is incomplete. Throws if the message is too long. */
   readHead(): boolean {
-    const first = this.#pieces.runs[0];
-    if (first === undefined) return false;
-    if (this.#headBytes === 0 && first.length - this.#taken >= envelopeHeadBytes) {
-      const at = this.#taken;
-      this.#skip(first, at + envelopeHeadBytes);
-      this.#begin(first, at);
-      return true;
-    }
-    this.#head ??= new Uint8Array(envelopeHeadBytes);
+    const head = this.#head;
     while (this.#headBytes < envelopeHeadBytes) {
-      const run = this.#take(envelopeHeadBytes - this.#headBytes);
+      const run = this.#bytes.take(envelopeHeadBytes - this.#headBytes);
       if (run === undefined) return false;
-      this.#head.set(run, this.#headBytes);
-      this.#headBytes += run.length;
+      for (let at = 0; at < run.length; at++) head[this.#headBytes++] = run[at]!;
     }
     this.#headBytes = 0;
-    this.#begin(this.#head, 0);
-    return true;
-  }
-
-  #begin(head: Uint8Array, at: number): void {
-    this.flags = head[at]!;
-    this.length = ((head[at + 1]! << 24) | (head[at + 2]! << 16) | (head[at + 3]! << 8) | head[at + 4]!) >>> 0;
+    this.flags = head[0]!;
+    this.length = ((head[1]! << 24) | (head[2]! << 16) | (head[3]! << 8) | head[4]!) >>> 0;
     this.remaining = this.length;
     if (this.length > this.#limits.bytesMax) throw messageTooLong(this.#limits, this.length);
+    return true;
   }
 
   /** Takes up to `bytesMax` bytes of the current message; undefined if none are buffered. Requires `remaining > 0`. */
   takeRun(bytesMax: number): Uint8Array | undefined {
-    const run = this.#take(Math.min(bytesMax, this.remaining));
+    const run = this.#bytes.take(Math.min(bytesMax, this.remaining));
     if (run !== undefined) this.remaining -= run.length;
     return run;
   }
 
   /** Takes the next buffered bytes of a body that has no envelopes. */
   takeUnframed(): Uint8Array | undefined {
-    return this.#take(this.heldBytes);
-  }
-
-  #take(bytesMax: number): Uint8Array | undefined {
-    const first = this.#pieces.runs[0];
-    if (first === undefined) return undefined;
-    const end = Math.min(first.length, this.#taken + bytesMax);
-    const run = this.#taken === 0 && end === first.length ? first : first.subarray(this.#taken, end);
-    this.#skip(first, end);
-    return run;
-  }
-
-  /** Consumes the first piece up to `end`. */
-  #skip(first: Uint8Array, end: number): void {
-    this.heldBytes -= end - this.#taken;
-    this.#taken = end;
-    if (end < first.length) return;
-    this.#pieces.shift();
-    this.#taken = 0;
+    return this.#bytes.take(this.heldBytes);
   }
 }
 

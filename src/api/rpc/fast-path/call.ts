@@ -4,11 +4,11 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { DescMethod } from '@bufbuild/protobuf';
 import { Code, type ConnectError } from '@connectrpc/connect';
-import type { BufferPool } from '../../../base/async/buffer-pool.js';
 import type { Protection } from '../../../base/blob-store.js';
 import type { ResponseCompression } from '../../../base/envelope.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import { BufferScope } from '../../../base/node/buffer-scope.js';
 import { protectionFor } from '../../auth/blob-protection.js';
 import { anonymousPrincipal, forRequest, type Principal } from '../../auth/principal.js';
 import type { AuditMark } from '../../common/call-log.js';
@@ -43,13 +43,12 @@ export class FastPathCall implements CallSignal {
   protection: Protection | undefined;
   principal = anonymousPrincipal;
   readonly #deps: RpcDeps;
-  readonly #pool: BufferPool;
   readonly #exchange: FastPathExchange;
   readonly #protocol: RpcProtocol;
   readonly #response: ResponseWriter;
   readonly #state: CallState;
-  /** Called when the whole response has been sent, so that its memory can be reused. */
-  whenSent: (() => void) | undefined;
+  /** For the response. They return to the pool when it has been sent. */
+  readonly buffers = new BufferScope();
   /** Charged with request messages and with buffered responses. */
   readonly held: HeldBytes;
   readonly messageCost: MessageCost;
@@ -64,22 +63,18 @@ export class FastPathCall implements CallSignal {
   #isAdmitted = false;
   /** Set while the call counts towards the limit on requests without valid credentials. */
   #leaveAnonymous: (() => void) | undefined;
-  /** The buffer from `lendMemory`. */
-  #lent: Uint8Array | undefined;
   #isSent = false;
   /** The byte count at the last progress check, if the call was waiting for the client then. */
   #waitingAtBytes: number | undefined;
 
   constructor(
     deps: RpcDeps,
-    pool: BufferPool,
     exchange: FastPathExchange,
     protocol: RpcProtocol,
     { name: method, messageLimits, json }: CalledMethod,
     closed: () => void,
   ) {
     this.#deps = deps;
-    this.#pool = pool;
     this.#exchange = exchange;
     this.#protocol = protocol;
     this.compression = responseCompression(exchange.headers, protocol);
@@ -101,6 +96,7 @@ export class FastPathCall implements CallSignal {
         this.held.release();
         envelopes.close();
         if (!this.#hasEnded) this.abort(undefined);
+        if (!exchange.isResponseSent) this.buffers.end(false);
         record(this.#hasEnded, envelopes.receivedBytes, this.#response.sentBytes);
       },
     });
@@ -210,12 +206,6 @@ export class FastPathCall implements CallSignal {
     });
   }
 
-  /** Returns a pooled buffer for a whole small response. It goes back to the pool when the response has been sent. */
-  lendMemory(length: number): Uint8Array {
-    this.#lent ??= this.#pool.take(length);
-    return this.#lent;
-  }
-
   /** Sends the last pieces and a success status. */
   succeed(pieces: readonly Uint8Array[]): void {
     this.#state.code = 'ok';
@@ -238,6 +228,7 @@ export class FastPathCall implements CallSignal {
 
   #end(pieces: readonly Uint8Array[], error: ConnectError | undefined): void {
     this.#hasEnded = true;
+    this.envelopes.discard();
     if (this.#exchange.isGone) {
       this.#exchange.destroy();
       return;
@@ -251,11 +242,9 @@ export class FastPathCall implements CallSignal {
     const bytes = pieces.reduce((sum, { length }) => sum + length, 0);
     if (!this.aborted && bytes <= limits.firstReadBytes) this.held.release();
     this.#response.end(pieces, error, () => {
-      // Only now is the buffer safe to reuse: the bytes of an aborted response may still be queued.
-      if (this.#lent !== undefined) this.#pool.give(this.#lent);
-      this.whenSent?.();
+      this.buffers.end(true);
       this.#isSent = true;
-      this.envelopes.discard(this.#deps.clock);
+      this.envelopes.linger(this.#deps.clock);
     });
   }
 }

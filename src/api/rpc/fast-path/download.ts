@@ -3,10 +3,11 @@
 // closed before the response ends, and immediately on abort, even if the client is not reading.
 
 import type { BlobHandle, BlobStore } from '../../../base/blob-store.js';
-import { concatBytes } from '../../../base/bytes.js';
+import { concatBytes, joinInto } from '../../../base/bytes.js';
 import type { Digest } from '../../../base/digest.js';
 import { compressedFlag, envelopeHeadBytes, writeEnvelopeHead } from '../../../base/envelope.js';
 import { limits } from '../../../base/limits.js';
+import { scratchBytes } from '../../../base/node/buffer-pair.js';
 import type { ByteRange } from '../../../base/range.js';
 import { ReadSliceRequestSchema } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { type DownloadRequest, DownloadRequestSchema } from '../../../gen/zako/v1/transport/transport_pb.js';
@@ -25,7 +26,7 @@ import { messageReader, type RequestMessages } from './request-messages.js';
 /** DownloadResponse.data: field 1, length-delimited. */
 const dataTag = 0x0a;
 /** The envelope head, a tag and a four-byte length. */
-export const messageHeadBytesMax = envelopeHeadBytes + 5;
+const messageHeadBytesMax = envelopeHeadBytes + 5;
 /** DownloadRequest.metadata. */
 const metadataTag = 0x0a;
 
@@ -49,7 +50,7 @@ export function respondSynchronously(
   tag = dataTag,
 ): Uint8Array[] | undefined {
   if (size === 0 || size > limits.fastPathCopiedBytesMax) return undefined;
-  const envelope = call.lendMemory(messageHeadBytesMax + limits.fastPathCopiedBytesMax);
+  const envelope = call.buffers.take(messageHeadBytesMax + size);
   const start = writeHead(envelope, size, tag);
   // A blob of another size does not match the digest.
   return store.readNow?.(hash, envelope.subarray(start)) === size ? [envelope.subarray(0, start + size)] : undefined;
@@ -70,7 +71,7 @@ export async function sendRange(
   try {
     const pieces =
       bytes > limits.fastPathCopiedBytesMax
-        ? messagesOf(await handle.read(range), tag)
+        ? messagesOf(await handle.read(range, call.buffers.take(scratchBytes(range, handle.digest.size))), tag)
         : await oneEnvelope(call, handle, range, tag);
     call.throwIfAborted();
     return pieces;
@@ -86,8 +87,8 @@ async function oneEnvelope(
   range: ByteRange,
   tag: number,
 ): Promise<Uint8Array[]> {
-  const envelope = call.lendMemory(messageHeadBytesMax + limits.fastPathCopiedBytesMax);
   const bytes = range.end - range.start;
+  const envelope = call.buffers.take(messageHeadBytesMax + bytes);
   const start = writeHead(envelope, bytes, tag);
   await readInto(envelope.subarray(start, start + bytes), handle, range);
   return [envelope.subarray(0, start + bytes)];
@@ -114,16 +115,13 @@ async function sendBlob(
   range: ByteRange,
   tag: number,
 ): Promise<readonly Uint8Array[]> {
-  const blocks = new ReadAhead(handle, [range], call, { recycles: true, ...call.memory });
+  const blocks = new ReadAhead(handle, [range], call, { buffers: call.buffers, ...call.memory });
   try {
     let position = range.start;
     for (let block = await blocks.next(); block !== undefined; block = await blocks.next()) {
       call.throwIfAborted();
       position += block.length;
-      if (position === range.end) {
-        call.whenSent = () => blocks.recycle();
-        return messagesOf(block, tag);
-      }
+      if (position === range.end) return messagesOf(block, tag);
       await call.send(messagesOf(block, tag));
       call.throwIfAborted();
     }
@@ -142,15 +140,18 @@ async function sendStoredFrames(
   range: ByteRange,
   tag: number,
 ): Promise<readonly Uint8Array[]> {
-  const read = async (piece: ByteRange) => {
+  const read = async (piece: ByteRange, scratch?: Uint8Array) => {
     const head = messageHead(piece.end - piece.start, tag);
-    const frames = [rawFrame(head.subarray(envelopeHeadBytes)), await handle.readCompressed!(piece)];
-    const envelope = concatBytes([head.subarray(0, envelopeHeadBytes), ...frames]);
+    const start = concatBytes([head.subarray(0, envelopeHeadBytes), rawFrame(head.subarray(envelopeHeadBytes))]);
+    // If the frames are in `scratch`, they are at their place in the envelope.
+    const frames = await handle.readCompressed!(piece, scratch?.subarray(start.length));
+    const envelope = joinInto(scratch, [start, frames]);
     writeEnvelopeHead(envelope, envelope.length - envelopeHeadBytes, compressedFlag);
     return envelope;
   };
   const envelopes = { digest: handle.digest, willRead: handle.willRead, read, close: () => handle.close() };
-  for await (const envelope of blobBlocks(envelopes, range, call.signal, call.memory)) await call.send([envelope]);
+  const memory = { buffers: call.buffers, ...call.memory };
+  for await (const envelope of blobBlocks(envelopes, range, call.signal, memory)) await call.send([envelope]);
   call.throwIfAborted();
   return [];
 }
@@ -191,7 +192,7 @@ export async function serveReadSlice(
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {
   const request = await messages.only('server-streaming', readSliceRequest);
-  const pieces = await openSlice({ ...deps, recycles: true }, request, call.signal);
+  const pieces = await openSlice({ ...deps, buffers: call.buffers }, request, call.signal);
   try {
     for (let piece = await pieces.next(); piece !== undefined; piece = await pieces.next()) {
       call.throwIfAborted();

@@ -6,6 +6,7 @@ import type { Connection } from '../../auth/connection.js';
 import type { ResponseEnd } from '../call/protocols.js';
 
 export interface ExchangeListener {
+  /** The piece is valid only during the call. */
   data(piece: Uint8Array): void;
   end(): void;
   /** Called once, when the exchange is closed in both directions. */
@@ -26,6 +27,8 @@ export interface FastPathExchange {
   readonly connection: Connection;
   /** Whether the client has disconnected. */
   readonly isGone: boolean;
+  /** Whether the connection has taken the whole response. Otherwise a closed exchange never reports it as sent. */
+  readonly isResponseSent: boolean;
   /** Must be called once, synchronously when the request arrives. */
   listen(listener: ExchangeListener): void;
   /** Applies backpressure until `resume`. Some bytes may still arrive. */

@@ -5,7 +5,6 @@
 import type { IncomingHttpHeaders } from 'node:http2';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { compressionNegotiate } from '@connectrpc/connect/protocol';
-import { BufferPool } from '../../../base/async/buffer-pool.js';
 import { limits } from '../../../base/limits.js';
 import { TransientMap } from '../../../base/transient-map.js';
 import type { ServerStream } from '../../../lib/http2/server-stream.js';
@@ -25,11 +24,9 @@ import {
 import { fastPathProtocol, type RpcProtocol } from '../call/protocols.js';
 import type { RpcDeps } from '../call/rpc-deps.js';
 import { FastPathCall } from './call.js';
-import { messageHeadBytesMax } from './download.js';
 import type { FastPathExchange } from './exchange.js';
 import { Http1Exchange } from './http1-exchange.js';
 import { Http2Exchange } from './http2-exchange.js';
-import { MessageMemory } from './message-memory.js';
 import type { FastPathMethod } from './method.js';
 import { RequestMessages } from './request-messages.js';
 
@@ -57,8 +54,6 @@ export class FastPath {
   readonly #calls = new TransientMap<{ readonly call: FastPathCall; readonly method: FastPathMethod }>();
   #lastId = 0;
   #isChecking = false;
-  readonly #memory = new MessageMemory();
-  readonly #pool = new BufferPool((messageHeadBytesMax + limits.fastPathCopiedBytesMax) * limits.fastPathPoolCountMax);
 
   constructor(
     private readonly deps: RpcDeps,
@@ -93,7 +88,7 @@ export class FastPath {
   #serve(method: FastPathMethod, protocol: RpcProtocol, exchange: FastPathExchange): void {
     const id = ++this.#lastId;
     let cancelDeadline: (() => void) | undefined;
-    const call: FastPathCall = new FastPathCall(this.deps, this.#pool, exchange, protocol, method, () => {
+    const call: FastPathCall = new FastPathCall(this.deps, exchange, protocol, method, () => {
       this.#calls.delete(id);
       cancelDeadline?.();
     });
@@ -136,6 +131,7 @@ export class FastPath {
     { name, serve, needsHttp2 }: FastPathMethod,
   ): Promise<void> {
     let stopWatching: (() => void) | undefined;
+    let messages: RequestMessages | undefined;
     try {
       const caller = { authorization: authorizationOf(call.requestHeaders), ...exchange.connection };
       const headers = { get: (key: string) => header(exchange, key) };
@@ -147,8 +143,7 @@ export class FastPath {
         stopWatching = this.deps.watchRevocation?.(principal, permissionOfMethod(name), () => exchange.destroy());
       const encoding = requestEncoding(exchange, protocol);
       if (timeoutError !== undefined) throw timeoutError;
-      const messages = new RequestMessages(call.envelopes, protocol, encoding, {
-        memory: this.#memory,
+      messages = new RequestMessages(call.envelopes, protocol, encoding, {
         cost: call.messageCost,
         jsonSchema: call.json?.input,
       });
@@ -157,6 +152,7 @@ export class FastPath {
     } catch (error) {
       call.fail(error);
     } finally {
+      messages?.release();
       stopWatching?.();
     }
   }

@@ -2,6 +2,7 @@
 
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import type { Clock } from '../../../base/clock.js';
+import { freeBuffer } from '../../../base/node/buffers.js';
 import { type Connection, clientOf, type ProxyDeps } from '../../auth/connection.js';
 import { lingerOver, refusedStatus } from '../../common/linger.js';
 import type { ResponseEnd } from '../call/protocols.js';
@@ -28,8 +29,16 @@ export class Http1Exchange implements FastPathExchange {
     return this.#sink.destroyed;
   }
 
+  get isResponseSent(): boolean {
+    return this.#sink.writableFinished;
+  }
+
   listen({ data, end, closed }: ExchangeListener): void {
-    this.#source.on('data', data).on('end', end);
+    const take = (piece: Buffer) => {
+      data(piece);
+      freeBuffer(piece);
+    };
+    this.#source.on('data', take).on('end', end);
     this.#sink.once('close', closed);
   }
 

@@ -42,6 +42,10 @@ export class Http2Exchange implements FastPathExchange {
     return this.#stream.isClosed;
   }
 
+  get isResponseSent(): boolean {
+    return this.#stream.isResponseSent;
+  }
+
   listen({ data, end, closed }: ExchangeListener): void {
     this.#stream.listen({
       data: (piece) => {

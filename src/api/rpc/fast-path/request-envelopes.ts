@@ -32,6 +32,7 @@ export class RequestEnvelopes {
     return !this.hasEnded && !this.#isPaused;
   }
 
+  /** The piece need not outlive the call. */
   take(piece: Uint8Array): void {
     this.receivedBytes += piece.length;
     if (this.#discarding) return;
@@ -41,6 +42,7 @@ export class RequestEnvelopes {
       this.fail(error);
     }
     this.onChange();
+    this.reader.keep();
     if (this.reader.heldBytes < limits.fastPathHeldBytesMax) return;
     this.#isPaused = true;
     this.#exchange.pause();
@@ -78,7 +80,8 @@ export class RequestEnvelopes {
 
   /** Call after taking bytes. The sender stays paused while too many are left. */
   resume(): void {
-    if (this.reader.heldBytes >= limits.fastPathHeldBytesMax && !this.#discarding) {
+    this.reader.keep();
+    if (this.reader.heldBytes >= limits.fastPathHeldBytesMax) {
       this.#exchange.credit?.(this.reader.heldBytes);
       return;
     }
@@ -110,10 +113,22 @@ export class RequestEnvelopes {
     return this.reader.takeUnframed();
   }
 
-  /** Discards the rest of the request, and terminates it if that exceeds the limits of `linger`. */
-  discard(clock: Clock): void {
-    if (this.hasEnded || this.#exchange.isGone) return;
+  /** The most bytes that a body without envelopes can have. */
+  unframedBytesMax({ bytesMax }: MessageLimits): number {
+    return this.hasEnded ? this.receivedBytes : Number(this.#exchange.headers['content-length']) || bytesMax;
+  }
+
+  /** Drops the buffered bytes, and all that follow. Pauses the sender until `linger`. */
+  discard(): void {
     this.#discarding = true;
+    this.onChange = () => {};
+    this.reader.clear();
+    if (!this.hasEnded) this.#exchange.pause();
+  }
+
+  /** After `discard`: resumes the sender, and terminates the request if it exceeds the limits of `linger`. */
+  linger(clock: Clock): void {
+    if (this.hasEnded || this.#exchange.isGone) return;
     this.#exchange.linger(clock, () => this.receivedBytes);
     this.#exchange.resume();
   }

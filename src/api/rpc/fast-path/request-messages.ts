@@ -1,15 +1,15 @@
-// Reassembles and decompresses the messages of a fast-path request, within the limits of its method.
+// Reassembles and decompresses the messages of a fast-path request, within the limits of its method. A message is in
+// pooled memory: it and everything that is decoded from it are valid until the next message begins, or until `release`.
 
 import { type DescMessage, fromBinary, type MessageShape } from '@bufbuild/protobuf';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { compressedFlag } from '@connectrpc/connect/protocol';
 import { limits } from '../../../base/limits.js';
-import { RunList } from '../../flow/run-list.js';
+import { GrowingBuffer } from '../../../base/node/growing-buffer.js';
 import type { MessageEncoding } from '../call/message-compression.js';
 import { type MessageCost, malformedMessage } from '../call/message-limits.js';
 import type { RpcProtocol } from '../call/protocols.js';
 import { binaryMessage } from './json-messages.js';
-import type { MessageMemory } from './message-memory.js';
 import type { RequestEnvelopes } from './request-envelopes.js';
 
 /** More bytes are needed. */
@@ -22,7 +22,6 @@ type Read<T> = (bytes: Uint8Array, cost: MessageCost) => T | Promise<T>;
 type Step<T> = T | undefined | typeof waits | typeof nothing;
 
 interface RequestMessagesDeps {
-  readonly memory: MessageMemory;
   readonly cost: MessageCost;
   /** The type of the message, if it arrives as JSON. */
   readonly jsonSchema: DescMessage | undefined;
@@ -33,28 +32,23 @@ export class RequestMessages {
   readonly #protocol: RpcProtocol;
   readonly #encoding: MessageEncoding | undefined;
   readonly #jsonSchema: DescMessage | undefined;
-  readonly #memory: MessageMemory;
   /** Charged with each message until the next one begins, or until `release`. */
   readonly #cost: MessageCost;
   /** Whether a message's head has been read, but not all its bytes. */
   #isInside = false;
-  /** The runs of the current message. */
-  #runs = new RunList();
-  /** The last message, if it was reassembled in pooled memory. */
-  #joined: Uint8Array | undefined;
+  readonly #message = new GrowingBuffer();
 
   constructor(
     envelopes: RequestEnvelopes,
     protocol: RpcProtocol,
     encoding: MessageEncoding | undefined,
-    { memory, cost, jsonSchema }: RequestMessagesDeps,
+    { cost, jsonSchema }: RequestMessagesDeps,
   ) {
     this.#jsonSchema = jsonSchema;
     this.#cost = cost;
     this.envelopes = envelopes;
     this.#protocol = protocol;
     this.#encoding = encoding;
-    this.#memory = memory;
   }
 
   /**
@@ -81,7 +75,7 @@ export class RequestMessages {
       const head = this.envelopes.nextHead();
       if (head === undefined) return waits;
       if (!head) return undefined;
-      this.#cost.release();
+      this.release();
       this.#isInside = true;
     }
     if (!this.collect()) return waits;
@@ -110,11 +104,11 @@ export class RequestMessages {
       const run = this.envelopes.nextUnframedRun(this.#cost.limits);
       if (run !== undefined) {
         this.#cost.add(run.length);
-        this.#runs.push(run);
+        this.#message.append(run, this.envelopes.unframedBytesMax(this.#cost.limits));
       } else if (this.envelopes.hasEnded) break;
       else await this.#change();
     }
-    const bytes = this.#join();
+    const bytes = this.#message.bytes;
     return this.#encoding === undefined ? bytes : this.#cost.decompress(bytes, this.#encoding);
   }
 
@@ -135,15 +129,13 @@ export class RequestMessages {
   /** Frees the last message. Neither its bytes nor anything decoded from them may be used afterwards. */
   release(): void {
     this.#cost.release();
-    if (this.#joined !== undefined) this.#memory.release(this.#joined);
-    this.#joined = undefined;
+    this.#message.release();
   }
 
   /** Starts collecting a message whose first bytes the caller has already taken. */
   begin(taken: Uint8Array): void {
-    this.#cost.release();
-    this.#runs = new RunList();
-    if (taken.length > 0) this.#runs.push(taken);
+    this.release();
+    this.#message.append(taken, this.envelopes.reader.length);
   }
 
   /** Collects the available bytes of the current message. Returns whether it is complete. */
@@ -153,7 +145,7 @@ export class RequestMessages {
       const run = envelopes.nextRun(envelopes.reader.remaining);
       if (run === undefined) return false;
       this.#cost.add(run.length);
-      this.#runs.push(run);
+      this.#message.append(run, envelopes.reader.length);
     }
     return true;
   }
@@ -161,20 +153,13 @@ export class RequestMessages {
   /** Parses the collected message; undefined for an end-of-stream envelope. */
   decode<T>(read: Read<T>): Promise<T | undefined> | T | undefined {
     const { flags } = this.envelopes.reader;
-    const bytes = this.#join();
+    const bytes = this.#message.bytes;
     const isEnd = this.#protocol.hasEnvelopes && (flags & this.#protocol.endFlag) !== 0;
     if ((flags & compressedFlag) === 0) return isEnd ? undefined : read(bytes, this.#cost);
     if (this.#encoding === undefined) {
       throw new ConnectError('received compressed envelope, but do not know how to decompress', Code.Internal);
     }
     return this.#cost.decompress(bytes, this.#encoding).then((plain) => (isEnd ? undefined : read(plain, this.#cost)));
-  }
-
-  #join(): Uint8Array {
-    const { runs } = this.#runs;
-    this.#runs = new RunList();
-    this.#joined = runs.length === 1 ? undefined : this.#memory.join(runs);
-    return this.#joined ?? runs[0]!;
   }
 
   #change(): Promise<void> {

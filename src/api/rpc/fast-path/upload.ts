@@ -24,7 +24,7 @@ import { ChunkPrefix, type MessagePrefix } from './chunk-prefix.js';
 import { messageReader, type RequestMessages } from './request-messages.js';
 
 const readMessage = messageReader(UploadRequestSchema);
-/** Decodes a copy: the digest is a view, and would keep the socket's buffer alive during the upload. */
+/** Decodes a copy: the digest is a view, and outlives the message. */
 const readRequest = (message: Uint8Array, cost: MessageCost) => readMessage(message.slice(), cost);
 
 export async function serveUpload(
@@ -36,8 +36,8 @@ export async function serveUpload(
   const digest = declaredDigest(first);
   const batches = new BatchBuffers(digest.size, call.memory);
   const stopWatching = deps.isReplicaDraining && abortWhenSuspended(call, digest.size, batches, deps.isReplicaDraining);
+  const chunks = new UploadChunks(messages, digest, batches);
   try {
-    const chunks = new UploadChunks(messages, digest, batches);
     const response = await writeUpload(deps, digest, chunks.source, {
       signal: call.signal,
       ...writeOptionsOf(first, call.principal),
@@ -45,7 +45,7 @@ export async function serveUpload(
     return [envelopeOf(toBinary(UploadResponseSchema, create(UploadResponseSchema, response)))];
   } finally {
     stopWatching?.();
-    batches.close();
+    chunks.close();
   }
 }
 
@@ -126,6 +126,12 @@ export class UploadChunks implements BatchFeed {
   leave(): void {
     this.hasEnded = true;
     this.#messages.envelopes.onChange = () => {};
+  }
+
+  /** Must be called when the store has finished, even if it has not read everything. */
+  close(): void {
+    void this.source.return();
+    this.#batches.close();
   }
 
   fill(): void {

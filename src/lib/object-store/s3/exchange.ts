@@ -3,6 +3,7 @@
 
 import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { assert, CairnError } from '../../../base/errors.js';
+import { freeBuffer } from '../../../base/node/buffers.js';
 import { copyShared } from '../../../base/node/copy-shared.js';
 import type { Route } from '../../../base/node/route.js';
 import { FailedAttempt } from './attempts.js';
@@ -119,9 +120,13 @@ function readResponse(
     };
     if (method !== 'HEAD') checkSize(Number(headers['content-length'] ?? 0));
     response.on('data', (piece: Uint8Array) => {
-      if (target === undefined) pieces.push(piece);
-      else copyShared(piece, target, size);
+      const at = size;
       size += piece.length;
+      if (target === undefined) pieces.push(piece);
+      else {
+        copyShared(piece, target, at);
+        freeBuffer(piece);
+      }
       checkSize(size);
     });
     response.on('end', () => {
@@ -132,13 +137,14 @@ function readResponse(
   });
 }
 
-/** Copies the pieces once, into a buffer of their own that is not zeroed first. */
+/** Copies the pieces once, into a buffer of their own that is not zeroed first, and frees them. */
 function joined(pieces: readonly Uint8Array[], size: number): Uint8Array {
   const body = new Uint8Array(Buffer.allocUnsafeSlow(size).buffer);
   let offset = 0;
   for (const piece of pieces) {
     body.set(piece, offset);
     offset += piece.length;
+    freeBuffer(piece);
   }
   return body;
 }

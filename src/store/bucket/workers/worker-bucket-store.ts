@@ -14,6 +14,7 @@ import type {
 } from '../../../base/blob-store.js';
 import { type BlobHash, emptyDigest, formatHash } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
+import { checkExpected } from '../../../base/expected-blob.js';
 import type { KeyRecordStore } from '../../../base/key-record-store.js';
 import { limits } from '../../../base/limits.js';
 import type { ByteRange } from '../../../base/range.js';
@@ -104,7 +105,9 @@ export class WorkerBucketStore extends WorkerStore<WorkerBucketStoreDeps> {
       return super.spoolAndCommit(source, options);
     }
     throwIfCanceled(options.signal);
-    return this.commit({ kind: 'packed', digest: digestBlob(source), bytes: source }, options);
+    const digest = digestBlob(source);
+    checkExpected(options.expect, digest);
+    return this.commit({ kind: 'packed', digest, bytes: source }, options);
   }
 
   protected async closeFiles(): Promise<void> {

@@ -3,10 +3,12 @@
 
 import { allDone } from '../../../base/async/all-done.js';
 import type { BlobHandle } from '../../../base/blob-store.js';
-import { concatBytes } from '../../../base/bytes.js';
+import { joinInto } from '../../../base/bytes.js';
 import { type Digest, formatHash } from '../../../base/digest.js';
 import { errorCode, lostContent } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import { scratchBytes } from '../../../base/node/buffer-pair.js';
+import { withBuffers } from '../../../base/node/buffer-scope.js';
 import type { ByteRange } from '../../../base/range.js';
 import { type LocatedChunk, locateChunks } from '../../../format/chunk/locate-chunks.js';
 import type { Manifest } from '../../../format/chunk/manifest-builder.js';
@@ -34,26 +36,28 @@ export class ChunkedBlob {
   }
 
   /** Like `BlobHandle.read`. */
-  async read(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
+  read(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
     const length = range.end - range.start;
-    const parts = await this.#readParts(range, (chunk, part) =>
-      chunk.read(part, part.end - part.start === length ? scratch : undefined),
-    );
-    if (parts.length === 1) return parts[0]!;
-    if (scratch === undefined || scratch.length < length) return concatBytes(parts);
-    let at = 0;
-    for (const part of parts) {
-      scratch.set(part, at);
-      at += part.length;
-    }
-    return scratch.subarray(0, length);
+    return withBuffers(async (buffers) => {
+      const parts = await this.#readParts(range, (chunk, part) =>
+        chunk.read(
+          part,
+          part.end - part.start === length ? scratch : buffers.take(scratchBytes(part, chunk.digest.size)),
+        ),
+      );
+      return parts.length === 1 ? parts[0]! : joinInto(scratch, parts);
+    });
   }
 
   /** Like `BlobHandle.readCompressed`. Chunks that are stored plain are compressed now. */
-  async readCompressed(range: ByteRange): Promise<Uint8Array> {
-    const read = async (chunk: BlobHandle, part: ByteRange) =>
-      chunk.readCompressed?.(part) ?? transientFrame(await chunk.read(part));
-    return concatBytes(await this.#readParts(range, read));
+  readCompressed(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
+    return withBuffers(async (buffers) => {
+      const read = async (chunk: BlobHandle, part: ByteRange) => {
+        const buffer = buffers.take(scratchBytes(part, chunk.digest.size));
+        return chunk.readCompressed?.(part, buffer) ?? transientFrame(await chunk.read(part, buffer));
+      };
+      return joinInto(scratch, await this.#readParts(range, read));
+    });
   }
 
   /** Reads the part of each chunk that is in the range, concurrently. */

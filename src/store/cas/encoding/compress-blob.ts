@@ -8,7 +8,8 @@ import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { createHasher } from '../../../lib/blake3/hasher.js';
 import { blockCount } from '../../../lib/log/block-checksums.js';
-import { compress, decompress, rawFrame } from '../../../lib/zstd/zstd.js';
+import { frameBytesMax } from '../../../lib/zstd/frame-format.js';
+import { compress, compressInto, decompress, rawFrame } from '../../../lib/zstd/zstd.js';
 import type { Pause } from './encodable-store.js';
 import { FrameTable } from './frame-table.js';
 
@@ -82,11 +83,16 @@ export function frameOf(bytes: Uint8Array, level: number): Uint8Array {
   return frame.length <= (1 - limits.compressionGainFractionMin) * bytes.length ? frame : rawFrame(bytes);
 }
 
-/** Like `frameOf`, for an upload to a cache, where even a small gain raises the hit rate. */
-export function uploadFrameOf(block: Uint8Array): Uint8Array {
-  const frame = compress(block, limits.uploadCompressionLevel);
+/** Like `frameOf`, for an upload to a cache, where even a small gain raises the hit rate. Writes to the start of `target`. */
+export function uploadFrameOf(block: Uint8Array, target: Uint8Array): Uint8Array {
+  const frame = compressInto(target, block, limits.uploadCompressionLevel);
   // libzstd has made a raw frame itself if the block does not shrink at all.
-  return frame.length > block.length || uploadShrinks(frame.length, block.length) ? frame : rawFrame(block);
+  return frame.length > block.length || uploadShrinks(frame.length, block.length) ? frame : rawFrame(block, target);
+}
+
+/** The space that `uploadFrameOf` needs for all blocks of so many bytes. */
+export function uploadFramesBytesMax(size: number): number {
+  return size + blockCount(size) * (frameBytesMax(blockBytes) - blockBytes);
 }
 
 export function uploadShrinks(storedSize: number, size: number): boolean {

@@ -1,9 +1,11 @@
 // Reads ranges of a blob that is stored as one zstd frame per block, for any number of concurrent readers.
 
-import { concatBytes } from '../../../base/bytes.js';
+import { joinInto } from '../../../base/bytes.js';
 import type { Digest } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
+import { withBuffer } from '../../../base/node/buffers.js';
 import type { ByteRange } from '../../../base/range.js';
+import { frameBytesMax } from '../../../lib/zstd/frame-format.js';
 import { frameOf } from './compress-blob.js';
 import { decodeFrame, decodeFrameCached } from './decode-frame.js';
 import type { StoredFrames } from './stored-frames.js';
@@ -32,8 +34,11 @@ export class CompressedBlob {
   ) {}
 
   /** Like `BlobHandle.read`. */
-  async read(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
-    const blocks = await this.#touchedBy(range);
+  read(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
+    return this.#withBlocks(range, (blocks) => this.#decode(blocks, range, scratch));
+  }
+
+  #decode(blocks: readonly TouchedBlock[], range: ByteRange, scratch: Uint8Array | undefined): Uint8Array {
     const length = range.end - range.start;
     const bytes =
       scratch !== undefined && scratch.length >= length
@@ -53,21 +58,26 @@ export class CompressedBlob {
   }
 
   /** Like `BlobHandle.readCompressed`. */
-  async readCompressed(range: ByteRange): Promise<Uint8Array> {
-    const blocks = await this.#touchedBy(range);
-    return concatBytes(
-      blocks.map(({ block, frame, from, to, isWhole }) =>
-        isWhole
-          ? frame
-          : frameOf(decodeFrameCached(this.digest, block, frame).subarray(from, to), limits.transientCompressionLevel),
-      ),
-    );
+  readCompressed(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
+    const frameFor = ({ block, frame, from, to, isWhole }: TouchedBlock) =>
+      isWhole
+        ? frame
+        : frameOf(decodeFrameCached(this.digest, block, frame).subarray(from, to), limits.transientCompressionLevel);
+    return this.#withBlocks(range, (blocks) => joinInto(scratch, blocks.map(frameFor)));
   }
 
-  async #touchedBy({ start, end }: ByteRange): Promise<TouchedBlock[]> {
+  /** The frames are valid only during `use`. */
+  #withBlocks(range: ByteRange, use: (blocks: readonly TouchedBlock[]) => Uint8Array): Promise<Uint8Array> {
+    // The read of a record is aligned to the record's own blocks, which may add one at each end.
+    const blocksMax = Math.ceil(range.end / blockBytes) - Math.floor(range.start / blockBytes) + 2;
+    const bytesMax = Math.min(this.digest.size, blocksMax * frameBytesMax(blockBytes));
+    return withBuffer(bytesMax, async (buffer) => use(await this.#touchedBy(range, buffer)));
+  }
+
+  async #touchedBy({ start, end }: ByteRange, scratch: Uint8Array): Promise<TouchedBlock[]> {
     if (start === end) return [];
     const firstBlock = Math.floor(start / blockBytes);
-    const frames = await this.frames.read(firstBlock, Math.ceil(end / blockBytes));
+    const frames = await this.frames.read(firstBlock, Math.ceil(end / blockBytes), scratch);
     return frames.map((frame, index) => {
       const block = firstBlock + index;
       const offset = block * blockBytes;

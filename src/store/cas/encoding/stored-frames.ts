@@ -11,8 +11,8 @@ import { frameEntryBytes } from '../rows/blob-records.js';
 import { FrameTable } from './frame-table.js';
 
 export interface StoredFrames {
-  /** One frame for each block in [firstBlock, blockEnd). Throws `corrupt` if one is damaged. */
-  read(firstBlock: number, blockEnd: number): Promise<Uint8Array[]>;
+  /** One frame for each block in [firstBlock, blockEnd). Throws `corrupt` if one is damaged. They may be in `scratch`. */
+  read(firstBlock: number, blockEnd: number, scratch?: Uint8Array): Promise<Uint8Array[]>;
   close(): Promise<void>;
 }
 
@@ -20,8 +20,8 @@ export interface StoredFrames {
 export function packedFrames(record: RecordReader, starts: readonly number[]): StoredFrames {
   const startOf = (block: number) => starts[block] ?? record.payloadBytes;
   return {
-    async read(firstBlock, blockEnd) {
-      const bytes = await record.read({ start: startOf(firstBlock), end: startOf(blockEnd) });
+    async read(firstBlock, blockEnd, scratch) {
+      const bytes = await record.read({ start: startOf(firstBlock), end: startOf(blockEnd) }, scratch);
       return splitAt(bytes, firstBlock, blockEnd, startOf);
     },
     close: () => record.close(),
@@ -40,11 +40,12 @@ export class FileFrames implements StoredFrames {
 
   constructor(private readonly deps: FileFramesDeps) {}
 
-  async read(firstBlock: number, blockEnd: number): Promise<Uint8Array[]> {
+  async read(firstBlock: number, blockEnd: number, scratch?: Uint8Array): Promise<Uint8Array[]> {
     const { file } = this.deps;
     const page = this.#page?.covers(firstBlock, blockEnd) ? this.#page : await this.#loadPage(firstBlock);
     const start = page.startOf(firstBlock);
-    const bytes = Buffer.allocUnsafeSlow(page.startOf(blockEnd) - start);
+    const length = page.startOf(blockEnd) - start;
+    const bytes = scratch && scratch.length >= length ? scratch.subarray(0, length) : Buffer.allocUnsafeSlow(length);
     const got = await readPromptly(file, bytes, start);
     if (got < bytes.length) throw new CairnError('corrupt', `${file.path} ends ${bytes.length - got} bytes too early`);
     const frames = splitAt(bytes, firstBlock, blockEnd, (block) => page.startOf(block));

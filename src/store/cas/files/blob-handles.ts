@@ -32,7 +32,7 @@ async function readAgain(
 /** An open blob in one of its stored forms. Its reads verify what they return, and throw `corrupt` otherwise. */
 export interface BlobContent {
   read(range: ByteRange, scratch: Uint8Array | undefined): Promise<Uint8Array>;
-  readCompressed?(range: ByteRange): Promise<Uint8Array>;
+  readCompressed?(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array>;
   readonly willRead?: BlobHandle['willRead'];
   /** The file that holds exactly the blob's bytes, if there is one. */
   readonly path?: string | undefined;
@@ -49,7 +49,7 @@ export interface ContentOwner {
 export class LocalHandle implements BlobHandle {
   readonly localPath: string | undefined;
   readonly willRead: BlobHandle['willRead'];
-  declare readonly readCompressed?: (range: ByteRange) => Promise<Uint8Array>;
+  declare readonly readCompressed?: (range: ByteRange, scratch?: Uint8Array) => Promise<Uint8Array>;
   readonly #content: BlobContent;
   readonly #owner: ContentOwner;
   #closing: Promise<void> | undefined;
@@ -64,9 +64,9 @@ export class LocalHandle implements BlobHandle {
     this.#content = content;
     this.#owner = owner;
     if (content.readCompressed === undefined) return;
-    this.readCompressed = async (range) => {
+    this.readCompressed = async (range, scratch) => {
       this.#check(range);
-      const read = () => content.readCompressed!(range);
+      const read = () => content.readCompressed!(range, scratch);
       return read().catch((error: unknown) => readAgain(error, read, owner.damaged));
     };
   }

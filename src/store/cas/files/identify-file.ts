@@ -72,7 +72,7 @@ async function* blocksOf(file: OpenFile, size: number) {
 function firstBlock(bytes: Uint8Array): { frame: Uint8Array; content: Uint8Array } | undefined {
   try {
     const [frame] = splitFrames(bytes);
-    const content = frame && decompressFrame(frame, blockBytes);
+    const content = frame && decompressFrame(frame, new Uint8Array(blockBytes));
     return content?.length ? { frame: frame!.bytes, content } : undefined;
   } catch (error) {
     if (errorCode(error) !== 'invalid_argument') throw error;

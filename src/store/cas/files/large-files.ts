@@ -108,7 +108,7 @@ export class LargeFiles {
     return directoryOf(this.#root, hex);
   }
 
-  /** Closes a temporary file and renames it into `large/`. For a durable blob, the caller must sync it first. */
+  /** Renames a temporary file into `large/`. It stays open. For a durable blob, the caller must sync it and its directory. */
   async adopt(temporary: OpenFile, hash: BlobHash): Promise<LargeFileName> {
     const name = { hash, file: new DataView(this.#random.bytes(4).buffer).getUint32(0, true) };
     const directory = this.#directoryOf(hashHex(hash));
@@ -119,7 +119,6 @@ export class LargeFiles {
       this.#madeDirectories.add(directory);
       this.#wasUsed = true;
     }
-    await temporary.close();
     await this.#fs.rename(temporary.path, this.pathOf(name));
     return name;
   }

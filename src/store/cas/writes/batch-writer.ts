@@ -8,6 +8,7 @@ import type { Digest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { checkExpected } from '../../../base/expected-blob.js';
 import { limits } from '../../../base/limits.js';
+import { BufferScope } from '../../../base/node/buffer-scope.js';
 import type { TurnBudget } from '../../../base/node/turn-budget.js';
 import type { Quota } from '../../../base/quota.js';
 import { digestBlob } from '../../../lib/blake3/hasher.js';
@@ -43,6 +44,8 @@ export class BatchWriter implements AppendObserver {
   /** For a blob in flight, this holds the result that it gets on success. */
   readonly #results: (WriteResult | CairnError)[];
   readonly #others: Promise<void>[] = [];
+  /** For the frames of the blobs. */
+  readonly #buffers = new BufferScope();
   #inFlight = 0;
   #onIdle: (() => void) | undefined;
   /** The first error that is not a `CairnError`. It means a bug, so the whole call fails with it. */
@@ -70,6 +73,7 @@ export class BatchWriter implements AppendObserver {
         this.#onIdle = resolve;
       });
     }
+    this.#buffers.end(true);
     if (this.#defect !== undefined) throw this.#defect;
     return this.#results;
   }
@@ -109,7 +113,7 @@ export class BatchWriter implements AppendObserver {
       digest.size === 0 || (collectable ? catalog.hasIntact(digest.hash) : catalog.hasStandalone(digest.hash));
     // A collectable write that repairs a damaged blob may have to leave it standalone; `commitSmall` decides that.
     const isRepair = !existed && collectable && catalog.has(digest.hash);
-    const blob = compresses && !existed ? compressPacked(received) : received;
+    const blob = compresses && !existed ? compressPacked(received, this.#buffers) : received;
     if (!existed && (isRepair || quota?.hasSpace(blob.bytes.length) === false || !commits.tryBegin(digest.hash))) {
       this.#track(index, this.deps.commitSmall(blob));
       return;

@@ -2,12 +2,14 @@
 // becomes visible when its record is durable. A damaged copy is removed only after its replacement is durable, so a
 // false damage report costs an upload, never a blob.
 
+import { allDone } from '../../../base/async/all-done.js';
 import { Listeners } from '../../../base/async/listeners.js';
 import { NameLocks } from '../../../base/async/name-locks.js';
-import type { Collectable, WriteOptions, WriteResult } from '../../../base/blob-store.js';
+import type { Collectable, WriteResult } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, emptyDigest, hashKey } from '../../../base/digest.js';
 import { assert, errorCode } from '../../../base/errors.js';
-import { checkExpected } from '../../../base/expected-blob.js';
+import type { KeyRecord } from '../../../base/key-record-store.js';
+import { withBuffers } from '../../../base/node/buffer-scope.js';
 import type { Quota } from '../../../base/quota.js';
 import type { DiskReserve } from '../../../lib/log/disk-reserve.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
@@ -31,6 +33,7 @@ import type { SyncFailure } from '../sync-failure.js';
 import { CommitQueue } from './commit-queue.js';
 import { compressPacked, type PackedBlob, packedKindOf, packedRecordOf } from './packed-blob.js';
 import { dropSpooled, type Spooled, spooledSize } from './spool.js';
+import type { CommitOptions } from './write-blob.js';
 
 export interface BlobCommitsDeps extends OldFilesDeps {
   readonly catalog: Catalog;
@@ -58,7 +61,12 @@ export interface NewFile extends Omit<LargeFileRecord, 'file' | 'unsynced'> {
   readonly isIncompressible?: boolean | undefined;
   /** See `BlobCommits.append`. */
   readonly isRewrite?: true | undefined;
+  /** Called in the turn in which the file's record joins the next group commit. */
+  readonly onQueued?: (() => void) | undefined;
 }
+
+/** A spooled blob in its stored form. */
+type NewBlob = Spooled & Pick<NewFile, 'onQueued'>;
 
 export class BlobCommits {
   readonly queue = new CommitQueue();
@@ -70,16 +78,33 @@ export class BlobCommits {
     private readonly deps: BlobCommitsDeps,
     /** See `confirmFiles` in `missing-files.ts`. */
     private readonly confirmFile: (hash: BlobHash) => Promise<unknown> | undefined,
+    private readonly writeKeyRecord: (keyRecord: KeyRecord) => Promise<void>,
   ) {}
 
-  /** Takes ownership of `received`. */
-  async commit(received: Spooled, { expect, collectable }: WriteOptions): Promise<WriteResult> {
-    const { digest } = received;
-    const { files, quota, compresses } = this.deps;
-    const spooled: Spooled =
-      compresses && received.kind === 'packed' ? { ...compressPacked(received), kind: 'packed' } : received;
+  /** Takes ownership of the blob, which the caller has verified. */
+  commit(spooled: Spooled, { collectable, keyRecord }: CommitOptions): Promise<WriteResult> {
+    if (keyRecord !== undefined) return this.#commitWithKeyRecord(spooled, collectable, keyRecord);
+    if (!this.deps.compresses || spooled.kind !== 'packed') return this.#commit(spooled, collectable);
+    return withBuffers((buffers) => this.#commit({ ...compressPacked(spooled, buffers), kind: 'packed' }, collectable));
+  }
+
+  async #commitWithKeyRecord(spooled: Spooled, collectable: Collectable | undefined, keyRecord: KeyRecord) {
+    let writing: Promise<void> | undefined;
+    const onQueued = () => {
+      writing = this.writeKeyRecord(keyRecord);
+      // If the blob fails too, the caller gets that error.
+      writing.catch(() => {});
+    };
+    const result = await this.#commit({ ...spooled, onQueued }, collectable);
+    // A blob that was stored already has appended no record.
+    await (writing ?? this.writeKeyRecord(keyRecord));
+    return result;
+  }
+
+  async #commit(spooled: NewBlob, collectable: Collectable | undefined): Promise<WriteResult> {
+    const { digest } = spooled;
+    const { files, quota } = this.deps;
     try {
-      checkExpected(expect, digest);
       if (digest.size === 0) return this.result(emptyDigest, true);
       if (collectable) await this.deps.allow(recordsFor(collectable));
       if (spooledSize(spooled) < digest.size) await this.deps.allow('encoded');
@@ -102,7 +127,7 @@ export class BlobCommits {
   }
 
   /** Writers of the same blob take turns, so that the cache makes space for it once. */
-  #commitAfterEviction(spooled: Spooled, collectable: Collectable | undefined, quota: Quota): Promise<boolean> {
+  #commitAfterEviction(spooled: NewBlob, collectable: Collectable | undefined, quota: Quota): Promise<boolean> {
     const { catalog } = this.deps;
     const { hash } = spooled.digest;
     const size = spooledSize(spooled);
@@ -121,7 +146,7 @@ export class BlobCommits {
 
   /** Returns whether the blob was stored already. A caller that has reserved the space passes no `quota`. */
   #commitUnlessStored(
-    spooled: Spooled,
+    spooled: NewBlob,
     collectable: Collectable | undefined,
     quota: Quota | undefined,
   ): Promise<boolean> {
@@ -148,7 +173,7 @@ export class BlobCommits {
     return replaced === undefined || replaced.collectable !== undefined;
   }
 
-  async #commitNew(spooled: Spooled, collectable: Collectable | undefined, quota: Quota | undefined): Promise<void> {
+  async #commitNew(spooled: NewBlob, collectable: Collectable | undefined, quota: Quota | undefined): Promise<void> {
     const { syncFailure, reserve } = this.deps;
     const { hash } = spooled.digest;
     const size = spooledSize(spooled);
@@ -166,6 +191,7 @@ export class BlobCommits {
             table: spooled.table,
             storedSize: spooled.storedSize,
             isIncompressible: spooled.isIncompressible,
+            onQueued: spooled.onQueued,
             collectable,
             isMovable: spooled.storedSize === undefined || undefined,
           }));
@@ -237,21 +263,24 @@ export class BlobCommits {
   /** Within a commit: takes over the temporary file, appends its record, and removes the file of the blob's old record. */
   async commitFile(
     digest: Digest,
-    { temporary, table, isRewrite, isIncompressible, ...about }: NewFile,
+    { temporary, table, isRewrite, isIncompressible, onQueued, ...about }: NewFile,
   ): Promise<void> {
     const { log, catalog, files, durability, lagging, syncFailure } = this.deps;
     // A record that outlives its unsynced file loses the blob, so a file that replaces another copy is always synced.
     // So is a compressed file: recovery, also that of 0.3.0, verifies an unsynced file as a plain one.
     const lazily = durability === 'memory' && !catalog.has(digest.hash) && about.storedSize === undefined;
-    if (!lazily) await syncFailure.guard(() => temporary.sync());
     const replaced = await this.#replacedFile(digest.hash);
     const name = await files.adopt(temporary, digest.hash);
     try {
-      if (!lazily) await syncFailure.guard(() => files.syncDirectory(digest.hash));
+      // Until its record is durable the file is an orphan, so its bytes and its name may become durable in any order.
+      const syncs = lazily ? [] : [() => temporary.sync(), () => files.syncDirectory(digest.hash)];
+      await allDone(syncs.map((sync) => syncFailure.guard(sync))).finally(() => temporary.close());
       syncFailure.refuseWrites();
       if (lazily) lagging.addUnsynced(name);
       const record = largeBlobRecord(digest, { ...about, file: name.file, unsynced: lazily }, table);
-      await this.append(record, isRewrite, isIncompressible);
+      const appending = this.append(record, isRewrite, isIncompressible);
+      onQueued?.();
+      await appending;
     } catch (error) {
       lagging.forgetUnsynced(name);
       // The record may be in the log nevertheless, so keep the file. Recovery removes it if it is an orphan.

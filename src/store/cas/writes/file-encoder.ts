@@ -3,7 +3,7 @@
 
 import { limits } from '../../../base/limits.js';
 import { BlockChecksums } from '../../../lib/log/block-checksums.js';
-import { compress } from '../../../lib/zstd/zstd.js';
+import { compressInto } from '../../../lib/zstd/zstd.js';
 import { uploadFrameOf, uploadShrinks } from '../encoding/compress-blob.js';
 import { FrameTable } from '../encoding/frame-table.js';
 
@@ -24,19 +24,19 @@ export class FileEncoder {
 
   constructor(private readonly compresses: boolean) {}
 
-  /** Returns the bytes to write. With compression, each piece must be one block. */
-  encode(piece: Uint8Array): Uint8Array {
+  /** Returns the bytes to write. With compression, each piece must be one block, and its frame goes to `target`. */
+  encode(piece: Uint8Array, target: Uint8Array): Uint8Array {
     const offset = this.#size;
     this.#size += piece.length;
     if (this.compresses && (offset === 0 || this.#frames !== undefined)) {
-      const frame = uploadFrameOf(piece);
+      const frame = uploadFrameOf(piece, target);
       if (uploadShrinks(frame.length, piece.length)) this.#frames ??= FrameTable.empty(1);
       this.#frames?.append(frame);
       if (this.#frames !== undefined) return frame;
     } else if (this.compresses && offset % limits.compressionSampleSpacingBytes === limits.blockBytes) {
       const sample = piece.subarray(0, limits.compressionSampleBytes);
       this.#sampledBytes += sample.length;
-      this.#savedBytes += sample.length - compress(sample, limits.transientCompressionLevel).length;
+      this.#savedBytes += sample.length - compressInto(target, sample, limits.transientCompressionLevel).length;
     }
     return piece;
   }

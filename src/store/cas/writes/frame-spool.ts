@@ -63,7 +63,7 @@ export class FrameSpool {
   }
 
   /** Does nothing after `finish`. */
-  async discard(): Promise<void> {
+  async close(): Promise<void> {
     if (!this.#isHashing) return;
     this.#isHashing = false;
     this.#hasher.discard();

@@ -1,10 +1,10 @@
 // A blob on its way into the log, and its compression by a store that compresses during the write.
 
 import type { Collectable, NamedBlob } from '../../../base/blob-store.js';
-import { concatBytes } from '../../../base/bytes.js';
 import { limits } from '../../../base/limits.js';
+import type { BufferScope } from '../../../base/node/buffer-scope.js';
 import type { NewRecord } from '../../../lib/log/record.js';
-import { isCompressibleSize, uploadFrameOf, uploadShrinks } from '../encoding/compress-blob.js';
+import { isCompressibleSize, uploadFrameOf, uploadFramesBytesMax, uploadShrinks } from '../encoding/compress-blob.js';
 import { framesRecord, packedBlobRecord } from '../rows/blob-records.js';
 import { type BlobRow, roundStoredSize } from '../rows/table-slot.js';
 
@@ -20,20 +20,25 @@ export function isPackable({ digest, bytes, form }: PackedBlob, packs: true | un
   return (form ? digest.size : bytes.length) <= (packs ? limits.packableBlobBytesMax : limits.packedBlobBytesMax);
 }
 
-/** Idempotent. */
-export function compressPacked(blob: PackedBlob): PackedBlob {
+/** Idempotent. New frames are in one of `buffers`. */
+export function compressPacked(blob: PackedBlob, buffers: BufferScope): PackedBlob {
   const { digest, bytes, form, frame } = blob;
   if (form !== undefined || !isCompressibleSize(digest.size)) return blob;
   // A frame that saves little may come from a client that has hardly tried.
   if (frame !== undefined && frame.length <= limits.keptFrameFractionMax * digest.size) {
     return { digest, bytes: frame, form: [frame.length] };
   }
-  const frames: Uint8Array[] = [];
-  for (let at = 0; at < bytes.length; at += blockBytes) frames.push(uploadFrameOf(bytes.subarray(at, at + blockBytes)));
-  const lengths = frames.map(({ length }) => length);
-  const storedSize = lengths.reduce((sum, length) => sum + length);
-  if (!uploadShrinks(storedSize, digest.size)) return { digest, bytes, form: 'incompressible' };
-  return { digest, bytes: frames.length === 1 ? frames[0]! : concatBytes(frames), form: lengths };
+  const frames = buffers.take(uploadFramesBytesMax(bytes.length));
+  const lengths: number[] = [];
+  let storedSize = 0;
+  for (let at = 0; at < bytes.length; at += blockBytes) {
+    const { length } = uploadFrameOf(bytes.subarray(at, at + blockBytes), frames.subarray(storedSize));
+    lengths.push(length);
+    storedSize += length;
+  }
+  if (uploadShrinks(storedSize, digest.size)) return { digest, bytes: frames.subarray(0, storedSize), form: lengths };
+  buffers.release(frames, true);
+  return { digest, bytes, form: 'incompressible' };
 }
 
 export function packedRecordOf({ digest, bytes, form }: PackedBlob, collectable: Collectable | undefined): NewRecord {

@@ -8,12 +8,14 @@ import type { Digest } from '../../../base/digest.js';
 import { assert, CairnError } from '../../../base/errors.js';
 import { checkExpected } from '../../../base/expected-blob.js';
 import { limits } from '../../../base/limits.js';
+import { withBuffer } from '../../../base/node/buffers.js';
+import { GrowingBuffer } from '../../../base/node/growing-buffer.js';
 import type { Hasher } from '../../../lib/blake3/hash-engine.js';
 import { createHasher, digestBlob } from '../../../lib/blake3/hasher.js';
 import { blockCount } from '../../../lib/log/block-checksums.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
 import { takeTurn } from '../../../lib/zstd/take-turn.js';
-import { isCompressibleSize } from '../encoding/compress-blob.js';
+import { isCompressibleSize, uploadFramesBytesMax } from '../encoding/compress-blob.js';
 import { decodeFrame } from '../encoding/decode-frame.js';
 import { FrameTable } from '../encoding/frame-table.js';
 import { SyncAhead } from '../files/sync-ahead.js';
@@ -47,9 +49,6 @@ interface Spilled {
 }
 
 const { blockBytes } = limits;
-const noBytes = new Uint8Array(0);
-/** The initial buffer size for a blob that may be large, whose pieces may all bypass the buffer. */
-const firstBufferBytes = 4096;
 
 export class Spool {
   readonly #files: TemporaryFiles;
@@ -58,10 +57,8 @@ export class Spool {
   readonly #sizeMax: number;
   readonly #compresses: boolean;
   readonly #announcedLarge: boolean;
-  readonly #firstBufferBytes: number;
   /** Coalesces small pieces. It grows only as needed, since large pieces mostly bypass it. */
-  #buffer: Uint8Array = noBytes;
-  #buffered = 0;
+  readonly #buffer = new GrowingBuffer();
   #size = 0;
   #spilled: Spilled | undefined;
 
@@ -76,7 +73,6 @@ export class Spool {
     this.#sizeMax = Math.min(size ?? limits.blobBytesMax, limits.blobBytesMax);
     this.#compresses = compresses && (size === undefined || isCompressibleSize(size));
     this.#announcedLarge = (size ?? 0) > limits.packedBlobBytesMax;
-    this.#firstBufferBytes = this.#announcedLarge ? firstBufferBytes : (size ?? firstBufferBytes);
   }
 
   /** Takes the next piece. Throws `digest_mismatch` or `too_large` as soon as there are more bytes than the blob can have. */
@@ -84,34 +80,29 @@ export class Spool {
     this.#size += piece.length;
     if (this.#size > this.#sizeMax) this.#refuseSize();
     if (this.#compresses) return this.#takeBlocks(piece);
-    if (piece.length >= limits.spoolBufferedBytesMax && this.#isLarge) {
-      const buffered = this.#buffer.subarray(0, this.#buffered);
-      this.#buffer = noBytes;
-      this.#buffered = 0;
-      await this.#spill([buffered, piece]);
-      return;
-    }
-    if (this.#buffered + piece.length > limits.spoolBufferBytes) await this.#flush();
+    if (piece.length >= limits.spoolBufferedBytesMax && this.#isLarge) return this.#spill([piece]);
+    if (this.#buffer.length + piece.length > limits.spoolBufferBytes) await this.#spill([]);
     this.#append(piece);
   }
 
   /** Spills the whole blocks, and buffers the rest. */
   async #takeBlocks(piece: Uint8Array): Promise<void> {
-    let rest = piece;
-    const hasBlock = () => this.#isLarge && this.#buffered + rest.length >= blockBytes;
-    while (hasBlock()) {
-      const blocks: Uint8Array[] = [];
-      while (hasBlock() && blocks.length * blockBytes < limits.zstdTurnBytes) {
-        const part = rest.subarray(0, blockBytes - this.#buffered);
-        rest = rest.subarray(part.length);
-        if (this.#buffered > 0) this.#append(part);
-        blocks.push(this.#buffered > 0 ? this.#buffer.subarray(0, blockBytes) : part);
-        this.#buffered = 0;
+    let at = 0;
+    while (this.#isLarge && this.#buffer.length + piece.length - at >= blockBytes) {
+      if (this.#buffer.length > 0) {
+        const end = at + blockBytes - this.#buffer.length;
+        this.#append(piece.subarray(at, end));
+        at = end;
       }
-      await takeTurn(blocks.length * blockBytes);
+      const blocks: Uint8Array[] = [];
+      let bytes = this.#buffer.length;
+      for (; at + blockBytes <= piece.length && bytes < limits.zstdTurnBytes; at += blockBytes, bytes += blockBytes) {
+        blocks.push(piece.subarray(at, at + blockBytes));
+      }
+      await takeTurn(bytes);
       await this.#spill(blocks);
     }
-    this.#append(rest);
+    this.#append(piece.subarray(at));
   }
 
   /** Whether the blob is too large to be packed, by its bytes so far or by its announced size. */
@@ -127,37 +118,19 @@ export class Spool {
   }
 
   #append(piece: Uint8Array): void {
-    const needed = this.#buffered + piece.length;
-    if (needed > this.#buffer.length) {
-      const wanted = Math.max(needed, 2 * this.#buffer.length, this.#firstBufferBytes);
-      const grown = new Uint8Array(Math.min(wanted, limits.spoolBufferBytes));
-      grown.set(this.#buffer.subarray(0, this.#buffered));
-      this.#buffer = grown;
-    }
-    this.#buffer.set(piece, this.#buffered);
-    this.#buffered = needed;
+    this.#buffer.append(piece, Math.min(this.#sizeMax, limits.spoolBufferBytes));
   }
 
-  async #flush(): Promise<void> {
-    if (this.#buffered === 0) return;
-    const bytes = this.#buffer.subarray(0, this.#buffered);
-    this.#buffered = 0;
-    await this.#spill([bytes]);
-  }
-
-  async #spill(pieces: readonly Uint8Array[]): Promise<void> {
+  /** Writes the buffered bytes to the file, and then these pieces. */
+  async #spill(unbuffered: readonly Uint8Array[]): Promise<void> {
+    const pieces = this.#buffer.length > 0 ? [this.#buffer.bytes, ...unbuffered] : unbuffered;
+    if (pieces.length === 0) return;
     this.#files.refuseWhenFull();
     this.#spilled ??= await this.#beginFile();
-    const { file, hasher, encoder, ahead, position } = this.#spilled;
-    const encoded = pieces.map((piece) => encoder.encode(piece));
-    const written = file.write(encoded, position);
-    for (const piece of pieces) hasher.update(piece);
-    for (const piece of encoded) {
-      this.#spilled.position += piece.length;
-      encoder.checksum(piece);
-    }
-    await written;
-    ahead?.wrote(this.#spilled.position - position);
+    const spilled = this.#spilled;
+    const framesBytes = this.#compresses ? uploadFramesBytesMax(pieces.length * blockBytes) : 0;
+    await withBuffer(framesBytes, (frames) => writePieces(spilled, pieces, frames));
+    this.#buffer.release();
     await this.outboard?.flush();
   }
 
@@ -168,13 +141,13 @@ export class Spool {
     return { file, hasher, encoder: new FileEncoder(this.#compresses), ahead, position: 0 };
   }
 
-  /** Returns the whole blob, which the caller must commit, or drop with `dropSpooled`. */
+  /** Returns the whole blob, which the caller must commit, or drop with `dropSpooled`. Its bytes are valid until `close`. */
   async finish(): Promise<Spooled> {
     if (this.#spilled === undefined && this.#size <= limits.packedBlobBytesMax) {
-      const bytes = this.#buffer.subarray(0, this.#buffered);
+      const bytes = this.#buffer.bytes;
       return { kind: 'packed', digest: digestBlob(bytes), bytes };
     }
-    await this.#flush();
+    await this.#spill([]);
     const { file, hasher, encoder, ahead } = this.#spilled!;
     await ahead?.finish();
     this.#spilled = undefined;
@@ -205,13 +178,14 @@ export class Spool {
       checkExpected(digest, expanded.digest);
       return { ...expanded, isIncompressible: true };
     } catch (error) {
-      await (expanded === undefined ? plain.discard() : dropSpooled(this.#files, expanded));
+      await (expanded === undefined ? plain.close() : dropSpooled(this.#files, expanded));
       throw error;
     }
   }
 
-  /** Ends an unfinished spool and removes what it wrote. Does nothing after `finish`. */
-  async discard(): Promise<void> {
+  /** Frees the spool's memory. Removes its file, unless `finish` has returned that. */
+  async close(): Promise<void> {
+    this.#buffer.release();
     const spilled = this.#spilled;
     if (spilled === undefined) return;
     this.#spilled = undefined;
@@ -220,6 +194,23 @@ export class Spool {
     await spilled.ahead?.finish().catch(() => {});
     await this.#files.remove(spilled.file);
   }
+}
+
+/** Compresses the pieces into `frames` if the file has frames. Hashes and checksums them while the disk writes. */
+async function writePieces(spilled: Spilled, pieces: readonly Uint8Array[], frames: Uint8Array): Promise<void> {
+  const { file, hasher, encoder, ahead, position } = spilled;
+  let length = 0;
+  const encoded = pieces.map((piece) => {
+    const bytes = encoder.encode(piece, frames.subarray(length));
+    length += bytes.length;
+    return bytes;
+  });
+  const written = file.write(encoded, position);
+  for (const piece of pieces) hasher.update(piece);
+  for (const piece of encoded) encoder.checksum(piece);
+  spilled.position += length;
+  await written;
+  ahead?.wrote(length);
 }
 
 /** The space that the blob takes once it is committed. */

@@ -24,7 +24,7 @@ export interface ReplicatedHandleDeps {
 export class ReplicatedHandle implements BlobHandle {
   readonly digest: Digest;
   /** Present if the first replica is stored compressed. If that replica fails, another one's bytes are compressed. */
-  declare readonly readCompressed?: (range: ByteRange) => Promise<Uint8Array>;
+  declare readonly readCompressed?: (range: ByteRange, scratch?: Uint8Array) => Promise<Uint8Array>;
   readonly #handles = new Map<string, Promise<BlobHandle | undefined>>();
   /** Handles on which a read has failed. They stay open until `close`, because other reads may still be using them. */
   readonly #spent: Promise<BlobHandle | undefined>[] = [];
@@ -39,7 +39,8 @@ export class ReplicatedHandle implements BlobHandle {
     this.#nodes = [nodeId, ...deps.others];
     const readStored = handle.readCompressed?.bind(handle);
     if (readStored === undefined) return;
-    this.readCompressed = (range) => readStored(range).catch(async () => framesOf(await this.read(range)));
+    this.readCompressed = (range, scratch) =>
+      readStored(range, scratch).catch(async () => framesOf(await this.read(range)));
   }
 
   get localPath(): string | undefined {

@@ -23,4 +23,5 @@ it("ends another node's upload only if the replica drains, and waits for the sen
   batches.take();
   pause();
   expect(reasons).toMatchObject([{ code: Code.Unavailable }]);
+  batches.close();
 });

@@ -40,7 +40,7 @@ it.each([
   { name: 'that are cut off', frames: good.with(1, good[1]!.subarray(0, 100)) },
   { name: 'that share a block', frames: good.with(0, concatBytes(halves)) },
   { name: 'that span blocks', frames: [compress(bytes, 1)] },
-  { name: 'that save nothing', frames: blocksOf(bytes).map(rawFrame) },
+  { name: 'that save nothing', frames: blocksOf(bytes).map((block) => rawFrame(block)) },
 ])('refuses frames $name, and leaves no file', async ({ frames }) => {
   const { store, disk } = await open();
   await expect(writeFramed(store, [{ digest, frames }], undefined)).rejects.toMatchObject({ code: 'digest_mismatch' });

@@ -2,17 +2,19 @@
 // syncing a file. Above the size of a spool's buffer, that takes memory from the budget; if there is none, the caller
 // streams the upload instead.
 
-import type { ByteBudget } from './async/byte-budget.js';
-import { Interruptible, throwIfCanceled } from './async/interruptible.js';
-import type { BlobSource, WriteOptions } from './blob-store.js';
-import { CairnError } from './errors.js';
-import { limits } from './limits.js';
+import type { ByteBudget } from '../async/byte-budget.js';
+import { Interruptible, throwIfCanceled } from '../async/interruptible.js';
+import type { BlobSource, WriteOptions } from '../blob-store.js';
+import { CairnError } from '../errors.js';
+import { limits } from '../limits.js';
+import { withBuffer } from './buffers.js';
 
 export class WholeBlobs {
   constructor(private readonly budget?: Pick<ByteBudget, 'take' | 'give'>) {}
 
   /**
-   * Calls `use` with all bytes of the source. Returns undefined, and reads nothing, if `size` is unknown or too large.
+   * Calls `use` with all bytes of the source, which are valid until it settles.
+   * Returns undefined, and reads nothing, if `size` is unknown or too large.
    * Throws `digest_mismatch` if a stream does not have that size.
    */
   receive<T>(
@@ -22,21 +24,24 @@ export class WholeBlobs {
   ): Promise<T> | undefined {
     if (source instanceof Uint8Array) return source.length <= limits.packableBlobBytesMax ? use(source) : undefined;
     if (size === undefined || size > limits.packableBlobBytesMax) return undefined;
-    if (size <= limits.spoolBufferBytes) return readWhole(source, size, signal).then(use);
+    const receive = () => withBuffer(size, (buffer) => readWhole(source, buffer, signal).then(use));
+    if (size <= limits.spoolBufferBytes) return receive();
     if (!this.budget?.take(size, limits.unprovenBudgetBytes)) return undefined;
-    return readWhole(source, size, signal)
-      .then(use)
-      .finally(() => this.budget!.give(size));
+    return receive().finally(() => this.budget!.give(size));
   }
 }
 
-async function readWhole(source: AsyncIterable<Uint8Array>, size: number, signal?: AbortSignal): Promise<Uint8Array> {
+async function readWhole(
+  source: AsyncIterable<Uint8Array>,
+  bytes: Uint8Array,
+  signal?: AbortSignal,
+): Promise<Uint8Array> {
+  const size = bytes.length;
   const pieces = new Interruptible(source);
   const cancel = () => pieces.interrupt(new CairnError('canceled', 'the write was canceled'));
   signal?.addEventListener('abort', cancel);
   try {
     throwIfCanceled(signal);
-    const bytes = new Uint8Array(size);
     let length = 0;
     for (let piece = await pieces.next(); piece !== undefined; piece = await pieces.next()) {
       if (length + piece.length > size) throw new CairnError('digest_mismatch', `expected ${size} bytes, got more`);

@@ -1,0 +1,99 @@
+// The memory that content passes through. V8 runs a full garbage collection for about every 64 MiB of buffers that wait
+// for it, so each buffer on the data path has one owner, which ends its life explicitly:
+//
+//   from `takeBuffer`   `returnBuffer`, or `abandonBuffer` if a socket or a read may still use it
+//   made by Node        `freeBuffer`
+//
+// Each thread has one pool. Where Node can (from 21), a return also detaches the buffer, so that a stale view is empty
+// and cannot show the next owner's bytes. With CAIRN_CHECK_BUFFERS, as in all tests, a return overwrites the buffer, a
+// second return throws, and `unreturnedBuffers` lists the leaks.
+
+import { assert } from '../errors.js';
+import { limits } from '../limits.js';
+import { smallBytes } from '../small-bytes.js';
+
+/** Missing in Node 20. */
+type Transferable = ArrayBuffer & { transferToFixedLength?(length?: number): ArrayBuffer };
+
+/** The least recently returned first. */
+const idle: ArrayBuffer[] = [];
+let idleBytes = 0;
+
+/** Where each buffer in use was taken. */
+const ledger = process.env.CAIRN_CHECK_BUFFERS ? new Map<Uint8Array, Error>() : undefined;
+const poison = 0xdb;
+
+/** Returns `length` arbitrary bytes. The owner must later pass this same array, not a view of it. */
+export function takeBuffer(length: number): Uint8Array {
+  const buffer =
+    length < limits.pooledBufferBytesMin ? smallBytes(length) : new Uint8Array(memoryFor(length), 0, length);
+  ledger?.set(buffer, new Error(`a buffer of ${length} bytes was never returned`));
+  return buffer;
+}
+
+/** Capacities are powers of two and the values halfway between them, so that buffers of similar lengths match. */
+function memoryFor(length: number): ArrayBuffer {
+  const step = 2 ** (30 - Math.clz32(length));
+  const capacity = Math.ceil(length / step) * step;
+  let index = idle.length - 1;
+  while (index >= 0 && idle[index]!.byteLength !== capacity) index--;
+  if (index < 0) return Buffer.allocUnsafeSlow(capacity).buffer as ArrayBuffer;
+  idleBytes -= capacity;
+  return index === idle.length - 1 ? idle.pop()! : idle.splice(index, 1)[0]!;
+}
+
+/** Makes the buffer available for reuse. Nothing may use it, or a view of it, afterwards. */
+export function returnBuffer(buffer: Uint8Array): void {
+  abandonBuffer(buffer);
+  if (ledger !== undefined) buffer.fill(poison);
+  if (buffer.length < limits.pooledBufferBytesMin) return;
+  const returned = buffer.buffer as Transferable;
+  const memory = returned.transferToFixedLength?.() ?? returned;
+  idle.push(memory);
+  idleBytes += memory.byteLength;
+  while (idleBytes > limits.idleBuffersBytesMax || idle.length > limits.idleBuffersCountMax) {
+    const oldest = idle.shift()!;
+    idleBytes -= oldest.byteLength;
+    free(oldest);
+  }
+}
+
+/** Leaves the buffer to the garbage collector. It stays valid, and is never reused. */
+export function abandonBuffer(buffer: Uint8Array): void {
+  assert(ledger?.delete(buffer) !== false, 'a buffer is returned once');
+}
+
+/** Calls `use` with a buffer, and returns that to the pool when `use` has settled. */
+export async function withBuffer<T>(length: number, use: (buffer: Uint8Array) => Promise<T>): Promise<T> {
+  const buffer = takeBuffer(length);
+  try {
+    return await use(buffer);
+  } finally {
+    returnBuffer(buffer);
+  }
+}
+
+/**
+ * Frees a buffer that is not from the pool, such as a socket read. Nothing may use it afterwards. Does nothing for a short
+ * one, or for a view of a larger one, whose other parts may have other owners.
+ */
+export function freeBuffer({ buffer, length }: Uint8Array): void {
+  if (length >= limits.freedBufferBytesMin && length === buffer.byteLength) free(buffer as ArrayBuffer);
+}
+
+let closedPort: InstanceType<typeof MessageChannel>['port1'] | undefined;
+
+function free(memory: Transferable): void {
+  if (memory.transferToFixedLength?.(0) !== undefined) return;
+  // A closed port takes the memory, and drops it.
+  if (closedPort === undefined) {
+    closedPort = new MessageChannel().port1;
+    closedPort.close();
+  }
+  closedPort.postMessage(undefined, [memory]);
+}
+
+/** With CAIRN_CHECK_BUFFERS: the buffers of this thread that are in use, each with the stack that took it. */
+export function unreturnedBuffers(): ReadonlyMap<Uint8Array, Error> {
+  return ledger ?? new Map();
+}
