@@ -10,7 +10,7 @@ import {
   type ProtocolListener,
 } from '../../../src/api/listener/protocol-listener.js';
 import { HeaderBlock } from '../../../src/lib/http2/header-block.js';
-import { frameFlags, frameTypes, settingNames } from '../../../src/lib/http2/protocol.js';
+import { errorCodes, frameFlags, frameTypes, settingNames } from '../../../src/lib/http2/protocol.js';
 import { withinAMinute } from '../../support/hang.js';
 import { itRandom } from '../../support/it-random.js';
 import { randomSplit, type SeededRandom } from '../../support/random.js';
@@ -113,7 +113,7 @@ async function responsesTo(pieces: readonly Uint8Array[], streamIds: readonly nu
   const isOver = (id: number) =>
     id in client.resets ||
     client.frames.some(({ streamId, flags, type }) => streamId === id && type < 2 && (flags & 1) !== 0);
-  await expect.poll(() => streamIds.every(isOver) || client.hasEnded).toBe(true);
+  await expect.poll(() => streamIds.every(isOver) || client.farewells.length > 0 || client.hasEnded).toBe(true);
   const heads = client.of(frameTypes.headers).map((head) => {
     return {
       id: head.streamId,
@@ -141,5 +141,8 @@ itRandom("a client cannot distinguish Cairn's HTTP/2 from Node's", 25, async (ra
     Promise.all(sides.map(({ number }) => responsesTo(pieces, streamIds, number))),
     () => `${frames.length} frames`,
   );
-  expect(own).toEqual(node);
+  // Newer versions of nghttp2 end the connection for a malformed request, which RFC 9113 allows (section 5.4.1).
+  const isRefused = node![0]!.farewells.includes(errorCodes.protocolError);
+  if (isRefused) expect(own!.map(({ reset }) => reset)).toContain(errorCodes.protocolError);
+  else expect(own).toEqual(node);
 });
