@@ -7,6 +7,7 @@ import type { Digest } from '../../base/digest.js';
 import { formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { freeBuffer } from '../../base/node/buffers.js';
 import type { GrpcCalls } from '../grpc/grpc-connection.js';
 import { RequestEnvelopes } from '../grpc/request-envelopes.js';
 import type { UploadOptions } from '../transport/blob-connection.js';
@@ -50,7 +51,7 @@ export async function upload(
     }
   }
   async function send(via: GrpcCalls['open'], start?: number): Promise<number> {
-    const request = new RequestEnvelopes(() => envelopes(start), again !== undefined);
+    const request = new RequestEnvelopes(() => envelopes(start), again !== undefined, freeEnvelope);
     try {
       const response = await via({ method: '/zako.v1.transport.Transport/Upload', envelopes: request, signal });
       return decodeCommittedSize(await response.only());
@@ -80,6 +81,11 @@ export async function upload(
     // The request is well-formed, so `invalid_argument` means that the content did not match the digest.
     throw new CairnError('digest_mismatch', `${formatHash(digest.hash)}: ${failure.message}`, { cause: failure });
   }
+}
+
+/** Each envelope is a copy of the source's bytes, in a buffer of its own. */
+function freeEnvelope({ buffer }: Uint8Array): void {
+  freeBuffer(new Uint8Array(buffer));
 }
 
 /** The offset at which an interrupted upload with these options can resume. */

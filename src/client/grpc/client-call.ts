@@ -7,6 +7,7 @@ import { setMaxListeners } from 'node:events';
 import { constants, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http2';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { freeBuffer } from '../../base/node/buffers.js';
 import { connectionFailure } from '../transport/connection-failure.js';
 import { isWorthRestarting, type Link } from '../transport/link.js';
 import { checkStatus, isForeign, parseTrailers } from './call-status.js';
@@ -52,6 +53,10 @@ export class ClientCall {
   #failedHere = false;
   /** True if the call was canceled in order to be repeated with compression. */
   #restarts = false;
+  /** True after a failed write, whose bytes the socket may still hold. */
+  #hasFailedWrite = false;
+  /** The memory of the socket read that the latest piece came from. */
+  #lastRead: ArrayBufferLike | undefined;
   #sentBytes = 0;
   /** The sent bytes that the link's meter knows of. */
   #reportedBytes = 0;
@@ -201,7 +206,16 @@ export class ClientCall {
     return undefined;
   }
 
+  /** Node is done with a socket read when it delivers the next, but other streams may have unread pieces of it. */
+  #freeLastRead({ buffer }: Buffer): void {
+    const last = this.#lastRead;
+    this.#lastRead = buffer;
+    if (last === undefined || last === buffer || !this.#session.ownsReads(this.#stream)) return;
+    freeBuffer(new Uint8Array(last));
+  }
+
   #take(piece: Buffer): void {
+    this.#freeLastRead(piece);
     this.#session.recordRead(piece.length);
     this.#receivedBytes += piece.length;
     this.#link.receivedBytes += piece.length;
@@ -243,6 +257,7 @@ export class ClientCall {
           const envelope = await envelopes.envelope(index);
           if (envelope === undefined) break;
           await this.#sendOne(envelope, () => this.#isIdempotent && envelopes.canRepeat);
+          if (!this.#isOver && !this.#hasFailedWrite) envelopes.markSent(envelope);
         }
       }
       this.#stream.end();
@@ -276,7 +291,8 @@ export class ClientCall {
     const isProbe = isReported && link.probesRequests;
     this.#setWaiting('up', isProbe || this.#sentBytes + piece.length > limits.linkMeasuredBytesMin);
     // The callback runs even if the stream is destroyed.
-    await new Promise<void>((resolve) => this.#stream.write(piece, () => resolve()));
+    const error = await new Promise((resolve) => this.#stream.write(piece, resolve));
+    if (error || this.#stream.destroyed) this.#hasFailedWrite = true;
     if (this.#isOver) return piece.length;
     this.#sentBytes += piece.length;
     link.sentBytes += piece.length;

@@ -35,6 +35,11 @@ export class Http1Session implements Session {
   /** HTTP/1.1 has no flow-control windows. */
   recordRead(): void {}
 
+  /** Node does not say whether its parser's pieces share memory. */
+  ownsReads(): boolean {
+    return false;
+  }
+
   probe<T>(step: () => Promise<T>): Promise<T> {
     return step();
   }

@@ -108,6 +108,11 @@ export class Http2Session implements Session {
     this.#windows.read(bytes);
   }
 
+  /** A stream counts until it closes, and delivers no data after that. */
+  ownsReads(stream: CallStream): boolean {
+    return this.#streamsCount === 1 && !stream.destroyed;
+  }
+
   probe<T>(step: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       void this.#probes.run(() => this.#briefly((done) => void step().then(resolve, reject).finally(done)));

@@ -1,9 +1,10 @@
 // Incremental parser for gRPC framing: a flags byte, a four-byte length, then the message. In gRPC-Web, the last
-// message holds the trailers. Each message is copied, because a view would keep the socket's larger buffer alive.
+// message holds the trailers. Each message is copied, so the caller may free a piece after `push`.
 
 import { compressedFlag, envelopeHeadBytes } from '../../base/envelope.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { freeBuffer } from '../../base/node/buffers.js';
 import { decompressed } from './compressed-envelope.js';
 
 const trailersFlag = 0x80;
@@ -46,7 +47,9 @@ export class MessageReader {
       this.#message = undefined;
       this.#headBytes = 0;
       const flags = this.#head[0]!;
-      found(flags & compressedFlag ? decompressed(message, this.encoding) : message, (flags & trailersFlag) !== 0);
+      const content = flags & compressedFlag ? decompressed(message, this.encoding) : message;
+      if (content !== message) freeBuffer(message);
+      found(content, (flags & trailersFlag) !== 0);
     }
   }
 

@@ -6,14 +6,19 @@ import { limits } from '../../base/limits.js';
 export class RequestEnvelopes {
   readonly #open: () => AsyncGenerator<Uint8Array>;
   readonly #canReopen: boolean;
+  readonly #free: ((envelope: Uint8Array) => void) | undefined;
   #source: AsyncGenerator<Uint8Array>;
   /** All envelopes while their total size is within the limit, and after that only the latest. */
   #buffered: Promise<Uint8Array | undefined>[] = [];
   #bufferedBytes = 0;
   #droppedCount = 0;
+  /** The latest envelope, if it came after the buffer's limit. Only one attempt ever sends such an envelope. */
+  #unshared: Uint8Array | undefined;
   #hasFailed = false;
 
-  constructor(open: () => AsyncGenerator<Uint8Array>, canReopen: boolean) {
+  /** `free` gets the envelopes that have been sent and that no other attempt can use. */
+  constructor(open: () => AsyncGenerator<Uint8Array>, canReopen: boolean, free?: (envelope: Uint8Array) => void) {
+    this.#free = free;
     this.#open = open;
     this.#canReopen = canReopen;
     this.#source = open();
@@ -43,6 +48,13 @@ export class RequestEnvelopes {
     return next;
   }
 
+  /** Call when the connection has finished with an envelope. */
+  markSent(envelope: Uint8Array): void {
+    if (envelope !== this.#unshared) return;
+    this.#unshared = undefined;
+    this.#free?.(envelope);
+  }
+
   /** Closes the source, which may have a file open. */
   close(): void {
     this.#source.return(undefined).catch(() => {});
@@ -59,6 +71,7 @@ export class RequestEnvelopes {
       this.#droppedCount += this.#buffered.length - 1;
       this.#buffered = this.#buffered.slice(-1);
     }
+    if (this.#droppedCount > 0) this.#unshared = value;
     return value;
   }
 }

@@ -20,6 +20,8 @@ export interface Session {
   request(headers: OutgoingHttpHeaders): CallStream;
   /** Records that response data was read, for flow control. */
   recordRead(bytes: number): void;
+  /** True if the socket reads that this stream has got pieces of have no bytes that another stream still needs. */
+  ownsReads(stream: CallStream): boolean;
   /** Runs the steps of probes one after the other, but lets none delay the next for long. */
   probe<T>(step: () => Promise<T>): Promise<T>;
   /** Resolves when the server has received everything written so far, or after a short timeout. False if it cannot wait. */

@@ -1,0 +1,29 @@
+import { expect, it } from 'vitest';
+import { limits } from '../../../src/base/limits.js';
+import { RequestEnvelopes } from '../../../src/client/grpc/request-envelopes.js';
+
+const half = limits.clientReplayBufferBytesMax / 2;
+
+it.each([
+  { name: 'within the replay buffer', lengths: [half, half], want: [] },
+  { name: 'a first one that exceeds the buffer alone', lengths: [3 * half], want: [] },
+  { name: 'beyond the buffer', lengths: [half, half, half, half], want: [2, 3, 2, 3] },
+])('frees only envelopes that no other attempt sends: $name', async ({ lengths, want }) => {
+  async function* open() {
+    for (const [index, length] of lengths.entries()) yield new Uint8Array(length).fill(index);
+  }
+  const freed: unknown[] = [];
+  const envelopes = new RequestEnvelopes(open, true, (envelope) => {
+    freed.push(envelope[0]);
+    envelope.fill(0xff);
+  });
+  for (let attempt = 0; attempt < 2; attempt++) {
+    envelopes.begin();
+    for (const index of lengths.keys()) {
+      const envelope = (await envelopes.envelope(index))!;
+      expect(envelope[0]).toBe(index);
+      envelopes.markSent(envelope);
+    }
+  }
+  expect(freed).toEqual(want);
+});
