@@ -6,6 +6,7 @@ import type { Digest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { resolveRange } from '../base/range.js';
+import { freedAfterUse } from '../client/local/freed-after-use.js';
 import { canBeBase, rememberBase } from '../client/local/remembered-bases.js';
 import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { blobOf, digestHelp } from './command/digest-argument.js';
@@ -72,7 +73,7 @@ async function get(context: CommandContext, text: string, flags: GetFlags): Prom
       await downloadToFile({ client, digest, range, jobs, path, verify, signal, onBytes: progress.advance, onReused });
       if (length === digest.size && canBeBase(length)) rememberBase(path, { kind: 'blob', hash: digest.hash });
     } else {
-      for await (const piece of client.get(digest, { ...wanted, verify, signal })) {
+      for await (const piece of freedAfterUse(client.get(digest, { ...wanted, verify, signal }))) {
         await into.bytes(piece);
         progress.advance(piece.length);
       }

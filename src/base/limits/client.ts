@@ -78,10 +78,14 @@ export const clientLimits = {
   filePartMilliseconds: 1000,
   /** Largest response that is not file content. */
   fileResponseBytesMax: 16 * mib,
+  /** A buffer of up to this size may be a slab from which Node allocates for unrelated owners. */
+  sharedSlabBytesMax: 65 * kib,
   /** Read buffer of each file client connection. */
   fileReadBytes: 256 * kib,
   /** Response bodies from this size bypass Node's HTTP parser, at the cost of the connection. */
   fileLongBodyBytesMin: 32 * mib,
+  /** Each of the buffers that such a body is read into. */
+  fileLongReadBytes: mib,
   /** Shorter bodies are not compressed. */
   fileCompressBytesMin: 1 * kib,
 } as const;

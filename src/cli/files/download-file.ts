@@ -8,6 +8,7 @@ import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { ByteRange } from '../../base/range.js';
 import type { CairnClient } from '../../client/cairn-client.js';
+import { freedAfterUse } from '../../client/local/freed-after-use.js';
 import { hashFile } from '../../client/local/hash-file.js';
 import { type FileWork, writeWhole } from '../terminal/write-whole.js';
 import { missingRanges } from './missing-ranges.js';
@@ -111,7 +112,8 @@ async function fetchPart(download: FileDownload, file: FileHandle, part: ByteRan
     download.onReused(count);
   };
   let at = part.start;
-  for await (const piece of client.get(digest, { start: at, length: part.end - at, verify, like, onReused, signal })) {
+  const pieces = client.get(digest, { start: at, length: part.end - at, verify, like, onReused, signal });
+  for await (const piece of freedAfterUse(pieces)) {
     if (isDelta) await base?.stopResuming();
     for (let written = 0; written < piece.length; ) {
       const { bytesWritten } = await file.write(piece, written, piece.length - written, at - range.start + written);

@@ -1,6 +1,6 @@
 // Streams bytes to the target of `-o` or to standard output, with a progress bar.
 
-import { pipeline } from 'node:stream/promises';
+import type { FileHandle } from 'node:fs/promises';
 import type { CommandContext } from '../command/command-context.js';
 import { writeWhole } from '../terminal/write-whole.js';
 
@@ -11,6 +11,7 @@ export interface WrittenPieces {
   readonly label: string;
   /** Total length, if known. */
   readonly bytes?: number;
+  /** Each piece is written completely before the next one is requested. */
   readonly pieces: AsyncIterable<Uint8Array>;
 }
 
@@ -29,10 +30,20 @@ export async function writePieces(
     }
   }
   try {
-    if (into === undefined) await writeWhole(path!, (file) => pipeline(watched, file.createWriteStream()));
+    if (into === undefined) await writeWhole(path!, (file) => writeAndClose(file, watched()));
     else for await (const piece of watched()) await into.bytes(piece);
     return into === undefined;
   } finally {
     progress.stop();
+  }
+}
+
+async function writeAndClose(file: FileHandle, pieces: AsyncIterable<Uint8Array>): Promise<void> {
+  try {
+    for await (const piece of pieces) {
+      for (let at = 0; at < piece.length; ) at += (await file.write(piece, at)).bytesWritten;
+    }
+  } finally {
+    await file.close();
   }
 }

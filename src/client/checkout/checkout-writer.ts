@@ -12,6 +12,7 @@ import { formatPath } from '../../base/escape-controls.js';
 import { limits } from '../../base/limits.js';
 import type { FileItem } from '../../format/tree/tree-item.js';
 import type { DirectoryClient } from '../directory-client.js';
+import { freedAfterUse } from '../local/freed-after-use.js';
 import { unwritable } from '../local/unwritable.js';
 import { TransferGroup } from '../transport/transfer-group.js';
 import type { CheckoutBases, NewEntry } from './checkout-bases.js';
@@ -170,7 +171,7 @@ export class CheckoutWriter {
       const file = await open(path, newFileFlags, creationMode(item, replaced));
       try {
         await bases.use(wanted, async (like) => {
-          for await (const piece of client.get(item.digest, { like, onReused, signal })) {
+          for await (const piece of freedAfterUse(client.get(item.digest, { like, onReused, signal }))) {
             for (let at = 0; at < piece.length; ) at += (await file.write(piece, at)).bytesWritten;
           }
         });

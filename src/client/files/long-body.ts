@@ -39,15 +39,21 @@ export function bodyOf(response: IncomingMessage): Readable {
   return isLong ? new LongBody(response, Number(length)) : response;
 }
 
+/**
+ * A Readable copies its buffered pieces into one for a reader. This one therefore buffers a single piece there, and
+ * queues the others itself, where adjacent reads merge without a copy.
+ */
 class LongBody extends Readable {
   readonly #response: IncomingMessage;
   #left: number;
   /** The buffer for the next read. Bytes that were handed out are never overwritten. */
   #free = Buffer.alloc(0);
+  readonly #queue: Buffer[] = [];
+  #queuedBytes = 0;
+  #wantsPiece = true;
 
   constructor(response: IncomingMessage, length: number) {
-    // Buffer generously, because pausing and resuming a socket is expensive.
-    super({ highWaterMark: 4 * limits.fileReadBytes });
+    super({ highWaterMark: 1 });
     this.#response = response;
     this.#left = length;
     response.once('error', (error) => this.destroy(error));
@@ -56,21 +62,41 @@ class LongBody extends Readable {
     if (begun !== null) this.receive(begun);
   }
 
+  /** Each buffer is filled to its end, by which its owner knows that no later piece uses it. */
   nextBuffer(): Buffer {
-    if (this.#free.length < limits.fileReadBytes / 4) this.#free = Buffer.allocUnsafeSlow(limits.fileReadBytes);
+    if (this.#free.length === 0) this.#free = Buffer.allocUnsafeSlow(limits.fileLongReadBytes);
     return this.#free;
   }
 
   receive(bytes: Buffer): void {
     if (bytes.buffer === this.#free.buffer) this.#free = this.#free.subarray(bytes.length);
-    const wanted = bytes.subarray(0, this.#left);
-    this.#left -= wanted.length;
-    if (!this.push(wanted)) this.#response.socket.pause();
-    if (this.#left === 0) this.push(null);
+    const length = Math.min(bytes.length, this.#left);
+    if (length === 0) return;
+    this.#left -= length;
+    this.#queuedBytes += length;
+    const start = this.#queue.at(-1)?.buffer === bytes.buffer ? this.#queue.pop()!.byteOffset : bytes.byteOffset;
+    this.#queue.push(Buffer.from(bytes.buffer, start, bytes.byteOffset + length - start));
+    // Buffer generously, because pausing and resuming a socket is expensive.
+    if (this.#queuedBytes >= 2 * limits.fileLongReadBytes) this.#response.socket.pause();
+    this.#pushPiece();
   }
 
   override _read(): void {
-    this.#response.socket.resume();
+    // `read` is still running, and would join this piece to the one that it is about to return.
+    process.nextTick(() => {
+      this.#wantsPiece = true;
+      this.#pushPiece();
+    });
+  }
+
+  #pushPiece(): void {
+    const piece = this.#wantsPiece ? this.#queue.shift() : undefined;
+    if (piece === undefined) return;
+    this.#wantsPiece = false;
+    this.#queuedBytes -= piece.length;
+    if (this.#queuedBytes < 2 * limits.fileLongReadBytes) this.#response.socket.resume();
+    this.push(piece);
+    if (this.#left === 0 && this.#queue.length === 0) this.push(null);
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {

@@ -7,6 +7,7 @@ import { Readable } from 'node:stream';
 import { afterEach, describe, expect, it } from 'vitest';
 import { limits } from '../../../src/base/limits.js';
 import { bodyOf, withOwnBuffers } from '../../../src/client/files/long-body.js';
+import { freedAfterUse } from '../../../src/client/local/freed-after-use.js';
 import { useAuthority } from '../../support/certificates.js';
 import { seededRandom } from '../../support/random.js';
 
@@ -60,6 +61,25 @@ describe('a long body', () => {
     expect(response.socket.destroyed).toBe(true);
   });
 
+  it.each([false, true])(
+    'hands out its read buffers to their ends, so they can be freed, with TLS: %s',
+    async (isTls) => {
+      const { body } = await ask(whole, { isTls });
+      const memory = new Set<ArrayBufferLike>();
+      let at = 0;
+      for await (const piece of freedAfterUse(body)) {
+        // Lets further reads arrive.
+        await new Promise((resolve) => setImmediate(resolve));
+        expect(Buffer.compare(piece, content.subarray(at, at + piece.length))).toBe(0);
+        at += piece.length;
+        memory.add(piece.buffer);
+      }
+      expect(at).toBe(content.length);
+      expect(memory.size).toBeLessThan(content.length / limits.fileLongReadBytes + 4);
+      expect([...memory].filter(({ byteLength }) => byteLength > 0).length).toBeLessThan(4);
+    },
+  );
+
   it('wastes no memory when it arrives in small pieces', async () => {
     const { body } = await ask(async (socket, head) => {
       socket.setNoDelay(true);
@@ -87,6 +107,8 @@ describe('a long body', () => {
     });
     await new Promise((resolve) => setTimeout(resolve, 200));
     expect(sender!.writableLength).toBeGreaterThan(0);
+    // By this the caller distinguishes a stalled reader from a stalled server.
+    expect(body.readableLength).toBeGreaterThan(0);
     expect(body.readableLength).toBeLessThan(8 * limits.fileReadBytes);
     let bytes = 0;
     for await (const piece of body) bytes += piece.length;

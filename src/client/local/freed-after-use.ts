@@ -1,0 +1,19 @@
+// Frees the memory of a download as its pieces are written, instead of leaving it to full garbage collections.
+
+import { limits } from '../../base/limits.js';
+import { freeBuffer } from '../../base/node/buffers.js';
+
+/**
+ * Passes the pieces on. Each is valid only until the next one is requested.
+ *
+ * The source must give its buffers away, and yield the bytes of each buffer once and in order, as `get` and
+ * `downloadAll` do. A buffer is then unused after the piece that reaches its end.
+ */
+export async function* freedAfterUse(pieces: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  for await (const piece of pieces) {
+    yield piece;
+    const { buffer, byteOffset, length } = piece;
+    const isLast = length > 0 && byteOffset + length === buffer.byteLength;
+    if (isLast && buffer.byteLength > limits.sharedSlabBytesMax) freeBuffer(new Uint8Array(buffer));
+  }
+}
