@@ -1,9 +1,8 @@
-// Reads regular local files for upload.
+// Checks that a local file can be uploaded.
 
-import { createReadStream, type Stats } from 'node:fs';
+import type { Stats } from 'node:fs';
 import { open, stat } from 'node:fs/promises';
 import { CairnError } from '../errors.js';
-import { limits } from '../limits.js';
 
 /** Throws `invalid_argument` if the path is unreadable or not a regular file. */
 export async function ordinaryFile(path: string): Promise<Stats> {
@@ -27,11 +26,4 @@ async function refuseUnsized(path: string): Promise<void> {
   } finally {
     await file.close();
   }
-}
-
-/** Reads from `start` up to `size`, ignoring any bytes appended since the size was taken. */
-export function readFileFrom(path: string, start: number, size: number): Iterable<Buffer> | AsyncIterable<Buffer> {
-  // Use large pieces: passing one through the streams costs more than reading it.
-  const highWaterMark = limits.uploadChunkBytes;
-  return start < size ? createReadStream(path, { start, end: size - 1, highWaterMark }) : [];
 }

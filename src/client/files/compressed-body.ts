@@ -7,7 +7,8 @@ import { probeHeader } from '../../base/envelope.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { idleMilliseconds } from '../../base/node/idle-time.js';
-import { framesOf } from '../../lib/zstd/compress-in-steps.js';
+import { frameInto } from '../../lib/zstd/compress-in-steps.js';
+import { frameBytesMax } from '../../lib/zstd/frame-format.js';
 import type { Link } from '../transport/link.js';
 import type { HttpCall, SentBody, StreamedBody } from './http-call.js';
 import { PartBuffer } from './part-buffer.js';
@@ -77,11 +78,13 @@ function refusesEncoding(error: unknown): boolean {
   return error instanceof CairnError && error.code === 'invalid_argument' && error.reason === 'old_server';
 }
 
+/** Each frame is valid only until the next one is requested. */
 async function* framesOfBody(body: StreamedBody): AsyncGenerator<Uint8Array> {
   const contents = new PartBuffer(limits.zstdFrameContentBytes);
+  const target = new Uint8Array(frameBytesMax(limits.zstdFrameContentBytes));
   for await (const piece of body instanceof Uint8Array ? [body] : typeof body === 'function' ? body() : body) {
-    for (const content of contents.add(piece)) yield await framesOf(content);
+    for (const content of contents.add(piece)) yield await frameInto(target, content);
   }
   const last = contents.rest();
-  if (last.length > 0) yield await framesOf(last);
+  if (last.length > 0) yield await frameInto(target, last);
 }

@@ -9,12 +9,13 @@ import { type Clock, sleep, systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { type LocalBase, type LocalFile, openLocalBase } from '../../base/node/local-base.js';
-import { ordinaryFile, readFileFrom } from '../../base/node/ordinary-file.js';
+import { ordinaryFile } from '../../base/node/ordinary-file.js';
 import { type Random, systemRandom } from '../../base/random.js';
 import { formatChunkId } from '../../format/chunk/chunk.js';
 import { hashEngine } from '../../lib/blake3/hasher.js';
 import { arrayArgument, type HashInput, hashArgument, stringArgument, wrongType } from '../arguments.js';
 import { type BytesInput, bytesArgument, isBytesInput } from '../content-argument.js';
+import { fileChunks } from '../local/file-chunks.js';
 import type { CompressionMode, Credentials, Timeouts, Traffic } from '../transport/connect-options.js';
 import type { ReuseOptions } from '../transport/delta-calls.js';
 import { totalTraffic } from '../transport/link.js';
@@ -211,7 +212,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   /** Stores a regular local file, resuming like `uploadResumable`. Throws `invalid_argument` if it is unreadable. */
   async uploadFile(name: string, path: string, options?: UploadFileOptions): Promise<UploadedFile> {
     const { size } = await ordinaryFile(path);
-    return this.uploadResumable(name, size, (start) => readFileFrom(path, start, size), options);
+    return this.uploadResumable(name, size, (start) => fileChunks(path, size, start), options);
   }
 
   /**

@@ -16,7 +16,10 @@ export interface HttpCall<Body = Uint8Array> {
   readonly path: string;
   readonly headers?: Readonly<Record<string, string | number>> | undefined;
   readonly body?: Body | undefined;
-  /** Set to the length of the body if that is a part of a file, which the caller may compress. */
+  /**
+   * Set to the length of the body if that is a part of a file, which the caller may compress. The stream of a part may
+   * reuse its buffer: each piece is sent before the next one is requested.
+   */
   readonly partBytes?: number | undefined;
   /** True if the call is safe to retry. */
   readonly isIdempotent: boolean;

@@ -143,7 +143,7 @@ export class HttpCaller implements FileCalls {
     });
     let sourceFailure: unknown;
     // A failure here also fails the request. After an early response, the rest of the body is not needed.
-    send(request, body, (error) => {
+    send(request, call, (error) => {
       sourceFailure = error;
     }).catch(() => {});
     const response = await responded;
@@ -198,7 +198,7 @@ function gunzipped(response: Readable): Readable {
 
 async function send(
   request: ClientRequest,
-  body: StreamedBody | undefined,
+  { body, partBytes }: Call,
   onSourceFailure: (error: unknown) => void,
 ): Promise<void> {
   if (body === undefined || body instanceof Uint8Array) {
@@ -206,12 +206,31 @@ async function send(
     return;
   }
   await connected(request);
+  const open = () => (typeof body === 'function' ? body() : body);
   // Capture the source's error. The request itself would only report an abort.
-  const pieces = Readable.from(typeof body === 'function' ? body() : body, { objectMode: false }).once(
-    'error',
-    onSourceFailure,
-  );
-  await pipeline(pieces, request);
+  if (partBytes === undefined) {
+    await pipeline(Readable.from(open(), { objectMode: false }).once('error', onSourceFailure), request);
+    return;
+  }
+  await sendInTurn(request, open()).catch((error: Error) => {
+    onSourceFailure(error);
+    request.destroy(error);
+  });
+}
+
+/** Requests each piece only when the socket has finished with the one before. Rejects only with the source's error. */
+async function sendInTurn(request: ClientRequest, pieces: AsyncIterable<Uint8Array>): Promise<void> {
+  let settle: ((isSent: boolean) => void) | undefined;
+  // A write to a destroyed socket never calls back. An unfinished request closes only after its socket has.
+  request.once('close', () => settle?.(false));
+  for await (const piece of pieces) {
+    const isSent = await new Promise<boolean>((resolve) => {
+      settle = resolve;
+      request.write(piece, (error) => resolve(!error && request.socket?.destroyed === false));
+    });
+    if (!isSent) return;
+  }
+  request.end();
 }
 
 /** True if the stall is local: the caller is not reading the response, or its source is producing nothing. */

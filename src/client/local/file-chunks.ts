@@ -2,28 +2,32 @@
 
 import { type FileHandle, open } from 'node:fs/promises';
 import { CairnError } from '../../base/errors.js';
+import { freeBuffer } from '../../base/node/buffers.js';
 
 const chunkBytes = 1024 * 1024;
 
 /**
- * Yields the first `size` bytes. `size` defaults to the size at open, so that reading a fast-growing log ends. A chunk
- * is valid only until the next one is requested. Throws `failed_precondition` if the file is unreadable.
+ * Yields the bytes from `start` up to `size`. `size` defaults to the size at open, so that reading a fast-growing log
+ * ends. A chunk is valid only until the next one is requested or the loop is left. Throws `failed_precondition` if the
+ * file is unreadable.
  */
-export async function* fileChunks(path: string, size?: number): AsyncGenerator<Uint8Array> {
+export async function* fileChunks(path: string, size?: number, start = 0): AsyncGenerator<Uint8Array> {
   const file = await open(path, 'r').catch((error: unknown) => {
     throw unreadable(path, error);
   });
+  let buffers: Uint8Array[] = [];
   try {
     // Synthetic files, such as those in /proc, report a size of 0.
     const end = size ?? ((await file.stat()).size || Number.POSITIVE_INFINITY);
-    const buffers = [new Uint8Array(chunkBytes), new Uint8Array(chunkBytes)];
-    const startRead = (buffer: Uint8Array, position: number) => {
+    buffers = [0, chunkBytes].map((at) => new Uint8Array(Math.max(0, Math.min(chunkBytes, end - start - at))));
+    const startRead = (buffer: Uint8Array, index: number) => {
+      const position = start + index * chunkBytes;
       const read = readAt(file, path, buffer.subarray(0, Math.max(0, end - position)), position);
       // If the caller stops early, the read-ahead is never awaited.
       read.catch(() => {});
       return read;
     };
-    const reads = buffers.map((buffer, i) => startRead(buffer, i * chunkBytes));
+    const reads = buffers.map(startRead);
     for (let i = 0; ; i++) {
       const slot = i % 2;
       const piece = await reads[slot]!;
@@ -32,10 +36,12 @@ export async function* fileChunks(path: string, size?: number): AsyncGenerator<U
         await reads[1 - slot];
         return;
       }
-      reads[slot] = startRead(buffers[slot]!, (i + 2) * chunkBytes);
+      reads[slot] = startRead(buffers[slot]!, i + 2);
     }
   } finally {
+    // This waits for the reads in flight, and later ones fail.
     await file.close();
+    for (const buffer of buffers) freeBuffer(buffer);
   }
 }
 

@@ -6,7 +6,7 @@ import { concatBytes } from '../../base/bytes.js';
 import { compressedFlag, envelopeHeadBytes, envelopeOf } from '../../base/envelope.js';
 import { limits } from '../../base/limits.js';
 import { takeTurn } from './take-turn.js';
-import { compress, rawFrame } from './zstd.js';
+import { compress, compressInto, rawFrame } from './zstd.js';
 
 /** Long inputs are compressed one after the other, so that the first can be sent while the others wait. */
 const longInputs = new Semaphore(1);
@@ -20,6 +20,14 @@ export function compressIfSmaller(bytes: Uint8Array): Promise<Uint8Array | undef
 /** Returns frames for any bytes: raw ones if the bytes do not shrink. */
 export async function framesOf(bytes: Uint8Array): Promise<Uint8Array> {
   return (await compressIfSmaller(bytes)) ?? concatBytes(piecesOf(bytes).map((piece) => rawFrame(piece)));
+}
+
+/** Like `framesOf`, for the content of one frame. Writes to `target`, which must have at least `frameBytesMax` bytes. */
+export async function frameInto(target: Uint8Array, bytes: Uint8Array): Promise<Uint8Array> {
+  const isWorthIt = looksCompressible(bytes);
+  await takeTurn(isWorthIt ? bytes.length : sample.length);
+  const frame = isWorthIt ? compressInto(target, bytes, limits.zstdTransferLevel) : bytes;
+  return frame.length < bytes.length ? frame : rawFrame(bytes, target);
 }
 
 /** Compresses the message in a gRPC or Connect envelope. Returns the same envelope if that would not be smaller. */
