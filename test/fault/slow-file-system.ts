@@ -4,6 +4,7 @@
 
 import { setImmediate } from 'node:timers/promises';
 import type { FileLock, FileSystem, OpenFile } from '../../src/lib/log/file-system.js';
+import { killedWork } from '../support/killed-work.js';
 import type { SeededRandom } from '../support/random.js';
 
 export async function loiter(random: SeededRandom): Promise<void> {
@@ -19,6 +20,7 @@ export function slowFileSystem(fs: FileSystem, random: SeededRandom): ProcessFil
   let killed = false;
   const later = async <T>(act: () => Promise<T>): Promise<T> => {
     await loiter(random);
+    killedWork.exists ||= killed;
     return killed ? new Promise<T>(() => {}) : act();
   };
   const slowFile = (file: OpenFile): OpenFile => ({

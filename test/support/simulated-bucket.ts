@@ -33,6 +33,7 @@ import { type HistoryOperation, isLinearizable, type RegisterOperation } from '.
 import { smallRunSizes } from './bucket-nodes.js';
 import { FaultFileSystem } from './fault-file-system.js';
 import { FaultyObjectStore, type ObjectFaults } from './faulty-object-store.js';
+import { killedWork } from './killed-work.js';
 import { MemoryIndex } from './memory-index.js';
 import { MemoryObjectStore } from './memory-object-store.js';
 import { noRetentionHooks, noWriteHooks } from './no-hooks.js';
@@ -254,6 +255,7 @@ export class SimulatedBucket {
   async #live(process: Process): Promise<void> {
     do await process.thawed;
     while (process.isFrozen);
+    killedWork.exists ||= process.isKilled;
     if (process.isKilled) await new Promise(() => {});
   }
 

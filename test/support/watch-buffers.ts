@@ -3,6 +3,7 @@
 
 import { afterAll } from 'vitest';
 import { abandonBuffer, unreturnedBuffers } from '../../src/base/node/buffers.js';
+import { killedWork } from './killed-work.js';
 
 /** Sockets release their buffers shortly after their test has closed them. */
 const [attemptsCount, pauseMilliseconds] = [200, 25];
@@ -10,11 +11,14 @@ const { setTimeout } = globalThis;
 
 // Hooks run in reverse order, so this one follows those of the file.
 afterAll(async () => {
-  for (let attempt = 0; attempt < attemptsCount && unreturnedBuffers().size > 0; attempt++) {
+  const isExempt = killedWork.exists;
+  killedWork.exists = false;
+  for (let attempt = 0; !isExempt && attempt < attemptsCount && unreturnedBuffers().size > 0; attempt++) {
     await new Promise((resolve) => setTimeout(resolve, pauseMilliseconds));
   }
   const leaks = [...unreturnedBuffers()];
   for (const [buffer] of leaks) abandonBuffer(buffer);
   const stacks = new Set(leaks.map(([, { stack }]) => stack?.replace(/.*/, '')));
-  if (leaks.length > 0) throw new Error(`${leaks.length} buffers were never returned:${[...stacks].join('\n')}`);
+  if (leaks.length > 0 && !isExempt)
+    throw new Error(`${leaks.length} buffers were never returned:${[...stacks].join('\n')}`);
 });

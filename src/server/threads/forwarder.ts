@@ -11,6 +11,7 @@ import {
 } from 'node:http';
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } from 'node:http2';
 import type { Socket } from 'node:net';
+import type { Readable, Writable } from 'node:stream';
 import { type AnonymousRequests, anonymousHeader } from '../../api/auth/anonymous-requests.js';
 import { clientOf, type ProxyDeps } from '../../api/auth/connection.js';
 import { http10DefaultHost } from '../../api/common/authority.js';
@@ -21,6 +22,7 @@ import type { NodeRequest, NodeResponse } from '../../api/common/request-listene
 import { type Clock, nextTurn } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
+import { freeBuffer } from '../../base/node/buffers.js';
 import { connectToMainThread } from './forwarding-sockets.js';
 
 /**
@@ -59,13 +61,13 @@ export class Forwarder {
     response.once('close', () => {
       if (!response.writableFinished) upstream?.destroy();
     });
+    const stopForwarding = upstream && forwardBody(request, upstream);
     response.once('finish', () => {
       if (request.complete) return;
-      if (upstream !== undefined) request.unpipe(upstream);
+      stopForwarding?.();
       upstream?.destroy();
       lingerOver(request, response.statusCode, this.deps.clock);
     });
-    if (upstream !== undefined) request.pipe(upstream);
   }
 
   #overHttp2(request: Http2Request, response: Http2Response): ClientHttp2Stream | undefined {
@@ -190,6 +192,23 @@ export class Forwarder {
       },
     };
   }
+}
+
+/** Like `pipe`, but frees each piece when it has been sent. Returns a function that stops, and pauses the request. */
+function forwardBody(from: Readable, to: Writable): () => void {
+  const forward = (piece: Buffer) => {
+    const hasSpace = to.write(piece, (error) => {
+      if (!error && !to.destroyed) freeBuffer(piece);
+    });
+    if (!hasSpace) from.pause();
+  };
+  const [end, resume] = [() => to.end(), () => from.resume()];
+  from.on('data', forward).on('end', end).resume();
+  to.on('drain', resume);
+  return () => {
+    from.off('data', forward).off('end', end).pause();
+    to.off('drain', resume);
+  };
 }
 
 function forwardEnd(from: ClientHttp2Stream, to: Http2Response): void {
