@@ -43,7 +43,8 @@ export class ChunkLists {
     const deadline = this.clock.monotonic() + limits.chunkListPageMilliseconds;
     const isEnough = (bytes: number) =>
       start + bytes < size && (bytes >= limits.chunkListPageBytes || this.clock.monotonic() > deadline);
-    const { rows } = await listChunks(content.read([{ start, end: size }]), { averageBytes, signal, isEnough });
+    const pieces = content.read([{ start, end: size }], { recycles: true });
+    const { rows } = await listChunks(pieces, { averageBytes, signal, isEnough });
     if (rows.length === 0 && start < size) throw new CairnError('timeout', 'reading the content takes too long');
     return rows;
   }

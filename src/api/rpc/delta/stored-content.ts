@@ -4,6 +4,7 @@
 import { yieldTurn } from '../../../base/async/interruptible.js';
 import { type BlobHash, formatHash, hashKey, toDigest, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
+import { BufferScope } from '../../../base/node/buffer-scope.js';
 import type { ByteRange } from '../../../base/range.js';
 import { loadManifestNode } from '../../../format/chunk/manifest-reader.js';
 import type { StoredContent as ContentMessage } from '../../../gen/cairn/v1/delta_service_pb.js';
@@ -19,8 +20,11 @@ export interface StoredContent {
   /** Equal keys imply equal bytes. */
   readonly key: string;
   readonly size: number;
-  /** Yields the ranges, which must be within the content. Releases its resources as soon as the call is canceled. */
-  read(ranges: readonly ByteRange[]): AsyncGenerator<Uint8Array>;
+  /**
+   * Yields the ranges, which must be within the content. Releases its resources as soon as the call is canceled. With
+   * `recycles`, each piece is valid only until the next is requested.
+   */
+  read(ranges: readonly ByteRange[], options?: { readonly recycles?: true }): AsyncGenerator<Uint8Array>;
 }
 
 type Source = Omit<StoredContent, 'key'>;
@@ -41,8 +45,8 @@ export async function findContent(
   return {
     key: `${kind.case} ${hashKey(hash)}`,
     size: source.size,
-    async *read(ranges) {
-      for await (const piece of source.read(ranges)) {
+    async *read(ranges, options) {
+      for await (const piece of source.read(ranges, options)) {
         yield piece;
         // A store that serves from memory would otherwise never let other calls run.
         await yieldTurn(signal);
@@ -54,11 +58,16 @@ export async function findContent(
 function blobSource({ store, budget, clock }: ContentDeps, hash: BlobHash, size: number, signal: AbortSignal): Source {
   return {
     size,
-    async *read(ranges) {
+    async *read(ranges, { recycles } = {}) {
       const { handle } = await openRange(store, { digest: toDigest(hash, size) });
-      const blocks = new ReadAhead(handle, ranges, signal, { budget, clock });
+      const buffers = recycles && new BufferScope();
+      const blocks = new ReadAhead(handle, ranges, signal, { budget, clock, buffers });
       const close = () => blocks.settle().then(() => handle.close());
-      yield* untilCanceled({ next: () => blocks.next(), close }, signal);
+      try {
+        yield* untilCanceled({ next: () => blocks.next(), close }, signal);
+      } finally {
+        buffers?.end(true);
+      }
     },
   };
 }
@@ -69,13 +78,16 @@ async function fileSource({ store, budget, clock }: ContentDeps, root: BlobHash,
     throw new CairnError('not_found', `${formatHash(root)} is not a file manifest`, { cause });
   });
   const manifest = { root, bytes, chunkCount };
-  async function* read(ranges: readonly ByteRange[]): AsyncGenerator<Uint8Array, undefined> {
-    for (const range of ranges) yield* readFile({ store, budget, clock, manifest, range, signal });
+  async function* read(
+    ranges: readonly ByteRange[],
+    recycles: true | undefined,
+  ): AsyncGenerator<Uint8Array, undefined> {
+    for (const range of ranges) yield* readFile({ store, budget, clock, manifest, range, signal, recycles });
   }
   return {
     size: bytes,
-    read(ranges) {
-      const pieces = read(ranges);
+    read(ranges, { recycles } = {}) {
+      const pieces = read(ranges, recycles);
       const next = async () => (await pieces.next()).value;
       return untilCanceled({ next, close: async () => void (await pieces.return(undefined)) }, signal);
     },
