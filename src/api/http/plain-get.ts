@@ -7,7 +7,7 @@ import type { BlobHandle, BlobStore } from '../../base/blob-store.js';
 import { type Clock, dateAt } from '../../base/clock.js';
 import { hashHex } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
-import { abandonBuffer, returnBuffer, takeBuffer } from '../../base/node/buffers.js';
+import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
 import type { ByteRange } from '../../base/range.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { clientOf, type ProxyDeps } from '../auth/connection.js';
@@ -113,7 +113,7 @@ async function readInto(memory: Uint8Array, handle: BlobHandle, range: ByteRange
 interface Content {
   /** The size of the whole blob. */
   readonly size: number;
-  /** Returns to the pool only if the kernel accepts the whole response immediately. */
+  /** Returns to the pool when the socket has finished with it. */
   readonly memory: Uint8Array;
   /** The position of the body in `memory`; at least `headBytesMax` from its start. */
   readonly body: ByteRange;
@@ -132,6 +132,7 @@ function send(deps: PlainGetDeps, request: Admitted, { size, memory, body }: Con
   let failure: OtherCall['code'] = 'canceled';
   let stopWatching: (() => void) | undefined;
   socket.write(memory.subarray(start, body.end), (error) => {
+    returnBuffer(memory);
     stopWatching?.();
     const { peer } = clientOf(deps, request);
     const code = error ? failure : 'ok';
@@ -149,11 +150,7 @@ function send(deps: PlainGetDeps, request: Admitted, { size, memory, body }: Con
       milliseconds,
     });
   });
-  if (socket.writableLength === 0) {
-    returnBuffer(memory);
-    return;
-  }
-  abandonBuffer(memory);
+  if (socket.writableLength === 0) return;
   const abortWith = (code: typeof failure) => () => {
     failure = code;
     socket.destroy();
