@@ -1,7 +1,7 @@
 // What a client sees while nodes are unavailable. `test/conformance` covers the contract of every store.
 
 import { afterEach, describe, expect, it } from 'vitest';
-import type { BlobHandle, BlobStore } from '../../../src/base/blob-store.js';
+import type { BlobHandle, BlobStore, NamedBlob } from '../../../src/base/blob-store.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
@@ -180,6 +180,22 @@ function blobOf(partition: 0 | 1): Uint8Array {
     if (digestBlob(found).hash[0]! >> 7 === partition) return found;
   }
 }
+
+it.each(['write', 'writeMany'] as const)(
+  'lets a slow replica read the bytes of a %s that has ended',
+  async (method) => {
+    const store = await openCluster();
+    const late: NamedBlob[] = [];
+    cluster.stores.get('c')!.writeMany = (blobs) => {
+      late.push(...blobs);
+      return new Promise(() => {});
+    };
+    const reused = Buffer.from(bytes);
+    await (method === 'write' ? store.write(reused) : store.writeMany([{ digest: digestBlob(bytes), bytes: reused }]));
+    reused.fill(0);
+    expect(late.map((blob) => Buffer.from(blob.bytes))).toEqual([bytes]);
+  },
+);
 
 it('acknowledges a write without waiting for other writes to stalled nodes', async () => {
   const partitions = ['bcd', 'abc'].map((nodes) => ({ replicas: [...nodes], joining: [], leaving: [] }));
