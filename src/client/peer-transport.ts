@@ -5,12 +5,12 @@ import { CairnError, errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { Span, Tracer } from '../base/tracer.js';
 import { GrpcConnection, type KnownServer, type ResponseStream, type StreamedCall } from './grpc/grpc-connection.js';
+import type { SessionOptions } from './grpc/http2-session.js';
 import { type ClientTransport, transfersOver } from './node-transport.js';
 import { addressOf } from './transport/address.js';
-import type { ConnectOptions } from './transport/connect-options.js';
 import { Link, totalTraffic } from './transport/link.js';
 
-export interface PeerTransportOptions extends Pick<ConnectOptions, 'ca' | 'cert' | 'key'> {
+export interface PeerTransportOptions extends Pick<SessionOptions, 'currentTls'> {
   /** Returns this node's current token. */
   readonly token: () => Promise<string>;
   readonly clock: Clock;
@@ -21,11 +21,11 @@ export interface PeerTransportOptions extends Pick<ConnectOptions, 'ca' | 'cert'
 /** Connects on the first call. Throws `invalid_argument` for an invalid address. */
 export function openPeerTransport(
   url: string,
-  { token, clock, tracer, ...credentials }: PeerTransportOptions,
+  { token, clock, tracer, currentTls }: PeerTransportOptions,
 ): ClientTransport {
   const address = addressOf(url);
-  const options: ConnectOptions = {
-    ...credentials,
+  const options: SessionOptions = {
+    currentTls,
     connectTimeoutMilliseconds: limits.peerConnectMilliseconds,
     timeoutMilliseconds: limits.peerSilenceMilliseconds,
     streamTimeoutMilliseconds: limits.peerSilenceMilliseconds,

@@ -149,10 +149,11 @@ export class GrpcConnection implements GrpcCalls {
 
   #usableSession(): Session {
     if (this.#session?.takesStreams) return this.#session;
+    const options = { ...this.options, ...this.options.currentTls?.() };
     const session =
       this.known.protocol === 'grpc-web over HTTP/1.1'
-        ? new Http1Session(this.address, this.options)
-        : new Http2Session(this.address, this.clock, this.options, () => this.#sessions.delete(session));
+        ? new Http1Session(this.address, options)
+        : new Http2Session(this.address, this.clock, options, () => this.#sessions.delete(session));
     this.#session = session;
     this.#sessions.add(session);
     return session;

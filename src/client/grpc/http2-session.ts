@@ -16,6 +16,8 @@ const noCommonProtocol = 'ERR_SSL_TLSV1_ALERT_NO_APPLICATION_PROTOCOL';
 export interface SessionOptions extends ConnectOptions {
   /** Once the server's limit of streams is reached, later calls get a new session instead of waiting. */
   readonly retiresWhenFull?: boolean;
+  /** Returns the certificates for each new session, in place of the fixed ones. */
+  readonly currentTls?: (() => Pick<ConnectOptions, 'ca' | 'cert' | 'key'>) | undefined;
 }
 
 export class Http2Session implements Session {

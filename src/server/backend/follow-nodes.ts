@@ -7,7 +7,7 @@ import { FollowedRows } from '../../meta/followed-rows.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
-import { readPem } from '../config/read-pem.js';
+import { currentPeerTls } from '../config/peer-tls.js';
 
 export interface FollowNodesDeps extends Pick<PeersDeps, 'clock' | 'token' | 'durability' | 'tracer'> {
   readonly logger: Pick<ReturnType<typeof createLogger>, 'warn'>;
@@ -40,7 +40,7 @@ export async function followNodes(deps: FollowNodesDeps): Promise<NodeView> {
     token,
     tracer,
     urlOf: (nodeId) => nodes.find(nodeId)?.url,
-    ...(tls && { ca: readPem(tls.ca), cert: readPem(tls.cert), key: readPem(tls.key) }),
+    currentTls: tls && currentPeerTls(tls),
   });
   nodes.onChange(() => peers.retainOnly(nodes.list().map(({ url }) => url)));
   return {
