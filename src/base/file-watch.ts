@@ -13,7 +13,7 @@ export type FindDisplaced = () => Promise<string | undefined>;
 /** The error for a write, once a file is displaced. */
 export function filesAreDisplaced(): CairnError {
   const message = 'a file of the data directory was deleted, moved or replaced; writes are refused';
-  return new CairnError('storage', message, { reason: 'disk_failed' });
+  return new CairnError('storage', message, { reason: 'disk_failed', publicMessage: `${message}: see cairn status` });
 }
 
 export class FileWatch {

@@ -94,7 +94,7 @@ export class Bootstrap {
     const { name: own, id } = this.#self;
     if (this.hasMetadata || !members.some((other) => other.name === own && other.id !== id)) return;
     this.#fail(
-      `${name} is in a group whose member ${own} had another data directory: if that directory is lost, run ` +
+      `${name} is in a group whose member ${own} had another data directory: check --data and its mount. If that directory is lost, run ` +
         `\`cairn cluster replace ${own}\` on ${name}, then start this node with --join ${address}`,
     );
   }

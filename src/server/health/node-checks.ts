@@ -30,8 +30,11 @@ export function diskFailure(code: ErrorCode): Finding {
 /** `file` is relative to the data directory. */
 export function displacedFile(file: string, mayHaveReplicas: boolean): Finding {
   const message = `${file} in the data directory was deleted, moved or replaced: writes are refused`;
+  // The server keeps few files of `large/` open, so a backup would lack the others.
   const save =
-    'do not stop the server yet, because it may hold the only copy of some data: run `cairn backup REPOSITORY`. Then stop it, and put the files back or restore that backup';
+    file === 'large'
+      ? 'stop the server, copy the files back into large/ beside any new ones, start it, and run `cairn scrub --now`. If they are lost, run `cairn restore REPOSITORY --missing` with an earlier backup'
+      : 'do not stop the server yet, because it may hold the only copy of some data: run `cairn backup REPOSITORY`. Then stop it, and restore that backup into an empty directory';
   const advice = mayHaveReplicas ? `${save}. If other nodes have replicas, replace this node instead` : save;
   return { code: 'file_displaced', state: 'failing', refusesWrites: true, message, advice };
 }
@@ -174,7 +177,7 @@ export function scrubCheck(deps: {
         const first = deps.isReplicated?.()
           ? 'wait: the node repairs them from an intact replica, if there is one. If not, '
           : '';
-        const advice = `${first}\`cairn scrub\` lists the damage: store the same bytes again, restore them from a backup, or delete an unwanted blob with \`cairn rm DIGEST\``;
+        const advice = `${first}\`cairn scrub\` lists the damage. If their files are back, run \`cairn scrub --now\`. Otherwise store the same bytes again, restore them from a backup, or delete an unwanted blob with \`cairn rm DIGEST\``;
         found.push({ code: 'damaged_blobs', state: 'degraded', message, advice });
       }
       if (unreadable > 0) {
