@@ -8,7 +8,7 @@ export class RequestEnvelopes {
   readonly #canReopen: boolean;
   readonly #free: ((envelope: Uint8Array) => void) | undefined;
   #source: AsyncGenerator<Uint8Array>;
-  /** All envelopes while their total size is within the limit, and after that only the latest. */
+  /** All envelopes up to the one that exceeds the limit, and after that only the latest. */
   #buffered: Promise<Uint8Array | undefined>[] = [];
   #bufferedBytes = 0;
   #droppedCount = 0;
@@ -43,6 +43,12 @@ export class RequestEnvelopes {
   envelope(index: number): Promise<Uint8Array | undefined> {
     const known = this.#buffered[index - this.#droppedCount];
     if (known !== undefined) return known;
+    // Drop now, and not when the envelope arrives: by then the next attempt may have begun. The second call may only find
+    // the end, and a request of one envelope stays repeatable whatever its size.
+    if (index > 1 && this.#bufferedBytes > limits.clientReplayBufferBytesMax) {
+      this.#droppedCount = index;
+      this.#buffered = [];
+    }
     const next = this.#next(this.#source);
     this.#buffered.push(next);
     return next;
@@ -67,10 +73,6 @@ export class RequestEnvelopes {
     });
     if (done || source !== this.#source) return undefined;
     this.#bufferedBytes += value.length;
-    if (this.#bufferedBytes > limits.clientReplayBufferBytesMax) {
-      this.#droppedCount += this.#buffered.length - 1;
-      this.#buffered = this.#buffered.slice(-1);
-    }
     if (this.#droppedCount > 0) this.#unshared = value;
     return value;
   }

@@ -7,7 +7,7 @@ const half = limits.clientReplayBufferBytesMax / 2;
 it.each([
   { name: 'within the replay buffer', lengths: [half, half], want: [] },
   { name: 'a first one that exceeds the buffer alone', lengths: [3 * half], want: [] },
-  { name: 'beyond the buffer', lengths: [half, half, half, half], want: [2, 3, 2, 3] },
+  { name: 'beyond the buffer', lengths: [half, half, half, half], want: [3, 3] },
 ])('frees only envelopes that no other attempt sends: $name', async ({ lengths, want }) => {
   async function* open() {
     for (const [index, length] of lengths.entries()) yield new Uint8Array(length).fill(index);
@@ -26,4 +26,21 @@ it.each([
     }
   }
   expect(freed).toEqual(want);
+});
+
+it('replays every envelope although a read of the failed attempt ends during the next one', async () => {
+  async function* open() {
+    for (const index of [0, 1, 2]) yield new Uint8Array(half).fill(index);
+  }
+  const envelopes = new RequestEnvelopes(open, false);
+  envelopes.begin();
+  await envelopes.envelope(0);
+  await envelopes.envelope(1);
+  const late = envelopes.envelope(2);
+  expect(envelopes.canRepeat).toBe(true);
+  envelopes.begin();
+  await late;
+  const sent = [];
+  for (const index of [0, 1, 2, 3]) sent.push((await envelopes.envelope(index))?.[0]);
+  expect(sent).toEqual([0, 1, 2, undefined]);
 });
