@@ -62,7 +62,9 @@ async function convert(life: Life): Promise<void> {
   for (let count = 0; count < 3; count++) {
     await loiter(random);
     const before = formOf();
-    await random.pick(steps)().catch(onRefused);
+    // Few blobs can be chunked, and they seldom stay compressed for long, so an even draw would often miss that change.
+    const step = isChunkable && before === 'compressed' && random.chance(0.5) ? chunk : random.pick(steps);
+    await step().catch(onRefused);
     if (store.has(hash) && formOf() !== before) conversions!.add(`${before} to ${formOf()}`);
   }
 }
@@ -93,7 +95,8 @@ async function act(life: Life): Promise<void> {
     const ran = await machine.clock.runNext();
     const failed = machine.reports.slice(before).filter(({ level, details }) => level === 'error' && 'err' in details);
     for (const { details } of failed) life.onRefused(details.err);
-    if (ran && failed.length === 0) done();
+    // A store reports a failed sync once. It never syncs again, so later runs make nothing durable.
+    if (ran && failed.length === 0 && life.failures?.() !== Number.POSITIVE_INFINITY) done();
     await writers;
   }
 }
