@@ -30,8 +30,10 @@ export function fastPathMethods(service: DescService, implementation: object): F
         requestHeader: Object.fromEntries(received.map(([name, value]) => [name, String(value)])),
       });
       call.setMetadata({ header: context.responseHeader, trailer: context.responseTrailer });
+      // The service echoes earlier messages, and the fast path reuses a message's memory for the next one.
+      const next = () => messages.next((bytes, cost) => read(Uint8Array.from(bytes), cost));
       async function* all() {
-        for (let next = await messages.next(read); next !== undefined; next = await messages.next(read)) yield next;
+        for (let message = await next(); message !== undefined; message = await next()) yield message;
       }
       const hasOne = methodKind === 'unary' || methodKind === 'server_streaming';
       const kind = methodKind === 'unary' ? 'unary' : 'server-streaming';
