@@ -94,7 +94,7 @@ it('evicts neither reachable blobs nor the chunks of files', async () => {
 });
 
 itRandom('never evicts a blob that it reported present before the lease expires', 1, (random) =>
-  withCache({ bytesMax: 2 * mib }, async ({ store, pass, takenBytes }) => {
+  withCache({ bytesMax: 2 * mib }, async ({ store, pass, settle, takenBytes }) => {
     const blobs = Array.from({ length: 150 }, () => random.bytes(random.between(1, 90_000)));
     /** The remaining lease of each blob in seconds, by index. */
     const leased = new Map<number, number>();
@@ -138,6 +138,8 @@ itRandom('never evicts a blob that it reported present before the lease expires'
         for (let step = 0; step < 200; step++) await actors[random.pick(names)]!();
       }),
     );
+    // So small a cache may exceed its limit while compaction copies a segment.
+    await settle();
     expect(takenBytes()).toBeLessThanOrEqual(2 * mib);
   }),
 );
