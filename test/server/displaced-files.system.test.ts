@@ -63,27 +63,27 @@ async function putCopyInPlace(path: string): Promise<void> {
 }
 
 const raft = ['--meta', 'raft', '--peer-listen', '127.0.0.1:0'];
-const harms: { name: string; flags?: readonly string[]; harm(data: string): Promise<void> }[] = [
+const harms: { name: string; flags?: readonly string[]; advice?: string; harm(data: string): Promise<void> }[] = [
   { name: 'the log is deleted', flags: ['--workers', '1'], harm: (data) => removeBelow(data, /^log\/.*\.log$/) },
   { name: 'a copy replaces the log', harm: (data) => putCopyInPlace(join(data, 'log')) },
   { name: "the metadata's log is deleted", harm: (data) => removeBelow(data, /^meta\/.*\.log$/) },
   { name: 'a copy replaces the metadata', harm: (data) => putCopyInPlace(join(data, 'meta')) },
   { name: 'the lock is deleted', harm: (data) => removeBelow(data, /^LOCK$/) },
-  { name: 'large/ is emptied', harm: (data) => removeBelow(data, /^large\/..$/) },
+  { name: 'large/ is emptied', advice: 'copy the files back', harm: (data) => removeBelow(data, /^large\/..$/) },
   { name: 'a copy replaces the directory of a cache', flags: ['--max-size', '1GiB'], harm: putCopyInPlace },
   { name: 'the Raft log is deleted', flags: raft, harm: (data) => removeBelow(data, /^raft\/log\/.*\.log$/) },
   { name: 'the Raft state is deleted', flags: raft, harm: (data) => removeBelow(data, /^raft\/state$/) },
 ];
 
 describe('a server refuses every write, also of stored bytes', () => {
-  it.each(harms)('after $name', async ({ flags, harm }) => {
+  it.each(harms)('after $name', async ({ flags, advice = 'cairn backup', harm }) => {
     const data = join(await testDirectory(), 'data');
     const server = await start(data, flags);
     expect(await server.write()).toEqual([true, true, true, true]);
     await harm(data);
     await expect.poll(server.health).toMatchObject(displaced);
     expect(await server.write()).toEqual([false, false, false, false]);
-    expect((await runCairn(['status'], { server: server.url })).stdout).toContain('cairn backup');
+    expect((await runCairn(['status'], { server: server.url })).stdout).toContain(advice);
   });
 });
 
