@@ -199,6 +199,20 @@ describe('files', () => {
     expect([...escapes, ...matchesIn(paths, /@ts-(ignore|expect-error|nocheck)/)]).toEqual([]);
   });
 
+  // V8 allocates such a function in the old generation, where it keeps all that it captures until a full collection.
+  it('code that runs for each request assigns no function literal to a property', () => {
+    const forEachRequest =
+      /^src\/(api\/(flow|gateway|http|rpc)|base|lib\/(http2|log)|names\/(cache-key|file)|store\/\w+\/(files|read|writes?))\//;
+    const isAssignment = ({ type, left, right }: SyntaxNode) =>
+      type === 'AssignmentExpression' &&
+      (left as SyntaxNode).type === 'MemberExpression' &&
+      (right as SyntaxNode).type.endsWith('FunctionExpression');
+    const assignments = sources
+      .filter(({ path }) => forEachRequest.test(path))
+      .flatMap((file) => findNodes(file, /=>/, (node) => (isAssignment(node) ? 'assigned function' : undefined)));
+    expect(assignments).toEqual([]);
+  });
+
   it('no literal is spread into a literal, which would hide a misspelled property from the type checker', () => {
     const isLiteralSpread = ({ type, argument }: SyntaxNode) =>
       type === 'SpreadElement' && (argument as SyntaxNode).type === 'ObjectExpression';

@@ -23,6 +23,7 @@ import type { Pause } from '../store/cas/encoding/encodable-store.js';
 import type { StoredBlob } from '../store/cas/encoding/stored-blobs.js';
 import { rootRows } from '../store/gc/root-rows.js';
 import type { SavingsBackend } from './savings-backend.js';
+import type { SketchBackoff } from './sketch-backoff.js';
 
 const prefix = 'retain/sketch/';
 
@@ -65,11 +66,12 @@ export class Sketches {
     return sketches;
   }
 
-  /** Returns false if the blob is to be cut in any case. Otherwise `related` decides. */
-  async defers({ hash, size }: StoredBlob, pause: Pause): Promise<boolean> {
+  /** Returns false if the blob is to be cut in any case. Otherwise `related` decides, unless `backoff` skips the blob. */
+  async defers({ hash, size }: StoredBlob, pause: Pause, backoff?: SketchBackoff): Promise<boolean> {
     const { isCache } = this.deps;
     if (!isCache && size < limits.sketchedBlobBytesMin) return false;
-    if (!this.#sketches.has(hashKey(hash)) && !(await this.#create(hash, pause))) return isCache;
+    const isKnown = this.#sketches.has(hashKey(hash));
+    if (!isKnown && (backoff?.admits() === false || !(await this.#create(hash, pause)))) return isCache;
     this.#deferred.add(hashKey(hash));
     return true;
   }

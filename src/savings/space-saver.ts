@@ -19,6 +19,7 @@ import type { StoredBlob } from '../store/cas/encoding/stored-blobs.js';
 import { Backlog } from './backlog.js';
 import type { ChunkSharing } from './chunk-sharing.js';
 import type { SavingsBackend, StepResult } from './savings-backend.js';
+import { SketchBackoff } from './sketch-backoff.js';
 import { Sketches, type SketchesDeps } from './sketches.js';
 
 const conversions = ['share', 'compress'] as const;
@@ -46,6 +47,8 @@ export interface PassOptions {
   /** Leaves the replaced records to ordinary compaction. */
   readonly skipsReclaim?: true;
   readonly forgetPaths?: boolean | undefined;
+  /** Given for the background passes of a cache. */
+  readonly backoff?: SketchBackoff | undefined;
   readonly pause: Pause;
 }
 
@@ -73,6 +76,7 @@ export class SpaceSaver {
   /** Only in a cache on a disk, which also keeps its sketches between passes. */
   readonly #backlogs: Readonly<Record<Conversion, Backlog>> | undefined;
   #sketches: Sketches | undefined;
+  readonly #backoff = new SketchBackoff();
   #stopWatching: (() => void) | undefined;
 
   constructor(private readonly deps: SpaceSaverDeps) {
@@ -148,7 +152,8 @@ export class SpaceSaver {
     const pause = this.task.pacer('idle');
     for (const conversion of conversions.filter((each) => !backlogs[each].isEmpty)) {
       await backlogs[conversion].drain(async (only) => {
-        const pass = await this.run(conversion, { idleSecondsMin: 0, only, skipsReclaim: true, pause });
+        const backoff = this.#backoff;
+        const pass = await this.run(conversion, { idleSecondsMin: 0, only, skipsReclaim: true, pause, backoff });
         passes.push(pass);
         // An obstacle that concerns single blobs is no reason to examine all of them again.
         return !pass.isUnfinished || (await this.deps.obstacleTo(conversion)) === undefined;
@@ -196,6 +201,7 @@ export class SpaceSaver {
 
   async #shareRelated(sketches: Sketches, options: PassOptions, tally: Tally): Promise<void> {
     for await (const blob of sketches.related(options.pause)) {
+      this.#backoff.onShared();
       if (!this.#isCandidate('share', blob) || (blob.isPathKnown && !options.forgetPaths)) continue;
       const obstacle = await this.deps.obstacleTo('share');
       if (obstacle !== undefined) return void Object.assign(tally, { obstacle, isUnfinished: true });
@@ -228,14 +234,14 @@ export class SpaceSaver {
   async #convert(
     conversion: Conversion,
     blob: StoredBlob,
-    { pause, sketches }: ConvertOptions,
+    { pause, sketches, backoff }: ConvertOptions,
     tally: Tally,
   ): Promise<void> {
     const { backend, sharing, space } = this.deps;
     const { hash, size } = blob;
     const skip = (obstacle: string) => Object.assign(tally, { obstacle, isUnfinished: true });
     try {
-      if (await sketches?.defers(blob, pause)) return;
+      if (await sketches?.defers(blob, pause, backoff)) return;
       if (size > limits.packedBlobBytesMax && size > (await space()).workingBytes) {
         skip('there is too little free space to convert the largest blobs');
         return;

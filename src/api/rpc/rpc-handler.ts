@@ -303,8 +303,8 @@ function observed(
           return step;
         },
       };
-      if (iterator.return) observing.return = (value?: unknown) => iterator.return!(value);
-      if (iterator.throw) observing.throw = (error?: unknown) => iterator.throw!(error);
+      if (iterator.return) observing.return = iterator.return.bind(iterator);
+      if (iterator.throw) observing.throw = iterator.throw.bind(iterator);
       return observing;
     },
   };

@@ -15,8 +15,9 @@ export const diskLimits = {
   startFileSampleCount: 16,
   /** A log segment is sealed when it reaches this size. */
   segmentBytesTarget: 256 * mib,
-  /** Concurrent appends during compaction. */
+  /** Concurrent appends during compaction, and their payloads. */
   compactionAppendsMax: 256,
+  compactionAppendBytesMax: 2 * mib,
   /** On a full disk, a segment less than half dead is still compacted if that frees this many bytes. */
   compactionGainBytesMin: 64 * kib,
   /** Records that compaction scans per event loop turn. */

@@ -47,6 +47,9 @@ export const savingsLimits = {
   sketchesCountMax: 65_536,
   /** A cache cuts a blob only if this fraction of its sketch is shared. */
   cacheSharedFractionMin: 1 / 4,
+  /** After so many sketches without a shared blob, a cache sketches half as many blobs, but at least one in `sketchStrideMax`. */
+  sketchesPerHalvingCount: 16,
+  sketchStrideMax: 16,
   /** A cache loads its sketches again after new blobs of this fraction of their number, and at least this many. */
   sketchesReloadFraction: 1 / 4,
   sketchesReloadCountMin: 256,

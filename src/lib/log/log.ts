@@ -7,6 +7,8 @@ import type { Durability } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { assert, CairnError } from '../../base/errors.js';
 import type { FileWatch } from '../../base/file-watch.js';
+import { limits } from '../../base/limits.js';
+import { withBuffer } from '../../base/node/buffers.js';
 import type { Random } from '../../base/random.js';
 import type { AppendObserver } from './append-batch.js';
 import { Appender } from './appender.js';
@@ -147,7 +149,8 @@ export class Log {
     const segment = this.#pin(id);
     try {
       assert(segment.sealed, 'only a sealed segment is scanned');
-      return await scanSealed(segment, 0, visit, this.#deps.onDamage ?? (() => {}));
+      const { onDamage = () => {} } = this.#deps;
+      return await withBuffer(limits.scanWindowBytes, (buffer) => scanSealed(segment, 0, visit, onDamage, { buffer }));
     } finally {
       await segment.release();
     }

@@ -163,7 +163,7 @@ async function replayLast(
 ): Promise<boolean> {
   const size = last.end;
   const tail = durableTo?.segment === last.id ? Math.max(start, Math.min(durableTo.offset, size)) : start;
-  if (tail > start) await scanSealed(last, start, visit, onDamage, tail);
+  if (tail > start) await scanSealed(last, start, visit, onDamage, { scanEnd: tail });
   last.end = await scanTail(last, tail, visit, onDamage);
   await writeAgain(last, Math.max(start, segmentHeaderAreaBytes));
   await last.file.sync();

@@ -12,9 +12,10 @@ export class ScanWindow {
   /** Nothing is read from here on: the end that the caller gave, or the end of the file once a read has met it. */
   #limit: number;
 
-  constructor(file: OpenFile, start: number, end: number) {
+  /** `buffer` must have `scanWindowBytes`. */
+  constructor(file: OpenFile, start: number, end: number, buffer?: Uint8Array) {
     this.#file = file;
-    this.#buffer = new Uint8Array(Math.max(0, Math.min(limits.scanWindowBytes, end - start)));
+    this.#buffer = buffer ?? new Uint8Array(Math.max(0, Math.min(limits.scanWindowBytes, end - start)));
     this.#limit = end;
   }
 

@@ -44,10 +44,10 @@ export async function scanSealed(
   start: number,
   visit: (record: ScannedRecord) => void | Promise<void>,
   onDamage: (stretch: DamagedStretch) => void,
-  scanEnd = segment.end,
+  { scanEnd = segment.end, buffer }: { readonly scanEnd?: number; readonly buffer?: Uint8Array } = {},
 ): Promise<ScanReport> {
   let offset = Math.max(start, segmentHeaderAreaBytes);
-  const window = new ScanWindow(segment.file, offset, segment.end);
+  const window = new ScanWindow(segment.file, offset, segment.end, buffer);
   let records = 0;
   let damagedBytes = 0;
   let damagedStretches = 0;
@@ -91,7 +91,7 @@ export async function scanTail(
   if (wholeUntil === segment.end || segment.header?.durability !== 'disk') return wholeUntil;
   const later = await findRecord(segment, wholeUntil + limits.groupCommitBytesMax);
   if (later === undefined) return wholeUntil;
-  await scanSealed(segment, wholeUntil, visit, onDamage, later);
+  await scanSealed(segment, wholeUntil, visit, onDamage, { scanEnd: later });
   return scanTail(segment, later, visit, onDamage);
 }
 

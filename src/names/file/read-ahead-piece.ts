@@ -32,10 +32,11 @@ export class ReadAheadPiece {
         () => {},
       );
     });
-    this.#cancelWatch = () => {
+    const cancelWatch = () => {
       cancelled = true;
       cancelTimer();
     };
+    this.#cancelWatch = cancelWatch;
   }
 
   /** Returns the piece, or undefined at the end of the file. */

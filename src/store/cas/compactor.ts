@@ -8,9 +8,11 @@
 // are not moved, and their segments stay: the copy could follow a concurrent repair in the log and replace it.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { allDone } from '../../base/async/all-done.js';
 import { type BlobHash, formatHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
 import type { Quota } from '../../base/quota.js';
 import type { DiskReserve } from '../../lib/log/disk-reserve.js';
 import type { Log } from '../../lib/log/log.js';
@@ -20,6 +22,7 @@ import { segmentHeaderAreaBytes } from '../../lib/log/segment-header.js';
 import { type MeasuredSegment, planCompaction, planForCache, usualCopiedFraction } from './compaction-plan.js';
 import type { LogLoss } from './log-loss.js';
 import {
+  type BlobRecord,
   decodeBlobRecord,
   largeBlobRecord,
   type PlacedBlob,
@@ -138,12 +141,10 @@ export class Compactor {
   /** Moves a sealed segment's live records and removes it. False after damage, a full disk, `stop` or a racing delete. */
   async compact(segment: number): Promise<boolean> {
     const { log, catalog } = this.deps;
-    await catalog.flush();
+    await catalog.flushBeyond(segment);
     const appends = new AppendWindow();
     try {
-      const report = await log.scan(segment, async (record) => {
-        if (!this.#stopped) await this.#move(record, appends);
-      });
+      const report = await log.scan(segment, (record) => this.#visit(record, appends));
       await appends.settle();
       if (report.damagedBytes > 0 && catalog.usage.blobBytes(segment) > 0) this.#damaged.add(segment);
     } catch (error) {
@@ -164,22 +165,28 @@ export class Compactor {
     return true;
   }
 
-  async #move(record: ScannedRecord, appends: AppendWindow): Promise<void> {
-    // A long run of dead records would otherwise block the event loop, since nothing below waits for them.
-    if (++this.#scannedCount % limits.compactionStepRecordsMax === 0) await nextTurn();
+  /** Most records are dead, and cost no promise. */
+  #visit(record: ScannedRecord, appends: AppendWindow): Promise<void> | undefined {
+    const blob = this.#stopped ? undefined : decodeBlobRecord(record);
+    const isDead = blob === undefined || ('digest' in blob && !this.#pointsTo(blob.digest.hash, record.place));
+    // Records are mostly read synchronously, so a long run of them would block the event loop.
+    const turn = ++this.#scannedCount % limits.compactionStepRecordsMax === 0 ? nextTurn() : undefined;
+    return isDead ? turn : this.#move(record, blob, appends, turn);
+  }
+
+  async #move(record: ScannedRecord, blob: BlobRecord, appends: AppendWindow, turn?: Promise<void>): Promise<void> {
+    await turn;
     await appends.waitForSpace();
     await this.deps.log.waitForSpace();
-    const blob = decodeBlobRecord(record);
-    if (blob?.kind === 'tombstone') await this.#moveTombstone(record, blob.hash, appends);
-    else if (blob?.kind === 'quarantine') this.#moveQuarantine(blob.hash, blob.copy, appends);
-    else if (blob !== undefined) await this.#moveBlob(record, blob, appends);
+    if (blob.kind === 'tombstone') await this.#moveTombstone(record, blob.hash, appends);
+    else if (blob.kind === 'quarantine') this.#moveQuarantine(blob.hash, blob.copy, appends);
+    else await this.#moveBlob(record, blob, appends);
   }
 
   async #moveBlob(record: ScannedRecord, blob: PlacedBlob, appends: AppendWindow): Promise<void> {
     const { log, catalog, commits } = this.deps;
     const { hash } = blob.digest;
-    if (!this.#pointsTo(hash, record.place)) return;
-    const copy = await this.#readCopy(record, blob);
+    const copy = await this.#readCopy(record, blob, appends.takeBuffer(record.payloadBytes));
     // The blob or key record may be being rewritten. The copy of its old record must not follow the new one in the log.
     for (let other = commits.settled(hash); other !== undefined; other = commits.settled(hash)) await other;
     if (!this.#pointsTo(hash, record.place)) return;
@@ -208,13 +215,15 @@ export class Compactor {
     return row !== undefined && row.segment === place.segment && row.offset === place.offset;
   }
 
-  async #readCopy(record: ScannedRecord, blob: PlacedBlob): Promise<NewRecord> {
-    const reader = await this.deps.log.openRecord(record.place, record.place.length);
+  async #readCopy(record: ScannedRecord, blob: PlacedBlob, buffer: Uint8Array): Promise<NewRecord> {
+    const { log } = this.deps;
+    const { place, type, version, meta, payloadBytes } = record;
+    const firstBytes = place.length <= limits.promptReadBytesMax ? place.length : limits.recordHeadReadBytes;
+    const reader = log.openRecordNow(place, firstBytes) ?? (await log.openRecord(place, firstBytes));
     try {
-      const meta = reader.meta.slice();
-      const payload = await reader.read({ start: 0, end: record.payloadBytes });
+      const payload = await reader.read({ start: 0, end: payloadBytes }, buffer);
       if (blob.kind === 'large') return largeBlobRecord(blob.digest, { ...blob, unsynced: false }, payload);
-      return { type: record.type, version: record.version, meta, payload };
+      return { type, version, meta, payload };
     } finally {
       await reader.close();
     }
@@ -231,9 +240,18 @@ export class Compactor {
   }
 }
 
-/** A bounded window of appends in flight. */
+/** A bounded window of appends in flight, and the memory of their payloads. */
 class AppendWindow {
   #pending: Promise<void>[] = [];
+  #buffers: Uint8Array[] = [];
+  #bytes = 0;
+
+  /** The buffer is valid until `waitForSpace` or `settle`. */
+  takeBuffer(length: number): Uint8Array {
+    this.#bytes += length;
+    this.#buffers.push(takeBuffer(length));
+    return this.#buffers.at(-1)!;
+  }
 
   add(append: Promise<void>): void {
     // Marked as handled: `waitForSpace` or `settle` reports the failure.
@@ -242,13 +260,18 @@ class AppendWindow {
   }
 
   async waitForSpace(): Promise<void> {
-    if (this.#pending.length >= limits.compactionAppendsMax) await this.settle();
+    if (this.#pending.length >= limits.compactionAppendsMax || this.#bytes >= limits.compactionAppendBytesMax)
+      await this.settle();
   }
 
-  /** Resolves when all appends are durable, or rejects with the first error. */
+  /** Resolves when all appends are durable. Rejects with the first error, when the others have ended too. */
   async settle(): Promise<void> {
-    const pending = this.#pending;
-    this.#pending = [];
-    await Promise.all(pending);
+    const [pending, buffers] = [this.#pending, this.#buffers];
+    [this.#pending, this.#buffers, this.#bytes] = [[], [], 0];
+    try {
+      await allDone(pending);
+    } finally {
+      for (const buffer of buffers) returnBuffer(buffer);
+    }
   }
 }

@@ -2,6 +2,7 @@
 // then committed. After a failed sync the disk's contents are unknown, so the store refuses writes but keeps serving
 // reads. Key records share the catalog with blobs, but are invisible to blob operations.
 
+import type { BlobPage, PageOptions } from '../../base/blob-page.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -41,6 +42,7 @@ import { type ConfirmChunks, confirmFiles } from './missing-files.js';
 import { liftQuarantine, quarantine, recordLoss } from './quarantine.js';
 import type { BlobRow, ShardBuffer } from './rows/blob-table.js';
 import type { CatalogListOptions } from './rows/catalog-listing.js';
+import { tablePage } from './rows/table-pages.js';
 import { isHidden, unlessKeyRecord } from './rows/table-slot.js';
 import { serveThreads } from './serve-threads.js';
 import { recordsFor } from './store-file.js';
@@ -324,6 +326,12 @@ export class LocalStore implements BlobStore {
     this.#refuseWhenClosed();
     assert(options.limit > 0, 'the limit is positive');
     return this.deps.catalog.list(options);
+  }
+
+  pageNow(options: PageOptions): BlobPage | undefined {
+    this.#refuseWhenClosed();
+    const { catalog } = this.deps;
+    return catalog.isInMemory ? tablePage(catalog.table, options) : undefined;
   }
 
   async usage(): Promise<StoreUsage> {

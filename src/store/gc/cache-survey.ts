@@ -1,14 +1,15 @@
-// What fills a cache, by LRU rank and lease expiry. A survey covers a run of blobs in hash order. That is every blob of a
+// What fills a cache, by LRU rank and lease expiry. A survey covers a run of pages. That is every blob of a
 // small cache. In a large one it is a random sample, which is scaled to the size of the store.
 
-import type { BlobStore } from '../../base/blob-store.js';
+import { yieldTurn } from '../../base/async/interruptible.js';
+import { type PagedStore, readPage } from '../../base/blob-page.js';
 import { type BlobHash, type Digest, hashKey } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import type { HashSet } from './hash-set.js';
 import type { Leases } from './leases.js';
 
 export interface CacheSurveyDeps {
-  readonly store: Pick<BlobStore, 'list'> & { readonly liveBytes: number };
+  readonly store: PagedStore & { readonly liveBytes: number };
   readonly leases: Pick<Leases, 'rankOf' | 'expiryOf'>;
   /** Returns those of the blobs that nothing but a lease protects. */
   findEvictable(blobs: readonly BlobHash[]): Promise<readonly BlobHash[]>;
@@ -24,26 +25,28 @@ export interface SurveyedBlob extends Digest {
 export class CacheSurvey {
   /** The blobs that nothing but a lease protects, least recently used first. */
   readonly evictable: SurveyedBlob[] = [];
-  /** The hash after which the next survey continues. Undefined if this one covers every blob. */
+  /** The position after which the next survey continues. Undefined if this one covers every blob. */
   next: BlobHash | undefined;
-  /** Whether the run passes the last hash, and continues at the first. */
+  /** Whether the run passes the last page, and continues at the first. */
   hasWrapped = false;
   /** Sums of the sizes that clients read. */
   readonly #sizes = { all: 0, referenced: 0, unclassified: 0 };
 
   private constructor(private readonly liveBytes: number) {}
 
-  /** Surveys up to `countMax` blobs after `start`. */
+  /** Surveys about `countMax` blobs after `start`. */
   static async take(deps: CacheSurveyDeps, start: BlobHash, countMax: number): Promise<CacheSurvey> {
     const survey = new CacheSurvey(deps.store.liveBytes);
     survey.next = start;
     for (let left = countMax; left > 0; ) {
       const limit = Math.min(left, limits.gcBatchCountMax);
-      const listed: Digest[] = await deps.store.list({ after: survey.next, limit, withoutChunks: true });
-      const page = survey.hasWrapped ? listed.filter(({ hash }) => Buffer.compare(hash, start) <= 0) : listed;
-      await survey.#add(deps, page);
-      left -= page.length;
-      survey.next = page[limit - 1]?.hash;
+      const until = survey.hasWrapped ? start : undefined;
+      const { blobs, next } = await readPage(deps.store, { after: survey.next, until, limit });
+      await survey.#add(deps, blobs);
+      // A page from memory has waited for nothing.
+      if (blobs.length >= limits.gcBatchCountMax) await yieldTurn();
+      left -= blobs.length;
+      survey.next = next;
       if (survey.next !== undefined) continue;
       if (survey.hasWrapped) break;
       survey.hasWrapped = true;

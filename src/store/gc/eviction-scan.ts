@@ -1,7 +1,8 @@
-// Deletes the least recently used blobs of a cache. It surveys a run of blobs in hash order, evicts the oldest of them as
-// space is needed, and then continues with the next run. So an eviction costs a few rows of the index at any size of the
+// Deletes the least recently used blobs of a cache. It surveys a run of blobs, evicts the oldest of them as
+// space is needed, and then continues with the next run. So an eviction costs a few rows of the table at any size of the
 // store, and using a blob costs no disk write. One call runs at a time.
 
+import type { PagedStore } from '../../base/blob-page.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, hashKey, hashLength, toHash } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
@@ -16,7 +17,7 @@ import type { RetainingStore, SweepOptions } from './retaining-store.js';
 /** The lease clocks of two servers tick at different times, so their ranks for one use differ. */
 const rankSkewSeconds = 1;
 
-export interface EvictableStore extends Pick<BlobStore, 'list' | 'stat'> {
+export interface EvictableStore extends PagedStore, Pick<BlobStore, 'stat'> {
   readonly liveBytes: number;
   /** Set if the store accepts writes above its size limit. */
   readonly hasSoftLimit?: true;

@@ -1,4 +1,4 @@
-// Buffers the envelopes of a request as they arrive. The consumer takes them in `onChange`. Above a limit of unconsumed
+// Buffers the envelopes of a request as they arrive. The consumer takes them when `watch` calls it. Above a limit of unconsumed
 // bytes the sender gets backpressure. After the call has ended, the rest is discarded.
 
 import type { Clock } from '../../../base/clock.js';
@@ -12,9 +12,8 @@ import type { FastPathExchange } from './exchange.js';
 export class RequestEnvelopes {
   receivedBytes = 0;
   hasEnded = false;
-  /** Called when bytes arrive, or the request ends or fails. Must not throw. */
-  onChange: () => void = () => {};
   readonly reader: EnvelopeReader;
+  #onChange: (() => void) | undefined;
   readonly #exchange: FastPathExchange;
   readonly #text: WebTextDecoder | undefined;
   #failure: { readonly reason: unknown } | undefined;
@@ -25,6 +24,11 @@ export class RequestEnvelopes {
     this.#text = text;
     this.#exchange = exchange;
     this.reader = new EnvelopeReader(ofMethod);
+  }
+
+  /** Replaces the function that is called when bytes arrive, or the request ends or fails. It must not throw. */
+  watch(onChange: (() => void) | undefined): void {
+    this.#onChange = onChange;
   }
 
   /** Whether more bytes are expected and the sender is not paused. */
@@ -41,7 +45,7 @@ export class RequestEnvelopes {
     } catch (error) {
       this.fail(error);
     }
-    this.onChange();
+    this.#onChange?.();
     this.reader.keep();
     if (this.reader.heldBytes < limits.fastPathHeldBytesMax) return;
     this.#isPaused = true;
@@ -55,7 +59,7 @@ export class RequestEnvelopes {
     } catch (error) {
       this.fail(error);
     }
-    this.onChange();
+    this.#onChange?.();
   }
 
   /** Called when the exchange closes. Fails an incomplete request. */
@@ -67,7 +71,7 @@ export class RequestEnvelopes {
   fail(reason: unknown): void {
     if (this.#failure !== undefined) return;
     this.#failure = { reason };
-    this.onChange();
+    this.#onChange?.();
   }
 
   get hasFailed(): boolean {
@@ -121,7 +125,7 @@ export class RequestEnvelopes {
   /** Drops the buffered bytes, and all that follow. Pauses the sender until `linger`. */
   discard(): void {
     this.#discarding = true;
-    this.onChange = () => {};
+    this.#onChange = undefined;
     this.reader.clear();
     if (!this.hasEnded) this.#exchange.pause();
   }

@@ -53,7 +53,7 @@ export class RequestMessages {
 
   /**
    * Returns the next message, parsed by `read`, or undefined at the end. Returns a promise only if the message is
-   * incomplete or compressed, or `read` is asynchronous. Takes over the envelopes' `onChange` until then.
+   * incomplete or compressed, or `read` is asynchronous. It watches the envelopes until then.
    */
   next<T>(read: Read<T>): Promise<T | undefined> | T | undefined {
     const step = this.#step(read);
@@ -116,13 +116,14 @@ export class RequestMessages {
   #arrival(): Promise<void> {
     const { envelopes } = this;
     return new Promise((resolve) => {
-      envelopes.onChange = () => {
+      const check = () => {
         if (!envelopes.hasEnded && !envelopes.hasFailed && envelopes.reader.heldBytes < limits.fastPathHeldBytesMax)
           return;
-        envelopes.onChange = () => {};
+        envelopes.watch(undefined);
         resolve();
       };
-      envelopes.onChange();
+      envelopes.watch(check);
+      check();
     });
   }
 
@@ -164,10 +165,10 @@ export class RequestMessages {
 
   #change(): Promise<void> {
     return new Promise((resolve) => {
-      this.envelopes.onChange = () => {
-        this.envelopes.onChange = () => {};
+      this.envelopes.watch(() => {
+        this.envelopes.watch(undefined);
         resolve();
-      };
+      });
       this.envelopes.resume();
     });
   }

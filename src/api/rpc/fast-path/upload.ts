@@ -113,7 +113,7 @@ export class UploadChunks implements BatchFeed {
     this.#batches = batches;
     this.source = new BatchedSource(this, batches);
     if (form.first !== undefined) this.#takeDecoded(form.first);
-    messages.envelopes.onChange = () => this.source.advance();
+    messages.envelopes.watch(() => this.source.advance());
   }
 
   /** The request is already flowing. */
@@ -125,7 +125,7 @@ export class UploadChunks implements BatchFeed {
 
   leave(): void {
     this.hasEnded = true;
-    this.#messages.envelopes.onChange = () => {};
+    this.#messages.envelopes.watch(undefined);
   }
 
   /** Must be called when the store has finished, even if it has not read everything. */

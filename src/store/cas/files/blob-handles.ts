@@ -63,12 +63,13 @@ export class LocalHandle implements BlobHandle {
     this.willRead = content.willRead;
     this.#content = content;
     this.#owner = owner;
-    if (content.readCompressed === undefined) return;
-    this.readCompressed = async (range, scratch) => {
-      this.#check(range);
-      const read = () => content.readCompressed!(range, scratch);
-      return read().catch((error: unknown) => readAgain(error, read, owner.damaged));
-    };
+    if (content.readCompressed !== undefined) this.readCompressed = this.#readCompressed.bind(this);
+  }
+
+  async #readCompressed(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
+    this.#check(range);
+    const read = () => this.#content.readCompressed!(range, scratch);
+    return read().catch((error: unknown) => readAgain(error, read, this.#owner.damaged));
   }
 
   async read(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {

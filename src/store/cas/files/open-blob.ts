@@ -154,10 +154,17 @@ async function openFile(
 }
 
 /** The record that a row points to; undefined if this version does not know its kind. Throws `corrupt` if it is damaged. */
-export async function recordAt(log: Pick<Log, 'openRecord'>, row: BlobRow): Promise<BlobRecord | undefined> {
-  const record = await log.openRecord(row, blobRecordBytes(row));
-  await record.close();
-  return decodeBlobRecord(record);
+export async function recordAt(
+  log: Pick<Log, 'openRecord' | 'openRecordNow'>,
+  row: BlobRow,
+): Promise<BlobRecord | undefined> {
+  const bytes = firstReadBytes(row);
+  const record = log.openRecordNow(row, bytes) ?? (await log.openRecord(row, bytes));
+  try {
+    return decodeBlobRecord(record);
+  } finally {
+    await record.close();
+  }
 }
 
 /** The size of the first read: all of a short record, or only the head of a long one. */

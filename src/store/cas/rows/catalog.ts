@@ -320,6 +320,11 @@ export class Catalog {
     await this.#flushing;
   }
 
+  /** Flushes unless the index has every record of this segment, which a replay then no longer needs. */
+  async flushBeyond(segment: number): Promise<void> {
+    if (this.#indexedTo === undefined || this.#indexedTo.segment <= segment) await this.flush();
+  }
+
   async #flushOnce(): Promise<void> {
     try {
       const { changes, position } = await this.#collectChanges();

@@ -224,8 +224,8 @@ export function isPathKnown(row: BlobRow): boolean {
 
 export function readHash(words: Uint32Array, at: number): BlobHash {
   const hash = new Uint8Array(hashLength);
-  const view = new DataView(hash.buffer);
-  for (let i = 0; i < hashWords; i++) view.setUint32(4 * i, words[at + i]!, true);
+  // A `DataView` would move the bytes out of V8's heap, which costs more than the copy.
+  for (let i = 0; i < hashLength; i++) hash[i] = words[at + (i >> 2)]! >>> (8 * (i & 3));
   return toHash(hash);
 }
 

@@ -39,8 +39,9 @@ export class ReplicatedHandle implements BlobHandle {
     this.#nodes = [nodeId, ...deps.others];
     const readStored = handle.readCompressed?.bind(handle);
     if (readStored === undefined) return;
-    this.readCompressed = (range, scratch) =>
+    const readCompressed = (range: ByteRange, scratch?: Uint8Array) =>
       readStored(range, scratch).catch(async () => framesOf(await this.read(range)));
+    this.readCompressed = readCompressed;
   }
 
   get localPath(): string | undefined {
