@@ -16,11 +16,15 @@ export interface BoundedMap<Key, Value> {
   entries(): Iterable<[Key, Value]>;
 }
 
-/** `capacity` counts entries, or the units of `sizeOf`. The capacity and all sizes must be positive integers. */
+/**
+ * `capacity` counts entries, or the units of `sizeOf`. The capacity and all sizes must be positive integers. `dispose` gets
+ * each value that leaves the map.
+ */
 export function boundedMap<Key extends string | number, Value extends NonNullable<unknown>>(
   capacity: number,
   sizeOf: (value: Value) => number = () => 1,
+  dispose?: (value: Value) => void,
 ): BoundedMap<Key, Value> {
   // The option `max` would allocate all slots in advance, and most of these maps stay nearly empty.
-  return new LRUCache<Key, Value>({ maxSize: capacity, sizeCalculation: sizeOf });
+  return new LRUCache<Key, Value>({ maxSize: capacity, sizeCalculation: sizeOf, ...(dispose && { dispose }) });
 }

@@ -43,7 +43,7 @@ export const memoryLimits = {
   pooledBufferBytesMin: kib + 1,
   freedBufferBytesMin: 8 * kib,
   /** What the pool of each thread keeps for reuse. It frees the rest. */
-  idleBuffersBytesMax: 12 * mib,
+  idleBuffersBytesMax: 6 * mib,
   idleBuffersCountMax: 256,
   /** The blocks in which a request's bytes wait for their consumer. */
   queueBlockBytesMax: 64 * kib,

@@ -1,6 +1,7 @@
 // Reads a whole blob and verifies both its block checksums and its hash. The hash also catches bytes that were
 // corrupted before their checksums were computed. A damaged blob is quarantined.
 
+import { withBuffer } from '../../base/node/buffers.js';
 import type { BlobHandle, BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
@@ -58,10 +59,11 @@ async function hashOf(locator: BlobLocator, hash: BlobHash, onRead: OnRead): Pro
 
 async function readAll(handle: BlobHandle, take: (bytes: Uint8Array) => Promise<void>): Promise<void> {
   const { size } = handle.digest;
-  const scratch = size > limits.packedBlobBytesMax ? new Uint8Array(Math.min(size, limits.readBytesMax)) : undefined;
-  for (let start = 0; start < size; start += limits.readBytesMax) {
-    await take(await handle.read({ start, end: Math.min(start + limits.readBytesMax, size) }, scratch));
-  }
+  await withBuffer(Math.min(size, limits.readBytesMax), async (scratch) => {
+    for (let start = 0; start < size; start += limits.readBytesMax) {
+      await take(await handle.read({ start, end: Math.min(start + limits.readBytesMax, size) }, scratch));
+    }
+  });
 }
 
 /** The ranges that fail their checksums, at most `damagedRangesCountMax`. Empty if only the blob's hash is wrong. */

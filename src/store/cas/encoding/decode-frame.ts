@@ -2,6 +2,7 @@
 // blob that becomes hot again is fast. The cache is keyed by content and is never stale. Callers still read and verify
 // the frame each time, so that damage on the disk does not go unnoticed.
 
+import { freeBuffer } from '../../../base/node/buffers.js';
 import { boundedMap } from '../../../base/bounded-map.js';
 import { type Digest, formatHash, hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
@@ -10,7 +11,7 @@ import { decompress } from '../../../lib/zstd/zstd.js';
 
 const { blockBytes } = limits;
 
-const cacheOf = (bytesMax: number) => boundedMap<string, Uint8Array>(bytesMax, (bytes) => Math.max(1, bytes.length));
+const cacheOf = (bytesMax: number) => boundedMap<string, Uint8Array>(bytesMax, (bytes) => Math.max(1, bytes.length), freeBuffer);
 const [recentBlocks, recentBlobs] = [cacheOf(limits.decodedBlocksBytesMax), cacheOf(limits.decodedBlobsBytesMax)];
 
 /** Decompresses the frame of a block, into `target` if it is given. Throws `corrupt` if the frame is invalid. */
@@ -22,7 +23,7 @@ export function decodeFrame({ hash, size }: Digest, block: number, frame: Uint8A
   }
 }
 
-/** Like `decodeFrame`, through the cache. The caller must not change the result. */
+/** Like `decodeFrame`, through the cache. The result is valid until the next call, and must not be changed. */
 export function decodeFrameCached(digest: Digest, block: number, frame: Uint8Array): Uint8Array {
   const recent = digest.size > blockBytes ? recentBlocks : recentBlobs;
   const key = hashKey(digest.hash) + block;
