@@ -7,7 +7,7 @@ import { type GrpcCall, grpcCall } from './grpc-load.js';
 import { byteStreamWrite, type Sha256Digest, writeMessages } from './peers/remote-execution.js';
 
 /** Bytes of data in one message of an upload, as Bazel sends them. */
-const pieceBytes = 16 * 1024;
+const bazelPieceBytes = 16 * 1024;
 
 export interface BuildOutput extends Sha256Digest {
   readonly data: Uint8Array;
@@ -27,7 +27,7 @@ export function buildOutput(size: number): BuildOutput {
   return { data, size, sha256: createHash('sha256').update(data).digest('hex') };
 }
 
-export function writeCall(blob: BuildOutput): GrpcCall {
+export function writeCall(blob: BuildOutput, pieceBytes = bazelPieceBytes): GrpcCall {
   const pieces: Uint8Array[] = [];
   for (let at = 0; at < blob.size; at += pieceBytes) pieces.push(blob.data.subarray(at, at + pieceBytes));
   return grpcCall(byteStreamWrite, writeMessages(blob, pieces));

@@ -3,6 +3,7 @@
 
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
+import { connect as connectTls } from 'node:tls';
 import { HeaderDecoder } from '../src/lib/http2/header-decoder.js';
 import {
   frameFlags,
@@ -75,12 +76,18 @@ export class GrpcConnection {
   /** Where the payload of the current DATA frame goes, if anywhere. */
   #body: Buffer[] | undefined;
 
-  private constructor({ hostname, port, host }: URL, headers: Readonly<Record<string, string>>) {
+  private constructor({ protocol, hostname, port, host }: URL, headers: Readonly<Record<string, string>>) {
     const grpc = { ':authority': host, 'content-type': 'application/grpc', te: 'trailers' };
     this.#headers = Object.entries({ ...grpc, ...headers });
     const buffer = Buffer.alloc(mib);
     const onread = { buffer, callback: (length: number) => this.#read(buffer.subarray(0, length)) };
-    this.#socket = connect({ host: hostname, port: Number(port), noDelay: true, onread });
+    const options = { host: hostname, port: Number(port), onread };
+    // The server is the bench's own, with a certificate that it has just made.
+    this.#socket =
+      protocol === 'https:'
+        ? connectTls({ ...options, ALPNProtocols: ['h2'], rejectUnauthorized: false })
+        : connect(options);
+    this.#socket.setNoDelay();
     this.#socket.on('error', () => {});
     this.#socket.on('close', () => {
       for (const { reject } of this.#streams.values()) reject(new Error('the server closed the connection'));

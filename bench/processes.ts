@@ -147,7 +147,7 @@ function hasEnded({ exitCode, signalCode }: ChildProcess): boolean {
 
 async function readUrl(child: ChildProcess): Promise<string | undefined> {
   for await (const line of createInterface({ input: child.stdout! })) {
-    const url = /listening on (http:\S+)/.exec(line)?.[1];
+    const url = /listening on (https?:\S+)/.exec(line)?.[1];
     if (url !== undefined) return url;
   }
   return undefined;

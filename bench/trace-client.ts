@@ -25,6 +25,9 @@ export class TraceClient {
   /** The errors of the stores that the server refused. */
   readonly refusals: string[] = [];
 
+  /** `messageBytes` is the data in one message of an upload. The default is Bazel's. */
+  constructor(private readonly messageBytes?: number) {}
+
   /** Throws if a download is wrong, if a read fails, or if the connection closes. */
   async lookUp(connection: Caller, action: TracedAction): Promise<void> {
     const isHit = await isFound(call(connection, api.getActionResult, api.getActionResultMessage(action.digest)));
@@ -39,7 +42,9 @@ export class TraceClient {
     try {
       const response = await call(connection, api.findMissingBlobs, api.findMissingMessage(outputs));
       const missing = outputs.filter(({ sha256 }) => response.includes(sha256));
-      await Promise.all(missing.map((output) => connection.call(writeCall({ ...output, data: output.content() }))));
+      await Promise.all(
+        missing.map((output) => connection.call(writeCall({ ...output, data: output.content() }, this.messageBytes))),
+      );
       await call(connection, api.updateActionResult, api.actionResultMessage(digest, outputs));
       for (const { size } of missing) this.uploadedBytes += size;
       this.storeMilliseconds.push(performance.now() - start);

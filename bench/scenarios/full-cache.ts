@@ -1,25 +1,28 @@
 // A build cache in its normal state: full, so that it evicts for every write. Both servers get the same trace. They are
 // filled first, and then measured flat out, and at a rate that both sustain.
 
-import { readdir, readFile, stat } from 'node:fs/promises';
+import { readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { newKeys, signCertificate } from '../../test/support/x509.js';
 import { aboutTrace, BuildTrace, type TracedAction } from '../build-trace.js';
 import { GrpcConnection } from '../grpc-load.js';
 import { concurrently } from '../harness.js';
 import { bazelRemoteDurability, spawnBazelRemote } from '../peers/bazel-remote.js';
-import { closeAll, processorSeconds, type ServerProcess } from '../processes.js';
+import { closeAll, processorSeconds, type ServerProcess, spawnCairn } from '../processes.js';
 import { describeMissing } from '../programs.js';
 import { formatNumber } from '../report.js';
 import { spawnSecuredCairn, withToken } from '../secured-cairn.js';
+import { defaultThreads } from '../servers.js';
 import { TraceClient } from '../trace-client.js';
 
 const mib = 2 ** 20;
 const [clientsCount, connectionsCount] = [16, 4];
-/** Lookups for each MiB of the limit: to fill the cache, and in each measured run. */
-const [fillingPerMib, measuredPerMib] = [36, 14];
+/** Lookups for each MiB of the limit: to fill the cache, in each measured run, and after a restart. */
+const [fillingPerMib, measuredPerMib, warmingPerMib] = [36, 14, 4];
 /** The steady rate, as a fraction of what the slower server does flat out. */
 const steadyFraction = 0.5;
+const [peakMibMax, collectionsPerGibMax] = [300, 10];
 
 interface Cache {
   readonly process: ServerProcess;
@@ -41,15 +44,24 @@ const rows: readonly (readonly [string, keyof Figures, ('≤' | '≥')?, ((their
   ['MiB written to disk', 'writtenMib', '≤', (theirs) => 1.5 * theirs],
   ['CPU seconds', 'cpuSeconds', '≤', (theirs) => theirs],
   ['p99 of a store, ms', 'p99', '≤', (theirs) => theirs],
-  ['peak memory, MiB', 'peakMib', '≤', () => 300],
-  ['full garbage collections for each GiB uploaded', 'collectionsPerGib', '≤', () => 10],
+  ['peak memory, MiB', 'peakMib', '≤', () => peakMibMax],
+  ['full garbage collections for each GiB uploaded', 'collectionsPerGib', '≤', () => collectionsPerGibMax],
   ['data directory, MiB', 'directoryMib'],
 ];
 
-async function run(cache: Cache, actions: readonly TracedAction[], perSecond = Number.POSITIVE_INFINITY) {
+interface Load {
+  readonly perSecond?: number | undefined;
+  readonly messageBytes?: number | undefined;
+}
+
+async function run(
+  cache: Cache,
+  actions: readonly TracedAction[],
+  { perSecond = Number.POSITIVE_INFINITY, messageBytes }: Load = {},
+) {
   const opening = Array.from({ length: connectionsCount }, () => GrpcConnection.open(cache.url, cache.headers));
   const connections = await Promise.all(opening);
-  const client = new TraceClient();
+  const client = new TraceClient(messageBytes);
   const start = performance.now();
   await concurrently(clientsCount, actions.length, async (index) => {
     const early = start + (1000 * index) / perSecond - performance.now();
@@ -91,22 +103,35 @@ async function allocatedBytes(directory: string): Promise<number> {
 /** bazel-remote takes its limit in whole GiB, so a smaller run only shows that the scenario works. */
 export async function fullCache(directory: string, limitMib: number): Promise<string> {
   const [ours, theirs] = [join(directory, 'cairn'), join(directory, 'bazel-remote')];
-  const cairn = await spawnSecuredCairn(ours, [`--cache=${limitMib}MiB`], undefined, { nodeFlags: ['--trace-gc'] });
+  const [flags, traced] = [[`--cache=${limitMib}MiB`], { nodeFlags: ['--trace-gc'] }];
+  const cairn = await spawnSecuredCairn(ours, flags, undefined, traced);
+  let withTls: ServerProcess | undefined;
   const peer = await spawnBazelRemote(theirs, { storage_mode: 'zstd', max_size: `${Math.ceil(limitMib / 1024)}` });
   const before = { cpuSeconds: 0, writtenMib: 0, collections: 0 };
   const caches: Cache[] = [{ process: cairn, directory: ours, url: cairn.url, headers: cairn.headers, before }];
   if (peer !== undefined) caches.push({ process: peer, directory: theirs, url: peer.grpcUrl, before });
   const trace = new BuildTrace(limitMib * mib);
+  const nextActions = (perMib: number) => Array.from({ length: perMib * limitMib }, () => trace.next());
   const runAll = async (perMib: number, perSecond?: number) => {
-    const actions = Array.from({ length: perMib * limitMib }, () => trace.next());
+    const actions = nextActions(perMib);
     const figures: Figures[] = [];
-    for (const cache of caches) figures.push(await run(cache, actions, perSecond));
+    for (const cache of caches) figures.push(await run(cache, actions, { perSecond }));
     return figures;
   };
   try {
     const filling = await runAll(fillingPerMib);
     const flatOut = await runAll(measuredPerMib);
     const steady = await runAll(measuredPerMib, steadyFraction * Math.min(...flatOut.map(({ rate }) => rate)));
+    const largeMessages = await run(caches[0]!, nextActions(measuredPerMib), { messageBytes: mib });
+    await cairn.close();
+    withTls = await spawnCairn(ours, [defaultThreads, ...flags, ...(await tlsFlags(directory))], traced);
+    const restarted: Cache = { ...caches[0]!, process: withTls, url: withTls.url, before };
+    await run(restarted, nextActions(warmingPerMib));
+    const others = {
+      'messages of 1 MiB': largeMessages,
+      TLS: await run(restarted, nextActions(measuredPerMib)),
+      'TLS, and messages of 1 MiB': await run(restarted, nextActions(measuredPerMib), { messageBytes: mib }),
+    };
     return [
       `## Full cache of ${formatNumber(limitMib)} MiB`,
       '',
@@ -117,10 +142,11 @@ export async function fullCache(directory: string, limitMib: number): Promise<st
       '',
       ...tableOf('flat out', flatOut),
       ...tableOf('at a steady rate', steady),
+      ...countsTableOf(others),
       ...(peer === undefined ? [describeMissing('bazel-remote'), ''] : []),
     ].join('\n');
   } finally {
-    await closeAll([cairn, peer]);
+    await closeAll([cairn, withTls, peer]);
   }
 }
 
@@ -132,4 +158,29 @@ function tableOf(title: string, [ours, theirs]: readonly Figures[]): string[] {
     return `| ${label} | ${formatNumber(ours![figure])} | ${theirs && !Number.isNaN(theirs[figure]) ? formatNumber(theirs[figure]) : ''} | ${budget} |`;
   });
   return [`| ${title} | Cairn | bazel-remote | budget |`, '|---|---:|---:|---|', ...lines, ''];
+}
+
+function countsTableOf(runs: Readonly<Record<string, Figures>>): string[] {
+  const within = (figure: number, bound: number) => `${formatNumber(figure)}${figure > bound ? ' **missed**' : ''}`;
+  return [
+    `| Cairn alone, flat out | CPU seconds | failures | peak memory, MiB: ≤ ${peakMibMax} | full collections for each GiB: ≤ ${collectionsPerGibMax} |`,
+    '|---|---:|---:|---:|---:|',
+    ...Object.entries(runs).map(
+      ([name, { cpuSeconds, failures, peakMib, collectionsPerGib }]) =>
+        `| ${name} | ${formatNumber(cpuSeconds)} | ${within(failures, 0)} | ${within(peakMib, peakMibMax)} | ${within(collectionsPerGib, collectionsPerGibMax)} |`,
+    ),
+    '',
+  ];
+}
+
+/** With a self-signed certificate. */
+async function tlsFlags(directory: string): Promise<string[]> {
+  const [cert, key] = [join(directory, 'cert.pem'), join(directory, 'key.pem')];
+  const { publicKey, privateKey: issuerKey } = newKeys();
+  await writeFile(
+    cert,
+    signCertificate({ subject: 'bench', issuer: 'bench', publicKey, issuerKey, days: 365, isAuthority: false }),
+  );
+  await writeFile(key, issuerKey.export({ type: 'pkcs8', format: 'pem' }));
+  return ['--tls-cert', cert, '--tls-key', key];
 }

@@ -1,12 +1,10 @@
 // Coalesces the small writes of one event loop turn into one batch, which is much cheaper than writing them one by one.
 // Each caller gets the results for its own blobs.
 
+import { type BlobResult, onlyResult } from './blob-result.js';
 import type { NamedBlob, WriteResult } from './blob-store.js';
 import { nextTurn } from './clock.js';
-import { CairnError } from './errors.js';
 import { limits } from './limits.js';
-
-type BlobResult = WriteResult | CairnError;
 
 /** Returns one result per blob, in order. */
 type WriteBatch = (blobs: readonly NamedBlob[], signal: AbortSignal | undefined) => Promise<readonly BlobResult[]>;
@@ -91,9 +89,4 @@ export class BatchedWrites {
       },
     );
   }
-}
-
-function onlyResult([result]: readonly BlobResult[]): WriteResult {
-  if (result instanceof CairnError) throw result;
-  return result!;
 }

@@ -30,3 +30,8 @@ export function joinInto(scratch: Uint8Array | undefined, pieces: readonly Uint8
 
 /** `Uint8Array<ArrayBuffer>`, which `Blob` and `fetch` require, in a form that TypeScript before 5.7 also accepts. */
 export type Bytes = ReturnType<Uint8Array['slice']>;
+
+/** Memory for a result of this length: the start of `scratch` if that is large enough. */
+export function targetFor(length: number, scratch: Uint8Array | undefined): Uint8Array {
+  return scratch !== undefined && scratch.length >= length ? scratch.subarray(0, length) : new Uint8Array(length);
+}

@@ -17,13 +17,14 @@ import type {
   WriteResult,
 } from '../base/blob-store.js';
 import { storeUsage } from '../base/blob-store.js';
-import { concatBytes } from '../base/bytes.js';
+import { targetFor } from '../base/bytes.js';
 import { type BlobHash, type Digest, toDigest } from '../base/digest.js';
 import { assert, CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { ReplicaStatOptions } from '../base/replica-store.js';
 import { writeEach } from '../base/write-each.js';
 import type { CairnClient } from './cairn-client.js';
+import { freedAfterUse } from './local/freed-after-use.js';
 
 export interface RemoteStoreDeps {
   /** Closed with the store. */
@@ -67,14 +68,20 @@ export class RemoteStore implements BlobStore {
     return {
       digest,
       localPath: undefined,
-      read: async ({ start, end }) => {
+      read: async ({ start, end }, scratch) => {
         assert(
           open && start >= 0 && start <= end && end <= digest.size,
           'reads use an open handle and stay inside the blob',
         );
         assert(end - start <= limits.readBytesMax, 'reads are at most readBytesMax long');
         this.#refuseWhenClosed();
-        return collect(this.#client.get(digest, { start, length: end - start }));
+        const bytes = targetFor(end - start, scratch);
+        let filled = 0;
+        for await (const piece of freedAfterUse(this.#client.get(digest, { start, length: end - start }))) {
+          bytes.set(piece, filled);
+          filled += piece.length;
+        }
+        return bytes;
       },
       close: async () => {
         open = false;
@@ -156,11 +163,4 @@ export class RemoteStore implements BlobStore {
   #refuseWhenClosed(): void {
     if (this.#closed) throw new CairnError('unavailable', 'the store is closed');
   }
-}
-
-async function collect(pieces: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
-  const all: Uint8Array[] = [];
-  for await (const piece of pieces) all.push(piece);
-  // Copy even a single piece, because it is a view into a larger message.
-  return all.length === 1 ? new Uint8Array(all[0]!) : concatBytes(all);
 }

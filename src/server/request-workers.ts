@@ -119,8 +119,9 @@ export class RequestWorkers {
       shares: shared.shares,
       numbers: sharing.numbers,
     };
+    // V8 counts two semi-spaces, and a third for large objects.
     const resourceLimits = workerData.config.cache
-      ? { maxYoungGenerationSizeMb: limits.cacheWorkerYoungHeapMebibytes }
+      ? { maxYoungGenerationSizeMb: 3 * limits.cacheSemiSpaceMebibytes }
       : {};
     const thread = new Worker(script, { workerData, resourceLimits, name: `request worker ${index + 1}` });
     const channel: MainThreadChannel = new Channel(thread);

@@ -4,6 +4,7 @@
 import type { BlobStore } from '../base/blob-store.js';
 import { type BlobHash, type Digest, hashKey } from '../base/digest.js';
 import { limits } from '../base/limits.js';
+import { freeBuffer } from '../base/node/buffers.js';
 import type { TemporaryFiles } from '../store/cas/files/temporary-files.js';
 import { GrowingBlob } from './growing-blob.js';
 import { Transfer, type TransferDeps } from './transfer.js';
@@ -80,13 +81,16 @@ export class Downloads {
   async #copy(digest: Digest, transfer: Transfer, bytes: GrowingBlob): Promise<void> {
     const { local, onLocalFailure } = this.deps;
     let hasStopped = false;
-    const storing = local.write(bytes.pieces(), { expect: digest }).catch((error: unknown) => {
+    const storing = bytes.copyTo(local, digest).catch((error: unknown) => {
       if (!hasStopped) onLocalFailure(error);
     });
     // Each reader then requests the rest by itself, and gets the upstream's error if there still is one.
     const next = () => transfer.next().catch(() => undefined);
     try {
-      for (let piece = await next(); piece !== undefined; piece = await next()) await bytes.append(piece);
+      for (let piece = await next(); piece !== undefined; piece = await next()) {
+        await bytes.append(piece);
+        freeMessageOf(piece);
+      }
     } catch (error) {
       onLocalFailure(error);
     }
@@ -101,4 +105,12 @@ export class Downloads {
     for (const { transfer } of running) transfer.cancel();
     await Promise.all(running.map(({ settled }) => settled));
   }
+}
+
+/** A field's tag and length. */
+const fieldHeadBytesMax = 6;
+
+/** Frees the message that the piece came in, unless that has other fields, which may still be in use. */
+function freeMessageOf({ buffer, length }: Uint8Array): void {
+  if (buffer.byteLength - length <= fieldHeadBytesMax) freeBuffer(new Uint8Array(buffer));
 }

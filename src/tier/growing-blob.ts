@@ -2,6 +2,9 @@
 // pace. The first block stays in memory, and the rest goes to a temporary file, which is never synced.
 
 import { deferred } from '../base/async/deferred.js';
+import type { BlobStore } from '../base/blob-store.js';
+import { targetFor } from '../base/bytes.js';
+import type { Digest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { ByteRange } from '../base/range.js';
@@ -55,9 +58,9 @@ export class GrowingBlob {
   }
 
   /** The bytes must have arrived. */
-  async read({ start, end }: ByteRange): Promise<Uint8Array> {
+  async read({ start, end }: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
     if (this.#state === 'removed') throw interrupted();
-    const bytes = new Uint8Array(end - start);
+    const bytes = targetFor(end - start, scratch);
     const fromHead = this.#head.subarray(start, end);
     bytes.set(fromHead);
     const rest = bytes.subarray(fromHead.length);
@@ -68,14 +71,22 @@ export class GrowingBlob {
     throw new CairnError('storage', 'a temporary file is too short');
   }
 
-  /** Yields all bytes as they arrive. Throws instead of ending unless the blob is complete. */
-  async *pieces(): AsyncGenerator<Uint8Array> {
+  /** Yields all bytes as they arrive. Throws instead of ending unless the blob is complete. Each piece reuses `scratch`. */
+  async *pieces(scratch?: Uint8Array): AsyncGenerator<Uint8Array> {
     for (let start = 0; await this.reaches(start + 1); ) {
       const end = Math.min(this.#length, start + limits.downloadMessageBytesMax);
-      yield await this.read({ start, end });
+      yield await this.read({ start, end }, scratch);
       start = end;
     }
     if (this.#state !== 'complete') throw interrupted();
+  }
+
+  /** Stores the bytes as they arrive. */
+  async copyTo(local: Pick<BlobStore, 'write'>, expect: Digest): Promise<void> {
+    // Not from the pool, because a write that ends early may leave a read in flight.
+    const scratch =
+      expect.size > limits.downloadMessageBytesMax ? new Uint8Array(limits.downloadMessageBytesMax) : undefined;
+    await local.write(this.pieces(scratch), { expect });
   }
 
   /** No `append` may be in flight. */

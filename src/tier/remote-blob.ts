@@ -60,7 +60,7 @@ export class RemoteBlob implements BlobHandle {
     this.#announced = range;
   };
 
-  async read(range: ByteRange): Promise<Uint8Array> {
+  async read(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
     const { start, end } = range;
     const { size } = this.digest;
     assert(this.#isOpen && start >= 0 && start <= end && end <= size, 'reads use an open handle, inside the blob');
@@ -69,17 +69,17 @@ export class RemoteBlob implements BlobHandle {
     return this.#turns.run(async () => {
       const isWhole = coversBlob(this.#announced, size) || coversBlob(range, size);
       if (!isWhole || !this.#check.follows(range)) return this.#readVerified(range);
-      const bytes = await this.#readPlain(range);
+      const bytes = await this.#readPlain(range, scratch);
       // A client that has the whole blob may count on the copy in an outage.
       if (this.#check.take(range, bytes)) await this.#download?.settled;
       return bytes;
     });
   }
 
-  async #readPlain({ start, end }: ByteRange): Promise<Uint8Array> {
+  async #readPlain({ start, end }: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
     this.#joinDownload();
     const shared = this.#download?.bytes;
-    if (await shared?.reaches(end)) return shared!.read({ start, end });
+    if (await shared?.reaches(end)) return shared!.read({ start, end }, scratch);
     const rest = { start: Math.max(start, shared?.length ?? 0), end };
     const bytes = await this.#readOwn('plain', rest, this.digest.size);
     return rest.start === start ? bytes : concatBytes([await shared!.read({ start, end: rest.start }), bytes]);
@@ -120,7 +120,7 @@ export class RemoteBlob implements BlobHandle {
       await copy.append(bytes);
       if (copy.length < digest.size) return;
       copy.end('complete');
-      await local.write(copy.pieces(), { expect: digest });
+      await copy.copyTo(local, digest);
     };
     const giveUp = (error: unknown) => {
       isCopying = false;

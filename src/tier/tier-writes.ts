@@ -76,8 +76,7 @@ export class TierWrites {
       const [digest, { existed, records }] = await Promise.all([receiving, sending]);
       const result = { digest, existed, durability: upstream.contact.info.durability };
       this.#record(digest, result);
-      const copying =
-        digest.size <= copyBytesMax && local.write(bytes.pieces(), { expect: digest }).catch(onLocalFailure);
+      const copying = digest.size <= copyBytesMax && bytes.copyTo(local, digest).catch(onLocalFailure);
       await Promise.all([copying, this.#learn(options.name ? [{ name: options.name, digest }] : [], records)]);
       return result;
     } catch (error) {

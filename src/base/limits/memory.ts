@@ -33,8 +33,9 @@ export const memoryLimits = {
   uploadBatchBytesMin: 64 * kib,
   uploadBatchBytesMax: mib,
   uploadBatchBytesContendedMax: 256 * kib,
-  /** V8's young generation in a cache's worker. The default of 48 MiB or more saves a cache no CPU time. */
-  cacheWorkerYoungHeapMebibytes: 12,
+  /** Each half of V8's young generation, in every thread of a cache. */
+  cacheSemiSpaceMebibytes: 4,
+  cacheMallocArenasCount: 2,
   /** How much a cache's heaps grow between full collections. */
   cacheHeapGrowthPercent: 60,
   /** The delay before that is set. At least that of `bin/cairn`, whose setting it replaces. */

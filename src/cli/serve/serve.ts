@@ -5,9 +5,7 @@ import { statSync } from 'node:fs';
 import { resolve as resolvePath } from 'node:path';
 import { MessageChannel } from 'node:worker_threads';
 import type { Command } from 'commander';
-import { systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { commandName } from '../../base/node/command-name.js';
 import type { ServerConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/server.js';
@@ -15,6 +13,7 @@ import { addCommand } from '../command/help.js';
 import { loadServer } from '../command/load-server.js';
 import { exitCodeFor, exitCodes } from '../terminal/exit-codes.js';
 import { explainBazelRemoteFlags } from './bazel-remote-flags.js';
+import { collectSooner, restartWithSmallHeaps } from './cache-heaps.js';
 import { readOidcFile } from './oidc-file.js';
 import { addServerFlags, configOf } from './server-flags.js';
 
@@ -35,7 +34,9 @@ export function addServeCommand(program: Command): void {
   command.action(async (_flags: object, serve: Command) => {
     const release = keepProcessAlive();
     try {
-      await run(configOf(serve), serve.getOptionValue('oidc'));
+      const config = configOf(serve);
+      if (config.cache !== undefined) restartWithSmallHeaps(Object.values(serve.opts()));
+      await run(config, serve.getOptionValue('oidc'));
     } finally {
       release();
     }
@@ -58,7 +59,7 @@ async function run(config: ServerConfig, oidcFile: string | undefined): Promise<
     // The exit code of `unavailable` means an unreachable server, which would mislead here.
     process.exit(error.code === 'unavailable' ? exitCodes.failed : exitCodeFor(error));
   }
-  if (config.cache !== undefined) await keepHeapsSmall();
+  if (config.cache !== undefined) await collectSooner();
   // With nothing to reload, SIGHUP keeps its default meaning and terminates the process.
   if ((config.tls ?? config.raft.tls) !== undefined) process.on('SIGHUP', () => void server.reloadCertificates());
   // A pipe can be read only once.
@@ -81,13 +82,6 @@ async function run(config: ServerConfig, oidcFile: string | undefined): Promise<
     code = exitCodes.failed;
   }
   process.exit(code);
-}
-
-/** The flag applies to all threads. */
-async function keepHeapsSmall(): Promise<void> {
-  const { setFlagsFromString } = await import('node:v8');
-  const flag = `--heap-growing-percent=${limits.cacheHeapGrowthPercent}`;
-  systemClock.after(limits.cacheHeapGrowthDelayMilliseconds, () => setFlagsFromString(flag));
 }
 
 /** Resolves on the first signal. The second exits the process immediately. */

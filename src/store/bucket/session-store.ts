@@ -99,7 +99,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     this.committer = {
       // Temporary files need not outlive the process.
       durability: 'memory',
-      commit: (spooled, options) => this.#commit(spooled, options),
+      commit: (blobs, options) => Promise.all(blobs.map((blob) => this.#commit(blob, options))),
       whenStored: (hash, callback) => this.#whenStored(hash, callback),
       existed: (digest) => {
         deps.want(digest.hash);

@@ -3,6 +3,7 @@
 // reads. Key records share the catalog with blobs, but are invisible to blob operations.
 
 import type { BlobPage, PageOptions } from '../../base/blob-page.js';
+import type { BlobResult } from '../../base/blob-result.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -26,10 +27,9 @@ import { limits } from '../../base/limits.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
 import { refuseMoreReplicas } from '../../base/replicas-min.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
-import type { LogPosition, RecordPlace } from '../../lib/log/record.js';
+import type { LogPosition } from '../../lib/log/record.js';
 import { BlobDeletions, type BlobDeletionsDeps } from './blob-deletions.js';
 import { BlobPaths } from './blob-paths.js';
-import { isCompressibleSize } from './encoding/compress-blob.js';
 import type { ChunkSource } from './encoding/encodable-store.js';
 import type { Exemptions } from './exempt-blobs.js';
 import { type BlobLocator, isEmptyBlob, openBlob, readBlobNow } from './files/open-blob.js';
@@ -45,14 +45,11 @@ import type { CatalogListOptions } from './rows/catalog-listing.js';
 import { tablePage } from './rows/table-pages.js';
 import { isHidden, unlessKeyRecord } from './rows/table-slot.js';
 import { serveThreads } from './serve-threads.js';
-import { recordsFor } from './store-file.js';
 import type { StoreReport } from './store-report.js';
 import { type BlobCondition, type OnRead, verifyBlob } from './verify-blob.js';
-import { BatchWriter } from './writes/batch-writer.js';
 import { BlobCommits, type BlobCommitsDeps } from './writes/blob-commits.js';
 import type { CommitQueue } from './writes/commit-queue.js';
-import { type PackedBlob, packedKindOf } from './writes/packed-blob.js';
-import { type Committer, writeBlob } from './writes/write-blob.js';
+import { type Committer, type WriteBlobsDeps, writeBlob, writeBlobs } from './writes/write-blob.js';
 
 export interface LocalStoreDeps extends BlobCommitsDeps, BlobDeletionsDeps {
   readonly fs: FileSystem;
@@ -81,10 +78,10 @@ export class LocalStore implements BlobStore {
   readonly paths: BlobPaths;
   readonly #commits: BlobCommits;
   readonly #deletions: BlobDeletions;
-  readonly #turns = new TurnBudget(limits.writeSliceCountMax);
   readonly #writes = new Set<Promise<unknown>>();
   readonly #locator: BlobLocator;
   readonly #committer: Committer;
+  readonly #batchDeps: WriteBlobsDeps;
   #chunks: ChunkSource = { open: (hash) => openBlob(this.#locator, hash) };
   #confirmChunks: ConfirmChunks | undefined;
   #sharesCount = 0;
@@ -128,9 +125,14 @@ export class LocalStore implements BlobStore {
       durability: deps.durability,
       compresses: deps.compresses,
       takesKeyRecords: true,
-      commit: (spooled, options) => this.#commits.commit(spooled, options),
+      commit: (blobs, options) => this.#commits.commit(blobs, options),
       whenStored: (hash, callback) => this.#whenStored(hash, callback),
       existed: (digest) => this.#commits.result(digest, true),
+    };
+    this.#batchDeps = {
+      committer: this.#committer,
+      turns: new TurnBudget(limits.writeSliceCountMax),
+      write: (bytes, options) => this.#write(bytes, options),
     };
     this.keyRecords = new LocalKeyRecords({
       ...deps,
@@ -214,31 +216,10 @@ export class LocalStore implements BlobStore {
     }
   }
 
-  async writeMany(
-    blobs: readonly NamedBlob[],
-    { signal, collectable, copiesMin, areVerified, packs }: WriteManyOptions = {},
-  ): Promise<(WriteResult | CairnError)[]> {
+  async writeMany(blobs: readonly NamedBlob[], options: WriteManyOptions = {}): Promise<BlobResult[]> {
     this.#refuseWhenClosed();
-    refuseMoreReplicas(1, { copiesMin });
-    const deps = {
-      ...this.deps,
-      commits: this.commits,
-      turns: this.#turns,
-      signal,
-      collectable,
-      areVerified,
-      packs,
-      appear: (blob: PackedBlob, place: RecordPlace) =>
-        this.#commits.appear(blob.digest, place, packedKindOf(blob, collectable)),
-      commitSmall: (blob: PackedBlob) => this.#commits.commit({ ...blob, kind: 'packed' }, { collectable }),
-      writeLarge: ({ digest, bytes }: NamedBlob) => this.#write(bytes, { expect: digest, signal, collectable }),
-    };
-    const write = async () => {
-      if (collectable) await this.deps.allow(recordsFor(collectable));
-      if (deps.compresses && blobs.some(({ digest }) => isCompressibleSize(digest.size))) await deps.allow('encoded');
-      return new BatchWriter(deps, blobs).run();
-    };
-    return this.#tracked(this.#checkFreeSpace(write));
+    refuseMoreReplicas(1, options);
+    return this.#tracked(this.#checkFreeSpace(() => writeBlobs(this.#batchDeps, blobs, options)));
   }
 
   #write(source: BlobSource, options: WriteOptions): Promise<WriteResult> {
@@ -435,8 +416,8 @@ export class LocalStore implements BlobStore {
       store: this,
       keyRecords: this.keyRecords,
       refuseWhenClosed: () => this.#refuseWhenClosed(),
-      commit: (spooled, options) => counted(this.#tracked(spooled.then((it) => this.#commits.commit(it, options)))),
-      commitMany: (blobs, options) => counted(this.writeMany(blobs, { ...options, areVerified: true })),
+      commit: (blobs, options) =>
+        counted(this.#tracked(this.#checkFreeSpace(async () => this.#commits.commit(await blobs(), options)))),
       whenStored: (hash, callback) => this.#whenStored(hash, callback),
       confirmFiles: async (hashes) => void (await this.#confirmFiles(hashes)),
       damaged: (hash, copy, error) => this.#quarantine(hash, copy, error),

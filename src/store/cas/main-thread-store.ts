@@ -74,7 +74,7 @@ export interface MainThreadStore extends CommonCalls {
 export interface CommonCalls {
   /** Commits a large blob. The main thread takes ownership of the temporary file at `path`, which need not be synced. */
   commitLarge(digest: Digest, path: string, form: FileForm, options?: CommitOptions): Promise<WriteResult>;
-  /** Commits many blobs, whose bytes the caller has checked. */
+  /** Commits blobs that are in memory, in their stored form. */
   commitMany(blobs: readonly PackedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]>;
   /** Resolves when the blob is stored, immediately if it already is. Undefined if the signal aborts first. */
   stored(hash: BlobHash, signal: AbortSignal): Promise<Digest | undefined>;

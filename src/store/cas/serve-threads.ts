@@ -1,6 +1,7 @@
 // Implements `MainThreadStore`, the calls that worker threads make to the store.
 
-import type { BlobStore, WriteManyOptions, WriteResult } from '../../base/blob-store.js';
+import { type BlobResult, onlyResult } from '../../base/blob-result.js';
+import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { DiskReserve } from '../../lib/log/disk-reserve.js';
@@ -10,7 +11,6 @@ import type { LocalKeyRecords } from './key-records/local-key-records.js';
 import type { MainThreadStore } from './main-thread-store.js';
 import type { Catalog } from './rows/catalog.js';
 import type { FileForm } from './writes/file-encoder.js';
-import type { PackedBlob } from './writes/packed-blob.js';
 import type { Spooled } from './writes/spool.js';
 import type { CommitOptions } from './writes/write-blob.js';
 
@@ -22,9 +22,7 @@ export interface ServeThreadsDeps {
   readonly keyRecords: LocalKeyRecords;
   refuseWhenClosed(): void;
   /** Commits what another thread has spooled. The store stays open until that is done. */
-  commit(spooled: Promise<Spooled>, options: CommitOptions): Promise<WriteResult>;
-  /** Stores blobs whose bytes have been checked. */
-  commitMany(blobs: readonly PackedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]>;
+  commit(blobs: () => Promise<Spooled[]>, options: CommitOptions): Promise<BlobResult[]>;
   /** See `Committer`. */
   whenStored(hash: BlobHash, callback: (stored: Digest) => void): () => void;
   confirmFiles(hashes: readonly BlobHash[]): Promise<void>;
@@ -40,9 +38,12 @@ export function serveThreads(deps: ServeThreadsDeps): MainThreadStore {
     },
     async commitLarge(digest, path, form, options = {}) {
       deps.refuseWhenClosed();
-      return deps.commit(takeOver(fs, digest, path, form), options);
+      return onlyResult(await deps.commit(async () => [await takeOver(fs, digest, path, form)], options));
     },
-    commitMany: (blobs, options) => deps.commitMany(blobs, options),
+    async commitMany(blobs, options = {}) {
+      deps.refuseWhenClosed();
+      return deps.commit(async () => blobs.map((blob) => ({ ...blob, kind: 'packed' })), options);
+    },
     stored: (hash, signal) => untilStored(deps, hash, signal),
     damaged: (hash, copy, reason) => deps.damaged(hash, copy, new CairnError('corrupt', reason)),
     confirmFiles: (hashes) => deps.confirmFiles(hashes),

@@ -48,7 +48,7 @@ export class SharedStore extends WorkerStore<SharedStoreDeps> {
   #isDisplaced = false;
 
   constructor(deps: SharedStoreDeps) {
-    super(deps, true);
+    super(deps, { takesKeyRecords: true });
     const { shared, mainThread, fs, clock, beforeSend = nextTurn } = deps;
     this.#view = new TableView(shared.table);
     this.#segments = new SegmentFiles(fs, shared.logDirectory);

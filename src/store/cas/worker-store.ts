@@ -1,9 +1,8 @@
 // The part of a worker thread's store that does not depend on the backend. The worker hashes, compresses and spools writes.
 // The main thread commits, deletes and lists. A subclass adds lookups and reads.
 
-import { allDone } from '../../base/async/all-done.js';
-import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { BatchedWrites } from '../../base/batched-writes.js';
+import type { BlobResult } from '../../base/blob-result.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -21,20 +20,16 @@ import type {
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, emptyDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { checkExpected } from '../../base/expected-blob.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
-import { type BufferScope, withBuffers } from '../../base/node/buffer-scope.js';
+import { TurnBudget } from '../../base/node/turn-budget.js';
 import type { Random } from '../../base/random.js';
 import { refuseMoreReplicas } from '../../base/replicas-min.js';
-import { digestBlob } from '../../lib/blake3/hasher.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
-import { takeTurn } from '../../lib/zstd/take-turn.js';
 import { TemporaryFiles } from './files/temporary-files.js';
 import type { CommonCalls, SharedDeps } from './main-thread-store.js';
-import { compressPacked, isPackable, type PackedBlob } from './writes/packed-blob.js';
 import { dropSpooled, type Spooled } from './writes/spool.js';
-import { type CommitOptions, type Committer, writeBlob } from './writes/write-blob.js';
+import { type CommitOptions, type Committer, type WriteBlobsDeps, writeBlob, writeBlobs } from './writes/write-blob.js';
 
 export interface WorkerStoreDeps {
   readonly shared: Pick<SharedDeps, 'directory' | 'durability' | 'temporaryPrefix'> & {
@@ -54,15 +49,15 @@ export abstract class WorkerStore<Deps extends WorkerStoreDeps = WorkerStoreDeps
   abstract readonly keyRecords: KeyRecordStore;
   readonly #temporary: TemporaryFiles;
   readonly #committer: Committer;
+  readonly #batchDeps: WriteBlobsDeps;
   /** By the options that the blobs of a batch share. */
   readonly #batches = new Map<string, BatchedWrites>();
   readonly #inFlight = new Set<Promise<unknown>>();
   #closing: Promise<void> | undefined;
 
-  /** `takesKeyRecords` is as in `Committer`. */
   constructor(
     protected readonly deps: Deps,
-    takesKeyRecords = false,
+    backend: Pick<Committer, 'takesKeyRecords' | 'packsAll'>,
   ) {
     const { shared, mainThread, fs, clock, random } = deps;
     this.#temporary = new TemporaryFiles(
@@ -75,8 +70,8 @@ export abstract class WorkerStore<Deps extends WorkerStoreDeps = WorkerStoreDeps
     this.#committer = {
       durability: shared.syncsSpools === false ? 'memory' : shared.durability,
       compresses: shared.compresses,
-      takesKeyRecords,
-      commit: (spooled, options) => this.commit(spooled, options),
+      ...backend,
+      commit: (blobs, options) => this.commit(blobs, options),
       whenStored: (hash, callback) => {
         let stop: AbortController | undefined;
         // Delay the call to the main thread, since most uploads finish first.
@@ -95,6 +90,11 @@ export abstract class WorkerStore<Deps extends WorkerStoreDeps = WorkerStoreDeps
         };
       },
       existed: (digest) => ({ digest, existed: true, durability: shared.durability }),
+    };
+    this.#batchDeps = {
+      committer: this.#committer,
+      turns: new TurnBudget(limits.writeSliceCountMax),
+      write: (bytes, options) => this.spoolAndCommit(bytes, options),
     };
   }
 
@@ -119,77 +119,34 @@ export abstract class WorkerStore<Deps extends WorkerStoreDeps = WorkerStoreDeps
     return writeBlob(this.#committer, this.#temporary, source, options);
   }
 
-  protected async commit(spooled: Spooled, { collectable, keyRecord }: CommitOptions): Promise<WriteResult> {
-    const { mainThread, shared } = this.deps;
-    const { digest } = spooled;
+  async writeMany(blobs: readonly NamedBlob[], options: WriteManyOptions = {}): Promise<BlobResult[]> {
+    this.refuseWhenClosed();
+    refuseMoreReplicas(1, options);
+    return this.#tracked(writeBlobs(this.#batchDeps, blobs, options));
+  }
+
+  /** See `Committer.commit`. */
+  protected async commit(blobs: readonly Spooled[], options: CommitOptions): Promise<BlobResult[]> {
+    const { collectable, packs, signal } = options;
+    const [first] = blobs;
+    if (first?.kind === 'large') return [await this.#commitFile(first, options)];
+    const packed = blobs.filter((blob) => blob.kind === 'packed');
+    if (packed.length > 1) return this.deps.mainThread.commitMany(packed, { collectable, packs, signal });
+    // A single blob joins the others of this turn. Its write has started, so it need not be cancelable.
+    return first?.digest.size === 0 ? [this.#committer.existed(emptyDigest)] : this.#batchOf(options).writeMany(packed);
+  }
+
+  async #commitFile(spooled: Spooled & { kind: 'large' }, { collectable, keyRecord }: CommitOptions) {
+    const { digest, file, table, storedSize, isIncompressible } = spooled;
     try {
-      if (digest.size === 0) return this.#committer.existed(emptyDigest);
-      if (spooled.kind === 'packed') {
-        const batch = this.#batchOf({ collectable });
-        if (!shared.compresses) return await batch.write(spooled);
-        return await withBuffers((buffers) => batch.write(compressPacked(spooled, buffers)));
-      }
-      await spooled.file.close();
+      await file.close();
     } catch (error) {
       await dropSpooled(this.#temporary, spooled);
       throw error;
     }
     // From here on the main thread owns the file, even if the commit fails.
-    const { file, table, storedSize, isIncompressible } = spooled;
-    return mainThread.commitLarge(
-      digest,
-      file.path,
-      { table, storedSize, isIncompressible },
-      { collectable, keyRecord },
-    );
-  }
-
-  async writeMany(blobs: readonly NamedBlob[], options: WriteManyOptions = {}): Promise<(WriteResult | CairnError)[]> {
-    this.refuseWhenClosed();
-    refuseMoreReplicas(1, options);
-    const refused = blobs.map((blob) => refusalOf(blob, options));
-    const good = blobs.filter((_blob, index) => refused[index] === undefined);
-    const { compresses } = this.deps.shared;
-    const results = await this.#tracked(
-      compresses
-        ? withBuffers((buffers) => this.#compressMany(good, options, buffers))
-        : this.#commitMany(good, options),
-    );
-    let next = 0;
-    return refused.map((refusal) => refusal ?? results[next++]!);
-  }
-
-  #commitMany(blobs: readonly PackedBlob[], options: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
-    if (blobs.length === 0) return Promise.resolve([]);
-    // A single blob joins the others of this turn. Its write has started, so it need not be cancelable.
-    return blobs.length === 1
-      ? this.#batchOf(options).writeMany(blobs)
-      : this.deps.mainThread.commitMany(blobs, options);
-  }
-
-  /** Like `#commitMany`, but leaves no compression to the main thread. */
-  async #compressMany(
-    blobs: readonly NamedBlob[],
-    options: WriteManyOptions,
-    buffers: BufferScope,
-  ): Promise<(WriteResult | CairnError)[]> {
-    const { packs, collectable, signal } = options;
-    const packed: PackedBlob[] = [];
-    for (const blob of blobs.filter((blob) => isPackable(blob, packs))) {
-      if (packed.length > 0) await takeTurn(blob.bytes.length);
-      packed.push(compressPacked(blob, buffers));
-    }
-    const committing = this.#commitMany(packed, options);
-    if (packed.length === blobs.length) return committing;
-    let next = 0;
-    const resultOf = async (blob: NamedBlob) => {
-      if (!isPackable(blob, packs)) {
-        return this.spoolAndCommit(blob.bytes, { expect: blob.digest, collectable, signal }).catch(asRefusal);
-      }
-      const index = next++;
-      return (await committing)[index]!;
-    };
-    return allDone(blobs.map(resultOf));
+    const form = { table, storedSize, isIncompressible };
+    return this.deps.mainThread.commitLarge(digest, file.path, form, { collectable, keyRecord });
   }
 
   #batchOf({ collectable, packs }: WriteManyOptions): BatchedWrites {
@@ -237,19 +194,4 @@ export abstract class WorkerStore<Deps extends WorkerStoreDeps = WorkerStoreDeps
     await Promise.allSettled([...this.#inFlight]);
     await this.closeFiles();
   }
-}
-
-function refusalOf({ digest, bytes }: NamedBlob, { signal, areVerified }: WriteManyOptions): CairnError | undefined {
-  try {
-    throwIfCanceled(signal);
-    if (!areVerified) checkExpected(digest, digestBlob(bytes));
-    return undefined;
-  } catch (error) {
-    return asRefusal(error);
-  }
-}
-
-function asRefusal(error: unknown): CairnError {
-  if (error instanceof CairnError) return error;
-  throw error;
 }

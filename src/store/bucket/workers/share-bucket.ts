@@ -1,5 +1,6 @@
 // Serves one worker's calls to a bucket's store, and tracks what the worker holds, so that its death leaks nothing.
 
+import { onlyResult } from '../../../base/blob-result.js';
 import type { BlobStore } from '../../../base/blob-store.js';
 import { CairnError } from '../../../base/errors.js';
 import type { KeyRecordStore } from '../../../base/key-record-store.js';
@@ -56,7 +57,7 @@ function commonCalls({ store, keyRecords, fs, inSession }: ShareBucketDeps): Com
     async commitLarge(digest, path, form, options = {}) {
       try {
         return await inSession(async ({ committer }) =>
-          committer.commit(await takeOver(fs, digest, path, form), options),
+          onlyResult(await committer.commit([await takeOver(fs, digest, path, form)], options)),
         );
       } catch (error) {
         // Without a session, nothing has taken the file over.

@@ -2,6 +2,7 @@
 // and pending deletes apply as they do there. The worker reads, verifies and decodes the bytes.
 
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
+import { onlyResult } from '../../../base/blob-result.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -44,7 +45,7 @@ export class WorkerBucketStore extends WorkerStore<WorkerBucketStoreDeps> {
   #lastId = 0;
 
   constructor(deps: WorkerBucketStoreDeps) {
-    super(deps);
+    super(deps, { packsAll: true });
     const { shared, bucket, mainThread, cacheFile } = deps;
     const file = cacheFile ?? { read: async () => 0 };
     this.#cacheDeps = { ...shared.cache, bucket, file, nextId: () => ++this.#lastId };
@@ -107,7 +108,9 @@ export class WorkerBucketStore extends WorkerStore<WorkerBucketStoreDeps> {
     throwIfCanceled(options.signal);
     const digest = digestBlob(source);
     checkExpected(options.expect, digest);
-    return this.commit({ kind: 'packed', digest, bytes: source }, options);
+    return onlyResult(
+      await this.commit([{ kind: 'packed', digest, bytes: source }], { collectable: options.collectable }),
+    );
   }
 
   protected async closeFiles(): Promise<void> {

@@ -5,11 +5,13 @@
 import { allDone } from '../../../base/async/all-done.js';
 import { Listeners } from '../../../base/async/listeners.js';
 import { NameLocks } from '../../../base/async/name-locks.js';
+import type { BlobResult } from '../../../base/blob-result.js';
 import type { Collectable, WriteResult } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, emptyDigest, hashKey } from '../../../base/digest.js';
 import { assert, errorCode } from '../../../base/errors.js';
 import type { KeyRecord } from '../../../base/key-record-store.js';
-import { withBuffers } from '../../../base/node/buffer-scope.js';
+import { limits } from '../../../base/limits.js';
+import { TurnBudget } from '../../../base/node/turn-budget.js';
 import type { Quota } from '../../../base/quota.js';
 import type { DiskReserve } from '../../../lib/log/disk-reserve.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
@@ -30,8 +32,9 @@ import type { Catalog } from '../rows/catalog.js';
 import { isPathKnown } from '../rows/table-slot.js';
 import { type NewerRecords, recordsFor } from '../store-file.js';
 import type { SyncFailure } from '../sync-failure.js';
+import { BatchCommit, type BatchCommitDeps } from './batch-commit.js';
 import { CommitQueue } from './commit-queue.js';
-import { compressPacked, type PackedBlob, packedKindOf, packedRecordOf } from './packed-blob.js';
+import { type PackedBlob, packedKindOf, packedRecordOf } from './packed-blob.js';
 import { dropSpooled, type Spooled, spooledSize } from './spool.js';
 import type { CommitOptions } from './write-blob.js';
 
@@ -73,19 +76,35 @@ export class BlobCommits {
   /** Reports each blob that a write has stored as a file. */
   readonly newFiles = new Listeners<[BlobHash]>();
   readonly #waitingForSpace = new NameLocks();
+  readonly #batchDeps: BatchCommitDeps;
 
   constructor(
     private readonly deps: BlobCommitsDeps,
     /** See `confirmFiles` in `missing-files.ts`. */
     private readonly confirmFile: (hash: BlobHash) => Promise<unknown> | undefined,
     private readonly writeKeyRecord: (keyRecord: KeyRecord) => Promise<void>,
-  ) {}
+  ) {
+    this.#batchDeps = {
+      ...deps,
+      queue: this.queue,
+      turns: new TurnBudget(limits.writeSliceCountMax),
+      appear: (blob, place, collectable) => this.#appear(blob.digest, place, packedKindOf(blob, collectable)),
+      commitOne: (blob, collectable) => this.#commit({ ...blob, kind: 'packed' }, collectable),
+    };
+  }
 
-  /** Takes ownership of the blob, which the caller has verified. */
-  commit(spooled: Spooled, { collectable, keyRecord }: CommitOptions): Promise<WriteResult> {
-    if (keyRecord !== undefined) return this.#commitWithKeyRecord(spooled, collectable, keyRecord);
-    if (!this.deps.compresses || spooled.kind !== 'packed') return this.#commit(spooled, collectable);
-    return withBuffers((buffers) => this.#commit({ ...compressPacked(spooled, buffers), kind: 'packed' }, collectable));
+  /** See `Committer.commit`. */
+  async commit(blobs: readonly Spooled[], { collectable, keyRecord, signal }: CommitOptions): Promise<BlobResult[]> {
+    const [first] = blobs;
+    if (first?.kind === 'large') {
+      return [
+        await (keyRecord ? this.#commitWithKeyRecord(first, collectable, keyRecord) : this.#commit(first, collectable)),
+      ];
+    }
+    const packed = blobs.filter((blob) => blob.kind === 'packed');
+    if (collectable) await this.deps.allow(recordsFor(collectable));
+    if (packed.some(({ digest, bytes }) => bytes.length < digest.size)) await this.deps.allow('encoded');
+    return new BatchCommit(this.#batchDeps, packed, collectable).run(signal);
   }
 
   async #commitWithKeyRecord(spooled: Spooled, collectable: Collectable | undefined, keyRecord: KeyRecord) {
@@ -101,6 +120,7 @@ export class BlobCommits {
     return result;
   }
 
+  /** The general path, for one blob. It waits for eviction, and for other writers of the blob. */
   async #commit(spooled: NewBlob, collectable: Collectable | undefined): Promise<WriteResult> {
     const { digest } = spooled;
     const { files, quota } = this.deps;
@@ -202,11 +222,11 @@ export class BlobCommits {
 
   #commitPacked(blob: PackedBlob, collectable: Collectable | undefined): Promise<void> {
     const record = packedRecordOf(blob, collectable);
-    return this.deps.log.append(record, (place) => this.appear(blob.digest, place, packedKindOf(blob, collectable)));
+    return this.deps.log.append(record, (place) => this.#appear(blob.digest, place, packedKindOf(blob, collectable)));
   }
 
   /** Runs in log order, when the blob's record is durable. */
-  appear(digest: Digest, { segment, offset }: RecordPlace, kind: Omit<BlobRow, 'size' | 'segment' | 'offset'>): void {
+  #appear(digest: Digest, { segment, offset }: RecordPlace, kind: Omit<BlobRow, 'size' | 'segment' | 'offset'>): void {
     if (!kind.collectable) this.deps.quota?.want(digest.hash);
     if (kind.collectable !== 'chunk') this.deps.uses.touch(digest.hash);
     this.deps.catalog.place(digest.hash, { size: digest.size, segment, offset, ...kind });
@@ -297,7 +317,7 @@ export class BlobCommits {
     return this.deps.log.append(record, (place) => {
       const row: BlobRow = { ...rowOf(blob, place), ...(isIncompressible && { encoding: 'incompressible' }) };
       if (isRewrite) this.deps.catalog.place(blob.digest.hash, row);
-      else this.appear(blob.digest, place, row);
+      else this.#appear(blob.digest, place, row);
     });
   }
 

@@ -1,33 +1,52 @@
-// The write of one blob, in any thread and for every protocol: receive, verify, commit. The store stack has admitted the
-// write before, and grants its lease afterwards. Nothing is visible, and nothing is evicted, until the commit.
+// The local write, in any thread and for every protocol: receive, verify, compress, commit. `writeBlob` takes a stream, and
+// `writeBlobs` takes blobs that have arrived whole. The store stack has admitted the write before, and grants its lease
+// afterwards. Nothing is visible, and nothing is evicted, until the commit.
 
+import { allDone } from '../../../base/async/all-done.js';
 import { Interruptible, throwIfCanceled } from '../../../base/async/interruptible.js';
-import type { BlobSource, Durability, WriteOptions, WriteResult } from '../../../base/blob-store.js';
+import { asRefusal, type BlobResult, onlyResult } from '../../../base/blob-result.js';
+import type {
+  BlobSource,
+  Durability,
+  NamedBlob,
+  WriteManyOptions,
+  WriteOptions,
+  WriteResult,
+} from '../../../base/blob-store.js';
 import type { BlobHash, Digest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { checkExpected, type ExpectedBlob } from '../../../base/expected-blob.js';
 import type { KeyRecord } from '../../../base/key-record-store.js';
 import { limits } from '../../../base/limits.js';
+import { type BufferScope, withBuffers } from '../../../base/node/buffer-scope.js';
+import type { TurnBudget } from '../../../base/node/turn-budget.js';
 import { digestBlob } from '../../../lib/blake3/hasher.js';
+import { takeTurn } from '../../../lib/zstd/take-turn.js';
 import type { TemporaryFiles } from '../files/temporary-files.js';
 import { needsEarlyOutboard, UploadOutboard } from '../outboards/upload-outboard.js';
 import { FrameSpool } from './frame-spool.js';
+import { nextSlice } from './next-slice.js';
+import { compressPacked, isPackable, type PackedBlob } from './packed-blob.js';
 import { dropSpooled, Spool, type Spooled } from './spool.js';
 
-export interface CommitOptions extends Pick<WriteOptions, 'collectable' | 'isFrames'> {
-  /** Goes into the same group commit as the blob's record, and after it. */
+export interface CommitOptions
+  extends Pick<WriteOptions, 'collectable' | 'isFrames' | 'signal'>,
+    Pick<WriteManyOptions, 'packs'> {
+  /** For a single file. Goes into the same group commit as the blob's record, and after it. */
   readonly keyRecord?: KeyRecord | undefined;
 }
 
 /** Where a write ends: `BlobCommits` in the main thread, a call to that thread in a worker, or a bucket. */
 export interface Committer {
   readonly durability: Durability;
-  /** Whether `commit` takes compressed files. */
+  /** Whether `commit` takes compressed blobs. */
   readonly compresses?: boolean | undefined;
   /** Whether `commit` takes a key record with a file. */
   readonly takesKeyRecords?: boolean | undefined;
-  /** Takes ownership of a verified blob, and resolves when it is durable and visible. */
-  commit(spooled: Spooled, options: CommitOptions): Promise<WriteResult>;
+  /** Whether `commit` takes the blobs of a batch from memory, however large they are. */
+  readonly packsAll?: boolean | undefined;
+  /** Takes ownership of verified blobs: one file, or any number in memory. Resolves when each is durable and visible, or refused. */
+  commit(blobs: readonly Spooled[], options: CommitOptions): Promise<BlobResult[]>;
   /** Calls back when the blob is stored, also if it already is, and maybe again. Returns an unsubscriber. */
   whenStored(hash: BlobHash, callback: (stored: Digest) => void): () => void;
   /** The result for a write whose blob another writer has stored. */
@@ -121,5 +140,80 @@ async function verifyAndCommit(
     await dropSpooled(temporary, spooled);
     throw error;
   }
-  return committer.commit(spooled, { collectable, isFrames, keyRecord });
+  const options = { collectable, isFrames, keyRecord };
+  if (spooled.kind === 'large' || !committer.compresses) return onlyResult(await committer.commit([spooled], options));
+  return onlyResult(await withBuffers((buffers) => committer.commit([compressed(spooled, buffers)], options)));
+}
+
+export interface WriteBlobsDeps {
+  readonly committer: Committer;
+  /** Shared by all batches of the store, in units of `nextSlice`. */
+  readonly turns: TurnBudget;
+  /** `writeBlob`, for a blob that needs a file. */
+  write(bytes: Uint8Array, options: WriteOptions): Promise<WriteResult>;
+}
+
+/** Works in slices, so that a large batch delays no other call. The failure of one blob does not affect the others. */
+export function writeBlobs(
+  { committer, turns, write }: WriteBlobsDeps,
+  blobs: readonly NamedBlob[],
+  { areVerified, collectable, packs, signal }: WriteManyOptions,
+): Promise<BlobResult[]> {
+  const results = new Array<BlobResult>(blobs.length);
+  const writeLarge = async (index: number, { digest, bytes }: NamedBlob) => {
+    results[index] = await write(bytes, { expect: digest, collectable, signal }).catch(asRefusal);
+  };
+  const commit = async (indexes: readonly number[], packed: readonly Spooled[]) => {
+    const committed = await committer.commit(packed, { collectable, packs, signal });
+    for (const [at, index] of indexes.entries()) results[index] = committed[at]!;
+  };
+  return withBuffers(async (buffers) => {
+    const writes: Promise<void>[] = [];
+    const begin = (writing: Promise<void>) => {
+      // The failure is reported when all writes have ended.
+      writing.catch(() => {});
+      writes.push(writing);
+    };
+    try {
+      for (let index = 0; index < blobs.length; ) {
+        const { end, cost } = nextSlice(blobs, index);
+        await turns.take(cost);
+        const [indexes, packed]: [number[], Spooled[]] = [[], []];
+        for (; index < end; index++) {
+          const blob = blobs[index]!;
+          if (!committer.packsAll && !isPackable(blob, packs)) {
+            begin(writeLarge(index, blob));
+            continue;
+          }
+          // The first blob does not wait, so that it shares a group commit with its alias.
+          if (committer.compresses && index > 0) await takeTurn(blob.bytes.length);
+          const verified = verify(blob, areVerified, signal);
+          if (verified instanceof CairnError) results[index] = verified;
+          else {
+            indexes.push(index);
+            packed.push(committer.compresses ? compressed(verified, buffers) : verified);
+          }
+        }
+        if (packed.length > 0) begin(commit(indexes, packed));
+      }
+    } finally {
+      await allDone(writes);
+    }
+    return results;
+  });
+}
+
+function verify(blob: NamedBlob, isVerified: true | undefined, signal: AbortSignal | undefined) {
+  try {
+    throwIfCanceled(signal);
+    const digest = isVerified ? blob.digest : digestBlob(blob.bytes);
+    checkExpected(blob.digest, digest);
+    return { kind: 'packed', digest, bytes: blob.bytes, frame: blob.frame } as const;
+  } catch (error) {
+    return asRefusal(error);
+  }
+}
+
+function compressed(blob: PackedBlob, buffers: BufferScope): Spooled {
+  return { ...compressPacked(blob, buffers), kind: 'packed' };
 }

@@ -2,8 +2,10 @@
 // or stalls, the next replica serves the same range, so the reader does not notice the loss of a node.
 
 import type { BlobHandle } from '../../../base/blob-store.js';
+import { targetFor } from '../../../base/bytes.js';
 import type { Digest } from '../../../base/digest.js';
 import { assert, CairnError, errorCode } from '../../../base/errors.js';
+import { withBuffer } from '../../../base/node/buffers.js';
 import type { ByteRange } from '../../../base/range.js';
 import { framesOf } from '../../../lib/zstd/compress-in-steps.js';
 import { firstToSucceed } from '../peers/first-to-succeed.js';
@@ -53,9 +55,19 @@ export class ReplicatedHandle implements BlobHandle {
     assert(!this.#isClosed, 'read from a closed handle');
     const { self, hedges } = this.deps;
     const isHere = this.#nodes[0] === self;
+    let result: Uint8Array | undefined;
+    // Concurrent attempts must not share a buffer, and a slow one outlasts this read. Only the first to finish fills `scratch`.
+    const readApart = (nodeId: string) =>
+      withBuffer(range.end - range.start, async (buffer) => {
+        const bytes = await this.#readAt(nodeId, range, buffer);
+        if (result !== undefined) return result;
+        result = targetFor(bytes.length, scratch);
+        result.set(bytes);
+        return result;
+      });
     const attempts = this.#nodes.map((nodeId, index) => async () => {
-      // Concurrent attempts must not share a buffer. Only a local first attempt, which is never hedged, uses `scratch`.
-      const read = () => this.#readAt(nodeId, range, isHere && index === 0 ? scratch : undefined);
+      // A local first attempt is never hedged.
+      const read = () => (isHere && index === 0 ? this.#readAt(nodeId, range, scratch) : readApart(nodeId));
       const bytes = await (nodeId === self ? read() : hedges.measure(read));
       if (nodeId !== this.#nodes[0]) this.#nodes = [nodeId, ...this.#nodes.filter((other) => other !== nodeId)];
       return bytes;

@@ -1,0 +1,43 @@
+// Keeps the JavaScript heaps of a cache small. V8 sizes them by the machine's memory, and a cache that never rests fills
+// whatever it gets: 128 MiB for the main thread's young generation alone, which saves no CPU time.
+
+import { statSync } from 'node:fs';
+import { systemClock } from '../../base/clock.js';
+import { limits } from '../../base/limits.js';
+
+const sizeFlag = '--max-semi-space-size';
+
+/** Missing before Node 22.15, whose young generation is small anyway. */
+type Process = NodeJS.Process & { execve?(file: string, args: string[], env: NodeJS.ProcessEnv): never };
+
+/**
+ * Only Node's command line can limit the young generation, so this replaces the program in this process with the same command
+ * and that flag. It returns instead if the operator has set the flag, or if that could lose an input. `values` are those of
+ * the server's flags.
+ */
+export function restartWithSmallHeaps(values: readonly unknown[], node: Process = process): void {
+  const { execPath, execArgv, argv, env } = node;
+  const isSet = [...execArgv, env.NODE_OPTIONS ?? ''].some((text) => text.replaceAll('_', '-').includes(sizeFlag));
+  if (isSet || node.platform === 'win32' || node.channel !== undefined || values.flat().some(isReadOnce)) return;
+  const flag = `${sizeFlag}=${limits.cacheSemiSpaceMebibytes}`;
+  // glibc keeps the freed memory of each arena apart, and by default makes one for nearly every thread.
+  const malloc = { MALLOC_ARENA_MAX: `${limits.cacheMallocArenasCount}` };
+  node.execve?.(execPath, [execPath, flag, ...execArgv, ...argv.slice(1)], { ...malloc, ...env });
+}
+
+/** Whether the value names a pipe, or a descriptor, which the new program would not inherit. */
+function isReadOnce(value: unknown): boolean {
+  if (typeof value !== 'string') return false;
+  try {
+    return value === '-' || /^\/(dev|proc)\/(?!shm\/)/.test(value) || statSync(value).isFIFO();
+  } catch {
+    return false;
+  }
+}
+
+/** Applies to all threads. */
+export async function collectSooner(): Promise<void> {
+  const { setFlagsFromString } = await import('node:v8');
+  const flag = `--heap-growing-percent=${limits.cacheHeapGrowthPercent}`;
+  systemClock.after(limits.cacheHeapGrowthDelayMilliseconds, () => setFlagsFromString(flag));
+}

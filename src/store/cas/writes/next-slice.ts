@@ -1,0 +1,16 @@
+// Divides a batch of blobs into the slices that one turn of the event loop works on.
+
+import { limits } from '../../../base/limits.js';
+
+/** The end of the slice that starts here, and its cost in a budget of `writeSliceCountMax` for each turn. */
+export function nextSlice(
+  blobs: readonly { readonly bytes: Uint8Array }[],
+  start: number,
+): { readonly end: number; readonly cost: number } {
+  const { writeSliceCountMax, writeSliceBytesMax } = limits;
+  const endMax = Math.min(blobs.length, start + writeSliceCountMax);
+  let end = start;
+  let bytes = 0;
+  for (; end < endMax && bytes < writeSliceBytesMax; end++) bytes += blobs[end]!.bytes.length;
+  return { end, cost: Math.max(end - start, Math.ceil((bytes / writeSliceBytesMax) * writeSliceCountMax)) };
+}
