@@ -1,5 +1,9 @@
-// Counts V8's full garbage collections during one large transfer by each command, in the command and in its server.
+// Counts V8's full garbage collections during one large transfer by each command, in the command and in its server,
+// and during a cold read from a bucket or an upstream.
 
+import { describeWith } from '../support/shared.js';
+import { startSeaweed, weedProgram } from '../support/seaweedfs.js';
+import { formatHash } from '../../src/base/digest.js';
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { randomFillSync } from 'node:crypto';
 import { once } from 'node:events';
@@ -20,10 +24,10 @@ const collectionsMax = 2 + Math.ceil((5 * mebibytes) / 1024);
 /** Omits the collections that V8 starts by a timer, in order to shrink the heap. */
 const countCollections = (trace: string) => trace.match(/ms: Mark-(Compact|sweep) (?!\(reduce\))/g)?.length ?? 0;
 
-function spawnTraced(args: readonly string[], cwd: string): ChildProcessWithoutNullStreams {
+function spawnTraced(args: readonly string[], cwd: string, variables = {}): ChildProcessWithoutNullStreams {
   // A busy machine must not make the link look slow.
   const env = { CAIRN_COMPRESSION: 'never', CAIRN_CA: authority.ca, XDG_CACHE_HOME: cwd, XDG_CONFIG_HOME: cwd };
-  return spawn(process.execPath, ['--trace-gc', join(projectRoot, 'bin/cairn'), ...args], { cwd, env });
+  return spawn(process.execPath, ['--trace-gc', join(projectRoot, 'bin/cairn'), ...args], { cwd, env: { ...env, ...variables } });
 }
 
 async function writeRandom(path: string): Promise<void> {
@@ -33,32 +37,76 @@ async function writeRandom(path: string): Promise<void> {
   await file.close();
 }
 
+async function serve(directory: string, flags: readonly string[], variables = {}) {
+  const server = spawnTraced(['serve', '--listen', '127.0.0.1:0', ...flags], directory, variables);
+  const closed = once(server, 'close');
+  const stop = (signal: NodeJS.Signals) => {
+    server.kill(signal);
+    return closed;
+  };
+  onTestFinished(async () => void (await stop('SIGKILL')));
+  let trace = '';
+  server.stdout.on('data', (bytes) => (trace += bytes));
+  server.stderr.resume();
+  const url = () => /listening on (\S+)\n/.exec(trace)?.[1];
+  await expect.poll(url, { timeout: 60_000 }).toBeDefined();
+  return { url: url()!, collections: () => countCollections(trace), stop };
+}
+
+type Server = Awaited<ReturnType<typeof serve>>;
+
+/** Stores a blob on one server, and reads it through the server that `startCold` returns. */
+async function expectCheapColdRead(directory: string, origin: Server, startCold: () => Promise<Server>): Promise<void> {
+  const cairn = async ({ url }: Server, ...args: string[]) => {
+    const { code, stderr } = await finished(spawnTraced([...args, '--server', url], directory));
+    expect(code, stderr).toBe(0);
+  };
+  await writeRandom(join(directory, 'in'));
+  const digest = await hashFile(join(directory, 'in'));
+  await cairn(origin, 'put', 'in');
+  const cold = await startCold();
+  const before = cold.collections();
+  await cairn(cold, 'get', formatHash(digest.hash), '-o', 'out');
+  expect(cold.collections() - before).toBeLessThanOrEqual(collectionsMax);
+  expect(await hashFile(join(directory, 'out'))).toEqual(digest);
+}
+
+it('reads through a tier with few full collections', { timeout: 300_000 }, async () => {
+  const directory = await testDirectory();
+  const origin = await serve(directory, ['--data', 'origin']);
+  const flags = ['--data', 'tier', '--upstream', origin.url, '--max-size', '4GiB'];
+  await expectCheapColdRead(directory, origin, () => serve(directory, flags));
+});
+
+describeWith('on a bucket', 'weed', weedProgram, (weed) => {
+  it('reads a cold blob with few full collections', { timeout: 300_000 }, async () => {
+    const [directory, bucket] = [await testDirectory(), await startSeaweed(weed)];
+    onTestFinished(() => bucket.stop());
+    const flags = ['--data', 'data', '--store', 's3://cairn/cold', '--cache-size', '64MiB'];
+    const origin = await serve(directory, flags, bucket.variables);
+    await expectCheapColdRead(directory, origin, async () => {
+      await origin.stop('SIGTERM');
+      return serve(directory, flags, bucket.variables);
+    });
+  });
+});
+
 it.each([false, true])(
   'moves a large file with few full collections, with TLS: %s',
   { timeout: 300_000 },
   async (isTls) => {
     const directory = await testDirectory();
     const tls = isTls ? ['--tls-cert', authority.server.cert, '--tls-key', authority.server.key] : [];
-    const server = spawnTraced(['serve', '--data', 'data', '--listen', '127.0.0.1:0', ...tls], directory);
-    const closed = once(server, 'close');
-    onTestFinished(async () => {
-      server.kill('SIGKILL');
-      await closed;
-    });
-    let trace = '';
-    server.stdout.on('data', (bytes) => (trace += bytes));
-    server.stderr.resume();
-    const url = () => /listening on (\S+)\n/.exec(trace)?.[1];
-    await expect.poll(url, { timeout: 60_000 }).toBeDefined();
+    const server = await serve(directory, ['--data', 'data', ...tls]);
 
     /** Returns the first word that the command prints. */
     async function run(...args: string[]): Promise<string> {
-      const before = countCollections(trace);
-      const { code, stdout, stderr } = await finished(spawnTraced([...args, '--server', url()!], directory));
+      const before = server.collections();
+      const { code, stdout, stderr } = await finished(spawnTraced([...args, '--server', server.url], directory));
       expect(code, stderr).toBe(0);
       expect.soft(countCollections(stdout), `the command: ${args.join(' ')}`).toBeLessThanOrEqual(collectionsMax);
       expect
-        .soft(countCollections(trace) - before, `the server: ${args.join(' ')}`)
+        .soft(server.collections() - before, `the server: ${args.join(' ')}`)
         .toBeLessThanOrEqual(collectionsMax);
       return /^[^[\s]\S*/m.exec(stdout)?.[0] ?? '';
     }

@@ -44,6 +44,22 @@ it('cuts only related blobs, without listing the store, loading the sketches or 
   expect(failures).toEqual([]);
 });
 
+it('reads fewer new blobs while none shares chunks, and all of them again after a find', async () => {
+  lowerLimits({ sketchesPerHalvingCount: 2, sketchStrideMax: 2 });
+  const { add, formOf, local } = await start();
+  const open = vi.spyOn(local.encodings, 'openStored');
+  const readCountOf = async (count: number) => {
+    open.mockClear();
+    await add(...Array.from({ length: count }, () => named(compressibleBytes(random, 2 ** 20))));
+    return open.mock.calls.length;
+  };
+  await add(first, unrelated);
+  expect(await readCountOf(5)).toBe(2);
+  await add(second);
+  expect(formOf(second)).toBe('chunked');
+  expect(await readCountOf(2)).toBe(2);
+});
+
 it('takes no evicted relative for evidence', async () => {
   const { add, formOf, store } = await start();
   await add(first);

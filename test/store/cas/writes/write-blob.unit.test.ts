@@ -123,6 +123,17 @@ describe.each(['local', 'worker'] as const)('in the %s store', (thread) => {
     expect(await outcomeOn(crashDisk(cache.disk, 4))).toBe('whole');
   });
 
+  it('a blob in a batch replaces a stored copy whose file is gone', async () => {
+    const cache = await openCache();
+    const bytes = random.bytes(100_000);
+    const { digest } = await cache.local.write(bytes);
+    const handle = (await cache.local.open(digest.hash))!;
+    await handle.close();
+    await cache.disk.fs.remove(handle.localPath!);
+    expect(await cache[thread].writeMany([{ digest, bytes }], { packs: true })).toMatchObject([{ existed: false }]);
+    expect(await readBlob(cache[thread], digest.hash)).toEqual(bytes);
+  });
+
   it('a file that is stored already still gets its alias', async () => {
     const cache = await openCache();
     const bytes = random.bytes(300_000);
