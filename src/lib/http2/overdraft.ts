@@ -3,9 +3,15 @@
 //
 // The memory budget does not cover overdrawn bytes, so few connections have an overdraft. A connection loses it when
 // too many of those bytes are unconsumed. Until the peer acknowledges that, the session must not reopen its own window.
+//
+// A peer may reserve credit for a frame, acknowledge the smaller window, and only then send the frame, as Go does. So the
+// requests that are open at the acknowledgment keep the overdraft until they end (RFC 9113, section 6.9.3).
 
 import { limits } from '../../base/limits.js';
 import type { OpenStreams } from './open-streams.js';
+
+/** The most that a peer can overdraw with credit from before a revocation, since it needs the session's window too. */
+const reachableBytesMax = limits.overdrawnBytesMax + limits.frameBytesMax + limits.sessionWindowBytes;
 
 export class Overdraft {
   #state: 'none' | 'granted' | 'revoking' | 'repaying' = 'none';
@@ -13,15 +19,18 @@ export class Overdraft {
   /** Includes the session's first SETTINGS. */
   #unacknowledgedCount = 1;
   #wasNeeded = false;
+  /** While repaying: the streams whose requests were open at the acknowledgment, and still are. */
+  readonly #keptFor = new Set<number>();
 
   constructor(
     private readonly shared: Pick<OpenStreams, 'overdraftsCount'>,
     private readonly announce: (initialWindowBytes: number) => void,
   ) {}
 
-  /** The bytes by which each stream may exceed its window. */
-  get bytes(): number {
-    return this.#state === 'granted' || this.isRevoking ? limits.overdraftBytes : 0;
+  /** The bytes by which the stream may exceed its window. */
+  bytesFor(streamId: number): number {
+    if (this.#state === 'granted' || this.isRevoking) return limits.overdraftBytes;
+    return this.#keptFor.has(streamId) && this.#overdrawnBytes <= reachableBytesMax ? limits.overdraftBytes : 0;
   }
 
   get isRevoking(): boolean {
@@ -31,8 +40,11 @@ export class Overdraft {
   /** Call when a handler has accepted a whole request that is larger than the first window. */
   needed(): void {
     this.#wasNeeded = true;
-    if (this.#state !== 'none' || this.shared.overdraftsCount >= limits.overdraftsCountMax) return;
-    this.shared.overdraftsCount++;
+    if (this.#state === 'none' && this.shared.overdraftsCount < limits.overdraftsCountMax)
+      this.shared.overdraftsCount++;
+    // A long request may outlive a revocation, and must not keep the connection narrow.
+    else if (this.#state !== 'repaying' || this.#overdrawnBytes > 0) return;
+    this.#keptFor.clear();
     this.#change('granted', limits.overdraftBytes);
   }
 
@@ -43,10 +55,18 @@ export class Overdraft {
     else this.#releaseIfRepaid();
   }
 
+  /** Call when a stream can receive no more. */
+  ended(streamId: number): void {
+    if (this.#keptFor.delete(streamId)) this.#releaseIfRepaid();
+  }
+
   /** Call for each acknowledgment of SETTINGS. */
-  acknowledged(): void {
+  acknowledged(streams: Iterable<{ readonly id: number; readonly hasEnded: boolean }>): void {
     this.#unacknowledgedCount = Math.max(0, this.#unacknowledgedCount - 1);
-    if (this.#unacknowledgedCount === 0 && this.isRevoking) this.#state = 'repaying';
+    if (this.#unacknowledgedCount === 0 && this.isRevoking) {
+      this.#state = 'repaying';
+      for (const { id, hasEnded } of streams) if (!hasEnded) this.#keptFor.add(id);
+    }
     this.#releaseIfRepaid();
   }
 
@@ -63,7 +83,7 @@ export class Overdraft {
   }
 
   #releaseIfRepaid(): void {
-    if (this.#state === 'repaying' && this.#overdrawnBytes === 0) this.release();
+    if (this.#state === 'repaying' && this.#overdrawnBytes === 0 && this.#keptFor.size === 0) this.release();
   }
 
   #revoke(): void {

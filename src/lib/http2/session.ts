@@ -318,7 +318,7 @@ export class Session {
     if ((flags & frameFlags.ack) !== 0) {
       if (payload.length > 0) throw new ConnectionError(errorCodes.frameSizeError, 'a SETTINGS ack must be empty');
       this.#owner.roundTripMilliseconds ??= this.deps.clock.monotonic() - this.#openedAt;
-      this.#owner.overdraft.acknowledged();
+      this.#owner.overdraft.acknowledged(this.#streams.values());
       this.#credit(0);
       return;
     }

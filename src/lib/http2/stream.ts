@@ -155,7 +155,7 @@ export class Stream implements ServerStream {
 
   /** Charges a DATA frame to the receive window. If it does not fit, resets the stream and returns false. */
   admits(frameBytes: number): boolean {
-    const isAllowed = this.#window.receive(frameBytes, this.#owner.overdraft.bytes);
+    const isAllowed = this.#window.receive(frameBytes, this.#owner.overdraft.bytesFor(this.id));
     if (isAllowed) this.#addUnconsumed(frameBytes);
     else this.reset(errorCodes.flowControlError);
     return isAllowed;
@@ -176,6 +176,7 @@ export class Stream implements ServerStream {
       return;
     }
     this.hasEnded = true;
+    this.#owner.overdraft.ended(this.id);
     if (this.#receivedBytes > limits.streamWindowBytes && this.#body.end === undefined) this.#owner.overdraft.needed();
     this.#notify('end');
     if (this.isResponseSent) this.#owner.forget(this);
@@ -197,6 +198,7 @@ export class Stream implements ServerStream {
   close(): void {
     this.isClosed = true;
     this.#addUnconsumed(-this.#unconsumedBytes);
+    this.#owner.overdraft.ended(this.id);
     const grantedBytes = this.#window.size - limits.streamWindowBytes;
     if (grantedBytes > 0) this.#owner.budget.give(grantedBytes);
     this.#owner.sender.drop(this.#body);

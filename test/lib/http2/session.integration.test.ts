@@ -399,6 +399,49 @@ describe('receive windows', () => {
       expect(await use(19)).toEqual([wide, narrow, wide]);
     });
 
+    /** Opens these streams under an overdraft, and acknowledges its revocation. */
+    async function revokeWhileOpen(...streamIds: number[]): Promise<void> {
+      await use();
+      client.send(ack, ack, ...streamIds.map((id) => request(id, { 'x-held': 1 }, 0)));
+      for (const _ of [1, 2]) {
+        await settled();
+        clock.advance(limits.silentSessionMilliseconds);
+      }
+      await settled();
+      expect(changes()).toEqual([wide, narrow]);
+      client.send(ack);
+    }
+    const fill = (streamId: number) => client.send(times(wide / block.length, data(streamId, block)));
+
+    it('stay wide for a request that was open when they became narrow', async () => {
+      await revokeWhileOpen(3);
+      fill(3);
+      stall(5);
+      await settled();
+      expect(client.resets).toEqual({ 5: errorCodes.flowControlError });
+    });
+
+    it('become wide again while such a request is still open', async () => {
+      await revokeWhileOpen(3);
+      client.send(request(5, {}, 0), times(4, data(5, block)));
+      await expect.poll(() => granted(5)).toBeGreaterThan(0);
+      client.send(data(5, block), data(5, '', endStream));
+      await awaitResponse(5);
+      expect(changes()).toEqual([wide, narrow, wide]);
+    });
+
+    it('stay wide only for as many bytes as the connection could have had in flight', async () => {
+      const ids = Array.from({ length: 30 }, (_, index) => 3 + 2 * index);
+      await revokeWhileOpen(...ids);
+      for (const id of ids) {
+        fill(id);
+        await settled();
+      }
+      const keptBytes = (ids.length - Object.keys(client.resets).length) * limits.overdraftBytes;
+      expect(keptBytes).toBeGreaterThan(limits.overdrawnBytesMax + limits.sessionWindowBytes);
+      expect(keptBytes).toBeLessThan(limits.overdrawnBytesMax + limits.sessionWindowBytes + 2 * limits.frameBytesMax);
+    });
+
     it('stay narrow after a refused request', async () => {
       client.send(request(1, {}, 0));
       await settled();
