@@ -90,8 +90,8 @@ export async function openAccounts(deps: AccountsDeps): Promise<Accounts> {
   });
   const logins = new LoginStore({ kv, clock, random, onChange });
   const hasher = new PasswordHasher({ random, cost: passwordCost });
-  const failures = new FailedLogins(clock);
-  const checkPassword = passwordCheck({ accountStore, hasher, failures, audit });
+  const failures = new FailedLogins(clock, logger);
+  const checkPassword = passwordCheck({ accountStore, hasher, failures, random, audit });
   const issuers = new Issuers({ settings: deps.issuers ?? [], clock, logger });
   const authenticator: Authenticator = new Authenticator({
     accountStore,

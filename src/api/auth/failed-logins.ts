@@ -1,5 +1,5 @@
 // Rate limits password guessing, with one token bucket per account name and one per address. An attempt is charged to
-// both before the check, so that concurrent guesses gain nothing, and is refunded unless the password was wrong. If
+// both before the check, so that concurrent guesses gain nothing, and is refunded unless it was a new wrong guess. If
 // in-flight checks have emptied a bucket, a login waits for their results. An address that has logged in to an account
 // before is exempt from that account's bucket, so that an attacker cannot lock the owner out. Memory is bounded:
 // the least recently changed bucket is dropped first.
@@ -8,11 +8,26 @@ import { boundedMap } from '../../base/bounded-map.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import type { Logger } from '../../base/logger.js';
 import { isAccountName } from './account-records.js';
 import { addressKey } from './connection.js';
 
-/** `undecided` means that the server could not check the password. */
-export type CheckOutcome = 'succeeded' | 'failed' | 'undecided';
+/**
+ * `repeated` is a wrong password that has been charged before. `undecided` means that the server could not check the
+ * password.
+ */
+export type CheckOutcome = 'succeeded' | 'failed' | 'repeated' | 'undecided';
+
+/** Only an existing account is named in a lockout, because any other name may be a password in the wrong field. */
+type Report = (outcome: CheckOutcome, existingAccount?: string) => void;
+
+/** A bucket that failed logins have emptied. */
+export interface Lockout {
+  /** Undefined if the address itself is locked out. */
+  readonly account: string | undefined;
+  /** The address of the last failure. */
+  readonly address: string;
+}
 
 interface Bucket {
   left: number;
@@ -62,14 +77,24 @@ export class FailedLogins {
   readonly #familiar = boundedMap<string, true>(limits.failedLoginsRememberedCountMax);
   /** Logins waiting for in-flight checks, in arrival order. */
   readonly #waiting: (() => void)[] = [];
+  readonly #lockouts = boundedMap<string, Lockout & { readonly until: number }>(limits.lockoutsReportedCountMax);
 
-  constructor(private readonly clock: Pick<Clock, 'monotonic'>) {}
+  constructor(
+    private readonly clock: Pick<Clock, 'monotonic'>,
+    private readonly logger: Pick<Logger, 'warn'>,
+  ) {}
+
+  /** The recent lockouts, latest first. They outlast their cause, since a bucket has a token again within seconds. */
+  lockouts(): Lockout[] {
+    const now = this.clock.monotonic();
+    return [...this.#lockouts.entries()].flatMap(([, { until, ...lockout }]) => (until > now ? [lockout] : []));
+  }
 
   /**
    * Charges one attempt. The caller must report the outcome exactly once through the returned function. Throws
    * `overloaded` after too many recent failures for this name or address, or if too many logins are waiting.
    */
-  async attempt(name: string, address: string): Promise<(outcome: CheckOutcome) => void> {
+  async attempt(name: string, address: string): Promise<Report> {
     const from = addressKey(address);
     // Invalid names share one bucket, since their length and number are unbounded.
     const account = isAccountName(name) ? name : '';
@@ -78,7 +103,8 @@ export class FailedLogins {
       const now = this.clock.monotonic();
       const charged: Charge[] = [[this.#byAddress, from]];
       if (!this.#familiar.has(pair)) charged.push([this.#byName, account]);
-      if (charged.every(([buckets, key]) => buckets.left(key, now) >= 1)) return this.#take(charged, pair, now);
+      if (charged.every(([buckets, key]) => buckets.left(key, now) >= 1))
+        return this.#take(charged, pair, address, now);
       if (!charged.every(([buckets, key]) => buckets.mayRecover(key, now))) {
         throw new CairnError('overloaded', 'too many failed logins: try again later');
       }
@@ -89,18 +115,28 @@ export class FailedLogins {
     }
   }
 
-  #take(charged: readonly Charge[], pair: string, now: number): (outcome: CheckOutcome) => void {
+  #take(charged: readonly Charge[], pair: string, address: string, now: number): Report {
     for (const [buckets, key] of charged) {
       buckets.add(key, now, -1);
       buckets.addPending(key, 1);
     }
-    return (outcome) => {
+    return (outcome, existingAccount) => {
       for (const [buckets, key] of charged) {
         buckets.addPending(key, -1);
         if (outcome !== 'failed') buckets.add(key, this.clock.monotonic(), 1);
+        else if (buckets.mayRecover(key, this.clock.monotonic())) continue;
+        else if (buckets === this.#byAddress) this.#recordLockout(`address ${key}`, { account: undefined, address });
+        else if (existingAccount) this.#recordLockout(`account ${key}`, { account: existingAccount, address });
       }
       if (outcome === 'succeeded') this.#familiar.set(pair, true);
       for (const wake of this.#waiting.splice(0)) wake();
     };
+  }
+
+  #recordLockout(key: string, lockout: Lockout): void {
+    const now = this.clock.monotonic();
+    const isKnown = (this.#lockouts.peek(key)?.until ?? now) > now;
+    if (!isKnown) this.logger.warn(lockout, 'too many failed logins: further ones are refused');
+    this.#lockouts.set(key, { ...lockout, until: now + limits.lockoutReportedMilliseconds });
   }
 }

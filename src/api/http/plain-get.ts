@@ -57,7 +57,7 @@ export function servePlainGet(deps: PlainGetDeps, get: PlainGet, socket: Socket)
 
 /**
  * Calls the authorizer for every request, as the general handler does; nothing is cached per connection. Only bearer tokens
- * are tried: the general handler checks a declined request again, so a wrong password would count as two failed logins.
+ * are tried: the general handler checks a declined request again, so a wrong password would be audited as two failed logins.
  */
 function admit(deps: PlainGetDeps, { headers }: PlainGet, socket: Socket) {
   const { authorizer } = deps;

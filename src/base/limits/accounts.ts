@@ -29,8 +29,11 @@ export const accountsLimits = {
   /** The same lockout per client address, which many users may share. Registrations count as attempts. */
   failedLoginsByAddressCountMax: 60,
   failedLoginByAddressMilliseconds: 10_000,
-  /** Names, and addresses, for which failed logins are tracked. */
+  /** Names, addresses and wrong passwords for which failed logins are tracked, each. */
   failedLoginsRememberedCountMax: 16_384,
+  /** Lockouts that the health report names, and for how long after the last failure that has caused one. */
+  lockoutsReportedCountMax: 16,
+  lockoutReportedMilliseconds: 300_000,
   /** Logins queued behind earlier attempts with the same name or address. */
   loginsWaitingCountMax: 1024,
   accountsCountMax: 10_000,

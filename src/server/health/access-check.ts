@@ -1,7 +1,8 @@
-// The health checks of what access control needs: the accounts, the OIDC issuers, and the file of the audit log.
+// The health checks of what access control needs: the accounts and their logins, the OIDC issuers, and the file of the audit log.
 
 import type { AuditLog } from '../../api/audit/audit-log.js';
 import type { Accounts } from '../../api/auth/accounts.js';
+import type { FailedLogins } from '../../api/auth/failed-logins.js';
 import type { Issuers } from '../../api/auth/oidc/issuers.js';
 import { limits } from '../../base/limits.js';
 import type { Task } from '../../base/tasks/task.js';
@@ -28,6 +29,21 @@ export function accessCheck(
       }
       return found;
     },
+  };
+}
+
+export function lockoutCheck(failures: Pick<FailedLogins, 'lockouts'>): HealthCheck {
+  const advice = 'correct or block the client at that address; tokens keep working';
+  return {
+    part: 'server',
+    read: () =>
+      failures.lockouts().map(({ account, address }): Finding => {
+        const message =
+          account === undefined
+            ? `failed logins have locked out the address ${address}`
+            : `wrong passwords have locked the account ${JSON.stringify(account)}, the last one from ${address}`;
+        return { code: 'logins_locked', state: 'degraded', message, advice };
+      }),
   };
 }
 

@@ -8,13 +8,14 @@ const { failedLoginsByNameCountMax: byName, failedLoginsByAddressCountMax: byAdd
 
 function setUp() {
   const clock = new HeldClock();
-  const failures = new FailedLogins(clock);
+  const logged: object[] = [];
+  const failures = new FailedLogins(clock, { warn: (fields) => logged.push(fields) });
   const attempt = (name: string, address: string, outcome: CheckOutcome = 'failed') =>
     failures.attempt(name, address).then(
-      (report) => report(outcome),
+      (report) => report(outcome, name === 'ann' ? name : undefined),
       (error: { code: string }) => error.code,
     );
-  return { clock, attempt, failures };
+  return { clock, attempt, failures, logged };
 }
 
 const overloaded = 'overloaded';
@@ -43,6 +44,22 @@ describe('FailedLogins', () => {
     expect(await attempt('ann', addresses[0]!)).toBe(overloaded);
     expect(await attempt('ann', addresses[1]!)).toBe(overloaded);
     expect(await attempt('ann', other)).not.toBe(overloaded);
+  });
+
+  it('reports and logs a locked account and a locked address, but no unknown name', async () => {
+    const { clock, attempt, failures, logged } = setUp();
+    for (let i = 1; i < byName; i++) await attempt('ann', '192.0.2.1');
+    for (let i = 0; i < byName; i++) await attempt('typed-password', '192.0.2.2');
+    expect(failures.lockouts()).toEqual([]);
+    await attempt('ann', '192.0.2.1');
+    for (let i = 0; i < byAddress; i++) await attempt(`u${i}`, '192.0.2.3');
+    clock.pass(limits.failedLoginByNameMilliseconds);
+    const lockouts = [{ account: 'ann', address: '192.0.2.1' }, { address: '192.0.2.3' }];
+    expect(failures.lockouts().reverse()).toEqual(lockouts);
+    await attempt('ann', '192.0.2.1');
+    expect(logged).toEqual(lockouts);
+    clock.pass(limits.lockoutReportedMilliseconds);
+    expect(failures.lockouts()).toEqual([]);
   });
 
   it('does not count successful logins', async () => {

@@ -1,8 +1,9 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Caller } from '../../../src/api/auth/credentials.js';
 import { passwordCheck } from '../../../src/api/auth/password-check.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
+import { systemRandom } from '../../../src/base/random.js';
 import { password, type TestAccounts, testAccounts } from '../../support/accounts.js';
 
 let test: TestAccounts;
@@ -49,7 +50,7 @@ describe('a login', () => {
     for (const name of ['root', 'unknown']) {
       const codes: string[] = [];
       for (let i = 0; i <= limits.failedLoginsByNameCountMax; i++) {
-        codes.push(await test.signIn.login(name, 'guess', `10.0.0.${i}`).catch(({ code }) => code));
+        codes.push(await test.signIn.login(name, `guess ${i}`, `10.0.0.${i}`).catch(({ code }) => code));
       }
       expect(codes.slice(-2)).toEqual(['unauthenticated', 'overloaded']);
       await expect(test.signIn.login(name, password, '10.9.9.9')).rejects.toMatchObject({ code: 'overloaded' });
@@ -58,11 +59,45 @@ describe('a login', () => {
     await test.signIn.login('root', password, '10.9.9.9');
   });
 
+  const outcomeOf = (name: string, secret: string, address: string) =>
+    test.signIn.login(name, secret, address).then(
+      () => 'ok',
+      ({ code }) => code,
+    );
+
+  it.each(['root', 'unknown'])(
+    'counts and hashes a repeated wrong password for %s once, from any address',
+    async (name) => {
+      const many = Array.from({ length: 2 * limits.failedLoginsByAddressCountMax }, (_, i) => `10.0.0.${i % 2}`);
+      const outcomes = await Promise.all(many.map((address) => outcomeOf(name, 'old password', address)));
+      const verify = vi.spyOn(test.accounts.hasher, 'verify');
+      for (const address of many) outcomes.push(await outcomeOf(name, 'old password', address));
+      expect(new Set(outcomes)).toEqual(new Set(['unauthenticated']));
+      expect(verify).not.toHaveBeenCalled();
+      for (const address of ['10.0.0.0', '10.9.9.9']) expect(await outcomeOf('root', password, address)).toBe('ok');
+    },
+  );
+
+  it('accepts a refused password as soon as it is the right one', async () => {
+    expect(await outcomeOf('ann', password, '')).toBe('unauthenticated');
+    await test.add('ann', 'reader');
+    expect(await outcomeOf('ann', password, '')).toBe('ok');
+    expect(await outcomeOf('ann', 'next password', '')).toBe('unauthenticated');
+    await test.accounts.accountStore.setPassword('ann', await test.accounts.hasher.hash('next password'));
+    expect(await outcomeOf('ann', 'next password', '')).toBe('ok');
+  });
+
+  it('does not reveal to a locked-out caller which passwords were tried before', async () => {
+    for (let i = 0; i < limits.failedLoginsByNameCountMax; i++) await outcomeOf('root', `guess ${i}`, '10.0.0.1');
+    for (const guess of ['guess 0', 'new guess']) expect(await outcomeOf('root', guess, '10.0.0.2')).toBe('overloaded');
+  });
+
   it('is not counted as a failure if the server could not check it', async () => {
     const checkPassword = passwordCheck({
       accountStore: { get: () => Promise.reject(new CairnError('unavailable', 'the metadata is away')) },
       hasher: test.accounts.hasher,
       failures: test.accounts.failures,
+      random: systemRandom,
     });
     for (let i = 0; i <= limits.failedLoginsByAddressCountMax; i++) {
       await expect(checkPassword('root', password, '192.0.2.1')).rejects.toMatchObject({ code: 'unavailable' });
