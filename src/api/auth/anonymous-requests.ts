@@ -1,4 +1,5 @@
-// Bounds the in-flight requests without valid credentials (public and rejected ones) on a server with accounts. The
+// Bounds the in-flight requests that a server with accounts has not admitted to any data: rejected ones, and those that
+// need no permission, such as probes and logins. Reads of public namespaces and uses of links are not among them. The
 // limits are per thread, both in total and per address. At a limit, a new request evicts the oldest one of the busiest
 // address. Rejecting it instead would let a few clients that hold requests open block all health checks and logins.
 

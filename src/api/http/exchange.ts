@@ -95,12 +95,20 @@ export class Exchange {
   admitted(authorizer: Pick<Authorizer, 'watch'>, principal: Principal, need: Permission): void {
     this.account = principal.name;
     this.principal = forRequest(principal);
+    this.silentMillisecondsMax = this.isAdmitted
+      ? limits.stalledBodyMillisecondsMax
+      : limits.anonymousStallMillisecondsMax;
     this.protection = protectionFor(principal, (name) => this.header(name));
     if (this.#isClosed) return;
     this.#stopWatching = authorizer.watch(principal, need, () => {
       this.#fail('unauthenticated');
       this.abortResponse();
     });
+  }
+
+  /** Whether the caller has passed a permission check. A reader of a public namespace has, without an account. */
+  get isAdmitted(): boolean {
+    return this.principal !== anonymousPrincipal;
   }
 
   /** Turns this exchange into a GET of the URL. */

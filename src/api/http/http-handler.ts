@@ -1,13 +1,12 @@
 // The general HTTP handler: routes, authorizes and serves a request. Every request produces exactly one call record,
 // even if the client disconnects or the route fails.
 
-import type { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { type CairnError, errorCode } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { type AnonymousRequests, markAnonymous } from '../auth/anonymous-requests.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { type Connection, clientOf, type ProxyDeps } from '../auth/connection.js';
-import { anonymousPrincipal, operationOf, type Permission } from '../auth/principal.js';
+import { operationOf, type Permission } from '../auth/principal.js';
 import type { AuditMark, CallObserver } from '../common/call-log.js';
 import { failResponse } from '../common/contain-errors.js';
 import type { GetListener } from '../common/plain-gets.js';
@@ -25,7 +24,7 @@ import { sendResponse } from './send-response.js';
 export interface HttpDeps extends ExchangeDeps, RoutesDeps, ProxyDeps {
   /** Consulted before any request body is read. */
   readonly authorizer: Authorizer;
-  /** Limits the requests of callers without valid credentials. */
+  /** Limits the requests that are not admitted. */
   readonly anonymous: AnonymousRequests;
   readonly logger: Logger;
   /** Additional routes: the file API, the web UI and gateways. */
@@ -35,6 +34,8 @@ export interface HttpDeps extends ExchangeDeps, RoutesDeps, ProxyDeps {
   readonly guardRoute?: ((route: Route) => Route) | undefined;
   /** Responds in place of the route if the check of a caller's credentials fails, or throws. */
   readonly respondToRefused?: ((exchange: Exchange, error: unknown) => HttpResponse) | undefined;
+  /** May replace the error response of any request. */
+  readonly respondToFailed?: ((exchange: Exchange, error: unknown) => HttpResponse | undefined) | undefined;
   nextCallId(): string;
   readonly onCall: CallObserver;
 }
@@ -122,10 +123,11 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
             return deps.respondToRefused(exchange, error);
           }
           exchange.admitted(deps.authorizer, principal, need);
-          if (principal !== anonymousPrincipal) return handle(exchange);
-          // A public route may find credentials in the body. If it does not, `ended` counts the request again.
-          exchange.silentMillisecondsMax = limits.anonymousStallMillisecondsMax;
-          const leave = deps.anonymous.enterUntilClosed(address, response);
+          if (exchange.isAdmitted) return handle(exchange);
+          // A public route may find credentials in the path or the body. If it does not, `ended` counts the request again.
+          const leave = deps.anonymous.enter(address, () => {
+            if (!exchange.isAdmitted) exchange.abortResponse();
+          });
           try {
             return await handle(exchange);
           } finally {
@@ -171,11 +173,17 @@ function auditMarkOf(
 async function ended(deps: HttpDeps, exchange: Exchange, address: string, handle: Found['handle']): Promise<void> {
   const { request, response } = exchange;
   try {
-    let result: HttpResponse;
+    let result: HttpResponse | undefined;
+    let lacksCredentials = false;
     try {
       result = await handle(exchange);
+    } catch (error) {
+      // The reader of a public namespace has asked for another one.
+      lacksCredentials = exchange.account === '' && errorCode(error) === 'unauthenticated';
+      result = deps.respondToFailed?.(exchange, error);
+      if (result === undefined) throw error;
     } finally {
-      if (exchange.account === '' && !deps.authorizer.isOpen()) {
+      if ((lacksCredentials || !exchange.isAdmitted) && !deps.authorizer.isOpen()) {
         markAnonymous(request, response);
         deps.anonymous.enterUntilClosed(address, response);
       }

@@ -118,9 +118,8 @@ export class LmofConnection {
       );
     }
     const action = actionOf(header.type);
-    const isPublic = action === 'AUTH' || action === 'HEARTBEAT';
     const bytesMax =
-      isPublic && this.deps.session.isAnonymous() ? limits.publicMessage.bytesMax : codec.bodyBytesMax(action);
+      isPublic(action) && this.deps.session.isAnonymous() ? limits.publicMessage.bytesMax : codec.bodyBytesMax(action);
     if (header.length > BigInt(bytesMax)) {
       const message = `a body of this type must be at most ${bytesMax} bytes, got ${header.length}`;
       return this.#refuse(codec, header, new CairnError('too_large', message));
@@ -144,6 +143,7 @@ export class LmofConnection {
     const request = await settled(async () => {
       if (action === undefined) throw new CairnError('invalid_argument', `unknown message type ${header.type}`);
       await this.deps.session.admit(action);
+      if (!isPublic(action)) leave?.();
       return codec.read(action, header.requestId, body, held);
     });
     const call = this.#respond(incoming, request, held);
@@ -201,4 +201,9 @@ type Settled<T> = PromiseSettledResult<T>;
 async function settled<T>(work: () => Promise<T>): Promise<Settled<T>> {
   const [result] = await Promise.allSettled([work()]);
   return result;
+}
+
+/** Whether the action needs no permission. */
+function isPublic(action: Action | undefined): boolean {
+  return action === 'AUTH' || action === 'HEARTBEAT';
 }

@@ -27,7 +27,7 @@ export const connectionsLimits = {
   /** HTTP/2 streams per thread and listener. Above this, each session gets only `streamsPerSessionCountMin`. */
   streamsCountMax: 16_384,
   streamsPerSessionCountMin: 2,
-  /** Unauthenticated requests in flight per thread: in total, and per client address. */
+  /** Requests in flight that are rejected or need no permission, per thread: in total, and per client address. */
   anonymousRequestsCountMax: 1024,
   anonymousRequestsByAddressCountMax: 256,
   /** Inactivity timeout in the middle of an unauthenticated request. */

@@ -3,7 +3,7 @@ import { type AddressInfo, connect, createServer, type Server } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { AnonymousRequests } from '../../../src/api/auth/anonymous-requests.js';
 import type { Authorizer } from '../../../src/api/auth/authorizer.js';
-import { unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
+import { anonymousPrincipal, unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
 import type { Call } from '../../../src/api/common/call-log.js';
 import type { LmofConnection } from '../../../src/api/lmof/lmof-connection.js';
 import { lmofHandler } from '../../../src/api/lmof/lmof-handler.js';
@@ -37,14 +37,18 @@ let client: LmofClient;
 let calls: Call[];
 let runs: Promise<void>[];
 
-async function serve(files: FileService, authorizer: Authorizer = openAuthorizer): Promise<void> {
+async function serve(
+  files: FileService,
+  authorizer: Authorizer = openAuthorizer,
+  anonymous = new AnonymousRequests(),
+): Promise<void> {
   calls = [];
   runs = [];
   const handler = lmofHandler({
     files,
     cluster: cluster as unknown as Cluster,
     authorizer,
-    anonymous: new AnonymousRequests(),
+    anonymous,
     clock: systemClock,
     budget: new ByteBudget(limits.lmofHeldBytesMax),
     logger: { error: () => {}, warn: () => {} },
@@ -70,6 +74,19 @@ const text = 'Hello LumeoFS';
 const time = expect.stringMatching(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ$/);
 const fileId = expect.stringMatching(/^f_[0-9a-f]{12,}$/);
 const replicas = [{ node_id: 'node-1', address: '127.0.0.1:9000', role: 'primary' }];
+
+it('does not drop the read of a public namespace for another anonymous request', () =>
+  withFiles(async ({ files }) => {
+    const anonymous = new AnonymousRequests(1, 1);
+    const reader = { ...anonymousPrincipal, grants: [{ namespace: 'open', operations: ['read' as const] }] };
+    const list: FileService['list'] = (options) => {
+      anonymous.enter('127.0.0.1', () => {});
+      return files.list(options);
+    };
+    await serve({ list } as FileService, { ...openAuthorizer, isOpen: () => false, admit: () => reader }, anonymous);
+    client.sendJson('LIST', 1n, {});
+    expect(await client.receiveJson()).toMatchObject({ type: 'LIST_RESPONSE' });
+  }));
 
 describe('version 1', () => {
   it('stores, lists, reads and deletes a file', () =>
