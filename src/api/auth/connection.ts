@@ -12,8 +12,8 @@ export interface Connection extends Omit<Caller, 'authorization'> {
   readonly peer: string;
 }
 
-type PeerSocket = Pick<Socket, 'remoteAddress' | 'remotePort'> &
-  Partial<Pick<TLSSocket, 'authorized' | 'getPeerCertificate'>>;
+export type PeerSocket = Pick<Socket, 'remoteAddress' | 'remotePort'> &
+  Partial<Pick<TLSSocket, 'authorized' | 'getPeerCertificate'>> & { readonly certificateAccount?: string | undefined };
 
 const gone: Connection = { peer: '', address: '', certificateName: undefined };
 const known = new WeakMap<object, Connection>();
@@ -55,8 +55,14 @@ function readConnection(socket: PeerSocket): Connection {
   return { peer, address, certificateName: certificateName(socket) };
 }
 
-/** The common name of the client certificate, if it was verified against the configured CAs. */
-function certificateName(socket: PeerSocket): string | undefined {
+/** Makes a verified certificate stand for this account. It is a property, because `node:http2` wraps its sockets. */
+export function setCertificateAccount(socket: Socket, account: string | undefined): void {
+  Object.defineProperty(socket, 'certificateAccount', { value: account });
+}
+
+/** The account that the client certificate stands for, if it was verified: by default, its common name. */
+export function certificateName(socket: PeerSocket): string | undefined {
+  if (socket.certificateAccount !== undefined) return socket.certificateAccount;
   if (socket.authorized !== true) return undefined;
   const names = socket.getPeerCertificate?.().subject?.CN as string | string[] | undefined;
   // A certificate with several common names is ambiguous, and identifies no account.

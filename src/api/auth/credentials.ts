@@ -9,7 +9,7 @@ export interface Caller {
   readonly authorization: string | undefined;
   /** The IP address without the port; empty if the connection is closed. */
   readonly address: string;
-  /** The common name of the verified TLS client certificate. */
+  /** The account name that the verified TLS client certificate stands for. */
   readonly certificateName: string | undefined;
 }
 

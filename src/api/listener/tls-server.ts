@@ -4,12 +4,13 @@
 import type { Socket } from 'node:net';
 import { createServer, type TLSSocket } from 'node:tls';
 import { limits } from '../../base/limits.js';
+import { setCertificateAccount } from '../auth/connection.js';
 
 /** PEM-encoded. */
 export interface Certificates {
   readonly cert: Buffer;
   readonly key: Buffer;
-  /** If set, clients must present a certificate from one of these CAs. */
+  /** If set, the server asks clients for a certificate from one of these CAs. */
   readonly clientCa: Buffer | undefined;
 }
 
@@ -19,7 +20,8 @@ export interface TlsServer {
   setCertificates(certificates: Certificates): void;
 }
 
-export function createTlsServer(certificates: Certificates): TlsServer {
+/** With `clientAccount`, a client certificate is optional, and every valid one stands for that account. */
+export function createTlsServer(certificates: Certificates, clientAccount?: string): TlsServer {
   /** Keyed by both endpoints, because Node does not expose the raw socket of a TLS socket. */
   const waiting = new Map<string, (decrypted: TLSSocket) => void>();
   const requestsClientCertificates = certificates.clientCa !== undefined;
@@ -28,12 +30,18 @@ export function createTlsServer(certificates: Certificates): TlsServer {
     ALPNProtocols: ['h2', 'http/1.1'],
     handshakeTimeout: limits.firstBytesMillisecondsMax,
     requestCert: requestsClientCertificates,
-    rejectUnauthorized: requestsClientCertificates,
+    rejectUnauthorized: requestsClientCertificates && clientAccount === undefined,
   });
   server.on('secureConnection', (decrypted) => {
     const done = waiting.get(endsOf(decrypted));
-    if (done === undefined) decrypted.destroy();
-    else done(decrypted);
+    // `authorized` alone is not enough: it is also true for a resumed TLS 1.3 session that never had a certificate.
+    const hasOptionalCertificate = clientAccount !== undefined && decrypted.getPeerCertificate()?.raw !== undefined;
+    if (done === undefined || (hasOptionalCertificate && !decrypted.authorized)) {
+      decrypted.destroy();
+      return;
+    }
+    if (hasOptionalCertificate) setCertificateAccount(decrypted, clientAccount);
+    done(decrypted);
   });
   // TLS itself reports a failed handshake or a bad certificate to the client.
   server.on('tlsClientError', (_, socket) => socket.destroy());

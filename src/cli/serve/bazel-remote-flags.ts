@@ -9,6 +9,7 @@ const equivalents: ReadonlyMap<string, string> = new Map([
   ['--http_address', '--listen'],
   ['--grpc_address', '--listen'],
   ['--config_file', '--config'],
+  ['--tls_ca_file', '--tls-client-ca with --tls-client-account'],
   ['--htpasswd_file', '"cairn user add"'],
   ['--allow_unauthenticated_reads', '"cairn namespace set _bazel --public"'],
 ]);

@@ -48,6 +48,7 @@ interface ServeFlags
   tlsCert?: string;
   tlsKey?: string;
   tlsClientCa?: string;
+  tlsClientAccount?: string;
   corsOrigin?: readonly string[];
   trustedProxy?: readonly string[];
   allowHost?: readonly string[];
@@ -198,6 +199,10 @@ export function addServerFlags(command: Command): void {
   command.option('--tls-cert <file>', 'serve TLS with this certificate chain (PEM)');
   command.option('--tls-key <file>', 'private key for --tls-cert');
   command.option('--tls-client-ca <file>', 'require client certificates signed by a CA in this bundle');
+  command.option(
+    '--tls-client-account <name>',
+    'make the certificates of --tls-client-ca optional, and authenticate every valid one as this account',
+  );
   command.option('--insecure', 'allow unauthenticated access on non-loopback addresses while there are no accounts');
   command.option(
     '--require-accounts',
@@ -364,6 +369,10 @@ function readFlags(flags: ServeFlags): ServerConfig {
   if ((tlsCert === undefined) !== (tlsKey === undefined) || (tlsClientCa !== undefined && tlsCert === undefined)) {
     throw new CairnError('invalid_argument', 'TLS needs both --tls-cert and --tls-key');
   }
+  const { tlsClientAccount: clientAccount } = flags;
+  if (clientAccount !== undefined && tlsClientCa === undefined) {
+    throw new CairnError('invalid_argument', '--tls-client-account needs --tls-client-ca');
+  }
   if (
     (flags.postgres ?? flags.postgresSchema ?? flags.postgresPasswordFile) !== undefined &&
     flags.meta !== 'postgres'
@@ -409,7 +418,7 @@ function readFlags(flags: ServeFlags): ServerConfig {
     raft,
     ...(allowRegistration && { registrationRole: allowRegistration }),
     ...(flags.oidc !== undefined && { issuers: readOidcFile(flags.oidc) }),
-    ...(tlsCert && tlsKey && { tls: { cert: tlsCert, key: tlsKey, clientCa: tlsClientCa } }),
+    ...(tlsCert && tlsKey && { tls: { cert: tlsCert, key: tlsKey, clientCa: tlsClientCa, clientAccount } }),
     ...(gateway && { gateways: gateway }),
     ...(corsOrigin && { corsOrigins: corsOrigin }),
     ...(allowHost && { allowedHosts: allowHost }),

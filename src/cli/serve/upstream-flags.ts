@@ -18,6 +18,7 @@ interface OtherFlags extends Partial<Pick<ServerConfig, 'meta' | 'workers'>> {
   readonly allowRegistration?: unknown;
   readonly oidc?: unknown;
   readonly requireAccounts?: unknown;
+  readonly tlsClientAccount?: unknown;
   readonly maxSize?: number;
   readonly gateway?: ServerConfig['gateways'];
 }
@@ -49,6 +50,7 @@ export function upstreamSettings(flags: UpstreamFlags & OtherFlags, env: NodeJS.
     [flags.whenFull !== undefined, '--when-full', 'a tier can always evict its copies'],
     [flags.allowRegistration !== undefined, '--allow-registration', 'the upstream has the accounts'],
     [flags.oidc !== undefined, '--oidc', 'the upstream checks the tokens'],
+    [flags.tlsClientAccount !== undefined, '--tls-client-account', 'the upstream has the accounts'],
     [flags.requireAccounts === true, '--require-accounts', 'the upstream has the accounts'],
     [(flags.workers ?? 0) > 0, '--workers', 'a tier runs on one thread'],
     [!isAll && gateway.includes('lfs'), '--gateway lfs', 'a tier serves only caches, so point git-lfs at the upstream'],

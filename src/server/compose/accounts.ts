@@ -13,7 +13,9 @@ type AccountsDeps = MainRuntime & Pick<Foundation, 'config' | 'kv' | 'numbers' |
 /** Throws `failed_precondition` if the store has lost its accounts. */
 export async function composeAccounts(deps: AccountsDeps, mark: AccountsMark): Promise<Accounts> {
   const { config, kv, clock, random, logger, audit, numbers, namespaces, closers } = deps;
-  const areRequired = config.requireAccounts || config.issuers.length > 0;
+  const clientAccount = config.tls?.clientAccount;
+  // With optional certificates, only the accounts keep out a caller that has none.
+  const areRequired = config.requireAccounts || config.issuers.length > 0 || clientAccount !== undefined;
   const closeWorkers = () => Atomics.store(numbers.needsCredentials, 0, 1);
   const marking = deps.tasks.add({ name: 'accounts-mark', run: () => mark.set() });
   const accounts = await openAccounts({
@@ -46,5 +48,11 @@ export async function composeAccounts(deps: AccountsDeps, mark: AccountsMark): P
   if (areLost && !config.requireAccounts) throw accountsLost(config);
   if (areRequired) closeWorkers();
   if (accounts.awaitsFirst()) logger.warn('there is no account yet: the server serves only the creation of the first');
+  if (clientAccount !== undefined && (await accounts.accountStore.get(clientAccount)) === undefined) {
+    logger.warn(
+      { account: clientAccount },
+      'the account of --tls-client-account does not exist: certificates are refused',
+    );
+  }
   return accounts;
 }

@@ -32,6 +32,8 @@ export interface TlsFiles {
   readonly key: string;
   /** The CA bundle for verifying client certificates. If undefined, clients need none. */
   readonly clientCa: string | undefined;
+  /** If set, client certificates are optional, and every valid one stands for this account. */
+  readonly clientAccount?: string | undefined;
 }
 
 /** How this node and the other members of its Raft group reach each other. */

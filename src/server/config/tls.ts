@@ -19,6 +19,6 @@ export async function openTls(
   let end: TlsServer | undefined;
   const onChange = (changed: Certificates) => end?.setCertificates(changed);
   const { files, certificates } = await CertificateFiles.open({ files: tlsFiles, clock, logger, onChange });
-  end = createTlsServer(certificates);
+  end = createTlsServer(certificates, tlsFiles.clientAccount);
   return { end, files };
 }

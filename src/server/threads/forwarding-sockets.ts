@@ -9,7 +9,7 @@ import { once } from 'node:events';
 import { type FileHandle, open, rm } from 'node:fs/promises';
 import { connect, createServer, type Socket } from 'node:net';
 import { dirname, join } from 'node:path';
-import type { TLSSocket } from 'node:tls';
+import { certificateName, type PeerSocket, setCertificateAccount } from '../../api/auth/connection.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { makeSocketDirectory } from './socket-directory.js';
@@ -20,19 +20,16 @@ interface Preamble {
   readonly remotePort: number | undefined;
   readonly localAddress: string | undefined;
   readonly localPort: number | undefined;
-  /** Whether TLS has verified a client certificate. `commonName` is that of its subject. */
-  readonly authorized: boolean;
-  readonly commonName: string | readonly string[] | undefined;
+  /** The account that the verified client certificate stands for. */
+  readonly account: string | undefined;
 }
 
-type ClientSocket = Pick<Socket, 'remoteAddress' | 'remotePort' | 'localAddress' | 'localPort'> &
-  Partial<Pick<TLSSocket, 'authorized' | 'getPeerCertificate'>>;
+type ClientSocket = PeerSocket & Pick<Socket, 'localAddress' | 'localPort'>;
 
 /** Opens a connection to the main thread on behalf of a client. */
 export function connectToMainThread(path: string, client: ClientSocket): Socket {
-  const { remoteAddress, remotePort, localAddress, localPort, authorized = false } = client;
-  const commonName = authorized ? client.getPeerCertificate?.().subject?.CN : undefined;
-  const preamble: Preamble = { remoteAddress, remotePort, localAddress, localPort, authorized, commonName };
+  const { remoteAddress, remotePort, localAddress, localPort } = client;
+  const preamble: Preamble = { remoteAddress, remotePort, localAddress, localPort, account: certificateName(client) };
   const socket = connect({ path, noDelay: true, allowHalfOpen: true });
   socket.write(`${JSON.stringify(preamble)}\n`);
   return socket;
@@ -133,8 +130,9 @@ function readPreamble(socket: Socket, done: (preamble: Preamble) => void): void 
 }
 
 /** Gives the socket the addresses and the certificate of the client's connection. */
-function asClientSocket(socket: Socket, { commonName, ...preamble }: Preamble): Socket {
-  const shown = { ...preamble, isForwarded: true, getPeerCertificate: () => ({ subject: { CN: commonName } }) };
+function asClientSocket(socket: Socket, { account, ...preamble }: Preamble): Socket {
+  const shown = { ...preamble, isForwarded: true };
+  setCertificateAccount(socket, account);
   for (const [name, value] of Object.entries(shown)) Object.defineProperty(socket, name, { value });
   return socket;
 }

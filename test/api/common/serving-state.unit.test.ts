@@ -37,6 +37,18 @@ it('is read_only while any component has a reason, and reports the oldest', () =
   expect(seen()).toEqual(['serving', undefined, 3]);
 });
 
+it("reports the whole server under the service name of bazel-remote's probes", async () => {
+  const serving = new ServingState();
+  const transport = createRouterTransport(({ service }) => {
+    service(Health, healthService({ serving, serviceNames: [] }));
+  });
+  const probe = async () =>
+    (await createClient(Health, transport).check({ service: '/grpc.health.v1.Health/Check' })).status;
+  expect(await probe()).toBe(Status.SERVING);
+  serving.drain();
+  expect(await probe()).toBe(Status.NOT_SERVING);
+});
+
 it('never leaves draining, and notifies a Watch', async () => {
   const serving = new ServingState();
   const transport = createRouterTransport(({ service }) => {

@@ -153,6 +153,7 @@ describe.sequential('cairn user', () => {
   it.each([
     [['serve', '--tls-cert', 'x']],
     [['serve', '--tls-client-ca', 'x']],
+    [['serve', '--tls-cert', 'x', '--tls-key', 'x', '--tls-client-account', 'ci']],
     [['serve', '--allow-registration', 'admin']],
     [['user', 'add', 'ann', '--role', 'king']],
     [['token', 'create', '--allow', 'fly']],

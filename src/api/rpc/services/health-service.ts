@@ -13,12 +13,16 @@ export interface HealthDeps {
   readonly serviceNames: readonly string[];
 }
 
+/** The probes of bazel-remote's Kubernetes example name this service. It stands for the whole server, and is not listed. */
+const bazelRemoteName = '/grpc.health.v1.Health/Check';
+
 export function healthService({ serving, serviceNames }: HealthDeps): ServiceImpl<typeof Health> {
   const names = new Set(['', ...serviceNames]);
+  const isKnown = (service: string) => names.has(service) || service === bazelRemoteName;
   const current = () => ({ status: serving.status === 'serving' ? Status.SERVING : Status.NOT_SERVING });
   return {
     check({ service }) {
-      if (!names.has(service)) throw new CairnError('not_found', `there is no service ${JSON.stringify(service)}`);
+      if (!isKnown(service)) throw new CairnError('not_found', `there is no service ${JSON.stringify(service)}`);
       return current();
     },
 
@@ -27,7 +31,7 @@ export function healthService({ serving, serviceNames }: HealthDeps): ServiceImp
     },
 
     async *watch({ service }, { signal }) {
-      const currentStatus = () => (names.has(service) ? current() : { status: Status.SERVICE_UNKNOWN });
+      const currentStatus = () => (isKnown(service) ? current() : { status: Status.SERVICE_UNKNOWN });
       let reported: Status | undefined;
       for (;;) {
         // Take `changed` before reading the status, so that no change is missed.
