@@ -6,7 +6,7 @@ import { errorCode } from '../../base/errors.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
 import type { LiveCacheKey } from '../../names/cache-key/cache-key.js';
 import { findAliased } from '../../names/cache-key/sha256-store.js';
-import { namedDigests } from './remote-execution/named-digests.js';
+import { isResultKey, resultDigests } from './http-cache/http-result.js';
 import { readEncoded } from './remote-execution/read-message.js';
 import { withDirectories } from './remote-execution/result-outputs.js';
 
@@ -16,18 +16,16 @@ export interface OutputsDeps {
   readonly keyRecords: KeyRecordStore;
 }
 
-const httpResultKey = /(^|\/)ac\/[0-9a-f]{64}$/;
-
 /** Returns BLAKE3 hashes, some of which may not exist. A value that is malformed or damaged names nothing. */
 export async function outputsOfValue(
   { blobs, sha256, keyRecords }: OutputsDeps,
   { namespace, key, blob }: LiveCacheKey,
 ): Promise<BlobHash[]> {
-  if (!namespace.startsWith('bazel/') && !(namespace.startsWith('http/') && httpResultKey.test(key))) return [];
+  if (!namespace.startsWith('bazel/') && !(namespace.startsWith('http/') && isResultKey({ namespace, key }))) return [];
   try {
     const result = await readEncoded(blobs, 'ActionResult', blob);
     if (result === undefined) return [];
-    const named = namedDigests('ActionResult', result);
+    const named = resultDigests(result);
     // A hash is looked up as both functions, because the HTTP protocol does not name one.
     const all = (await withDirectories(sha256, named)) ?? (await withDirectories(blobs, named)) ?? named.files;
     const hashes = all.map(({ hash }) => hash);

@@ -19,6 +19,8 @@ export const gatewayLimits = {
   countedNamespaceCharactersMax: 256,
   /** Longest cache key, and longest namespace. */
   cacheKeyCharactersMax: 2048,
+  /** The shortest pause between two log lines about entries from Gradle that were discarded with the same error code. */
+  discardLogMilliseconds: 10_000,
   /** Keys per Turborepo query. */
   keysRequestedCountMax: 10_000,
   /** Longest ByteStream resource name. */
@@ -40,6 +42,8 @@ export const gatewayLimits = {
   remoteBatchBytesMax: 2 * mib - 256 * kib,
   /** Largest HTTP cache value that is parsed for references to other blobs. */
   namingValueBytesMax: 4 * mib,
+  /** Values in an action result in JSON that is parsed for its outputs: enough for about 20,000 files. */
+  jsonResultFieldsCountMax: 262_144,
   /** A compressed blob may be twice the size of the blob, plus this many bytes. */
   compressedOverheadBytesMax: 64 * kib,
   /** Largest message decoded from a blob: a tree, a directory or an action result. */

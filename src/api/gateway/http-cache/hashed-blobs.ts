@@ -69,7 +69,10 @@ export async function readHashed(
   throw inconclusive ?? new CairnError('not_found', `no blob has the SHA-256 or BLAKE3 ${hashHex(hash)}`);
 }
 
-/** Below a prefix of several segments, 0.2.0 stored such blobs as the values of keys, without checking them. */
+/**
+ * Earlier releases stored some such blobs as the values of keys, without checking them: 0.2.0 below a prefix of several
+ * segments, and up to 0.4.0 at `/cache/cas/HASH`.
+ */
 async function serveUnverifiedValue(
   deps: GatewayDeps,
   exchange: Exchange,

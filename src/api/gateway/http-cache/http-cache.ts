@@ -3,7 +3,7 @@
 // | request | effect |
 // |---|---|
 // | GET, HEAD, PUT, DELETE `/cache/NAMESPACE/KEY` | reads, stores or deletes a value. KEY may contain slashes |
-// | GET, HEAD, PUT `/cache/NAMESPACE/…/cas/HASH` | reads or stores a blob, whose SHA-256 or BLAKE3 hash is verified |
+// | GET, HEAD, PUT `/cache/…/cas/HASH`, `/cache/cas/HASH` | reads or stores a blob, whose SHA-256 or BLAKE3 hash is verified |
 // | PROPFIND, MKCOL `/cache/NAMESPACE/…` | describes a key or a folder; accepts a folder, and stores nothing |
 
 import { type BlobHash, parseHash } from '../../../base/digest.js';
@@ -18,13 +18,13 @@ import { readHashed, writeHashed } from './hashed-blobs.js';
 import { hasNamedBlobs } from './named-blobs.js';
 import { findProperties } from './webdav.js';
 
-const blobKey = /(?:^|\/)cas\/([0-9a-f]{64})$/;
+const blobPath = /\/cas\/([0-9a-f]{64})$/;
 const done: HttpResponse = { status: 200, headers: {} };
 
 export function httpCacheRoutes(deps: GatewayDeps): Route[] {
   const nameOf = (namespace: string, key: string) => ({ namespace: `http/${namespace}`, key });
-  const hashIn = (key: string): BlobHash | undefined => {
-    const hex = blobKey.exec(key)?.[1];
+  const hashIn = (namespace: string, key: string): BlobHash | undefined => {
+    const hex = blobPath.exec(`/${namespace}/${key}`)?.[1];
     return hex === undefined ? undefined : parseHash(hex);
   };
   return [
@@ -35,7 +35,7 @@ export function httpCacheRoutes(deps: GatewayDeps): Route[] {
           need: 'read:name',
           handle(exchange, namespace, key) {
             const name = nameOf(namespace, key);
-            const hash = hashIn(key);
+            const hash = hashIn(namespace, key);
             const visible = forCaller(deps, exchange.principal);
             if (hash === undefined) {
               return readValue(deps, exchange, name, {
@@ -49,7 +49,7 @@ export function httpCacheRoutes(deps: GatewayDeps): Route[] {
         PUT: {
           need: 'write:name',
           async handle(exchange, namespace, key) {
-            const hash = hashIn(key);
+            const hash = hashIn(namespace, key);
             if (hash !== undefined) authorizeKey(exchange.principal, 'write', nameOf(namespace, key));
             const written =
               hash === undefined

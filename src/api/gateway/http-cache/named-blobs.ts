@@ -9,11 +9,11 @@ import { limits } from '../../../base/limits.js';
 import { type CacheKeyName, lookUpCacheKey } from '../../../names/cache-key/cache-key.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { readWhole } from '../read-whole.js';
-import { type NamedDigests, namedDigests } from '../remote-execution/named-digests.js';
+import type { NamedDigests } from '../remote-execution/named-digests.js';
 import { readEncoded } from '../remote-execution/read-message.js';
 import { type Cancelable, hasOutputs } from '../remote-execution/result-outputs.js';
+import { isResultKey, resultDigests } from './http-result.js';
 
-const resultKey = /^(.*\/)?ac\/[0-9a-f]{64}$/;
 const archiveInfoKey = /^(.*\/)?[0-9a-z]{32}\.narinfo$/;
 
 export async function hasNamedBlobs(
@@ -23,35 +23,39 @@ export async function hasNamedBlobs(
   call: Cancelable,
 ): Promise<boolean> {
   if (value.size > limits.namingValueBytesMax) return true;
-  const folderOf = (match: RegExpExecArray) => ({ namespace: name.namespace, key: match[1] ?? '' });
-  const result = resultKey.exec(name.key);
-  if (result !== null) return hasOutputsOfValue(deps, folderOf(result), value, call);
+  if (isResultKey(name)) return hasOutputsOfValue(deps, name, value, call);
   const info = archiveInfoKey.exec(name.key);
-  return info === null || hasArchive(deps, folderOf(info), value, call);
+  return info === null || hasArchive(deps, { namespace: name.namespace, key: info[1] ?? '' }, value, call);
 }
 
 /** Tools other than Bazel store arbitrary values under such keys. A value that does not parse counts as complete. */
 async function hasOutputsOfValue(
   deps: GatewayReading,
-  folder: CacheKeyName,
+  name: CacheKeyName,
   value: Digest,
   call: Cancelable,
 ): Promise<boolean> {
   try {
     const result = await readEncoded(deps.blobs, 'ActionResult', value);
     if (result === undefined) return false;
-    const outputs = namedDigests('ActionResult', result);
+    const outputs = resultDigests(result);
     // The protocol does not name the hash function.
     return (
       (await hasOutputs(deps.sha256, outputs, call).catch(missInOutage)) ||
       (await hasOutputs(deps.blobs, outputs, call).catch(missInOutage)) ||
-      (await hasKeyedOutputs(deps, { ...folder, key: `${folder.key}cas.v2/` }, outputs, call)) ||
-      (folder.key !== '' && (await hasKeyedOutputs(deps, { ...folder, key: `${folder.key}cas/` }, outputs, call)))
+      (await hasKeyedOutputs(deps, siblingFolder(name, 'cas.v2'), outputs, call)) ||
+      (!name.key.startsWith('ac/') && (await hasKeyedOutputs(deps, siblingFolder(name, 'cas'), outputs, call)))
     );
   } catch (error) {
     if (errorCode(error) === 'invalid_argument') return true;
     throw error;
   }
+}
+
+/** The folder beside the `ac` of a result's path. Directly below `/cache`, both are namespaces. */
+function siblingFolder({ namespace, key }: CacheKeyName, folder: string): CacheKeyName {
+  const at = key.lastIndexOf('ac/');
+  return at < 0 ? { namespace: `http/${folder}`, key: '' } : { namespace, key: `${key.slice(0, at)}${folder}/` };
 }
 
 function missInOutage(error: unknown): false {
@@ -61,8 +65,8 @@ function missInOutage(error: unknown): false {
 
 /**
  * Outputs that are the values of keys. bazel-remote, as a proxy in front of this server, stores them in its own format
- * below `cas.v2/`, and checks the files of output directories itself. Below a prefix of several segments, 0.2.0 stored
- * them below `cas/`.
+ * below `cas.v2/`, and checks the files of output directories itself. Earlier releases stored some below `cas/`;
+ * see `hashed-blobs.ts`.
  */
 async function hasKeyedOutputs(
   deps: GatewayReading,

@@ -19,8 +19,8 @@ const sha256 = (bytes: Buffer) => createHash('sha256').update(bytes).digest('hex
 const blake3 = (bytes: Buffer) => hashHex(hashBytes(bytes));
 const anyHash = () => randomBytes(32).toString('hex');
 
-/** Stored as 0.2.0 did below a prefix of several segments: as the values of keys. */
-const earlier = { content: randomBytes(100), wrongHash: anyHash() };
+/** Stored as the values of keys: as 0.2.0 did below a prefix of several segments, and 0.4.0 directly below `/cache`. */
+const earlier = { content: randomBytes(100), wrongHash: anyHash(), action: anyHash() };
 
 let data: string;
 let served: Served;
@@ -28,11 +28,15 @@ beforeAll(async () => {
   data = await mkdtemp(join(tmpdir(), 'cairn-http-cache-'));
   const store = await openStoreIn(data);
   const { digest: blob } = await store.write(earlier.content);
+  const point = (namespace: string, key: string, to = blob) => {
+    const bytes = encodeCacheKey({ namespace, key, blob: to, details: {}, writtenAt: 1 });
+    return store.keyRecords.write([{ key: recordKeyOf({ namespace, key }), bytes }]);
+  };
   for (const hash of [sha256(earlier.content), earlier.wrongHash]) {
-    const name = { namespace: 'http/team', key: `old/cas/${hash}` };
-    const bytes = encodeCacheKey({ ...name, blob, details: {}, writtenAt: 1 });
-    await store.keyRecords.write([{ key: recordKeyOf(name), bytes }]);
+    await point('http/team', `old/cas/${hash}`);
+    await point('http/cas', hash);
   }
+  await point('http/ac', earlier.action, (await store.write(resultWith(sha256(earlier.content), 100))).digest);
   await store.close();
   served = await serve(undefined, { data, gateways: ['http'] });
 });
@@ -54,6 +58,8 @@ function resultWith(hash: string, size: number): Buffer {
 }
 
 describe.each([
+  { base: '/cache', hashOf: sha256, hashName: 'SHA-256' },
+  { base: '/cache', hashOf: blake3, hashName: 'BLAKE3' },
   { base: '/cache/team', hashOf: sha256, hashName: 'SHA-256' },
   { base: '/cache/team', hashOf: blake3, hashName: 'BLAKE3' },
   { base: '/cache/team/project/main', hashOf: sha256, hashName: 'SHA-256' },
@@ -88,6 +94,38 @@ it('serves a blob that 0.2.0 stored unchecked only if it has its hash', async ()
   expect(await statusOf('GET', `/cache/team/old/cas/${earlier.wrongHash}`)).toBe(404);
   expect(await statusOf('DELETE', `/cache/team/old/cas/${earlier.wrongHash}`)).toBe(204);
 });
+
+it('serves what 0.4.0 stored directly below /cache, unless a blob does not have its hash', async () => {
+  expect(await statusOf('GET', `/cache/ac/${earlier.action}`)).toBe(200);
+  expect((await send('GET', `/cache/cas/${sha256(earlier.content)}`)).bytes.equals(earlier.content)).toBe(true);
+  expect(await statusOf('GET', `/cache/cas/${earlier.wrongHash}`)).toBe(404);
+});
+
+it.each<[name: string, resultOf: (hash: string) => object]>([
+  [
+    "moon's files",
+    (hash) => ({ files: [{ digest: { hash, size: 100 } }], stderr_digest: { hash: sha256(Buffer.of()), size: 0 } }),
+  ],
+  ["moon's log", (hash) => ({ files: [], stdout_digest: { hash, size: 100 }, stderr_digest: null })],
+  ['field names', (hash) => ({ output_files: [{ digest: { hash, size_bytes: 100 } }] })],
+  ['camel case', (hash) => ({ outputFiles: [{ digest: { hash, sizeBytes: '100' } }] })],
+])('serves a result in JSON only while its outputs exist: %s', async (_, resultOf) => {
+  const [content, action] = [randomBytes(100), `/cache/moon/ac/${anyHash()}`];
+  const result = JSON.stringify(resultOf(sha256(content)));
+  expect(await statusOf('PUT', action, Buffer.from(result))).toBe(200);
+  expect(await statusOf('GET', action)).toBe(404);
+  await send('PUT', `/cache/moon/cas/${sha256(content)}`, content);
+  expect((await send('GET', action)).text).toBe(result);
+});
+
+it.each(['{', '{"files": 1}', '{"files": [null, {"digest": {"hash": "x", "size": 1}}, {"digest": {"size": 1e99}}]}'])(
+  'serves %s, which is no result, like any value',
+  async (value) => {
+    const action = `/cache/moon/ac/${anyHash()}`;
+    await send('PUT', action, Buffer.from(value));
+    expect((await send('GET', action)).text).toBe(value);
+  },
+);
 
 it('serves a result whose outputs 0.2.0 stored unchecked, in the same folder', async () => {
   for (const [folder, status] of [
