@@ -38,8 +38,26 @@ const typicalPaths: readonly (readonly [GatewayName, RegExp])[] = [
   ['bazel', /^\/(build\.bazel|google\.bytestream)\.|\/(ac|cas)\/[0-9a-f]{64}$/],
 ];
 
-/** For a request without a route: the flag that the server lacks, if the path is that of a gateway. */
-export function explainDisabledGateway(enabled: readonly GatewayName[], path: string): string | undefined {
+/** Requests that a client sends only with a wrong setting. */
+const misdirectedPaths: readonly (readonly [path: RegExp, remedy: string])[] = [
+  [/^\/cache\/[^/]*$/, "the cache's URL lacks a namespace: use one like /cache/gradle/"],
+  [
+    /^\/v2\/(user|teams)\b|^\/turborepo\/token$/,
+    'turbo login and turbo link are not supported: set TURBO_API, TURBO_TEAM and TURBO_TOKEN',
+  ],
+  [
+    /^\/build\.bazel\.remote\.asset\./,
+    'there is no Remote Asset API: remove --experimental_remote_downloader, or add --experimental_remote_downloader_local_fallback',
+  ],
+];
+
+/** For a request without a route: the setting that the server or the client lacks, if the path is that of a build tool. */
+export function explainUnknownPath(enabled: readonly GatewayName[], path: string): string | undefined {
+  const remedy = misdirectedPaths.find(([pattern]) => pattern.test(path))?.[1];
+  return [explainDisabledGateway(enabled, path), remedy].filter(Boolean).join('; ') || undefined;
+}
+
+function explainDisabledGateway(enabled: readonly GatewayName[], path: string): string | undefined {
   const [name] = typicalPaths.find(([, pattern]) => pattern.test(path)) ?? [];
   if (name === undefined || enabled.includes(name)) return undefined;
   const orCache = enabled.length === 0 && name !== 'lfs' ? ', or as a build cache with --cache SIZE' : '';

@@ -157,10 +157,7 @@ export function deleteValue(
   return forwarded?.deleteKey(name, [principal.name, ...callers]) ?? keyWriter.delete(name);
 }
 
-/**
- * Reports a full store as 413. Gradle keeps using a cache after a 413, but disables it after any other error; Turborepo
- * would wait and retry.
- */
+/** Reports a full store as 413. After any other error, Turborepo would wait and retry. */
 export function refuseWhenFull(error: Error): never {
   if (errorCode(error) !== 'no_space') throw error;
   throw new Refusal(error, {}, 413);

@@ -11,6 +11,7 @@ import {
   Registry,
 } from 'prom-client';
 import type { StoreUsage } from '../../base/blob-store.js';
+import type { ErrorCode } from '../../base/errors.js';
 import { type HealthReport, healthStates } from '../../base/health.js';
 import { type Activity, sumOf } from '../../base/history.js';
 import type { TaskStatus } from '../../base/tasks/task-status.js';
@@ -84,6 +85,8 @@ export interface KeyLookup {
 
 export interface Metrics {
   observeLookup(lookup: KeyLookup): void;
+  /** An entry from Gradle was acknowledged, but not stored because of this error. */
+  observeDiscard(code: ErrorCode): void;
   /** The lookups of all threads, by namespace. */
   lookups(): Promise<ReadonlyMap<string, Lookups>>;
   /** The totals of all threads. Unlike a scrape, this reads nothing but counters. */
@@ -116,6 +119,12 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
   const calls = new CallTallies();
   const operations = new OperationTallies();
   const lookups = new LookupTallies();
+  const discards = new Counter({
+    name: 'cairn_gradle_discarded_entries_total',
+    help: 'Cache entries from Gradle that the server acknowledged but did not store, by error code.',
+    labelNames: ['code'],
+    registers,
+  });
   /** A gauge that is read on every scrape. */
   const gauge = (name: string, help: string, read: () => number | Promise<number>) =>
     new Gauge({
@@ -208,6 +217,7 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
     observeCall: (call) => calls.observe(call),
     observeStore: (operation) => operations.observe(operation),
     observeLookup: ({ namespace, isHit }) => lookups.observe(namespace, isHit),
+    observeDiscard: (code) => discards.inc({ code }),
     lookups: async () => lookupsIn([lookups.metric(), ...((await once?.others?.()) ?? []).flat()]),
     async activity() {
       const others = ((await once?.others?.()) ?? []).flat();

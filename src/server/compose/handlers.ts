@@ -10,7 +10,8 @@ import { SignIn } from '../../api/auth/sign-in.js';
 import { TrustedProxies } from '../../api/auth/trusted-proxies.js';
 import { callIds } from '../../api/common/call-log.js';
 import type { RequestListener, RequestListeners } from '../../api/common/request-listener.js';
-import { explainDisabledGateway } from '../../api/gateway/gateways.js';
+import { explainUnknownPath } from '../../api/gateway/gateways.js';
+import { gradleDiscards } from '../../api/gateway/http-cache/gradle-discards.js';
 import { historyRoute } from '../../api/http/history-route.js';
 import { type HttpHandler, httpHandler } from '../../api/http/http-handler.js';
 import { linkRoutes } from '../../api/http/link-routes.js';
@@ -114,7 +115,8 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     logger,
     metrics,
     serving,
-    explainUnknownPath: (path) => explainDisabledGateway(config.gateways, path),
+    explainUnknownPath: (path) => explainUnknownPath(config.gateways, path),
+    respondToFailed: gradleDiscards({ clock, logger, onDiscarded: (code) => metrics.observeDiscard(code) }),
     guardRoute: tier && ((route) => tier.guard.route(route)),
     respondToRefused: tier && ((exchange, error) => tier.guard.respondToRefused(exchange, error)),
     apiRoutes: [

@@ -62,10 +62,10 @@ function admitUnknown(method: string, error: unknown): Principal {
   throw isUpload ? new CairnError('failed_precondition', error.message) : error;
 }
 
-/** After any other status, Gradle stops reading from the cache too, and Nx fails the build. */
+/** After any other status, Nx fails the build. */
 function writeRefusal(exchange: Exchange, failure: CairnError): Error {
   if (nxPath.test(exchange.path)) return new Refusal(new CairnError('permission_denied', failure.message), {}, 403);
-  return exchange.header('user-agent')?.startsWith('Gradle/') ? new Refusal(failure, {}, 413) : failure;
+  return failure;
 }
 
 export class TierGuard {

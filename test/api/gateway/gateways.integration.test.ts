@@ -91,7 +91,7 @@ describe('http', () => {
     expect((await ask('GET', path)).text).toBe('no result of an action');
   });
 
-  it('reports a full cache as 413, after which Gradle keeps using it', async () => {
+  it('reports a full cache as 413', async () => {
     const other = await mkdtemp(join(tmpdir(), 'cairn-gateways-'));
     const cache = { bytesMax: 2 ** 20, keepSeconds: 600 };
     const { server, url } = await serve(undefined, { data: other, cache, gateways: ['http', 'turbo'] });
@@ -104,6 +104,15 @@ describe('http', () => {
     expect((await fetch(`${url}/cache/gradle/b`, { headers })).status).toBe(404);
     await server.close();
     await rm(other, { recursive: true });
+  });
+
+  it.each([
+    ['/cache/0123456789abcdef', '/cache/gradle/'],
+    ['/v2/user', 'TURBO_TEAM'],
+    ['/v2/teams?limit=100', 'TURBO_TEAM'],
+    ['/build.bazel.remote.asset.v1.Fetch/FetchBlob', '--experimental_remote_downloader_local_fallback'],
+  ])('names the setting that a request for %s lacks', async (path, setting) => {
+    expect(await ask('GET', path)).toMatchObject({ status: 404, text: expect.stringContaining(setting) });
   });
 
   it('refuses keys that are empty or too long', async () => {

@@ -4,10 +4,13 @@
 import { spawnSync } from 'node:child_process';
 import { readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
-import { bundledCairn } from '../../support/cairn-process.js';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { hashHex } from '../../../src/base/digest.js';
+import { hashBytes } from '../../../src/lib/blake3/hasher.js';
+import { bundledCairn, runCairn, startCairnServer } from '../../support/cairn-process.js';
 import { freePorts } from '../../support/free-ports.js';
 import { describeWith } from '../../support/shared.js';
+import { testDirectory } from '../../support/tiers.js';
 import { installed, npmTools } from '../toolchains.js';
 import { openWorkbench, type Workbench, type Workspace } from './workbench.js';
 
@@ -41,8 +44,9 @@ describeWith('build tools from npm', 'Linux on x64', isLinuxOnX64 || undefined, 
     tools = await npmTools();
   });
 
-  it.each(['grpc', 'http'])('moon over %s', (api) =>
-    expectSharedCache(async (token, input) => {
+  const moon =
+    (api: string): Build =>
+    async (token, input) => {
       const host = api === 'grpc' ? `grpc://${new URL(bench.url).host}` : `${bench.url}/cache`;
       const place = await bench.workspace({
         '.moon/workspace.yml': json({
@@ -60,8 +64,22 @@ describeWith('build tools from npm', 'Linux on x64', isLinuxOnX64 || undefined, 
       const env = { CAIRN_TOKEN: token, MOON_TOOLCHAIN_FORCE_GLOBALS: 'true', PROTO_OFFLINE: 'true' };
       const said = await place.run(join(tools, '@moonrepo/core-linux-x64-gnu/moon'), ['run', 'app:build'], env);
       return { isHit: said.includes('cached from remote'), output: await read(place, 'app/out') };
-    }),
-  );
+    };
+
+  it.each(['grpc', 'http'])('moon over %s', (api) => expectSharedCache(moon(api)));
+
+  it('moon gets no result in JSON whose output is gone', async () => {
+    const { ci } = bench.tokens;
+    const send = (method: string, path: string) =>
+      fetch(bench.url + path, { method, headers: { authorization: `Bearer ${ci}` } });
+    const hits = async () =>
+      /^cairn_key_lookups_total\{namespace="bazel.*"hit".*/m.exec(await (await send('GET', '/metrics')).text())?.[0];
+    const { output } = await moon('http')(ci, 'evicted');
+    const before = await hits();
+    expect((await send('DELETE', `/blobs/${hashHex(hashBytes(Buffer.from(output)))}`)).status).toBe(204);
+    expect((await moon('http')(ci, 'evicted')).isHit).toBe(false);
+    expect(await hits()).toBe(before);
+  });
 
   const turbo = async (token: string, team: string, inputs: Record<string, string>, ...flags: string[]) => {
     const names = Object.keys(inputs);
@@ -178,14 +196,54 @@ describeWith('sccache', 'sccache', installed('sccache'), () => {
   });
 });
 
-describeWith('Gradle', 'gradle', installed('gradle'), () => {
+const gradleFlags = ['--no-daemon', '--build-cache', '--console=plain'];
+const gradleEnv = ({ path }: Workspace) => ({ GRADLE_USER_HOME: path, JAVA_TOOL_OPTIONS: '-XX:TieredStopAtLevel=1' });
+
+describeWith('Gradle', 'Gradle 9 or later', hasVersion(/Gradle (9|\d\d)\./, 'gradle', '--version'), () => {
+  it('keeps its cache after an entry that is too large, and after a second write to a write-once key', async () => {
+    const flags = ['--data', await testDirectory(), '--cache', '4MiB', '--workers', '1'];
+    const server = await startCairnServer(flags, { ownProcess: true });
+    onTestFinished(async () => void (await server.stop()));
+    expect((await runCairn(['namespace', 'set', 'gradle', '--write-once'], { server: server.url })).code).toBe(0);
+    const home = await bench.workspace();
+    const build = async (...tasks: string[]) => {
+      const place = await bench.workspace({
+        'settings.gradle': `rootProject.name = 'app'
+          buildCache {
+            local { enabled = false }
+            remote(HttpBuildCache) { url = '${server.url}/cache/gradle/'; push = true }
+          }`,
+        'build.gradle': `[huge: 30000000, again: 100, last: 100].each { name, size ->
+          def output = file(name)
+          tasks.register(name) {
+            inputs.property 'name', name
+            outputs.file output
+            outputs.cacheIf { true }
+            // Runs without a lookup, as if another job had stored its entry meanwhile.
+            outputs.upToDateWhen { name != 'again' }
+            doLast { def bytes = new byte[size]; new Random().nextBytes(bytes); output.bytes = bytes }
+          }
+        }`,
+      });
+      return place.run('gradle', [...gradleFlags, ...tasks], gradleEnv(home));
+    };
+    await build('again');
+    expect(await build('huge', 'again', 'last')).not.toContain('disabled');
+    expect(await build('last')).toContain(':last FROM-CACHE');
+    const metrics = await (await fetch(`${server.url}/metrics`)).text();
+    for (const code of ['too_large', 'already_exists']) {
+      expect(metrics).toContain(`cairn_gradle_discarded_entries_total{code="${code}"} 1`);
+      expect(server.stderr()).toMatch(new RegExp(`${code}.*discarded a cache entry`));
+    }
+  });
+
   it('with a token as the password', async () => {
     const home = await bench.workspace();
     await expectSharedCache(async (token, input) => {
       const place = await bench.workspace({
         'settings.gradle': `rootProject.name = 'app'
           buildCache {
-            local(DirectoryBuildCache) { enabled = false }
+            local { enabled = false }
             remote(HttpBuildCache) {
               url = '${bench.url}/cache/gradle/'
               push = true
@@ -200,8 +258,7 @@ describeWith('Gradle', 'gradle', installed('gradle'), () => {
         }`,
         in: input,
       });
-      const env = { GRADLE_USER_HOME: home.path, CAIRN_TOKEN: token, JAVA_TOOL_OPTIONS: '-XX:TieredStopAtLevel=1' };
-      const said = await place.run('gradle', ['--no-daemon', '--build-cache', '--console=plain', 'make'], env);
+      const said = await place.run('gradle', [...gradleFlags, 'make'], { ...gradleEnv(home), CAIRN_TOKEN: token });
       return { isHit: said.includes('FROM-CACHE'), output: await read(place, 'out') };
     });
   });

@@ -274,7 +274,7 @@ describe('while the upstream is away', () => {
       const writes = [casPath('blob'), `${key}3`].map((path) => tier.status(path, { method: 'PUT', body: 'blob' }));
       expect(await reads()).toEqual(['read before', 'blob', 'written before', 404]);
       expect(await Promise.all(writes)).toEqual([503, 503]);
-      expect(await tier.status(key, { method: 'PUT', body: 'x', headers: { 'user-agent': 'Gradle/9.0' } })).toBe(413);
+      expect(await tier.status(key, { method: 'PUT', body: 'x', headers: { 'user-agent': 'Gradle/9.0' } })).toBe(200);
       await expect(tier.client().missing([digest])).rejects.toMatchObject({ code: 'unavailable' });
       expect(await tier.status('/healthz')).toBe(200);
       const { code, stdout } = await runCairn(['status'], { server: tier.url });

@@ -144,6 +144,16 @@ export function remoteExecutionSuite({ fastPath = true, withLargeMessages = fals
     await rm(other, { recursive: true });
   });
 
+  it("takes an unnamed digest function for SHA-256, and reads batches of the advertised size, as Buck2's defaults need", async () => {
+    const size = Number((await capabilities.getCapabilities({})).cacheCapabilities!.maxBatchTotalSizeBytes);
+    const data = randomBytes(size);
+    const blake3 = { hash: hashHex(digestBlob(data).hash), sizeBytes: BigInt(size) };
+    expect(await code(write(data, { digest: blake3 }))).toBe('InvalidArgument');
+    await write(data);
+    const { responses } = await storage.batchReadBlobs({ digests: [digestOf(data)] });
+    expect(data.equals(responses[0]!.data)).toBe(true);
+  });
+
   it('transfers compressed blobs', async () => {
     expect((await capabilities.getCapabilities({})).cacheCapabilities).toMatchObject({
       supportedCompressors: [Compressor_Value.ZSTD],
