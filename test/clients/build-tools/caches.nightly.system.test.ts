@@ -10,7 +10,7 @@ import { hashBytes } from '../../../src/lib/blake3/hasher.js';
 import { bundledCairn, runCairn, startCairnServer } from '../../support/cairn-process.js';
 import { freePorts } from '../../support/free-ports.js';
 import { describeWith } from '../../support/shared.js';
-import { testDirectory } from '../../support/tiers.js';
+import { directoryWithAccounts } from '../../support/tiers.js';
 import { installed, npmTools } from '../toolchains.js';
 import { openWorkbench, type Workbench, type Workspace } from './workbench.js';
 
@@ -201,17 +201,23 @@ const gradleEnv = ({ path }: Workspace) => ({ GRADLE_USER_HOME: path, JAVA_TOOL_
 
 describeWith('Gradle', 'Gradle 9 or later', hasVersion(/Gradle (9|\d\d)\./, 'gradle', '--version'), () => {
   it('keeps its cache after an entry that is too large, and after a second write to a write-once key', async () => {
-    const flags = ['--data', await testDirectory(), '--cache', '4MiB', '--workers', '1'];
+    const { data, root, writer } = await directoryWithAccounts();
+    const flags = ['--data', data, '--cache', '4MiB', '--workers', '1'];
     const server = await startCairnServer(flags, { ownProcess: true });
     onTestFinished(async () => void (await server.stop()));
-    expect((await runCairn(['namespace', 'set', 'gradle', '--write-once'], { server: server.url })).code).toBe(0);
+    const writeOnce = ['namespace', 'set', 'gradle', '--write-once', '--token', root];
+    expect(await runCairn(writeOnce, { server: server.url })).toMatchObject({ code: 0 });
     const home = await bench.workspace();
     const build = async (...tasks: string[]) => {
       const place = await bench.workspace({
         'settings.gradle': `rootProject.name = 'app'
           buildCache {
             local { enabled = false }
-            remote(HttpBuildCache) { url = '${server.url}/cache/gradle/'; push = true }
+            remote(HttpBuildCache) {
+              url = '${server.url}/cache/gradle/'
+              push = true
+              credentials { username = 'token'; password = '${writer}' }
+            }
           }`,
         'build.gradle': `[huge: 30000000, again: 100, last: 100].each { name, size ->
           def output = file(name)
@@ -230,7 +236,8 @@ describeWith('Gradle', 'Gradle 9 or later', hasVersion(/Gradle (9|\d\d)\./, 'gra
     await build('again');
     expect(await build('huge', 'again', 'last')).not.toContain('disabled');
     expect(await build('last')).toContain(':last FROM-CACHE');
-    const metrics = await (await fetch(`${server.url}/metrics`)).text();
+    const headers = { authorization: `Bearer ${root}` };
+    const metrics = await (await fetch(`${server.url}/metrics`, { headers })).text();
     for (const code of ['too_large', 'already_exists']) {
       expect(metrics).toContain(`cairn_gradle_discarded_entries_total{code="${code}"} 1`);
       expect(server.stderr()).toMatch(new RegExp(`${code}.*discarded a cache entry`));
