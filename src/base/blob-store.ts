@@ -41,6 +41,8 @@ export interface OpenOptions {
   readonly range?: ByteRange | undefined;
   /** A hint that the caller will serve `range` as a slice. */
   readonly asSlice?: boolean | undefined;
+  /** The caller has no use for the intact blocks of a blob that is known to be damaged, so the store may report it as missing. */
+  readonly intactOnly?: true | undefined;
 }
 
 export interface StatOptions {

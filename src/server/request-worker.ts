@@ -74,6 +74,7 @@ async function run(start: WorkerStart): Promise<void> {
   );
   const connections = () => listeners.reduce((sum, listener) => sum + listener.connections(), 0);
   const leases = numbers.leases && new Leases(numbers.leases, channel.proxy('leases').unrecord);
+  const diskEviction = disk && leases && channel.proxy('diskEviction');
   const own = replica === undefined ? store : new LocalReplicaProxy(replica, channel, numbers, leases);
   const composition = composeWorker({
     config,
@@ -83,6 +84,7 @@ async function run(start: WorkerStart): Promise<void> {
     outboards,
     numbers,
     leases,
+    diskEviction,
     shares,
     channel,
     logger,
@@ -143,6 +145,7 @@ async function run(start: WorkerStart): Promise<void> {
     try {
       replication = await openWorkerReplication({
         localReplica: own,
+        diskEviction,
         kv: kvProxy(channel.proxy('kv')),
         token: channel.proxy('cluster').nodeToken,
         config,

@@ -5,10 +5,14 @@ import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { request } from 'node:http';
 import { join } from 'node:path';
+import { Code } from '@connectrpc/connect';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { decompressedUpload } from '../../src/api/gateway/remote-execution/compressed-blobs.js';
 import { emptyDigest } from '../../src/base/digest.js';
-import { ContentAddressableStorage } from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
+import {
+  Capabilities,
+  ContentAddressableStorage,
+} from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { DeltaService } from '../../src/gen/cairn/v1/delta_service_pb.js';
 import { RetentionService } from '../../src/gen/cairn/v1/retention_service_pb.js';
 import { ByteStream } from '../../src/gen/google/bytestream/bytestream_pb.js';
@@ -97,6 +101,28 @@ describe('content that can never fit', () => {
       const response = () => earlyResponse(caller, line, { 'content-length': 512 * mib }, randomBytes(4 * mib));
       await expect.poll(response).toContain('size of this cache');
     }
+  });
+
+  it.each([0, 1])('includes a blob above --max-blob-size, but no file, with %i workers', async (workers) => {
+    const blobBytesMax = 100_000;
+    const { root } = await start({}, { cache: { ...cache, blobBytesMax }, workers });
+    const [fitting, large] = [randomBytes(blobBytesMax), randomBytes(blobBytesMax + 1)];
+    for (const line of ['POST /blobs', 'PUT /cache/web/key', `PUT /cas/${remoteDigest(large).hash}`]) {
+      expect(await root.status(line, large), line).toBe(413);
+    }
+    expect(await earlyResponse(root, 'PUT /cache/web/key', {}, randomBytes(mib))).toContain('--max-blob-size');
+    const requests = [large, fitting].map((data) => ({ digest: remoteDigest(data), data }));
+    const { responses } = await root.rpc(ContentAddressableStorage).batchUpdateBlobs({ requests });
+    expect(responses.map(({ status }) => status?.code)).toEqual([Code.ResourceExhausted, 0]);
+    const write = {
+      resourceName: `uploads/a/blobs/${remoteDigest(large).hash}/${large.length}`,
+      data: large,
+      finishWrite: true,
+    };
+    await expect(root.rpc(ByteStream).write(messages(write))).rejects.toMatchObject({ code: Code.FailedPrecondition });
+    const { cacheCapabilities } = await root.rpc(Capabilities).getCapabilities({});
+    expect(cacheCapabilities?.maxCasBlobSizeBytes).toBe(BigInt(blobBytesMax));
+    await storeFile(root, 'file', randomBytes(2 * mib));
   });
 
   it('is cut off at the quota if its size is unknown', async () => {

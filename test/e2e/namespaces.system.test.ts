@@ -5,11 +5,16 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { NamespaceSettings } from '../../src/base/namespace.js';
 import { encodeNode } from '../../src/format/tree/tree-node.js';
-import { ActionCache } from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
+import {
+  ActionCache,
+  ContentAddressableStorage,
+} from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { TreeService } from '../../src/gen/cairn/v1/tree_service_pb.js';
 import type { ServerConfig } from '../../src/server/config/config.js';
 import { basic } from '../support/accounts.js';
 import { runCairn } from '../support/cairn-process.js';
+import { compressibleBytes } from '../support/converted-blobs.js';
+import { remoteDigest } from '../support/floods.js';
 import { formHeaders, formOf } from '../support/multipart.js';
 import { seededRandom } from '../support/random.js';
 import { everything, startTeams, type TeamCaller } from '../support/teams.js';
@@ -323,6 +328,34 @@ describe('a quota', () => {
     await access.setNamespace({ namespace: 'web', quotaBytes: 5000 });
     await expect.poll(async () => (await access.namespaces())[0]!.evicted?.keys).toBe(1);
     expect([await root.status('GET /cache/web/read'), await root.status('GET /cache/web/unread')]).toEqual([200, 404]);
+  });
+
+  it.each([
+    { store: 'a cache', settings: { cache: { bytesMax: 2 ** 26, keepSeconds: 1 } }, keysCount: 8 },
+    { store: 'another store', settings: {}, keysCount: 2 },
+  ])('keeps $keysCount compressible values of 10 in $store', async ({ settings, keysCount }) => {
+    const { root, access } = await start(settings);
+    for (let key = 0; key < 10; key++) await root.http(`PUT /cache/web/${key}`, compressibleBytes(random, 400_000));
+    await access.setNamespace({ namespace: 'web', quotaBytes: 950_000 });
+    await expect.poll(async () => (await access.namespaces())[0]!.evicted?.keys).toBeDefined();
+    expect((await access.namespaces())[0]!.evicted?.keys).toBe(10 - keysCount);
+  });
+
+  it('counts a chunk once in a cache, however many of its values have it', async () => {
+    const { root, access } = await start({ cache: { bytesMax: 2 ** 26, keepSeconds: 1 } });
+    const [shared, own] = [random.bytes(600_000), [random.bytes(300_000), random.bytes(300_000)]];
+    for (const chunk of [shared, ...own]) await root.http(`PUT /cas/${remoteDigest(chunk).hash}`, chunk);
+    for (const chunk of own) {
+      const digest = remoteDigest(Buffer.concat([shared, chunk]));
+      await root
+        .rpc(ContentAddressableStorage)
+        .spliceBlob({ blobDigest: digest, chunkDigests: [shared, chunk].map(remoteDigest) });
+      const actionResult = { outputFiles: [{ path: 'out', digest }] };
+      await root.rpc(ActionCache).updateActionResult({ instanceName: 'web', actionDigest: digest, actionResult });
+    }
+    await access.setNamespace({ namespace: 'web', quotaBytes: 2 ** 22 });
+    await expect.poll(async () => (await access.namespaces())[0]!.cacheBytes).toBeGreaterThanOrEqual(1_200_000);
+    expect((await access.namespaces())[0]!.cacheBytes).toBeLessThan(1_201_000);
   });
 
   it('reserves its blobs in a cache that another team floods', async () => {

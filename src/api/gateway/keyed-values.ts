@@ -18,8 +18,9 @@ import { needsName, type Principal } from '../auth/principal.js';
 import { quotaOfName } from '../auth/write-quota.js';
 import { writtenBy } from '../auth/writers.js';
 import type { Exchange } from '../http/exchange.js';
-import { expectedRange, serveBlob } from '../http/read-blob.js';
+import { expectedRange } from '../http/read-blob.js';
 import { type HttpResponse, Refusal, type ResponseHeaders } from '../http/response.js';
+import { serveUnlessDamaged } from './damage-as-miss.js';
 import { firstHit } from './first-hit.js';
 import type { GatewayDeps, GatewayReading } from './gateway-deps.js';
 import { uploadedValue } from './uploaded-value.js';
@@ -39,7 +40,7 @@ function checkedName(name: CacheKeyName): CacheKeyName {
   return name;
 }
 
-/** Serves GET and HEAD. Throws `not_found` if the key is unknown or its value is gone. */
+/** Serves GET and HEAD. Throws `not_found` if the key is unknown, or its value is gone or damaged. */
 export async function readValue(
   deps: Pick<GatewayDeps, 'blobs' | 'keyRecords' | 'random' | 'countLookup' | 'forwarded'>,
   exchange: Exchange,
@@ -48,7 +49,7 @@ export async function readValue(
 ): Promise<HttpResponse> {
   const keys = keysToRead(exchange.principal, checkedName(name));
   const serve = ({ blob, details }: LiveCacheKey, store: KeyHit['blobs']) =>
-    serveBlob({ store, random: deps.random }, exchange, blob.hash, {
+    serveUnlessDamaged({ store, random: deps.random }, exchange, blob.hash, {
       contentType: 'application/octet-stream',
       // The key may be overwritten.
       headers: { 'cache-control': 'no-cache', ...headersOf(details) },

@@ -73,13 +73,14 @@ export async function serveBlob(
   exchange: Exchange,
   hash: BlobHash,
   view: BlobView,
+  intactOnly?: true,
 ): Promise<HttpResponse> {
   if (exchange.method === 'HEAD') {
     const [stat] = await store.stat([hash]);
     if (stat === undefined) throw noSuchBlob(hash);
     return blobResponse(exchange, random, toDigest(hash, stat.size), view);
   }
-  const handle = await store.open(hash, { range: expectedRange(exchange) });
+  const handle = await store.open(hash, { range: expectedRange(exchange), intactOnly });
   if (handle === undefined) throw noSuchBlob(hash);
   let response: ContentResponse;
   try {

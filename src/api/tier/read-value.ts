@@ -4,7 +4,7 @@ import { create, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
 import type { BlobHandle, NamedBlobs, OpenOptions } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, hashesEqual, toDigest, toHash } from '../../base/digest.js';
 import { envelopeOf } from '../../base/envelope.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { clampRange, coversBlob, emptyRange } from '../../base/range.js';
 import {
@@ -112,14 +112,18 @@ export async function* readValue(
   }
 }
 
-/** Counts as a use of the blob. Opens it only if the caller wants content. */
+/** Counts as a use of the blob. Opens it only if the caller wants content. For a build tool, a damaged blob is a miss. */
 async function locate(
   blobs: KeyHit['blobs'],
   hash: BlobHash,
   { range = emptyRange, asSlice, copies }: Call,
+  isForBuild: true | undefined,
 ): Promise<{ digest: Digest; handle?: BlobHandle } | undefined> {
   if (range.start < range.end && !copies.some((copy) => hashesEqual(copy, hash))) {
-    const handle = await blobs.open(hash, { range, asSlice });
+    const handle = await blobs.open(hash, { range, asSlice, intactOnly: isForBuild }).catch((error: unknown) => {
+      if (!isForBuild || errorCode(error) !== 'corrupt') throw error;
+      return undefined;
+    });
     return handle && { digest: handle.digest, handle };
   }
   const stat = (await blobs.stat([hash], { intent: 'hold', protection: 'use' }))[0] ?? (await blobs.stat([hash]))[0];
@@ -135,7 +139,9 @@ async function findBlob(
   const [aliased] = await findAliased(deps.keyRecords, oids, { provesAbsence: true });
   const [lfsReaders] = await findLfsObjects(deps, call.principal, oids, [aliased && encodeAlias(aliased)]);
   const hash = oids.length > 0 ? aliased?.hash : toHash(blake3);
-  const blob = hash && mayReadObject(call.principal, lfsReaders) ? await locate(deps.blobs, hash, call) : undefined;
+  const isForBuild = (oids.length > 0 && lfsReaders === undefined) || undefined;
+  const blob =
+    hash && mayReadObject(call.principal, lfsReaders) ? await locate(deps.blobs, hash, call, isForBuild) : undefined;
   return (
     blob && { handle: blob.handle, result: { record: encodeAlias(blob.digest), ...(lfsReaders && { lfsReaders }) } }
   );
@@ -157,7 +163,7 @@ async function openHit({ cacheKey, blobs, outputs }: KeyHit, call: Call): Promis
     namesLfsObject: outputs === undefined,
     outputs: (outputs ?? []).map(({ blob, sha256 }) => ({ record: encodeAlias(blob), ...(sha256 && { sha256 }) })),
   };
-  const blob = await locate(blobs, cacheKey.blob.hash, call);
+  const blob = await locate(blobs, cacheKey.blob.hash, call, true);
   return blob && { result, handle: blob.handle };
 }
 

@@ -79,6 +79,10 @@ export const gcLimits = {
   evictionBatchCountMax: 256,
   /** Blobs from which it estimates what fills a cache. */
   evictionSampleBlobsCount: 2000,
+  /** How often a cache checks again whether it may delete the damaged blobs that it has had to keep. */
+  keptDamageRetryMilliseconds: { first: 2 * second, most: hour },
+  /** An upload measures the disk as it grows, unless the free space is this multiple of its size. */
+  ampleDiskFactor: 16,
   /** Interval of the check for stale key records. */
   staleKeyRecordsPauseMilliseconds: 60 * second,
   /** How long the tombstone of a deleted key is kept, in case a node missed the delete. */

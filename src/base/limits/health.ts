@@ -24,6 +24,8 @@ export const healthLimits = {
   clockSkewMillisecondsMax: minute,
   /** How long a worker thread's crash stays in the health report. */
   workerDeathReportedMilliseconds: 15 * minute,
+  /** How long a loss that a cache has accepted by itself stays there. */
+  acceptedLossReportedMilliseconds: 60 * minute,
   /** A disk is nearly full if its free space is below this size, or below stored plus free bytes over this divisor. */
   scarceDiskBytes: 1024 * mib,
   scarceDiskDivisor: 20,

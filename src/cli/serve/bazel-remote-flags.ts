@@ -6,6 +6,7 @@ import type { Command } from 'commander';
 const equivalents: ReadonlyMap<string, string> = new Map([
   ['--dir', '--data'],
   ['--max_size', '--cache with a unit, as in --cache 200GiB'],
+  ['--max_blob_size', '--max-blob-size'],
   ['--http_address', '--listen'],
   ['--grpc_address', '--listen'],
   ['--config_file', '--config'],

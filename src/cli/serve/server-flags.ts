@@ -59,6 +59,7 @@ interface ServeFlags
   cacheSize?: number;
   scrubInterval?: number;
   maxSize?: number;
+  maxBlobSize?: number;
   keep?: number;
   whenFull?: 'refuse' | 'evict';
   coldAfter?: number;
@@ -127,6 +128,11 @@ export function addServerFlags(command: Command): void {
   option(
     '--max-size <size>',
     'run as a cache: evict least recently used blobs above this size (default: no limit)',
+    parseBytes,
+  );
+  option(
+    '--max-blob-size <size>',
+    'in a cache, refuse larger blobs, so that one output cannot evict the rest (default: 94 % of the cache)',
     parseBytes,
   );
   option(
@@ -358,7 +364,7 @@ function parseCommitWindow(text: string): number {
 
 function readFlags(flags: ServeFlags): ServerConfig {
   const { corsOrigin, allowHost, drainSeconds: seconds, slowCalls, indexMemory, gateway, allowRegistration } = flags;
-  const { store, cacheSize, maxSize, keep, whenFull, coldAfter, tlsCert, tlsKey, tlsClientCa } = flags;
+  const { store, cacheSize, maxSize, maxBlobSize, keep, whenFull, coldAfter, tlsCert, tlsKey, tlsClientCa } = flags;
   const raft = raftConfig(flags);
   const ofTier = upstreamSettings(flags, process.env);
   if ((tlsCert === undefined) !== (tlsKey === undefined) || (tlsClientCa !== undefined && tlsCert === undefined)) {
@@ -384,6 +390,15 @@ function readFlags(flags: ServeFlags): ServerConfig {
   }
   if (whenFull !== undefined && maxSize === undefined) {
     throw new CairnError('invalid_argument', '--when-full needs --max-size: without it, nothing is evicted');
+  }
+  if (maxBlobSize !== undefined && maxSize === undefined) {
+    throw new CairnError(
+      'invalid_argument',
+      '--max-blob-size needs --cache or --max-size: without them, nothing is evicted',
+    );
+  }
+  if (maxBlobSize !== undefined && maxBlobSize < limits.packedBlobBytesMax) {
+    throw new CairnError('invalid_argument', '--max-blob-size must be at least 64KiB: add a unit, as in 500MiB');
   }
   if (flags.scrubInterval !== undefined && store === undefined) {
     throw new CairnError('invalid_argument', '--scrub-interval needs --store: a disk is scrubbed every four weeks');
@@ -415,7 +430,7 @@ function readFlags(flags: ServeFlags): ServerConfig {
     ...(allowHost && { allowedHosts: allowHost }),
     ...(flags.trustedProxy && { trustedProxies: flags.trustedProxy }),
     ...(maxSize !== undefined && {
-      cache: { bytesMax: maxSize, keepSeconds: keep ?? defaultKeepSeconds, whenFull },
+      cache: { bytesMax: maxSize, keepSeconds: keep ?? defaultKeepSeconds, whenFull, blobBytesMax: maxBlobSize },
     }),
     ...(store !== undefined && {
       bucket: {

@@ -15,6 +15,7 @@ interface OtherFlags extends Partial<Pick<ServerConfig, 'meta' | 'workers'>> {
   readonly store?: unknown;
   readonly keep?: unknown;
   readonly whenFull?: unknown;
+  readonly maxBlobSize?: unknown;
   readonly allowRegistration?: unknown;
   readonly oidc?: unknown;
   readonly requireAccounts?: unknown;
@@ -47,6 +48,7 @@ export function upstreamSettings(flags: UpstreamFlags & OtherFlags, env: NodeJS.
     [(flags.meta ?? 'level') !== 'level', '--meta', 'a tier is not a node of a cluster'],
     [flags.keep !== undefined, '--keep', 'the upstream grants the leases'],
     [flags.whenFull !== undefined, '--when-full', 'a tier can always evict its copies'],
+    [flags.maxBlobSize !== undefined, '--max-blob-size', 'the upstream decides what is stored'],
     [flags.allowRegistration !== undefined, '--allow-registration', 'the upstream has the accounts'],
     [flags.oidc !== undefined, '--oidc', 'the upstream checks the tokens'],
     [flags.requireAccounts === true, '--require-accounts', 'the upstream has the accounts'],

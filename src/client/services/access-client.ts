@@ -14,7 +14,7 @@ export type { NamespaceSettings };
 export interface NamespaceInfo extends NamespaceSettings {
   /** The logical bytes of its files, trees, pins, streams and git-lfs objects. Only with a quota, and if the caller reads all of it. */
   readonly namedBytes?: number;
-  /** The same for its cache keys. */
+  /** The same for its cache keys. A cache counts their stored bytes. */
   readonly cacheBytes?: number;
   /** Absent if the responding server has deleted no key for the quota. */
   readonly evicted?: QuotaEvictions;

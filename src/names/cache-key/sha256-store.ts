@@ -12,6 +12,7 @@ import type {
   Durability,
   NamedBlob,
   NamedBlobs,
+  OpenOptions,
   StatOptions,
   WriteManyOptions,
   WriteOptions,
@@ -59,9 +60,9 @@ export class Sha256Store implements NamedBlobs {
     return blobs.map((blob) => blob && stats[next++]);
   }
 
-  async open(hash: BlobHash): Promise<BlobHandle | undefined> {
+  async open(hash: BlobHash, options?: OpenOptions): Promise<BlobHandle | undefined> {
     const [blob] = await findAliased(this.deps.keyRecords, [hash], { provesAbsence: true });
-    const handle = blob && (await this.deps.store.open(blob.hash));
+    const handle = blob && (await this.deps.store.open(blob.hash, options?.intactOnly && options));
     return (
       handle && {
         digest: toDigest(hash, handle.digest.size),

@@ -1,6 +1,6 @@
 // Keeps the cache keys of each namespace within what its names leave of its quota, by deleting the least recently used.
-// It refuses and delays no write. In a cache, the blobs of the other keys are also reserved: eviction skips them,
-// so that a flood from one team cannot evict another's.
+// It refuses and delays no write. In a cache, keys count their stored bytes, as the size limit does, and the blobs of
+// the other keys are reserved: eviction skips them, so that a flood from one team cannot evict another's.
 //
 // A pass scans all keys, because they are stored in hash order. Between passes, the keys that this server writes are
 // added to the totals. A pass starts when a total exceeds its quota, or when the totals are needed and are old.
@@ -22,6 +22,20 @@ import type { Namespaces } from '../cache-key/namespaces.js';
 import type { NameQuotas } from './name-quotas.js';
 import type { NamespaceCatalog } from './namespace-catalog.js';
 
+/** A blob, and the bytes with which it counts. */
+export interface SizedBlob {
+  readonly hash: BlobHash;
+  readonly size: number;
+}
+
+/** Measures blobs as they are stored. */
+export interface BlobSizes {
+  /** An upper bound if the blob shares its chunks. */
+  sizeOf(blob: Digest): number;
+  /** The blobs and their chunks, each once. */
+  partsOf(blobs: readonly Digest[]): Promise<readonly SizedBlob[]>;
+}
+
 export interface KeyQuotasDeps {
   readonly catalog: Pick<NamespaceCatalog, 'all'>;
   readonly names: Pick<NameQuotas, 'bytesOf' | 'estimateOf'>;
@@ -32,6 +46,8 @@ export interface KeyQuotasDeps {
   idleSeconds(blob: BlobHash): number;
   /** Undefined unless the server is a cache. */
   readonly cacheBytesMax: number | undefined;
+  /** Without it, a blob counts with its full size. */
+  readonly sizes: BlobSizes | undefined;
   /** Throws during maintenance. */
   refuseWrites(): void;
   onTrimmed(namespace: string, keysCount: number): void;
@@ -54,7 +70,7 @@ class Share {
   ) {}
 
   /** Adds the blobs, at `bytesMin` or more, unless that would exceed `limit`. Returns whether it did. */
-  add(blobs: readonly Digest[], bytesMin = 0, limit = Number.POSITIVE_INFINITY): boolean {
+  add(blobs: readonly SizedBlob[], bytesMin = 0, limit = Number.POSITIVE_INFINITY): boolean {
     const added = blobs.filter(({ hash }) => !this.reserved.has(hash) && !this.#others.has(hash));
     const addedBytes = added.reduce((sum, { size }) => sum + size, 0);
     const bytes = this.bytes + Math.max(addedBytes, bytesMin);
@@ -94,7 +110,7 @@ export class KeyQuotas {
     const quotas = quotasOf(this.deps.catalog.all, nameOfKey(cacheKey));
     if (quotas.length === 0) return;
     // A value may have no lease, so it is reserved before its writer's hold ends. The outputs that it names follow.
-    for (const quota of quotas) this.#shareOf(quota).add([cacheKey.blob], limits.quotaKeyBytesMin);
+    for (const quota of quotas) this.#shareOf(quota).add([this.#valueOf(cacheKey)], limits.quotaKeyBytesMin);
     if (!this.#isPassing) this.#add(cacheKey);
     else if ((this.#overlapping?.push(cacheKey) ?? 0) > limits.quotaPendingKeysCountMax) this.#overlapping = undefined;
     if (this.#isOld()) this.#request();
@@ -138,6 +154,15 @@ export class KeyQuotas {
     return this.#shares.get(namespace)!;
   }
 
+  #valueOf({ blob }: LiveCacheKey): SizedBlob {
+    return { hash: blob.hash, size: this.deps.sizes?.sizeOf(blob) ?? blob.size };
+  }
+
+  async #blobsOf(cacheKey: LiveCacheKey): Promise<readonly SizedBlob[]> {
+    const blobs = await this.deps.keys.blobsOf(cacheKey);
+    return this.deps.sizes?.partsOf(blobs) ?? blobs;
+  }
+
   #isOld(): boolean {
     return !this.#isPassing && this.deps.clock.monotonic() - this.#passedAt > limits.quotaCountMilliseconds;
   }
@@ -149,15 +174,14 @@ export class KeyQuotas {
     }
     this.#pendingCount++;
     const name = nameOfKey(cacheKey);
-    const count = (blobs: readonly Digest[]) => {
+    const count = (blobs: readonly SizedBlob[]) => {
       for (const quota of quotasOf(this.deps.catalog.all, name)) {
         const share = this.#shareOf(quota);
         share.add(blobs);
         if (share.bytes + this.deps.names.estimateOf(quota.namespace) > share.quotaBytes) this.#request();
       }
     };
-    this.deps.keys
-      .blobsOf(cacheKey)
+    this.#blobsOf(cacheKey)
       .then(count, () => this.#request())
       .finally(() => this.#pendingCount--);
   }
@@ -223,7 +247,7 @@ export class KeyQuotas {
     this.#reserving = quotas.map(({ namespace }) => shares.get(namespace)!);
     this.#crowded = crowded;
     for (const key of this.#overlapping ?? []) {
-      for (const quota of quotasOf(all, nameOfKey(key))) this.#shareOf(quota).add([key.blob]);
+      for (const quota of quotasOf(all, nameOfKey(key))) this.#shareOf(quota).add([this.#valueOf(key)]);
     }
     if (failures.length > 0) throw failures[0];
   }
@@ -264,7 +288,7 @@ export class KeyQuotas {
     for (let at = 0; at < keys.length; at += limits.namespaceReadsCountMax) {
       await pause();
       const some = keys.slice(at, at + limits.namespaceReadsCountMax);
-      for (const [index, blobs] of (await Promise.all(some.map((key) => this.deps.keys.blobsOf(key)))).entries()) {
+      for (const [index, blobs] of (await Promise.all(some.map((key) => this.#blobsOf(key)))).entries()) {
         if (share.add(blobs, limits.quotaKeyBytesMin, limit)) continue;
         // A key that could never fit must not take all older ones with it.
         if (blobs.reduce((sum, { size }) => sum + size, 0) > limit) left.push(some[index]!);

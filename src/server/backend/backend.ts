@@ -19,6 +19,7 @@ import { StaleKeyRecords, type StaleKeyRecordsDeps } from '../../names/cache-key
 import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
 import type { Scrubber } from '../../store/cas/scrub/scrubber.js';
+import type { DamagedStore } from '../../store/gc/damage-evictor.js';
 import type { EvictableStore } from '../../store/gc/eviction-scan.js';
 import type { SharedBlobs } from '../../store/gc/shared-blobs.js';
 import type { Evidence } from '../../store/trust/store-trust.js';
@@ -94,6 +95,8 @@ export interface BackendGc {
   readonly listCandidates: BlobStore['list'];
   /** What the evictor deletes from, if the server runs as a cache. */
   readonly evictable: EvictableStore;
+  /** The damaged blobs of that store. */
+  readonly damaged?: DamagedStore | undefined;
   readonly evidence: Evidence;
   /** See `ReachabilityDeps`. */
   readonly areSomeDeleted?: ((nodes: readonly BlobHash[]) => boolean) | undefined;

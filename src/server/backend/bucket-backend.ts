@@ -34,6 +34,7 @@ export function bucketBackend(deps: BackendDeps, { store, knownMetadata }: Opene
       twoPhaseDelete: () => store,
       listCandidates: (options) => store.list(options),
       evictable: evictableBucket(store),
+      damaged: store,
       evidence: { knownMetadata, bucket: store },
       areSomeDeleted: (nodes) => store.areSomeDeleted(nodes),
     },

@@ -6,6 +6,7 @@ import type { Clock } from '../../base/clock.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import type { Random } from '../../base/random.js';
 import type { KvStore } from '../../meta/kv.js';
+import type { DiskEviction } from '../../store/cas/admitting-store.js';
 import { NodeStores } from '../../store/replicated/peers/node-stores.js';
 import { FollowedMap } from '../../store/replicated/placement/followed-map.js';
 import { StaleMarks } from '../../store/replicated/placement/stale-marks.js';
@@ -22,6 +23,8 @@ export interface ClusterStoreDeps<Local extends BlobStore> {
   readonly nodeView: NodeView;
   readonly clock: Clock;
   readonly random: Random;
+  /** Undefined unless the server is a cache on its own disk. */
+  readonly diskEviction?: DiskEviction | undefined;
   localReplica(map: FollowedMap, staleMarks: StaleMarks): Local;
 }
 
@@ -34,7 +37,7 @@ export function clusterStore<Local extends BlobStore>(deps: ClusterStoreDeps<Loc
   const map = new FollowedMap({ self, rows, nodes });
   const staleMarks = new StaleMarks({ kv, map, clock });
   const local = deps.localReplica(map, staleMarks);
-  const admitting = admittingReplica(local, config);
+  const admitting = admittingReplica(local, config, deps.diskEviction);
   const stores = new NodeStores<BlobStore>({
     of: (nodeId) => (nodeId === self ? admitting : peers.storeOf(nodeId)),
     clock,

@@ -31,6 +31,7 @@ export function localBackend(deps: BackendDeps, store: LocalStore): Backend & { 
       twoPhaseDelete: () => undefined,
       listCandidates: (options) => store.list(options),
       evictable: store,
+      damaged: store,
       evidence: { knownMetadata: knownMetadataFile(config.data), log: store },
     },
     savings: localSavings(store),

@@ -1,8 +1,11 @@
 // Sets up what makes the server a cache: leases, and LRU eviction.
 
 import { limits } from '../../base/limits.js';
+import { diskSpaceOf } from '../../base/node/disk-space.js';
 import type { BlobUse } from '../../store/bucket/delete/blob-use.js';
+import type { DiskEviction } from '../../store/cas/admitting-store.js';
 import { BucketLeases, soleServerUse } from '../../store/gc/bucket-leases.js';
+import { diskEviction } from '../../store/gc/disk-eviction.js';
 import type { EvictionStores } from '../../store/gc/eviction-scan.js';
 import { Evictor } from '../../store/gc/evictor.js';
 import { IdleLeases } from '../../store/gc/idle-leases.js';
@@ -13,6 +16,8 @@ import type { MainRuntime } from '../config/runtime.js';
 
 export interface Cache {
   readonly evictor: Evictor;
+  /** Undefined for a bucket, whose evictions free no disk. */
+  readonly diskEviction: DiskEviction | undefined;
   readonly leases: Leases;
   /** These two make the `Leases` of a worker. */
   readonly shared: SharedLeases;
@@ -81,6 +86,7 @@ export function openCache({ config, logger, clock, random, tasks }: CacheDeps): 
   const onSharedBucket: BucketLeases | undefined = isAlone ? undefined : new BucketLeases(shared, restore);
   return {
     evictor,
+    diskEviction: bucket === undefined ? diskEviction(evictor, () => diskSpaceOf(data)) : undefined,
     leases,
     shared,
     unrecord,

@@ -5,6 +5,7 @@ import type { BlobHash } from '../../base/digest.js';
 import type { Tracer } from '../../base/tracer.js';
 import type { RetainingStore } from '../../store/gc/retaining-store.js';
 import { type AccountsMark, accountsMarkFile } from '../../store/trust/accounts-mark.js';
+import type { NamesMark } from '../../store/trust/names-mark.js';
 import type { Upstream } from '../../tier/upstream.js';
 import { engineOf } from '../config/config.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
@@ -38,6 +39,8 @@ export interface Storage {
   /** The store that was opened. The caller closes it after the metadata. */
   readonly store: Pick<BlobStore, 'close'>;
   readonly accountsMark: AccountsMark;
+  /** Undefined unless the blobs are on this server's disk. */
+  readonly namesMark?: NamesMark | undefined;
   /** Whether the local log has a loss that no operator has accepted. */
   readonly hasLostRecords: boolean;
   /** A second step, because a replica needs the other nodes, which are read from the metadata. */
@@ -54,7 +57,7 @@ export async function openStorage(deps: StorageDeps): Promise<Storage> {
     const opened = await openBucket({ ...deps, bucket, findHeld, use: cache?.use });
     return { ...opened, hasLostRecords: false, openBackend: async () => bucketBackend(deps, opened) };
   }
-  const { store, metadata } = await openServedStores({ ...deps, quota: cache?.evictor });
+  const { store, metadata, namesMark } = await openServedStores({ ...deps, quota: cache?.evictor });
   const openBackend = async (nodeView: ThisNode) => {
     if (deps.upstream !== undefined) return tierBackend(deps, store, deps.upstream);
     if (!engineOf(config).isShared) return localBackend(deps, store);
@@ -66,6 +69,7 @@ export async function openStorage(deps: StorageDeps): Promise<Storage> {
       nodeView,
       findHeld,
       leases: cache?.leases,
+      diskEviction: cache?.diskEviction,
       pendingDeletesCount: numbers.pendingDeletes,
       onReplicated: () => Atomics.store(numbers.isReplicated, 0, 1),
     });
@@ -75,6 +79,7 @@ export async function openStorage(deps: StorageDeps): Promise<Storage> {
     store,
     metadata,
     accountsMark: accountsMarkFile(config.data),
+    namesMark,
     hasLostRecords: store.loss !== undefined,
     openBackend,
   };

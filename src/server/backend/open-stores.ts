@@ -2,6 +2,7 @@
 // reserve, as in a directory that an older release has filled, the blob index is deleted to free space for the
 // metadata.
 
+import { join } from 'node:path';
 import { refuseUnfinishedRestore } from '../../backup/unfinished-restore.js';
 import { closingOnFailure } from '../../base/async/closers.js';
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
@@ -18,9 +19,11 @@ import type { IndexHome } from '../../store/cas/rows/index-db.js';
 import { lateIndexHome } from '../../store/cas/rows/late-index.js';
 import { generationsPrefix } from '../../store/replicated/placement/store-generation.js';
 import { accountsMarkFile } from '../../store/trust/accounts-mark.js';
-import { trackProgress } from '../../store/trust/metadata-progress.js';
+import { isProgressInStep, trackProgress } from '../../store/trust/metadata-progress.js';
+import { NamesMark } from '../../store/trust/names-mark.js';
 import { engineOf, type ServerConfig } from '../config/config.js';
 import type { MainRuntime } from '../config/runtime.js';
+import { dataKinds } from '../data-kinds.js';
 import { type DataDirectoryDeps, openDataDirectory } from './data-directory.js';
 import { type MetadataDeps, type OpenedMetadata, openMetadata } from './open-metadata.js';
 
@@ -31,6 +34,8 @@ export interface OpenStoresDeps
   readonly quota?: Quota | undefined;
   /** Called with a reason when a component refuses writes, and without one when it accepts them again. */
   setReadOnly(source: string, reason: ErrorCode | undefined, message?: string): void;
+  /** Resolves if it has removed the metadata, so that new metadata can be created. */
+  readonly onDamagedMetadata?: ((error: unknown) => Promise<void>) | undefined;
   readonly shutdownDeadline?: MetadataDeps['shutdownDeadline'];
   readonly onWaiting?: MetadataDeps['onWaiting'];
   readonly onEngineRequest?: MetadataDeps['onEngineRequest'];
@@ -42,21 +47,41 @@ export interface OpenedStores {
 }
 
 /** Like `openStores`, but refuses a half-restored directory and detects a rollback of the metadata. */
-export async function openServedStores(deps: OpenStoresDeps & MainRuntime): Promise<OpenedStores> {
+export async function openServedStores(
+  deps: OpenStoresDeps & MainRuntime,
+): Promise<OpenedStores & { readonly namesMark: NamesMark }> {
   const { config, logger, tasks } = deps;
   await refuseUnfinishedRestore(config.data);
   await refuseMissingMetadata(config);
-  const opened = await openStores(deps);
+  const opened = await openStores({ ...deps, onDamagedMetadata: (error) => setAsideIfNameless(deps, error) });
   const onFailed = (err: unknown) => logger.warn({ err }, 'recording the metadata revision failed');
   try {
     const { store, metadata } = opened;
     const ownKey = engineOf(config).isExternal ? textKey(generationsPrefix + config.nodeId) : undefined;
+    const namesMark = await NamesMark.open(config.data, dataKinds.namePrefixes);
+    await namesMark.catchUp(metadata.kv);
     const { kv, stop } = await trackProgress({ data: config.data, kv: metadata.kv, tasks, ownKey, onFailed });
-    return { store, metadata: { ...metadata, kv, close: () => metadata.close().finally(stop) } };
+    return {
+      store,
+      namesMark,
+      metadata: { ...metadata, kv: namesMark.guard(kv), close: () => metadata.close().finally(stop) },
+    };
   } catch (error) {
     await opened.metadata.close().finally(() => opened.store.close());
     throw error;
   }
+}
+
+/** A cache that has never had names or accounts starts again with new metadata. Any other server throws the error. */
+async function setAsideIfNameless({ config, logger }: OpenStoresDeps, err: unknown): Promise<void> {
+  const { data, cache } = config;
+  if (cache === undefined || engineOf(config).isShared || !isProgressInStep(data)) throw err;
+  const { isNameless } = await NamesMark.open(data, dataKinds.namePrefixes);
+  if (!isNameless || (await accountsMarkFile(data).isSet())) throw err;
+  const directory = join(data, 'meta-damaged');
+  logger.error({ err, directory }, 'the metadata is damaged; moving it aside, because this cache has never had names');
+  await nodeFileSystem.removeDirectory(directory);
+  await nodeFileSystem.rename(join(data, 'meta'), directory);
 }
 
 export async function openStores(deps: OpenStoresDeps): Promise<OpenedStores> {
@@ -94,10 +119,15 @@ async function open(deps: OpenStoresDeps, adaptIndex?: (home: IndexHome) => Inde
   });
   return closingOnFailure(async (closers) => {
     closers.add(() => store.close());
-    const metadata = await openMetadata({
-      ...deps,
-      makeSpace: () => store.makeSpace(),
-      setReadOnly: (...why) => setReadOnly('metadata', ...why),
+    const openOnce = () =>
+      openMetadata({
+        ...deps,
+        makeSpace: () => store.makeSpace(),
+        setReadOnly: (...why) => setReadOnly('metadata', ...why),
+      });
+    const metadata = await openOnce().catch((error: unknown) => {
+      if (errorCode(error) !== 'corrupt' || deps.onDamagedMetadata === undefined) throw error;
+      return deps.onDamagedMetadata(error).then(openOnce);
     });
     closers.add(() => metadata.close());
     await refuseWithoutBucket(metadata.kv);

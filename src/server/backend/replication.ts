@@ -15,6 +15,7 @@ import { isIntactIn, type RecoveryDeps } from '../../cluster/recovery.js';
 import { settingsIn } from '../../cluster/settings.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { Members } from '../../meta/raft/members.js';
+import type { DiskEviction } from '../../store/cas/admitting-store.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
 import { replicaBase } from '../../store/gc/durable-lease-store.js';
 import type { Leases } from '../../store/gc/leases.js';
@@ -51,6 +52,8 @@ export interface ReplicationDeps extends MainRuntime {
   readonly store: LocalStore;
   /** The leases that this node has granted. Undefined unless it is a cache. */
   readonly leases: Leases | undefined;
+  /** Undefined unless the server is a cache on its own disk. */
+  readonly diskEviction?: DiskEviction | undefined;
   readonly pendingDeletesCount: Int32Array;
   readonly nodeView: ThisNode;
   /** The members of the Raft group. Undefined if the metadata is in etcd. */

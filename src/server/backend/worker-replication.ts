@@ -2,6 +2,7 @@
 
 import type { BlobStore } from '../../base/blob-store.js';
 import type { KvStore } from '../../meta/kv.js';
+import type { DiskEviction } from '../../store/cas/admitting-store.js';
 import type { ReplicatedStore } from '../../store/replicated/replicated-store.js';
 import type { ServerConfig } from '../config/config.js';
 import { clusterStore } from './cluster-store.js';
@@ -12,6 +13,8 @@ export interface WorkerReplicationDeps
   readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'durability' | 'cache' | 'raft'>;
   readonly localReplica: BlobStore;
   readonly kv: Omit<KvStore, 'close'>;
+  /** Undefined unless the server is a cache on its own disk. */
+  readonly diskEviction?: DiskEviction | undefined;
 }
 
 export interface WorkerReplication extends Pick<ReplicatedStore, 'settled'> {

@@ -4,23 +4,32 @@ import type { BlobStore } from '../../base/blob-store.js';
 import { CairnError } from '../../base/errors.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import { formatBytes } from '../../base/quantities.js';
-import { AdmittingStore, type WriteSpace } from '../../store/cas/admitting-store.js';
+import { AdmittingStore, type DiskEviction, type WriteSpace } from '../../store/cas/admitting-store.js';
 import { capacityOf } from '../../store/gc/evictor.js';
 import { engineOf, type ServerConfig } from '../config/config.js';
 
 type SpaceConfig = Pick<ServerConfig, 'data' | 'cache'>;
 
 /** The limit of a bucket is soft. So is that of a tier, which also passes on the blobs that it cannot copy. */
-export function writeSpace({ data, cache }: SpaceConfig, hasSoftLimit: boolean): WriteSpace {
+export function writeSpace(
+  { data, cache }: SpaceConfig,
+  hasSoftLimit: boolean,
+  eviction: DiskEviction | undefined,
+): WriteSpace {
   return {
     capacityBytes: cache === undefined || hasSoftLimit ? undefined : capacityOf(cache.bytesMax),
     diskSpace: () => diskSpaceOf(data),
+    eviction,
   };
 }
 
 /** The local replica behind its own admission step, since the nodes of a cluster differ in their space. */
-export function admittingReplica(replica: BlobStore, config: SpaceConfig): BlobStore {
-  const space = writeSpace(config, false);
+export function admittingReplica(
+  replica: BlobStore,
+  config: SpaceConfig,
+  eviction: DiskEviction | undefined,
+): BlobStore {
+  const space = writeSpace(config, false, eviction);
   return new AdmittingStore(replica, () => space);
 }
 

@@ -125,7 +125,11 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     blobBytesMax:
       backend.hasOnlyCopies || config.cache === undefined
         ? limits.blobBytesMax
-        : Math.min(limits.blobBytesMax, capacityOf(config.cache.bytesMax)),
+        : Math.min(
+            limits.blobBytesMax,
+            capacityOf(config.cache.bytesMax),
+            config.cache.blobBytesMax ?? limits.blobBytesMax,
+          ),
     cacheBytesMax: config.cache?.bytesMax,
     usage: async () => (backend.isUsageUnknown?.() ? undefined : backend.nodeStore.usage()),
     lfsObjects: new LfsObjects({ keyRecords, store, retention, kv, index, rules }),

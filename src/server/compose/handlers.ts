@@ -39,6 +39,7 @@ import { limits } from '../../base/limits.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import type { KeyQuotas } from '../../names/namespace/key-quotas.js';
+import type { DiskEviction } from '../../store/cas/admitting-store.js';
 import type { Scrubbing } from '../backend/backend.js';
 import { openOutboards } from '../backend/outboards.js';
 import { admittingReplica } from '../backend/write-space.js';
@@ -70,6 +71,8 @@ export interface HandlersDeps extends Foundation {
   readonly gateways: Gateways;
   readonly keyQuotas: KeyQuotas;
   readonly tiers: TierServiceDeps;
+  /** Undefined unless the server is a cache on its own disk. */
+  readonly diskEviction?: DiskEviction | undefined;
 }
 
 export interface Handlers extends Pick<Sharing, 'admit' | 'verifyNode' | 'links'> {
@@ -161,7 +164,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   const nodeCalls = composeNodeCalls({
     config,
     clients: { ...rpcDeps, copies: copies?.ofNodes },
-    store: admittingReplica(backend.nodeStore, config),
+    store: admittingReplica(backend.nodeStore, config, deps.diskEviction),
     http,
     admit: nodeAdmission(new NodeAuthorizer({ verify: verifyNode, keyGeneration, clock })),
     agent: disk && agentDepsOf({ config, store: disk, clock, replication, beginHold, savings: deps.retention.savings }),

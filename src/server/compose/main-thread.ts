@@ -11,6 +11,7 @@ import { TransportTokens } from '../../api/rpc/call/transport-tokens.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import { type Closers, closingOnFailure } from '../../base/async/closers.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
+import { storedSizes } from '../../savings/stored-sizes.js';
 import { openCache } from '../backend/open-cache.js';
 import { DeleteVoter, type OpenStorage } from '../backend/open-storage.js';
 import { openThisNode } from '../backend/this-node.js';
@@ -195,13 +196,22 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const keyQuotas = namespaces.openKeyQuotas({
     idleSeconds: (blob) => backend.savings?.store.uses.idleSeconds(blob) ?? Number.POSITIVE_INFINITY,
     keys: keyScanner(base),
+    sizes: cache && backend.savings && storedSizes(backend.savings),
     scan: backend.keyRecords.scan,
     refuseWrites,
   });
   monitor.add(quotaCheck(keyQuotas));
   closers.add(() => backend.keyRecords.stopScans());
   const trust = await composeTrust(base);
-  const retention = await composeRetention({ ...base, trust, metrics, cache, keyQuotas });
+  const retention = await composeRetention({
+    ...base,
+    trust,
+    metrics,
+    cache,
+    keyQuotas,
+    namesMark: storage.namesMark,
+    hasHadAccounts: async () => ownAccounts.exist() || storage.accountsMark.isSet(),
+  });
   const { store, retaining } = retention;
   voter.attach(retention);
   stackClosers.add(() => retaining.close());
@@ -253,6 +263,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     files,
     gateways,
     keyQuotas,
+    diskEviction: cache?.diskEviction,
     readHistory: await composeHistory(base, metrics),
     tiers: await composeTierCalls(base, gateways, accounts.authorizer),
   });
@@ -290,6 +301,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       audit,
       gateways: gateways.shared,
       unrecord: cache?.unrecord,
+      diskEviction: cache?.diskEviction,
       cluster: replication && { replication, kv, nodeToken: () => nodeView.token.text() },
     },
     followIssuers(read) {

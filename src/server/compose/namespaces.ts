@@ -18,7 +18,7 @@ export interface NamespacesComposition {
   /** `isCurrent` is false if the watch of the settings is down. */
   onChange(listener: (isCurrent: boolean) => void): void;
   /** Starts the quotas of cache keys, which need the backend. */
-  openKeyQuotas(deps: Pick<KeyQuotasDeps, 'keys' | 'scan' | 'idleSeconds' | 'refuseWrites'>): KeyQuotas;
+  openKeyQuotas(deps: Pick<KeyQuotasDeps, 'keys' | 'scan' | 'idleSeconds' | 'sizes' | 'refuseWrites'>): KeyQuotas;
 }
 
 export async function openNamespaces(

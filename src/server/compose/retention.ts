@@ -13,6 +13,7 @@ import { ensureClusterId } from '../../cluster/cluster-id.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { mergeKeyRecords } from '../../names/cache-key/merge-key-records.js';
 import { withCacheKeys } from '../../names/cache-key/referenced-blobs.js';
+import { isUnclassifiedAlias } from '../../names/cache-key/target.js';
 import { UnclassifiedBlobs } from '../../names/cache-key/unclassified-blobs.js';
 import type { KeyQuotas } from '../../names/namespace/key-quotas.js';
 import { Pins } from '../../names/pin/pins.js';
@@ -20,6 +21,7 @@ import { collectAndSave } from '../../savings/collect-and-save.js';
 import { ChunkEviction } from '../../savings/evict-chunked.js';
 import type { Savings } from '../../savings/savings.js';
 import { Collector } from '../../store/gc/collector.js';
+import { evictDamaged } from '../../store/gc/damage-evictor.js';
 import { Holds } from '../../store/gc/holds.js';
 import { MarksFile } from '../../store/gc/marks-file.js';
 import { MarksSaver } from '../../store/gc/marks-saver.js';
@@ -35,13 +37,13 @@ import { engineOf } from '../config/config.js';
 import { dataKinds } from '../data-kinds.js';
 import { brokenNamesCheck, collectionCheck, trustCheck, unclassifiedCheck } from '../health/retention-checks.js';
 import { version } from '../version.js';
+import { type CacheLossesDeps, settleCacheLosses } from './cache-losses.js';
 import type { Foundation } from './foundation.js';
 import { composeSavings, olderNodes } from './savings.js';
 import { storeStack } from './store-stack.js';
 import { composeWriteOnce } from './write-once.js';
 
-export interface RetentionDeps extends Foundation {
-  readonly trust: StoreTrust;
+export interface RetentionDeps extends CacheLossesDeps {
   readonly metrics: Metrics;
   readonly cache: Cache | undefined;
   readonly keyQuotas: KeyQuotas;
@@ -89,7 +91,8 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   const { store, guard: retaining } = storeStack({
     ...deps,
     backend: blobs,
-    space: writeSpace(config, backend.hasOnlyCopies || config.bucket !== undefined),
+    space: writeSpace(config, backend.hasOnlyCopies || config.bucket !== undefined, cache?.diskEviction),
+    blobBytesMax: config.cache?.blobBytesMax,
     leases: cache?.leases,
     isRemote: backend.hasOnlyCopies,
     guardDeletes: (store) =>
@@ -121,15 +124,29 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   // The cache loads the leases of the previous process before the collector can delete anything.
   if (cache !== undefined) {
     const chunks = chunked && new ChunkEviction({ ...chunked, retaining, clock });
+    const protectedBlobs = () => trust.verify().then(() => unclassified.find());
     await cache.start({
       store: gc.evictable,
       retaining,
-      protectedBlobs: () => trust.verify().then(() => unclassified.find()),
+      protectedBlobs,
       reservedBlobs: async () => deps.keyQuotas.reserved(),
       ...(chunks && { withChunks: (blobs, evict) => chunks.run(blobs, evict) }),
       obstacle: () => trust.refusal?.message ?? (unclassified.bytes > 0 ? unclassifiedAdvice : chunks?.obstacle),
     });
     closers.add(() => cache.close());
+    const damageEviction =
+      gc.damaged &&
+      evictDamaged({
+        ...deps,
+        store: gc.damaged,
+        blobs,
+        retaining,
+        protectedBlobs,
+        leaseSeconds: cache.leases.seconds,
+        isShared: () => gc.twoPhaseDelete() !== undefined,
+        onEvicted: (blobs) => logger.warn({ blobs }, 'evicted damaged blobs that no name references'),
+      });
+    closers.add(() => damageEviction?.close());
     (backend.savings?.store ?? backend.disk?.encodings)?.uses.deferTo(cache.leases);
     monitor.add(unclassifiedCheck(unclassified, cache.evictor));
   }
@@ -156,6 +173,8 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
       return 'a SHA-256 alias of Cairn 0.2.0, which may name a git-lfs object';
     },
     async writeNotes(records) {
+      // A restore can bring git-lfs objects of 0.2.0, which have no rows.
+      if (records.some(({ bytes }) => isUnclassifiedAlias(bytes))) await deps.namesMark?.recordNames();
       await mergeKeyRecords(keyRecords, records);
     },
     fingerprints: (signal) => fingerprintsOf({ store: blobs, kv, kinds: dataKinds, listKeyRecords: listNotes }, signal),
@@ -210,10 +229,17 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     async beforeJoin() {
       // With other metadata than before, this store's chunks have no claims, and other nodes would collect them.
       // After a loss in the log, the claims bring the chunked blobs back.
-      if (trust.state !== 'log-lost' && (isMetadataWhole() || !hasChunkedBlobs())) return;
-      await savings
-        ?.runStep('check-claims', {})
-        .catch((err: unknown) => logger.warn({ err }, 'claiming chunks failed'));
+      if (trust.state === 'log-lost' || (!isMetadataWhole() && hasChunkedBlobs())) {
+        await savings
+          ?.runStep('check-claims', {})
+          .catch((err: unknown) => logger.warn({ err }, 'claiming chunks failed'));
+      }
+      const wasSuspended = trust.refusal !== undefined;
+      await settleCacheLosses(deps, () => byMetadata.forget()).catch((err: unknown) =>
+        logger.warn({ err }, 'checking whether this cache has had names failed'),
+      );
+      if (trust.refusal !== undefined) logger.warn(trust.refusal.message);
+      else if (wasSuspended) await cache?.evictor.forgetObstacle();
     },
   };
 }
@@ -277,7 +303,6 @@ export async function composeTrust(deps: Foundation): Promise<StoreTrust> {
     await trust.acceptLoss();
     if (trust.metadataDoubt !== undefined) await trust.acceptMetadata();
   }
-  if (trust.refusal !== undefined) logger.warn(trust.refusal.message);
   monitor.add(trustCheck(trust));
   return trust;
 }

@@ -39,6 +39,8 @@ export interface StoreStackDeps<Guard extends BlobStore> {
   readonly backend: BlobStore;
   readonly numbers: Pick<SharedNumbers, 'holds' | 'isReplicated'>;
   readonly space: WriteSpace;
+  /** Applies here and not on the replicas, which must still accept the repair of a blob that is older than the limit. */
+  readonly blobBytesMax?: number | undefined;
   /** Undefined unless the server is a cache. */
   readonly leases: Leases | undefined;
   /** Whether the backend is an upstream server. */
@@ -55,7 +57,11 @@ export function storeStack<Guard extends BlobStore>(deps: StoreStackDeps<Guard>)
   const leasing = new LeasingStore({ store: backend, leases, holds: numbers.holds, isRemote: deps.isRemote });
   const guard = deps.guardDeletes(leasing);
   const guarded = deps.isRemote ? new DelegatedDeletes(guard, backend) : guard;
-  const admitting = new AdmittingStore(guarded, () => (Atomics.load(numbers.isReplicated, 0) ? undefined : deps.space));
+  const admitting = new AdmittingStore(
+    guarded,
+    () => (Atomics.load(numbers.isReplicated, 0) ? undefined : deps.space),
+    deps.blobBytesMax,
+  );
   const metered = new MeteredStore({ store: admitting, clock, observe: metrics.observeStore });
   return { store: refuseWrites ? new MaintenanceStore(metered, { refuseWrites }) : metered, guard };
 }

@@ -46,6 +46,7 @@ import { TurnBudget } from '../../base/node/turn-budget.js';
 import { WholeBlobs } from '../../base/node/whole-blobs.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import { LfsFilter } from '../../names/cache-key/lfs-filter.js';
+import type { DiskEviction } from '../../store/cas/admitting-store.js';
 import type { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { WorkerStore } from '../../store/cas/worker-store.js';
 import type { Leases } from '../../store/gc/leases.js';
@@ -77,6 +78,8 @@ export interface ComposeWorkerDeps extends Runtime {
   readonly numbers: SharedNumbers;
   /** Undefined unless the server is a cache. */
   readonly leases: Leases | undefined;
+  /** Undefined unless the server is a cache on its own disk. */
+  readonly diskEviction?: DiskEviction | undefined;
   readonly shares: BudgetShares;
   readonly channel: WorkerChannel;
   readonly tracer: CallTracer | undefined;
@@ -161,7 +164,8 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   const stackOver = (backend: BlobStore, refuseWrites?: () => void) =>
     storeStack({
       backend,
-      space: writeSpace(config, config.hasBucket),
+      space: writeSpace(config, config.hasBucket, deps.diskEviction),
+      blobBytesMax: config.cache?.blobBytesMax,
       numbers,
       leases: deps.leases,
       clock,
@@ -225,7 +229,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     ownMethods({
       ...fastPathDeps,
       outboards,
-      store: admittingReplica(deps.own, config),
+      store: admittingReplica(deps.own, config, deps.diskEviction),
       keptUntil: undefined,
       isReplicaDraining: () => serving.status === 'draining',
     }),

@@ -94,6 +94,8 @@ interface CacheConfig {
   readonly keepSeconds: number;
   /** What the cache does when only leased blobs are left to evict. Default: `refuse`. */
   readonly whenFull?: 'refuse' | 'evict' | undefined;
+  /** The largest standalone blob that clients may store. Default: whatever fits. */
+  readonly blobBytesMax?: number | undefined;
 }
 
 export interface ServerConfig {

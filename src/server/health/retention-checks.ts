@@ -1,5 +1,7 @@
-// Health checks of conditions that suspend GC and eviction until an operator acts.
+// Health checks of conditions that suspend GC and eviction until an operator acts, or that a cache has ended by itself.
 
+import type { Clock } from '../../base/clock.js';
+import { limits } from '../../base/limits.js';
 import type { UnclassifiedBlobs } from '../../names/cache-key/unclassified-blobs.js';
 import type { Collector } from '../../store/gc/collector.js';
 import type { Evictor } from '../../store/gc/evictor.js';
@@ -29,6 +31,30 @@ export function trustCheck(trust: Pick<StoreTrust, 'refresh' | 'loss' | 'metadat
       return found;
     },
   };
+}
+
+/** Reports for a while what a cache has just accepted without an operator. */
+export function acceptedLossCheck(
+  { loss, metadataDoubt }: Pick<StoreTrust, 'loss' | 'metadataDoubt'>,
+  clock: Pick<Clock, 'monotonic'>,
+): HealthCheck {
+  const until = clock.monotonic() + limits.acceptedLossReportedMilliseconds;
+  const found = (what: string, advice: string): Finding => ({
+    code: 'loss_accepted',
+    state: 'degraded',
+    message: `${what}, and the cache has accepted that, because it has never had names`,
+    advice,
+  });
+  const findings: Finding[] = [];
+  if (loss !== undefined) {
+    findings.push(found(`the log has lost records (${loss})`, 'find the cause; builds store the lost outputs again'));
+  }
+  if (metadataDoubt !== undefined) {
+    findings.push(
+      found('the metadata was lost or rolled back', 'find the cause, and check the settings in `cairn namespace`'),
+    );
+  }
+  return { part: 'gc', read: () => (clock.monotonic() < until ? findings : []) };
 }
 
 export function collectionCheck(collector: Pick<Collector, 'persistentFailure'>): HealthCheck {

@@ -19,6 +19,7 @@ import type { KeyWrite } from '../../names/cache-key/cache-key.js';
 import type { TreeNames } from '../../names/tree/tree-names.js';
 import type { SharedBucket } from '../../store/bucket/workers/bucket-calls.js';
 import type { BucketShare } from '../../store/bucket/workers/share-bucket.js';
+import type { DiskEviction } from '../../store/cas/admitting-store.js';
 import type { CommonCalls, SharedChange, SharedDeps, StoreShare } from '../../store/cas/main-thread-store.js';
 import type { CommitOptions } from '../../store/cas/writes/write-blob.js';
 import type { Unrecord } from '../../store/gc/leases.js';
@@ -53,6 +54,8 @@ interface MainThreadServices {
   readonly lfs: Omit<GatewayReading['lfsAccess'], 'mayBeRecorded'>;
   /** Exists only in a cache. */
   readonly leases: { unrecord: Unrecord };
+  /** Exists only in a cache on its own disk. */
+  readonly diskEviction: DiskEviction;
   /** This and the next two services exist only in a cluster. */
   readonly replica: ReplicaService;
   readonly kv: KvService;
@@ -92,6 +95,8 @@ export interface Sharing {
   readonly numbers: SharedNumbers;
   /** Undefined unless the server is a cache. */
   readonly unrecord: Unrecord | undefined;
+  /** Undefined unless the server is a cache on its own disk. */
+  readonly diskEviction?: DiskEviction | undefined;
   readonly maintenance: Pick<Cluster, 'refuseWrites'>;
   readonly files: SharedFiles;
   readonly treeNames: Pick<TreeNames, 'find'>;
@@ -152,6 +157,7 @@ export function shareWithWorker(sharing: Sharing): SharedWithWorker {
     channel.expose('uploads', uploads);
     exited.signal.addEventListener('abort', uploads.add(channel.proxy('uploads')));
     if (sharing.unrecord !== undefined) channel.expose('leases', { unrecord: sharing.unrecord });
+    if (sharing.diskEviction !== undefined) channel.expose('diskEviction', sharing.diskEviction);
     if (sharing.cluster === undefined) return;
     const { replication, kv, nodeToken } = sharing.cluster;
     channel.expose('replica', replicaService(replication.local, exited.signal));

@@ -1,8 +1,16 @@
 // The admission step of writes. It compares the declared size of a stream with the writer's quota, the cache and the free
 // disk before the first byte is read, and stops a stream of unknown size at those bounds. It reserves nothing, because a
-// client could declare a size and then stall. Bytes that are already in memory pass: their commit takes the space.
+// client could declare a size and then stall. For the same reason, a cache whose disk is too full evicts only as the bytes
+// arrive. Bytes that are already in memory pass, up to the operator's limit for one blob: their commit takes the space.
 
-import type { BlobSource, BlobStore, WriteOptions, WriteResult } from '../../base/blob-store.js';
+import type {
+  BlobSource,
+  BlobStore,
+  NamedBlob,
+  WriteManyOptions,
+  WriteOptions,
+  WriteResult,
+} from '../../base/blob-store.js';
 import { CairnError } from '../../base/errors.js';
 import { ForwardingStore } from '../../base/forwarding-store.js';
 import { limits } from '../../base/limits.js';
@@ -16,36 +24,90 @@ export interface WriteSpace {
   readonly capacityBytes: number | undefined;
   /** Measures the disk on which the server spools uploads. */
   diskSpace(): Promise<DiskSpace>;
+  /** Undefined unless the server is a cache. */
+  readonly eviction?: DiskEviction | undefined;
+}
+
+/** How a cache frees its disk for an upload. */
+export interface DiskEviction {
+  /** The largest upload for which eviction can free the disk. */
+  capacityBytes(): Promise<number>;
+  /** Evicts until the disk has this much free space, or gives up. */
+  makeFree(bytes: number): Promise<void>;
 }
 
 export class AdmittingStore extends ForwardingStore {
-  /** `space` returns undefined if `store` sends blobs to replicas, each of which checks its own space. */
+  /**
+   * `space` returns undefined if `store` sends blobs to replicas, each of which checks its own space. `blobBytesMax`
+   * is the operator's limit for a standalone blob.
+   */
   constructor(
     store: BlobStore,
     private readonly space: () => WriteSpace | undefined,
+    private readonly blobBytesMax?: number,
   ) {
     super(store);
   }
 
   override write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
-    if (source instanceof Uint8Array) return super.write(source, options);
     const { expect, quota } = options;
+    const bytesMax = options.collectable ? undefined : this.blobBytesMax;
+    if (source instanceof Uint8Array) {
+      const refusal = limitRefusal(source.length, bytesMax);
+      return refusal === undefined ? super.write(source, options) : Promise.reject(refusal);
+    }
     // The size of a blob does not say how much space its frames take.
     const size = options.isFrames ? undefined : (expect ?? options).size;
     const space = this.space();
-    const isSmall = size !== undefined && size <= limits.admissionStepBytes;
-    if (isSmall && sizeRefusal(size, space?.capacityBytes, quota) === undefined) return super.write(source, options);
-    if (size === undefined) return super.write(bounded(source, space, quota), options);
-    return this.#admit(size, space, options).then(() => super.write(source, options));
+    const refusal = size === undefined ? undefined : boundsRefusal(size, space, quota, bytesMax);
+    if (size !== undefined && size <= limits.admissionStepBytes && !refusal) return super.write(source, options);
+    return this.#writeLarge(source, size, refusal, { space, bytesMax }, options);
   }
 
-  async #admit(size: number, space: WriteSpace | undefined, { expect, quota }: WriteOptions): Promise<void> {
-    const refusal = sizeRefusal(size, space?.capacityBytes, quota) ?? (await diskRefusal(size, space));
-    if (refusal === undefined) return;
+  async #writeLarge(
+    source: AsyncIterable<Uint8Array>,
+    size: number | undefined,
+    known: CairnError | undefined,
+    { space, bytesMax }: { readonly space: WriteSpace | undefined; readonly bytesMax: number | undefined },
+    options: WriteOptions,
+  ): Promise<WriteResult> {
+    const { expect, quota } = options;
+    const refuse = (bytes: number) => boundsRefusal(bytes, space, quota, bytesMax);
+    if (size === undefined) return super.write(bounded(source, refuse, space), options);
+    const freeBytes = known ? 0 : await freeBytesOf(space);
+    const refusal = known ?? (size <= freeBytes || (await mayEvictFor(size, space)) ? undefined : diskIsTooFull());
+    if (refusal === undefined) {
+      const isTight = space?.eviction !== undefined && freeBytes < limits.ampleDiskFactor * size;
+      return super.write(isTight ? bounded(source, refuse, space, size) : source, options);
+    }
     // A blob that is already stored needs no space.
     const [stored] = expect === undefined ? [] : await this.stat([expect.hash]);
     if (stored?.size !== size) throw refusal;
+    return super.write(source, options);
   }
+
+  override writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
+    const bytesMax = this.blobBytesMax;
+    const fits = bytesMax === undefined || options?.collectable || blobs.every(({ digest }) => digest.size <= bytesMax);
+    if (fits) return super.writeMany(blobs, options);
+    const refusals = blobs.map(({ digest }) => limitRefusal(digest.size, bytesMax));
+    const admitted = blobs.filter((_, index) => refusals[index] === undefined);
+    return super.writeMany(admitted, options).then((results) => refusals.map((refusal) => refusal ?? results.shift()!));
+  }
+}
+
+function boundsRefusal(
+  bytes: number,
+  space: WriteSpace | undefined,
+  quota: NamespaceQuota | undefined,
+  bytesMax: number | undefined,
+): CairnError | undefined {
+  return limitRefusal(bytes, bytesMax) ?? sizeRefusal(bytes, space?.capacityBytes, quota);
+}
+
+function limitRefusal(bytes: number, bytesMax: number | undefined): CairnError | undefined {
+  if (bytesMax === undefined || bytes <= bytesMax) return undefined;
+  return new CairnError('too_large', `the blob exceeds this server's --max-blob-size of ${bytesMax} bytes`);
 }
 
 /** The error for a blob that can never fit the cache (`too_large`) or the quota (`no_space`). */
@@ -64,35 +126,52 @@ export function sizeRefusal(
   return new CairnError('too_large', message);
 }
 
-/** Leaves one step free, so that small writes continue. A disk that cannot be measured refuses nothing. */
-async function diskRefusal(bytes: number, space: WriteSpace | undefined): Promise<CairnError | undefined> {
+/** Leaves one step out, so that small writes continue. A disk that cannot be measured refuses nothing. */
+async function freeBytesOf(space: WriteSpace | undefined): Promise<number> {
   const disk = await space?.diskSpace().catch(() => undefined);
-  if (!disk?.totalBytes || bytes + limits.admissionStepBytes <= disk.freeBytes) return undefined;
+  return disk?.totalBytes ? disk.freeBytes - limits.admissionStepBytes : Number.POSITIVE_INFINITY;
+}
+
+async function mayEvictFor(size: number, space: WriteSpace | undefined): Promise<boolean> {
+  return space?.eviction !== undefined && size <= (await space.eviction.capacityBytes());
+}
+
+function diskIsTooFull(): CairnError {
   return new CairnError('no_space', "the server's disk is too full for this blob");
 }
 
-/** Not a generator, whose `return` would wait for a source that has stalled. */
+/** Whether the disk takes the next `bytes` of a stream. `unadmittedBytes` is its size so far, unless it has declared one. */
+async function fitsDisk(bytes: number, space: WriteSpace | undefined, unadmittedBytes: number | undefined) {
+  if (bytes <= (await freeBytesOf(space))) return true;
+  if (unadmittedBytes !== undefined && !(await mayEvictFor(unadmittedBytes, space))) return false;
+  await space?.eviction?.makeFree(bytes + limits.admissionStepBytes);
+  return bytes <= (await freeBytesOf(space));
+}
+
+/** Not a generator, whose `return` would wait for a source that has stalled. `size` is the declared one. */
 function bounded(
   source: AsyncIterable<Uint8Array>,
+  refuse: (bytes: number) => CairnError | undefined,
   space: WriteSpace | undefined,
-  quota: NamespaceQuota | undefined,
+  size?: number,
 ): AsyncIterable<Uint8Array> {
   return {
     [Symbol.asyncIterator]() {
       const pieces = source[Symbol.asyncIterator]();
       const close = async () => (await pieces.return?.()) ?? ({ done: true, value: undefined } as const);
       let bytes = 0;
-      let admittedBytes = limits.admissionStepBytes;
+      let admittedBytes = size === undefined ? limits.admissionStepBytes : 0;
       return {
         return: close,
         async next() {
           const step = await pieces.next();
           if (step.done) return step;
           bytes += step.value.length;
-          let refusal = sizeRefusal(bytes, space?.capacityBytes, quota);
-          if (bytes > admittedBytes) {
+          let refusal = refuse(bytes);
+          if (refusal === undefined && bytes > admittedBytes) {
             admittedBytes = bytes + limits.admissionStepBytes;
-            refusal ??= await diskRefusal(step.value.length + limits.admissionStepBytes, space);
+            const nextBytes = step.value.length + Math.min(limits.admissionStepBytes, (size ?? admittedBytes) - bytes);
+            if (!(await fitsDisk(nextBytes, space, size === undefined ? bytes : undefined))) refusal = diskIsTooFull();
           }
           if (refusal === undefined) return step;
           // The refusal is the error that the client needs.

@@ -52,8 +52,8 @@ export interface CompactorDeps {
 }
 
 export class Compactor {
-  /** Segments that are unreadable or have live records beside damage. Skipped until the next start. */
-  readonly #damaged = new Set<number>();
+  /** Segments with live records beside damage, skipped until they have fewer live bytes than this. 0 if unreadable. */
+  readonly #damaged = new Map<number, number>();
   #scannedCount = 0;
   #stopped = false;
 
@@ -88,7 +88,11 @@ export class Compactor {
   }
 
   #isGainful({ id, gainBytes }: MeasuredSegment): boolean {
-    return !this.#damaged.has(id) && gainBytes - segmentHeaderAreaBytes >= this.deps.gainBytesMin;
+    return !this.#isSkipped(id) && gainBytes - segmentHeaderAreaBytes >= this.deps.gainBytesMin;
+  }
+
+  #isSkipped(segment: number): boolean {
+    return this.deps.catalog.usage.blobBytes(segment) >= (this.#damaged.get(segment) ?? Number.POSITIVE_INFINITY);
   }
 
   /** Whether writers may be waiting for compaction to free space. */
@@ -116,7 +120,7 @@ export class Compactor {
     const { catalog, quota } = this.deps;
     const { usage } = catalog;
     const segments = this.#measure();
-    const possible = segments.filter(({ id }) => !this.#damaged.has(id) && usage.liveBytes(id) <= liveBytesMax);
+    const possible = segments.filter(({ id }) => !this.#isSkipped(id) && usage.liveBytes(id) <= liveBytesMax);
     const damaged = possible.find(({ id }) => this.deps.damagedSegments.has(id));
     if (damaged !== undefined) return damaged;
     const sealed = possible.filter(({ sealed }) => sealed);
@@ -140,16 +144,24 @@ export class Compactor {
     const { log, catalog } = this.deps;
     await catalog.flush();
     const appends = new AppendWindow();
+    let hasDamage = false;
+    // The other records still move, so that the segment can go as soon as the damaged blobs have.
+    const skipDamaged = (error: unknown) => {
+      if (errorCode(error) !== 'corrupt') throw error;
+      hasDamage = true;
+    };
+    this.#damaged.delete(segment);
     try {
       const report = await log.scan(segment, async (record) => {
-        if (!this.#stopped) await this.#move(record, appends);
+        if (!this.#stopped) await this.#move(record, appends).catch(skipDamaged);
       });
       await appends.settle();
-      if (report.damagedBytes > 0 && catalog.usage.blobBytes(segment) > 0) this.#damaged.add(segment);
+      const leftBytes = catalog.usage.blobBytes(segment);
+      if ((hasDamage || report.damagedBytes > 0) && leftBytes > 0) this.#damaged.set(segment, leftBytes);
     } catch (error) {
       await appends.settle().catch(() => {});
       const code = errorCode(error);
-      if (code === 'corrupt' || code === 'storage') this.#damaged.add(segment);
+      if (code === 'corrupt' || code === 'storage') this.#damaged.set(segment, 0);
       if (code !== 'corrupt' && code !== 'no_space') throw error;
       return false;
     }

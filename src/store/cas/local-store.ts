@@ -37,7 +37,7 @@ import type { RecentKeyRecords } from './key-records/recent-key-records.js';
 import { LocalEncodings } from './local-encodings.js';
 import type { LogLoss } from './log-loss.js';
 import type { SharedChange, StoreShare } from './main-thread-store.js';
-import { type ConfirmChunks, confirmFiles } from './missing-files.js';
+import { type ConfirmChunks, confirmFiles, sampleFiles } from './missing-files.js';
 import { liftQuarantine, quarantine, recordLoss } from './quarantine.js';
 import type { BlobRow, ShardBuffer } from './rows/blob-table.js';
 import type { CatalogListOptions } from './rows/catalog-listing.js';
@@ -187,7 +187,7 @@ export class LocalStore implements BlobStore {
 
   open(hash: BlobHash, options?: OpenOptions): Promise<BlobHandle | undefined> {
     if (!options?.isBackground) this.deps.uses.touch(hash);
-    return openBlob(this.#locator, hash);
+    return openBlob(this.#locator, hash, options?.intactOnly);
   }
 
   readNow(hash: BlobHash, target: Uint8Array): number | undefined {
@@ -278,6 +278,12 @@ export class LocalStore implements BlobStore {
     if (this.#closing !== undefined) return;
     const reporting = this.deps.isOnlyCopy ? recordLoss(this.deps, hash, copy) : undefined;
     await this.#tracked(Promise.all([reporting, quarantine(this.deps, hash, copy, err)]));
+    if (this.deps.quota === undefined) return;
+    // No scan lists a damaged key record, so in a cache it would pin its segment. The caller may be a commit of the key,
+    // for which the delete waits.
+    this.#delete([hash], { isExempt: ({ keyRecord, damaged }) => !keyRecord || !damaged }).catch((err: unknown) =>
+      this.deps.report('warn', 'deleting a damaged key record failed', { err }),
+    );
   }
 
   /** Describes how the log has lost records, until `acceptLoss`. */
@@ -312,6 +318,12 @@ export class LocalStore implements BlobStore {
   /** Deletes those of the blobs that are still damaged when their turn comes. */
   deleteDamaged(hashes: readonly BlobHash[]): Promise<boolean[]> {
     return this.#delete(hashes, { isExempt: ({ keyRecord, damaged }) => keyRecord === true || !damaged });
+  }
+
+  /** Checks a few large blobs, and all of them if one lacks its file. Quarantines those. */
+  async findMissingFiles(): Promise<void> {
+    this.#refuseWhenClosed();
+    await this.#tracked(sampleFiles(this.deps));
   }
 
   async #delete(hashes: readonly BlobHash[], exemptions: Exemptions): Promise<boolean[]> {

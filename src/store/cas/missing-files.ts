@@ -26,17 +26,17 @@ export async function quarantineWithoutFile(deps: MissingFilesDeps): Promise<voi
     const hashes = (await catalog.list({ after, limit: limits.indexStepRowsMax })).map(({ hash }) => hash);
     if (hashes.length === 0) return;
     for (const [index, row] of (await catalog.rows(hashes)).entries()) {
-      if (row?.large && (await hasFile(deps, hashes[index]!, row)) !== true)
+      if (row?.large && (await hasFile(deps, hashes[index]!, row).catch(unlessMoved)) !== true)
         await markMissing(deps, hashes[index]!, row);
     }
     after = hashes.at(-1);
   }
 }
 
-/** At a start: checks a few large blobs, and all of them if one lacks its file, as after a copy without `large/`. */
+/** Checks a few large blobs, and all of them if one lacks its file, as after a copy without `large/`. */
 export async function sampleFiles(deps: MissingFilesDeps): Promise<void> {
   for (const { hash, row } of deps.catalog.table.sampleLarge(limits.startFileSampleCount)) {
-    // A disk that cannot read one blob must not prevent the start.
+    // A disk that cannot read one blob must not prevent a start.
     if ((await hasFile(deps, hash, row).catch(() => true)) === false) return quarantineWithoutFile(deps);
   }
 }

@@ -144,7 +144,7 @@ export class SharedStore extends WorkerStore<SharedStoreDeps> {
 
   open(hash: BlobHash, options?: OpenOptions): Promise<BlobHandle | undefined> {
     if (!options?.isBackground) this.#uses.touch(hash);
-    return openBlob(this.#locator, hash);
+    return openBlob(this.#locator, hash, options?.intactOnly);
   }
 
   readNow(hash: BlobHash, target: Uint8Array): number | undefined {

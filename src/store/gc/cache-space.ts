@@ -30,6 +30,8 @@ export class CacheSpace {
   #peakBytes = 0;
   /** Less than the size limit if the disk has less space. */
   #targetBytes: number;
+  /** Replaces a higher target while an upload waits for the disk. */
+  #shrunkBytes = Number.POSITIVE_INFINITY;
 
   constructor(private readonly bytesMax: number) {
     this.#targetBytes = bytesMax;
@@ -56,6 +58,16 @@ export class CacheSpace {
     );
   }
 
+  /** Puts the cache this far above its high mark while `evict` runs. Calls must not overlap. */
+  async shrinkBy(bytes: number, evict: () => Promise<void>): Promise<void> {
+    this.#shrunkBytes = Math.max(0, this.storedBytes - bytes) / marks.high;
+    try {
+      await evict();
+    } finally {
+      this.#shrunkBytes = Number.POSITIVE_INFINITY;
+    }
+  }
+
   get capacityBytes(): number {
     return Math.floor(marks.full * this.bytesMax);
   }
@@ -74,6 +86,8 @@ export class CacheSpace {
 
   /** By how much the cache will exceed the mark, after compaction and with `addedBytes` more. */
   excessOver(mark: number, addedBytes: number): number {
-    return this.storedBytes - this.#reclaimableBytes + addedBytes - mark * this.#targetBytes;
+    return (
+      this.storedBytes - this.#reclaimableBytes + addedBytes - mark * Math.min(this.#targetBytes, this.#shrunkBytes)
+    );
   }
 }

@@ -96,6 +96,11 @@ export class DataKinds {
     return kind !== undefined && !kind.incidentalPrefixes?.some((prefix) => keyName(key).startsWith(prefix));
   }
 
+  /** The prefixes of the rows that clients write to protect blobs. */
+  get namePrefixes(): readonly string[] {
+    return this.all.flatMap(({ roots, isDerived, prefixes }) => (roots === undefined || isDerived ? [] : prefixes));
+  }
+
   /** The GC roots: rows that protect blobs from GC, eviction and unforced deletes. */
   roots(deps: RootDeps, isWanted: (kind: DataKind) => boolean = () => true): RootKind[] {
     return this.all.filter((kind) => !kind.evictable && isWanted(kind)).flatMap((kind) => kind.roots?.(deps) ?? []);

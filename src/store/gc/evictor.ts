@@ -171,6 +171,20 @@ export class Evictor implements Quota {
     [this.#shortage, this.#refused, this.#survey, this.#pausedUntil] = [undefined, undefined, undefined, 0];
   }
 
+  /** The largest blob that the disk can keep once all else is evicted that may be. Fails if eviction is unsafe. */
+  async diskCapacityBytes(): Promise<number> {
+    if (this.#started?.store.diskHeadroomBytes === undefined) return 0;
+    const { scan, store } = this.#started;
+    await scan.begin();
+    const keptBytes = this.#space.capacityBytes - this.#attainableBytes(await scan.survey());
+    return capacityOf((await store.diskHeadroomBytes!()) + this.#space.storedBytes) - keptBytes;
+  }
+
+  /** Evicts about this much, whatever the size limit, and compacts the log. Calls must not overlap. */
+  shrinkBy(bytes: number): Promise<void> {
+    return this.#space.shrinkBy(bytes, () => this.#rounds.runNow().then(() => this.#started?.store.compact()));
+  }
+
   hasSpace(bytes: number): boolean {
     return this.#fits(this.#reservations.wantedBytes + bytes);
   }

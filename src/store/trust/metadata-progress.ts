@@ -26,6 +26,12 @@ export function readReachedRevision(data: string): number | undefined {
   return revisions.length === 0 ? undefined : Math.max(...revisions);
 }
 
+/** Whether the file equals its copy, which releases before 0.5.0 and the offline commands do not update. */
+export function isProgressInStep(data: string): boolean {
+  const [file, copy] = reachedPaths(data).map((path) => readProgress(path)[0]);
+  return file !== undefined && file === copy;
+}
+
 /** Call this when the metadata is replaced on purpose. No server may have the directory open. */
 export async function forgetReachedRevision(data: string): Promise<void> {
   for (const path of [...reachedPaths(data), writtenPath(data)]) await nodeFileSystem.remove(path);

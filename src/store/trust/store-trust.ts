@@ -9,6 +9,8 @@
 //                         it, or another one; or a peer has found that
 //   metadata-incomplete   the bucket has objects that the metadata lacks     `cairn rebuild` lists them
 //
+// A tier accepts the first two by itself, and so does a cache that has never had names (`names-mark.ts`).
+//
 // A server that finds the metadata rolled back writes that to its record. If other servers can delete its blobs and
 // would not see it there, it also writes a row, and all of them distrust the metadata while that row exists.
 

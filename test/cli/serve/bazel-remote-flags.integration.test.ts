@@ -4,6 +4,7 @@ import { runCairn } from '../../support/cairn-process.js';
 
 it.each([
   ['--max_size=5', "'--max_size': use --cache with a unit"],
+  ['--max_blob_size=5', "'--max_blob_size': use --max-blob-size"],
   ['--dir', "'--dir': use --data"],
   ['--datta', 'Did you mean --data?'],
 ])('names the flag to use for %s', async (flag, advice) => {

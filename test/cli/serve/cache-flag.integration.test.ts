@@ -2,6 +2,8 @@ import { Command } from 'commander';
 import { expect, it } from 'vitest';
 import { expandCacheFlag } from '../../../src/cli/serve/cache-flag.js';
 import { addServerFlags, configOf } from '../../../src/cli/serve/server-flags.js';
+import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
+import { runCairn } from '../../support/cairn-process.js';
 
 function parse(flags: string, fromFile: Record<string, number> = {}): Command {
   const command = new Command();
@@ -34,4 +36,12 @@ it.each(['--max-size 2GiB', '--store s3://b/p'])('refuses --cache with only %s',
 
 it('refuses a size whose unit was forgotten', () => {
   expect(() => expandCacheFlag(parse('--cache 50'))).toThrow('add a unit');
+});
+
+it('takes --max-blob-size only in a cache, and with a plausible size', async () => {
+  expect(configOf(parse('--cache 1GiB --max-blob-size 5MiB')).cache?.blobBytesMax).toBe(5 * 2 ** 20);
+  for (const flags of ['--max-blob-size 5MiB', '--cache 1GiB --max-blob-size 500']) {
+    const { code, stderr } = await runCairn(['serve', ...flags.split(' ')]);
+    expect([code, stderr]).toEqual([exitCodes.usage, expect.stringContaining('cairn: --max-blob-size')]);
+  }
 });

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { limits } from '../../../src/base/limits.js';
 import { cacheCheck, scrubCheck, serverCheck } from '../../../src/server/health/node-checks.js';
+import { acceptedLossCheck } from '../../../src/server/health/retention-checks.js';
 import { withDirectory } from '../../support/local-store.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { projectRoot } from '../../support/project-root.js';
@@ -16,6 +17,14 @@ it('reports the death of a worker for a limited time', () => {
   const check = serverCheck({ serving: { status: 'serving' }, clock, lastWorkerDeathAt: () => diedAt });
   expect(check.read(true)).toMatchObject([{ code: 'worker_died', state: 'degraded' }]);
   clock.advance(limits.workerDeathReportedMilliseconds);
+  expect(check.read(true)).toEqual([]);
+});
+
+it('reports a loss that a cache has accepted for a while', () => {
+  const clock = new ManualClock();
+  const check = acceptedLossCheck({ loss: 'log/1.log was missing', metadataDoubt: undefined }, clock);
+  expect(check.read(true)).toMatchObject([{ code: 'loss_accepted', message: expect.stringContaining('1.log') }]);
+  clock.advance(limits.acceptedLossReportedMilliseconds);
   expect(check.read(true)).toEqual([]);
 });
 

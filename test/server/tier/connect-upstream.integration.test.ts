@@ -26,6 +26,7 @@ it.each([
   ['--meta', 'raft'],
   ['--keep', '1h'],
   ['--when-full', 'refuse'],
+  ['--max-blob-size', '1MiB'],
   ['--workers', '2'],
   ['--gateway', 'lfs'],
   ['--allow-registration', 'reader'],

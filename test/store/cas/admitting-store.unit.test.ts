@@ -55,3 +55,29 @@ it.each([mib, undefined])(
     expect(diskSpace).not.toHaveBeenCalled();
   },
 );
+
+it('a cache evicts for an upload only as its bytes arrive', async () => {
+  let freeBytes = 6 * mib;
+  let receivedBytes = 0;
+  const evictions: { receivedBytes: number; freedBytes: number }[] = [];
+  const eviction = {
+    capacityBytes: async () => 50 * mib,
+    async makeFree(bytes: number) {
+      evictions.push({ receivedBytes, freedBytes: bytes - freeBytes });
+      freeBytes = bytes;
+    },
+  };
+  const diskSpace = async () => ({ totalBytes: 100 * mib, freeBytes });
+  const store = new AdmittingStore(new MemoryStore(), () => ({ capacityBytes: undefined, diskSpace, eviction }));
+  async function* breaksOff() {
+    for (; receivedBytes < 10 * mib; receivedBytes += mib, freeBytes -= mib) yield new Uint8Array(mib);
+    throw new Error('the client has left');
+  }
+  await expect(store.write(breaksOff(), { size: 51 * mib })).rejects.toMatchObject({ code: 'no_space' });
+  expect(evictions).toEqual([]);
+  await expect(store.write(breaksOff(), { size: 50 * mib })).rejects.toThrow('the client has left');
+  expect(evictions).toEqual([
+    { receivedBytes: 0, freedBytes: 3 * mib },
+    { receivedBytes: 5 * mib, freedBytes: 5 * mib },
+  ]);
+});

@@ -6,6 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
 import type { BlobHash } from '../../../src/base/digest.js';
 import { limits } from '../../../src/base/limits.js';
+import type { Quota } from '../../../src/base/quota.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
 import { emptyDisk } from '../../fault/machine.js';
@@ -31,6 +32,19 @@ class StoppedClock implements Clock {
     while (this.#waiting.length === 0) await new Promise((resolve) => setImmediate(resolve));
   }
 }
+
+const boundlessQuota: Quota = {
+  bytesMax: 2 ** 40,
+  isCrowded: false,
+  isExhausted: false,
+  want() {},
+  isWanted: () => false,
+  hasSpace: () => true,
+  take() {},
+  async takeAfterEviction() {},
+  settle() {},
+  onSpaceFreed() {},
+};
 
 async function logBytes(directory: string): Promise<number> {
   const log = join(directory, 'log');
@@ -155,6 +169,36 @@ describe('Compactor', () => {
       const settled = fs.operations;
       for (let round = 0; round < 20; round++) await clock.round();
       expect(fs.operations).toBe(settled);
+      await store.close();
+    });
+
+    it.each(['blob', 'key record of a cache'])('removes it once its damaged %s is gone', async (kind) => {
+      const clock = new StoppedClock();
+      const { fs, index } = emptyDisk(1);
+      const quota = kind === 'blob' ? undefined : boundlessQuota;
+      const store = await openStoreIn('/data', {
+        fs,
+        index: index.home(),
+        clock,
+        quota,
+        segmentBytesTarget: 64 * 1024,
+      });
+      const bytes = random.bytes(100);
+      const { hash } = digestBlob(bytes);
+      await (kind === 'blob' ? store.write(bytes) : store.keyRecords.write([{ key: hash, bytes }]));
+      for (const each of all.slice(0, 32)) await store.write(each);
+      fs.damage(segment(1), (stored) => {
+        stored[Buffer.from(stored).indexOf(bytes)]! ^= 1;
+      });
+      await store.delete(hashes.slice(1, 32));
+      for (let round = 0; round < 5; round++) await clock.round();
+      expect(fs.paths()).toContain(segment(1));
+      await (kind === 'blob' ? store.delete([hash]) : store.keyRecords.check(hash[0]!));
+      // This waits for the deletes before it.
+      await store.delete([(await store.write(random.bytes(8))).digest.hash]);
+      for (let round = 0; round < 5; round++) await clock.round();
+      expect(fs.paths()).not.toContain(segment(1));
+      expect(await store.verify(hashes[0]!, async () => {})).toBe('whole');
       await store.close();
     });
 

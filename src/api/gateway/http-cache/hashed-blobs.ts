@@ -17,6 +17,7 @@ import type { Exchange } from '../../http/exchange.js';
 import { serveBlob } from '../../http/read-blob.js';
 import { consume } from '../../http/request-body.js';
 import type { HttpResponse } from '../../http/response.js';
+import { rethrowDamageAsMiss, serveUnlessDamaged } from '../damage-as-miss.js';
 import type { GatewayDeps } from '../gateway-deps.js';
 import { uploadedValue } from '../uploaded-value.js';
 
@@ -28,9 +29,10 @@ export async function serveIfPresent(
   store: NamedBlobs,
   exchange: Exchange,
   hash: BlobHash,
+  serve = serveBlob,
 ): Promise<HttpResponse | undefined> {
   try {
-    return await serveBlob({ store, random }, exchange, hash, view);
+    return await serve({ store, random }, exchange, hash, view);
   } catch (error) {
     if (errorCode(error) === 'not_found') return undefined;
     throw error;
@@ -45,8 +47,8 @@ export async function readHashed(
   name?: CacheKeyName,
 ): Promise<HttpResponse> {
   const attempts = [
-    () => serveIfPresent(deps, deps.sha256, exchange, hash),
-    () => serveIfPresent(deps, deps.blobs, exchange, hash),
+    () => serveIfPresent(deps, deps.sha256, exchange, hash, serveUnlessDamaged),
+    () => serveIfPresent(deps, deps.blobs, exchange, hash, serveUnlessDamaged),
   ];
   const findKey = async () =>
     name === undefined || name.key.startsWith('cas/') ? undefined : lookUpCacheKey(deps.keyRecords, name);
@@ -64,7 +66,9 @@ export async function readHashed(
       inconclusive ??= error;
     }
   }
-  const response = await serveUnverifiedValue(deps, exchange, hash, await (begun?.key ?? findKey()));
+  const response = await serveUnverifiedValue(deps, exchange, hash, await (begun?.key ?? findKey())).catch(
+    rethrowDamageAsMiss,
+  );
   if (response !== undefined) return response;
   throw inconclusive ?? new CairnError('not_found', `no blob has the SHA-256 or BLAKE3 ${hashHex(hash)}`);
 }
@@ -90,7 +94,7 @@ async function serveUnverifiedValue(
     await handle.close();
   }
   if (!hashesEqual(sha256.digest(), hash)) return undefined;
-  return serveIfPresent(deps, deps.blobs, exchange, handle.digest.hash);
+  return serveIfPresent(deps, deps.blobs, exchange, handle.digest.hash, serveUnlessDamaged);
 }
 
 /** Stores the request body. Throws `digest_mismatch`, and stores nothing, unless one of its two hashes matches. */

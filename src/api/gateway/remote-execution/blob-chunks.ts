@@ -23,6 +23,7 @@ import { needsName, type Principal } from '../../auth/principal.js';
 import { quotaOfCaller } from '../../auth/write-quota.js';
 import { expandsTooMuch } from '../../flow/expansion.js';
 import { refuseTooMany } from '../../rpc/blobs/missing-digests.js';
+import { rethrowDamageAsMiss } from '../damage-as-miss.js';
 import type { GatewayDeps } from '../gateway-deps.js';
 import { orFinalRefusal } from './final-refusal.js';
 import { fromRemoteDigest, storeFor } from './remote-digest.js';
@@ -153,9 +154,9 @@ function distinctBytes(chunks: readonly Digest[]): number {
   return [...sizes.values()].reduce((sum, size) => sum + size, 0);
 }
 
-/** Throws `not_found` if the blob is missing. */
+/** Throws `not_found` if the blob is missing or damaged. */
 async function open(store: NamedBlobs, digest: Digest): Promise<BlobHandle> {
-  const handle = await store.open(digest.hash);
+  const handle = await store.open(digest.hash).catch(rethrowDamageAsMiss);
   if (handle?.digest.size === digest.size) return handle;
   await handle?.close();
   throw absent(digest);
@@ -170,6 +171,6 @@ async function* piecesOf(handle: BlobHandle, signal: AbortSignal): AsyncGenerato
   handle.willRead?.({ start: 0, end: size });
   for (let start = 0; start < size; start += limits.readBytesMax) {
     await yieldTurn(signal);
-    yield await handle.read({ start, end: Math.min(start + limits.readBytesMax, size) });
+    yield await handle.read({ start, end: Math.min(start + limits.readBytesMax, size) }).catch(rethrowDamageAsMiss);
   }
 }

@@ -1,6 +1,6 @@
 // The ContentAddressableStorage service of the Remote Execution API.
 
-import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
+import { Code, type HandlerContext, type ServiceImpl } from '@connectrpc/connect';
 import { concurrently } from '../../../base/async/concurrently.js';
 import type { NamedBlob, Protection } from '../../../base/blob-store.js';
 import { CairnError } from '../../../base/errors.js';
@@ -154,7 +154,11 @@ export async function batchReadBlobs(
       const frames = takesZstd ? await compressIfSmaller(outcome) : undefined;
       const compressor = frames === undefined ? Compressor_Value.IDENTITY : Compressor_Value.ZSTD;
       responses.push({ digest, data: frames ?? outcome, compressor, status: plainStatus(itemSuccess) });
-    } else responses.push({ digest, status: plainStatus(outcome) });
+    } else {
+      // A damaged blob is a miss: see `damage-as-miss.ts`.
+      const code = outcome.code === Code.DataLoss ? Code.NotFound : outcome.code;
+      responses.push({ digest, status: { code, message: outcome.message } });
+    }
   }
   return { responses };
 }

@@ -15,6 +15,7 @@ import { openRange } from '../../rpc/blobs/download.js';
 import { type ChunkSource, refuseExcess } from '../../rpc/blobs/upload.js';
 import { callStateKey, principalKey } from '../../rpc/call/call-state.js';
 import { untilAborted } from '../../rpc/call/until-aborted.js';
+import { rethrowDamageAsMiss } from '../damage-as-miss.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { storeFor } from './remote-digest.js';
 import { type BlobResource, parseResourceName } from './resource-name.js';
@@ -73,8 +74,12 @@ export async function openResource(
     throw new CairnError('out_of_range', 'read_offset and read_limit must not be negative');
   const rest = BigInt(digest.size) - readOffset;
   const length = readLimit === 0n || readLimit > rest ? undefined : readLimit;
-  const opened = await openRange(storeFor(deps, digestFunction), { digest, range: { start: readOffset, length } });
-  return { isCompressed, ...opened };
+  try {
+    const opened = await openRange(storeFor(deps, digestFunction), { digest, range: { start: readOffset, length } });
+    return { isCompressed, ...opened };
+  } catch (error) {
+    return rethrowDamageAsMiss(error);
+  }
 }
 
 /** Yields the data of a read, as zstd frames if it is compressed. Takes ownership of the handle. */
@@ -83,7 +88,11 @@ export async function* resourceBlocks(
   signal: AbortSignal,
   flow: Pick<BlobDeps, 'budget' | 'clock'>,
 ): AsyncGenerator<Uint8Array> {
-  yield* blobBlocks(isCompressed ? compressedPieces(handle) : handle, range, signal, flow);
+  try {
+    yield* blobBlocks(isCompressed ? compressedPieces(handle) : handle, range, signal, flow);
+  } catch (error) {
+    rethrowDamageAsMiss(error);
+  }
   // Some decoders reject a stream without a frame.
   if (isCompressed && range.start === range.end) yield rawFrame(new Uint8Array(0));
 }

@@ -28,6 +28,7 @@ import type { FastPathMethod, Serve } from '../../rpc/fast-path/method.js';
 import { fastPathMethod, unaryMethod } from '../../rpc/fast-path/method.js';
 import { messageReader } from '../../rpc/fast-path/request-messages.js';
 import { type ChunkMessageForm, UploadChunks } from '../../rpc/fast-path/upload.js';
+import { rethrowDamageAsMiss } from '../damage-as-miss.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { getActionResult, updateActionResult } from './action-cache.js';
 import { anyCount, batchReadBlobs, batchUpdateBlobs, findMissingBlobs, type Lookups } from './blob-storage.js';
@@ -78,7 +79,7 @@ export function remoteMethods(all: GatewayReading, lookups: Lookups): FastPathMe
     const whole = isPlain && respondSynchronously(store, call, resource.digest, readDataTag);
     if (whole) return whole;
     const opened = await openResource(deps, request, resource);
-    if (!opened.isCompressed) return sendRange(call, opened, readDataTag);
+    if (!opened.isCompressed) return sendRange(call, opened, readDataTag).catch(rethrowDamageAsMiss);
     for await (const frames of resourceBlocks(opened, call.signal, call.memory)) {
       await call.send(messagesOf(frames, readDataTag));
     }

@@ -3,11 +3,13 @@
 import type { BlobHash, Digest } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
 import type { Catalog } from '../rows/catalog.js';
-import type { BlobRow, Encoding } from '../rows/table-slot.js';
+import { type BlobRow, type Encoding, storedSizeOf } from '../rows/table-slot.js';
 
 export interface StoredBlob extends Digest {
   /** Undefined for a plain blob that has not been examined. */
   readonly encoding: Encoding | undefined;
+  /** What it takes after compression. 0 if it is chunked. */
+  readonly storedSize: number;
   readonly isDamaged: boolean;
   /** The server has cut this blob from a larger one. */
   readonly isChunk: boolean;
@@ -41,6 +43,7 @@ export function storedBlobOf(
     hash,
     size,
     encoding,
+    storedSize: storedSizeOf(row),
     isDamaged: row.damaged === true,
     isChunk: row.collectable === 'chunk',
     isPathKnown: isPathKnown(row),

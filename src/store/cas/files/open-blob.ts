@@ -49,13 +49,18 @@ export function isSameRow(one: BlobRow | undefined, other: LogPosition): boolean
   return one !== undefined && one.segment === other.segment && one.offset === other.offset;
 }
 
-/** Undefined when there is no such blob. */
-export async function openBlob(locator: BlobLocator, hash: BlobHash): Promise<BlobHandle | undefined> {
+/** Undefined when there is no such blob. `intactOnly` is as in `OpenOptions`. */
+export async function openBlob(
+  locator: BlobLocator,
+  hash: BlobHash,
+  intactOnly?: true,
+): Promise<BlobHandle | undefined> {
   let suspect: BlobRow | undefined;
   for (;;) {
     const found = locator.find(hash);
     const row = found instanceof Promise ? await found : found;
     if (row === undefined) return isEmptyBlob(hash) ? emptyHandle(emptyDigest) : undefined;
+    if (intactOnly && row.damaged) return undefined;
     const damaged = async (error: unknown) => {
       await locator.damaged(hash, row, error);
       // The message must not reveal file paths to clients; the cause has them for the operator.

@@ -1,0 +1,29 @@
+// Damages the blobs in the data directory of a server, which may be running.
+
+import { open, readdir, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { hashHex } from '../../src/base/digest.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
+
+/** The file of a large blob. Undefined if it has none. */
+export async function blobFileOf(data: string, content: Uint8Array): Promise<string | undefined> {
+  const hex = hashHex(digestBlob(content).hash);
+  const name = (await readdir(join(data, 'large'), { recursive: true })).find((each) => each.includes(hex));
+  return name && join(data, 'large', name);
+}
+
+export async function flipByte(path: string, at: number): Promise<void> {
+  const file = await open(path, 'r+');
+  const { buffer } = await file.read(Buffer.alloc(1), 0, 1, at);
+  await file.write(Uint8Array.of(buffer[0]! ^ 1), 0, 1, at).finally(() => file.close());
+}
+
+/** Changes the first of these bytes where the log has them. */
+export async function flipInLog(data: string, bytes: Uint8Array): Promise<void> {
+  for (const name of await readdir(join(data, 'log'))) {
+    const path = join(data, 'log', name);
+    const at = (await readFile(path)).indexOf(bytes);
+    if (at >= 0) return flipByte(path, at);
+  }
+  throw new Error('the log does not have these bytes');
+}
