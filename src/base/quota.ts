@@ -1,4 +1,4 @@
-// The interface through which a store with a size limit consults its evictor.
+// The interfaces through which a store with a size limit consults its evictor.
 
 import type { BlobHash } from './digest.js';
 
@@ -26,4 +26,12 @@ export interface Quota {
   readonly isExhausted: boolean;
   /** Call this when compaction has removed a segment. */
   onSpaceFreed(): void;
+}
+
+/** How a cache frees its disk for an upload. */
+export interface DiskEviction {
+  /** The largest upload for which eviction can free the disk. */
+  capacityBytes(): Promise<number>;
+  /** Evicts until the disk has this much free space, or gives up. */
+  makeFree(bytes: number): Promise<void>;
 }

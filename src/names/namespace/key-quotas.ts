@@ -5,8 +5,9 @@
 // A pass scans all keys, because they are stored in hash order. Between passes, the keys that this server writes are
 // added to the totals. A pass starts when a total exceeds its quota, or when the totals are needed and are old.
 
+import type { BlobSizes, SizedBlob } from '../../base/blob-sizes.js';
 import type { Clock } from '../../base/clock.js';
-import type { BlobHash, Digest } from '../../base/digest.js';
+import type { BlobHash } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import {
   covers,
@@ -21,20 +22,6 @@ import type { ForEachPage, KeyReader, KeyScan } from '../cache-key/key-scan.js';
 import type { Namespaces } from '../cache-key/namespaces.js';
 import type { NameQuotas } from './name-quotas.js';
 import type { NamespaceCatalog } from './namespace-catalog.js';
-
-/** A blob, and the bytes with which it counts. */
-export interface SizedBlob {
-  readonly hash: BlobHash;
-  readonly size: number;
-}
-
-/** Measures blobs as they are stored. */
-export interface BlobSizes {
-  /** An upper bound if the blob shares its chunks. */
-  sizeOf(blob: Digest): number;
-  /** The blobs and their chunks, each once. */
-  partsOf(blobs: readonly Digest[]): Promise<readonly SizedBlob[]>;
-}
 
 export interface KeyQuotasDeps {
   readonly catalog: Pick<NamespaceCatalog, 'all'>;

@@ -4,9 +4,9 @@
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
+import type { DiskEviction } from '../../base/quota.js';
 import type { Random } from '../../base/random.js';
 import type { KvStore } from '../../meta/kv.js';
-import type { DiskEviction } from '../../store/cas/admitting-store.js';
 import { NodeStores } from '../../store/replicated/peers/node-stores.js';
 import { FollowedMap } from '../../store/replicated/placement/followed-map.js';
 import { StaleMarks } from '../../store/replicated/placement/stale-marks.js';

@@ -2,8 +2,8 @@
 
 import { limits } from '../../base/limits.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
+import type { DiskEviction } from '../../base/quota.js';
 import type { BlobUse } from '../../store/bucket/delete/blob-use.js';
-import type { DiskEviction } from '../../store/cas/admitting-store.js';
 import { BucketLeases, soleServerUse } from '../../store/gc/bucket-leases.js';
 import { diskEviction } from '../../store/gc/disk-eviction.js';
 import type { EvictionStores } from '../../store/gc/eviction-scan.js';

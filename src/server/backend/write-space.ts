@@ -4,7 +4,8 @@ import type { BlobStore } from '../../base/blob-store.js';
 import { CairnError } from '../../base/errors.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import { formatBytes } from '../../base/quantities.js';
-import { AdmittingStore, type DiskEviction, type WriteSpace } from '../../store/cas/admitting-store.js';
+import type { DiskEviction } from '../../base/quota.js';
+import { AdmittingStore, type WriteSpace } from '../../store/cas/admitting-store.js';
 import { capacityOf } from '../../store/gc/evictor.js';
 import { engineOf, type ServerConfig } from '../config/config.js';
 

@@ -13,13 +13,13 @@ import type { AllUploads, UploadHolder } from '../../api/uploads/open-uploads.js
 import { reclaimShare } from '../../base/async/byte-budget.js';
 import { Listeners } from '../../base/async/listeners.js';
 import type { BlobStore, WriteResult } from '../../base/blob-store.js';
+import type { DiskEviction } from '../../base/quota.js';
 import type { Cluster } from '../../cluster/cluster.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { KeyWrite } from '../../names/cache-key/cache-key.js';
 import type { TreeNames } from '../../names/tree/tree-names.js';
 import type { SharedBucket } from '../../store/bucket/workers/bucket-calls.js';
 import type { BucketShare } from '../../store/bucket/workers/share-bucket.js';
-import type { DiskEviction } from '../../store/cas/admitting-store.js';
 import type { CommonCalls, SharedChange, SharedDeps, StoreShare } from '../../store/cas/main-thread-store.js';
 import type { CommitOptions } from '../../store/cas/writes/write-blob.js';
 import type { Unrecord } from '../../store/gc/leases.js';

@@ -17,6 +17,7 @@ import { limits } from '../../base/limits.js';
 import type { NamespaceQuota } from '../../base/namespace.js';
 import type { DiskSpace } from '../../base/node/disk-space.js';
 import { formatBytes } from '../../base/quantities.js';
+import type { DiskEviction } from '../../base/quota.js';
 
 /** What one server can receive. */
 export interface WriteSpace {
@@ -26,14 +27,6 @@ export interface WriteSpace {
   diskSpace(): Promise<DiskSpace>;
   /** Undefined unless the server is a cache. */
   readonly eviction?: DiskEviction | undefined;
-}
-
-/** How a cache frees its disk for an upload. */
-export interface DiskEviction {
-  /** The largest upload for which eviction can free the disk. */
-  capacityBytes(): Promise<number>;
-  /** Evicts until the disk has this much free space, or gives up. */
-  makeFree(bytes: number): Promise<void>;
 }
 
 export class AdmittingStore extends ForwardingStore {

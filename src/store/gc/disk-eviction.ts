@@ -3,7 +3,7 @@
 import { Semaphore } from '../../base/async/semaphore.js';
 import { limits } from '../../base/limits.js';
 import type { DiskSpace } from '../../base/node/disk-space.js';
-import type { DiskEviction } from '../cas/admitting-store.js';
+import type { DiskEviction } from '../../base/quota.js';
 import type { Evictor } from './evictor.js';
 
 export function diskEviction(

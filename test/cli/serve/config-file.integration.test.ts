@@ -37,6 +37,7 @@ it('is equivalent to the flags, for every flag', async () => {
     data: 'some "where"',
     'index-memory': '2GiB',
     'max-size': 1_000_000,
+    'max-blob-size': '2GiB',
     cache: '50GiB',
     keep: '2h',
     upstream: 'http://a:1,https://b:2',

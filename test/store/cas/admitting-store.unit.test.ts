@@ -69,13 +69,13 @@ it('a cache evicts for an upload only as its bytes arrive', async () => {
   };
   const diskSpace = async () => ({ totalBytes: 100 * mib, freeBytes });
   const store = new AdmittingStore(new MemoryStore(), () => ({ capacityBytes: undefined, diskSpace, eviction }));
-  async function* breaksOff() {
+  async function* interrupted() {
     for (; receivedBytes < 10 * mib; receivedBytes += mib, freeBytes -= mib) yield new Uint8Array(mib);
     throw new Error('the client has left');
   }
-  await expect(store.write(breaksOff(), { size: 51 * mib })).rejects.toMatchObject({ code: 'no_space' });
+  await expect(store.write(interrupted(), { size: 51 * mib })).rejects.toMatchObject({ code: 'no_space' });
   expect(evictions).toEqual([]);
-  await expect(store.write(breaksOff(), { size: 50 * mib })).rejects.toThrow('the client has left');
+  await expect(store.write(interrupted(), { size: 50 * mib })).rejects.toThrow('the client has left');
   expect(evictions).toEqual([
     { receivedBytes: 0, freedBytes: 3 * mib },
     { receivedBytes: 5 * mib, freedBytes: 5 * mib },
