@@ -7,6 +7,7 @@ import { untilTrue } from '../../base/async/until-true.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
+import type { DiskEviction } from '../../base/quota.js';
 import type { AgentClient } from '../../client/services/agent-client.js';
 import type { Cluster, LocatedReplica } from '../../cluster/cluster.js';
 import type { ClusterMember } from '../../cluster/cluster-member.js';
@@ -51,6 +52,8 @@ export interface ReplicationDeps extends MainRuntime {
   readonly store: LocalStore;
   /** The leases that this node has granted. Undefined unless it is a cache. */
   readonly leases: Leases | undefined;
+  /** Undefined unless the server is a cache on its own disk. */
+  readonly diskEviction?: DiskEviction | undefined;
   readonly pendingDeletesCount: Int32Array;
   readonly nodeView: ThisNode;
   /** The members of the Raft group. Undefined if the metadata is in etcd. */

@@ -1,6 +1,7 @@
 // Replication in a worker thread, which reads and writes the replicas without the main thread.
 
 import type { BlobStore } from '../../base/blob-store.js';
+import type { DiskEviction } from '../../base/quota.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { ReplicatedStore } from '../../store/replicated/replicated-store.js';
 import type { ServerConfig } from '../config/config.js';
@@ -12,6 +13,8 @@ export interface WorkerReplicationDeps
   readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'durability' | 'cache' | 'raft'>;
   readonly localReplica: BlobStore;
   readonly kv: Omit<KvStore, 'close'>;
+  /** Undefined unless the server is a cache on its own disk. */
+  readonly diskEviction?: DiskEviction | undefined;
 }
 
 export interface WorkerReplication extends Pick<ReplicatedStore, 'settled'> {

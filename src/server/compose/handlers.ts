@@ -38,6 +38,7 @@ import type { BlobHash } from '../../base/digest.js';
 import type { History } from '../../base/history.js';
 import { limits } from '../../base/limits.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
+import type { DiskEviction } from '../../base/quota.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import type { KeyQuotas } from '../../names/namespace/key-quotas.js';
 import type { Scrubbing } from '../backend/backend.js';
@@ -71,6 +72,8 @@ export interface HandlersDeps extends Foundation {
   readonly gateways: Gateways;
   readonly keyQuotas: KeyQuotas;
   readonly tiers: TierServiceDeps;
+  /** Undefined unless the server is a cache on its own disk. */
+  readonly diskEviction?: DiskEviction | undefined;
 }
 
 export interface Handlers extends Pick<Sharing, 'admit' | 'verifyNode' | 'links'> {
@@ -163,7 +166,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   const nodeCalls = composeNodeCalls({
     config,
     clients: { ...rpcDeps, copies: copies?.ofNodes },
-    store: admittingReplica(backend.nodeStore, config),
+    store: admittingReplica(backend.nodeStore, config, deps.diskEviction),
     http,
     admit: nodeAdmission(new NodeAuthorizer({ verify: verifyNode, keyGeneration, clock })),
     agent: disk && agentDepsOf({ config, store: disk, clock, replication, beginHold, savings: deps.retention.savings }),
