@@ -1,4 +1,4 @@
-// Lets a cache that has never had names or accounts accept a loss in its log or its metadata by itself. Builds can make
+// Lets a cache that has never had names accept a loss in its log or its metadata by itself. Builds can make
 // its contents again, whereas waiting for an operator would stop eviction, and then all uploads.
 
 import { UnclassifiedBlobs } from '../../names/cache-key/unclassified-blobs.js';
@@ -31,7 +31,8 @@ export async function settleCacheLosses(deps: CacheLossesDeps, onAccepting: () =
   }
   // A node does not see the names that others write, so its mark cannot stand in for their common metadata.
   if (metadataDoubt !== undefined && engineOf(config).isShared) return;
-  if (!namesMark.isNameless || (await deps.hasHadAccounts())) return;
+  // Older metadata may have accounts and tokens that were revoked since.
+  if (!namesMark.isNameless || (metadataDoubt !== undefined && (await deps.hasHadAccounts()))) return;
   onAccepting();
   if (metadataDoubt !== undefined) await trust.acceptMetadata();
   await trust.acceptLoss();

@@ -1,4 +1,4 @@
-// A cache that has never had names or accounts accepts its losses by itself. Any other store waits for an operator.
+// A cache that has never had names accepts its losses by itself. Any other store waits for an operator.
 
 import { hash, randomBytes } from 'node:crypto';
 import { readdir, rm, truncate, writeFile } from 'node:fs/promises';
@@ -129,7 +129,7 @@ it('does not accept the loss of metadata that an older release has changed', asy
   for (const _ of [1, 2]) expect(await serving(data, conditionsOf)).toEqual(['metadata_distrusted']);
 });
 
-it('a cache with accounts accepts no loss, and stays closed without them', async () => {
+it('a cache with accounts accepts a loss in its log, and stays closed without them', async () => {
   const data = await testDirectory();
   await serving(data, fill);
   const { token } = await withOfflineAccounts({ data, make: false }, async (admin) => {
@@ -137,7 +137,7 @@ it('a cache with accounts accepts no loss, and stays closed without them', async
     return admin.createToken({ account: 'root' });
   });
   await loseSegment(data);
-  expect(await serving(data, (server) => conditionsOf(server, token))).toEqual(['log_lost']);
+  expect(await serving(data, (server) => conditionsOf(server, token))).toEqual(['loss_accepted']);
   await damageMetadata(data);
   await expect(serving(data, fill)).rejects.toMatchObject({ code: 'corrupt' });
   await loseMetadata(data);
