@@ -16,7 +16,7 @@ export interface ServerProcess {
   close(): Promise<void>;
   /** Sends SIGKILL. */
   kill(): Promise<void>;
-  /** Those of all threads since the server began to listen. Requires Node's flag `--trace-gc`. */
+  /** Those of all threads since the server began to listen, except V8's own when idle. Requires Node's flag `--trace-gc`. */
   fullCollections?(): number;
 }
 
@@ -98,7 +98,7 @@ async function start(args: readonly string[], env: Readonly<Record<string, strin
   if (url === undefined) throw new Error(`the server ended before it was ready, ${await ending}`);
   let count = 0;
   createInterface({ input: child.stdout! }).on('line', (line) => {
-    if (line.includes('Mark-Compact')) count++;
+    if (/Mark-Compact (?!\(reduce\))/.test(line)) count++;
   });
   return { fullCollections: () => count, ...handleOf(child, url) };
 }

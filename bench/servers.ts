@@ -17,13 +17,15 @@ export async function closeSharedServers(): Promise<void> {
   for (const server of shared.values()) await (await server).close();
 }
 
-const defaultWorkers = defaultsWithin(readContainerLimits()).workers;
-/** The flag for the server's default number of workers. */
-export const defaultThreads = `--workers=${defaultWorkers}` as const;
+function defaultsOf(isCache: boolean) {
+  const { workers } = defaultsWithin(readContainerLimits(), isCache);
+  const threads = ['one thread', '1 worker'][workers] ?? `${workers} workers`;
+  return { flag: `--workers=${workers}`, label: `by default (${threads})` } as const;
+}
 
-/** The row label for a server started with `defaultThreads`. */
-export const byDefault: string =
-  defaultWorkers === 0 ? 'by default (one thread)' : `by default (${defaultWorkers} workers)`;
+/** The flag for the server's default number of workers, and the row label for a server started with it. */
+export const { flag: defaultThreads, label: byDefault } = defaultsOf(false);
+export const cacheDefaults = defaultsOf(true);
 
 /**
  * Single-threaded unless `flags` includes `defaultThreads`. `--no-lane` stands for `--no-fast-path`, because a

@@ -12,8 +12,8 @@ import { bazelRemoteDurability, spawnBazelRemote } from '../peers/bazel-remote.j
 import { closeAll, processorSeconds, type ServerProcess, spawnCairn } from '../processes.js';
 import { describeMissing } from '../programs.js';
 import { formatNumber } from '../report.js';
-import { spawnSecuredCairn, withToken } from '../secured-cairn.js';
-import { defaultThreads } from '../servers.js';
+import { spawnSecuredCairn } from '../secured-cairn.js';
+import { cacheDefaults } from '../servers.js';
 import { TraceClient } from '../trace-client.js';
 
 const mib = 2 ** 20;
@@ -103,7 +103,7 @@ async function allocatedBytes(directory: string): Promise<number> {
 /** bazel-remote takes its limit in whole GiB, so a smaller run only shows that the scenario works. */
 export async function fullCache(directory: string, limitMib: number): Promise<string> {
   const [ours, theirs] = [join(directory, 'cairn'), join(directory, 'bazel-remote')];
-  const [flags, traced] = [[`--cache=${limitMib}MiB`], { nodeFlags: ['--trace-gc'] }];
+  const [flags, traced] = [[cacheDefaults.flag, `--cache=${limitMib}MiB`], { nodeFlags: ['--trace-gc'] }];
   const cairn = await spawnSecuredCairn(ours, flags, undefined, traced);
   let withTls: ServerProcess | undefined;
   const peer = await spawnBazelRemote(theirs, { storage_mode: 'zstd', max_size: `${Math.ceil(limitMib / 1024)}` });
@@ -124,7 +124,7 @@ export async function fullCache(directory: string, limitMib: number): Promise<st
     const steady = await runAll(measuredPerMib, steadyFraction * Math.min(...flatOut.map(({ rate }) => rate)));
     const largeMessages = await run(caches[0]!, nextActions(measuredPerMib), { messageBytes: mib });
     await cairn.close();
-    withTls = await spawnCairn(ours, [defaultThreads, ...flags, ...(await tlsFlags(directory))], traced);
+    withTls = await spawnCairn(ours, [...flags, ...(await tlsFlags(directory))], traced);
     const restarted: Cache = { ...caches[0]!, process: withTls, url: withTls.url, before };
     await run(restarted, nextActions(warmingPerMib));
     const others = {
@@ -135,10 +135,11 @@ export async function fullCache(directory: string, limitMib: number): Promise<st
     return [
       `## Full cache of ${formatNumber(limitMib)} MiB`,
       '',
-      `Cairn runs with \`--cache\`, ${withToken}, and bazel-remote as it starts by default. ${clientsCount} clients make ` +
+      `Cairn runs with \`--cache\`, ${cacheDefaults.label}, with a token, and bazel-remote as it starts by default. ${clientsCount} clients make ` +
         `Bazel's calls on ${connectionsCount} connections, and check every download. ${aboutTrace} The trace first uploads ` +
         `${formatNumber(filling[0]!.uploadedMib)} MiB, of which Cairn refuses or loses ${filling[0]!.failures} results. Each table is one run ` +
-        `of ${formatNumber(measuredPerMib * limitMib)} lookups. ${bazelRemoteDurability}.`,
+        `of ${formatNumber(measuredPerMib * limitMib)} lookups. ${bazelRemoteDurability}. The count of collections omits ` +
+        'those that V8 starts by a timer while the server is idle.',
       '',
       ...tableOf('flat out', flatOut),
       ...tableOf('at a steady rate', steady),

@@ -1,19 +1,19 @@
 // Counts V8's full garbage collections during one large transfer by each command, in the command and in its server,
 // and during a cold read from a bucket or an upstream.
 
-import { describeWith } from '../support/shared.js';
-import { startSeaweed, weedProgram } from '../support/seaweedfs.js';
-import { formatHash } from '../../src/base/digest.js';
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { randomFillSync } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdir, open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { formatHash } from '../../src/base/digest.js';
 import { hashFile } from '../../src/client/local/hash-file.js';
 import { finished } from '../support/cairn-process.js';
 import { useAuthority } from '../support/certificates.js';
 import { projectRoot } from '../support/project-root.js';
+import { startSeaweed, weedProgram } from '../support/seaweedfs.js';
+import { describeWith } from '../support/shared.js';
 import { testDirectory } from '../support/tiers.js';
 
 const authority = useAuthority();
@@ -27,7 +27,10 @@ const countCollections = (trace: string) => trace.match(/ms: Mark-(Compact|sweep
 function spawnTraced(args: readonly string[], cwd: string, variables = {}): ChildProcessWithoutNullStreams {
   // A busy machine must not make the link look slow.
   const env = { CAIRN_COMPRESSION: 'never', CAIRN_CA: authority.ca, XDG_CACHE_HOME: cwd, XDG_CONFIG_HOME: cwd };
-  return spawn(process.execPath, ['--trace-gc', join(projectRoot, 'bin/cairn'), ...args], { cwd, env: { ...env, ...variables } });
+  return spawn(process.execPath, ['--trace-gc', join(projectRoot, 'bin/cairn'), ...args], {
+    cwd,
+    env: { ...env, ...variables },
+  });
 }
 
 async function writeRandom(path: string): Promise<void> {
@@ -105,9 +108,7 @@ it.each([false, true])(
       const { code, stdout, stderr } = await finished(spawnTraced([...args, '--server', server.url], directory));
       expect(code, stderr).toBe(0);
       expect.soft(countCollections(stdout), `the command: ${args.join(' ')}`).toBeLessThanOrEqual(collectionsMax);
-      expect
-        .soft(server.collections() - before, `the server: ${args.join(' ')}`)
-        .toBeLessThanOrEqual(collectionsMax);
+      expect.soft(server.collections() - before, `the server: ${args.join(' ')}`).toBeLessThanOrEqual(collectionsMax);
       return /^[^[\s]\S*/m.exec(stdout)?.[0] ?? '';
     }
 

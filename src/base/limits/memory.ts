@@ -34,10 +34,10 @@ export const memoryLimits = {
   uploadBatchBytesMax: mib,
   uploadBatchBytesContendedMax: 256 * kib,
   /** Each half of V8's young generation, in every thread of a cache. */
-  cacheSemiSpaceMebibytes: 4,
+  cacheSemiSpaceMebibytes: 6,
   cacheMallocArenasCount: 2,
   /** How much a cache's heaps grow between full collections. */
-  cacheHeapGrowthPercent: 60,
+  cacheHeapGrowthPercent: 75,
   /** The delay before that is set. At least that of `bin/cairn`, whose setting it replaces. */
   cacheHeapGrowthDelayMilliseconds: 1000,
   /** Shorter buffers are cheaper to leave to the garbage collector than to pool, or to free. */

@@ -19,10 +19,11 @@ export function restartWithSmallHeaps(values: readonly unknown[], node: Process 
   const { execPath, execArgv, argv, env } = node;
   const isSet = [...execArgv, env.NODE_OPTIONS ?? ''].some((text) => text.replaceAll('_', '-').includes(sizeFlag));
   if (isSet || node.platform === 'win32' || node.channel !== undefined || values.flat().some(isReadOnce)) return;
-  const flag = `${sizeFlag}=${limits.cacheSemiSpaceMebibytes}`;
+  // V8 would take the rows of a paced scan for long-lived, and from then on allocate all such rows in the old generation.
+  const flags = [`${sizeFlag}=${limits.cacheSemiSpaceMebibytes}`, '--no-allocation-site-pretenuring'];
   // glibc keeps the freed memory of each arena apart, and by default makes one for nearly every thread.
   const malloc = { MALLOC_ARENA_MAX: `${limits.cacheMallocArenasCount}` };
-  node.execve?.(execPath, [execPath, flag, ...execArgv, ...argv.slice(1)], { ...malloc, ...env });
+  node.execve?.(execPath, [execPath, ...flags, ...execArgv, ...argv.slice(1)], { ...malloc, ...env });
 }
 
 /** Whether the value names a pipe, or a descriptor, which the new program would not inherit. */

@@ -323,7 +323,7 @@ export function addServerFlags(command: Command): void {
   command.optionsGroup('Tuning options:');
   option(
     '--workers <count>',
-    'worker threads for connections and transfers; 0 uses only the main thread (default: CPU count or quota, at most 4 and one per 512MiB of a memory limit; 0 with one CPU or --upstream)',
+    'worker threads for connections and transfers; 0 uses only the main thread (default: CPU count or quota, less one in a cache, at most 4 and one per 512MiB of a memory limit; 0 with one CPU or --upstream)',
     (text) => parseCount(text, 'the count'),
   );
   option(
@@ -425,7 +425,7 @@ function readFlags(flags: ServeFlags): ServerConfig {
     );
   }
   const config = serverConfig({
-    ...defaultsWithin(readContainerLimits()),
+    ...defaultsWithin(readContainerLimits(), maxSize !== undefined),
     openTelemetry: openTelemetryIn(process.env),
     // On a terminal, `serve` prints its own startup lines, so the log needs to show only problems.
     ...(isatty(process.stderr.fd) && { logLevel: 'warn' }),

@@ -24,6 +24,8 @@ export interface StaleKeyRecordsDeps {
   readonly scan: Pick<KeyScan<FoundKeyRecord>, 'add'>;
   /** Drops those of the records whose blobs are gone. */
   dropStale(keyRecords: readonly NamingKeyRecord[]): Promise<void>;
+  /** Spares `dropStale` the records of blobs that are known to exist. */
+  readonly isPresent?: ((blob: BlobHash) => boolean) | undefined;
   /** A counter that increases with each blob deletion. */
   deletedCount(): number;
   /** Scans are postponed while this returns false. */
@@ -54,12 +56,13 @@ export class StaleKeyRecords {
   }
 
   async #dropAll(forEachPage: ForEachPage<FoundKeyRecord>, trust: Pick<StoreTrust, 'state'>): Promise<void> {
-    const { dropStale, deletedCount, clock } = this.deps;
+    const { dropStale, isPresent, deletedCount, clock } = this.deps;
     const now = clock.now();
     const deletedBefore = now - limits.deletedKeyMilliseconds;
     // Keep a tombstone until all replicas must have seen it, or an older value could reappear. Keep a record dated in
     // the future by a fast clock, because a writer must read it to supersede it.
     const isOld = (record: Uint8Array) => timeOf(record) <= (deletedAt(record) === undefined ? now : deletedBefore);
+    const mayBeStale = (record: Uint8Array) => isOld(record) && !isPresent?.(decodeTarget(record).hash);
     // Several pages share a drop, which may cost a two-phase delete.
     const old: FoundKeyRecord[] = [];
     const dropBatch = async () => {
@@ -68,7 +71,7 @@ export class StaleKeyRecords {
       await dropStale(batch.map((record) => ({ ...record, blob: record.bytes && decodeTarget(record.bytes).hash })));
     };
     await forEachPage(async (page) => {
-      old.push(...page.filter(({ bytes }) => bytes === undefined || isOld(bytes)));
+      old.push(...page.filter(({ bytes }) => bytes === undefined || mayBeStale(bytes)));
       if (old.length >= limits.keyRecordsListedCountMax) await dropBatch();
     });
     await dropBatch();

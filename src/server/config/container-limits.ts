@@ -21,15 +21,17 @@ export interface ContainerLimits {
 type FittedSettings = Pick<ServerConfig, 'workers' | 'indexMemoryBytes' | 'messageBudgetBytes' | 'streamBudgetBytes'>;
 
 /** The defaults of `cairn serve` within these limits. */
-export function defaultsWithin({
-  processors,
-  memoryBytes = Number.POSITIVE_INFINITY,
-}: ContainerLimits): FittedSettings {
+export function defaultsWithin(
+  { processors, memoryBytes = Number.POSITIVE_INFINITY }: ContainerLimits,
+  isCache = false,
+): FittedSettings {
+  // The main thread of a cache needs a processor of its own, for commits, eviction and compaction.
+  const spare = isCache ? processors - 1 : processors;
   const fitting = Math.floor(memoryBytes / limits.memoryPerDefaultWorkerBytes);
   const messageShare = Math.floor(memoryBytes / limits.messageBudgetMemoryDivisor);
   const streamShare = Math.floor(memoryBytes / limits.streamBudgetMemoryDivisor);
   return {
-    workers: processors > 1 && canPassSockets() ? Math.min(processors, fitting, limits.defaultWorkersCountMax) : 0,
+    workers: processors > 1 && canPassSockets() ? Math.min(spare, fitting, limits.defaultWorkersCountMax) : 0,
     indexMemoryBytes: Math.min(limits.defaultIndexMemoryBytes, Math.floor(memoryBytes / limits.indexMemoryDivisor)),
     messageBudgetBytes: Math.min(limits.messageBudgetBytes, Math.max(messageShare, limits.messageBudgetBytesMin)),
     streamBudgetBytes: Math.min(limits.streamBudgetBytes, Math.max(streamShare, limits.streamBudgetBytesMin)),

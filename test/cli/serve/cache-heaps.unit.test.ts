@@ -7,14 +7,27 @@ import { testDirectory } from '../../support/tiers.js';
 /** Returns the arguments of each `execve`. */
 function restarts(values: readonly unknown[], overrides: Partial<NodeJS.Process> = {}) {
   const execve = vi.fn();
-  const node = { execPath: '/node', execArgv: ['--trace-gc'], argv: ['/node', 'cairn', 'serve'], env: {}, platform: 'linux' };
+  const node = {
+    execPath: '/node',
+    execArgv: ['--trace-gc'],
+    argv: ['/node', 'cairn', 'serve'],
+    env: {},
+    platform: 'linux',
+  };
   restartWithSmallHeaps(values, { ...node, execve, ...overrides } as unknown as NodeJS.Process);
   return execve.mock.calls;
 }
 
 it("repeats the command with a limit, and keeps the operator's environment", () => {
   const env = { MALLOC_ARENA_MAX: '8', OTHER: 'x' };
-  const command = ['/node', '--max-semi-space-size=4', '--trace-gc', 'cairn', 'serve'];
+  const command = [
+    '/node',
+    '--max-semi-space-size=6',
+    '--no-allocation-site-pretenuring',
+    '--trace-gc',
+    'cairn',
+    'serve',
+  ];
   expect(restarts(['/dev/shm/cache', 5, ['a'], 'x'.repeat(5000)], { env })).toEqual([['/node', command, env]]);
 });
 

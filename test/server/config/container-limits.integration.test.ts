@@ -84,6 +84,11 @@ it.each([
   },
 );
 
+it("leaves one processor to a cache's main thread", () => {
+  const workersOf = (processors: number) => defaultsWithin({ processors, memoryBytes: undefined }, true).workers;
+  expect([1, 2, 4, 16].map(workersOf)).toEqual([0, 1, 3, 4]);
+});
+
 it('logs what the server has chosen, and prefers the flags', () =>
   withDirectory(async (data) => {
     const server = await startCairnServer(['--data', data, '--log-level', 'info', '--index-memory', '32MiB']);

@@ -2,16 +2,17 @@
 // blob that becomes hot again is fast. The cache is keyed by content and is never stale. Callers still read and verify
 // the frame each time, so that damage on the disk does not go unnoticed.
 
-import { freeBuffer } from '../../../base/node/buffers.js';
 import { boundedMap } from '../../../base/bounded-map.js';
 import { type Digest, formatHash, hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import { freeBuffer } from '../../../base/node/buffers.js';
 import { decompress } from '../../../lib/zstd/zstd.js';
 
 const { blockBytes } = limits;
 
-const cacheOf = (bytesMax: number) => boundedMap<string, Uint8Array>(bytesMax, (bytes) => Math.max(1, bytes.length), freeBuffer);
+const cacheOf = (bytesMax: number) =>
+  boundedMap<string, Uint8Array>(bytesMax, (bytes) => Math.max(1, bytes.length), freeBuffer);
 const [recentBlocks, recentBlobs] = [cacheOf(limits.decodedBlocksBytesMax), cacheOf(limits.decodedBlobsBytesMax)];
 
 /** Decompresses the frame of a block, into `target` if it is given. Throws `corrupt` if the frame is invalid. */
