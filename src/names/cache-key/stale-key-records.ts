@@ -24,7 +24,7 @@ export interface StaleKeyRecordsDeps {
   readonly scan: Pick<KeyScan<FoundKeyRecord>, 'add'>;
   /** Drops those of the records whose blobs are gone. */
   dropStale(keyRecords: readonly NamingKeyRecord[]): Promise<void>;
-  /** Spares `dropStale` the records of blobs that are known to exist. */
+  /** `dropStale` does not get the records of blobs that are known to exist. */
   readonly isPresent?: ((blob: BlobHash) => boolean) | undefined;
   /** A counter that increases with each blob deletion. */
   deletedCount(): number;

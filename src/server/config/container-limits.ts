@@ -26,12 +26,12 @@ export function defaultsWithin(
   isCache = false,
 ): FittedSettings {
   // The main thread of a cache needs a processor of its own, for commits, eviction and compaction.
-  const spare = isCache ? processors - 1 : processors;
+  const others = isCache ? processors - 1 : processors;
   const fitting = Math.floor(memoryBytes / limits.memoryPerDefaultWorkerBytes);
   const messageShare = Math.floor(memoryBytes / limits.messageBudgetMemoryDivisor);
   const streamShare = Math.floor(memoryBytes / limits.streamBudgetMemoryDivisor);
   return {
-    workers: processors > 1 && canPassSockets() ? Math.min(spare, fitting, limits.defaultWorkersCountMax) : 0,
+    workers: processors > 1 && canPassSockets() ? Math.min(others, fitting, limits.defaultWorkersCountMax) : 0,
     indexMemoryBytes: Math.min(limits.defaultIndexMemoryBytes, Math.floor(memoryBytes / limits.indexMemoryDivisor)),
     messageBudgetBytes: Math.min(limits.messageBudgetBytes, Math.max(messageShare, limits.messageBudgetBytesMin)),
     streamBudgetBytes: Math.min(limits.streamBudgetBytes, Math.max(streamShare, limits.streamBudgetBytesMin)),
