@@ -24,6 +24,8 @@ export const diskLimits = {
   compactionStepRecordsMax: 256,
   /** Index rows read or written per step. */
   indexStepRowsMax: 500,
+  /** LevelDB's block cache for the index. The table keeps the rows that are used, and random hashes share no blocks. */
+  indexCacheBytes: mib,
   /** Hashes that are remembered as absent from the index, although the filter may hold them. */
   indexMissesCountMax: 65_536,
   /** Dirty rows that trigger an index flush before the next maintenance round. */

@@ -15,14 +15,14 @@ type Process = NodeJS.Process & { execve?(file: string, args: string[], env: Nod
  * and that flag. It returns instead if the operator has set the flag, or if that could lose an input. `values` are those of
  * the server's flags.
  */
-export function restartWithSmallHeaps(values: readonly unknown[], node: Process = process): void {
+export function restartWithSmallHeaps(values: readonly unknown[], workers: number, node: Process = process): void {
   const { execPath, execArgv, argv, env } = node;
   const isSet = [...execArgv, env.NODE_OPTIONS ?? ''].some((text) => text.replaceAll('_', '-').includes(sizeFlag));
   if (isSet || node.platform === 'win32' || node.channel !== undefined || values.flat().some(isReadOnce)) return;
   // V8 would take the rows of a paced scan for long-lived, and from then on allocate all such rows in the old generation.
   const flags = [`${sizeFlag}=${limits.cacheSemiSpaceMebibytes}`, '--no-allocation-site-pretenuring'];
   // glibc keeps the freed memory of each arena apart, and by default makes one for nearly every thread.
-  const malloc = { MALLOC_ARENA_MAX: `${limits.cacheMallocArenasCount}` };
+  const malloc = { MALLOC_ARENA_MAX: `${Math.max(1, workers)}` };
   node.execve?.(execPath, [execPath, ...flags, ...execArgv, ...argv.slice(1)], { ...malloc, ...env });
 }
 

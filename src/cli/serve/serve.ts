@@ -35,7 +35,7 @@ export function addServeCommand(program: Command): void {
     const release = keepProcessAlive();
     try {
       const config = configOf(serve);
-      if (config.cache !== undefined) restartWithSmallHeaps(Object.values(serve.opts()));
+      if (config.cache !== undefined) restartWithSmallHeaps(Object.values(serve.opts()), config.workers);
       await run(config, serve.getOptionValue('oidc'));
     } finally {
       release();

@@ -26,6 +26,8 @@ export interface LevelDbOptions {
   readonly clock?: Clock;
   /** 4 MiB by default. A larger buffer saves compactions, but reopening needs up to twice its size on disk. */
   readonly writeBufferBytes?: number | undefined;
+  /** For decompressed blocks; 8 MiB by default. */
+  readonly cacheBytes?: number | undefined;
   /** Called before the database is opened again after a failure; frees disk space that is reserved for that. */
   readonly makeSpace?: (() => Promise<void>) | undefined;
   /** Called with the error of each failed write, and with undefined when the database accepts writes again. */
@@ -350,13 +352,16 @@ async function refuseDamagedChanges(directory: string, name: string): Promise<vo
 async function openRows(
   directory: string,
   name: string,
-  { create, writeBufferBytes }: LevelDbOptions,
+  { create, writeBufferBytes, cacheBytes }: LevelDbOptions,
 ): Promise<LevelRows> {
   // The binding does not treat an undefined option as absent.
-  const buffer = writeBufferBytes === undefined ? {} : { writeBufferSize: writeBufferBytes };
+  const sizes = {
+    ...(writeBufferBytes && { writeBufferSize: writeBufferBytes }),
+    ...(cacheBytes && { cacheSize: cacheBytes }),
+  };
   const isNew = !existsSync(directory);
   const db: LevelRows =
-    create?.(directory) ?? new Level(directory, { keyEncoding: 'view', valueEncoding: 'view', ...buffer });
+    create?.(directory) ?? new Level(directory, { keyEncoding: 'view', valueEncoding: 'view', ...sizes });
   try {
     await db.open();
     return db;

@@ -24,8 +24,8 @@ export interface StaleKeyRecordsDeps {
   readonly scan: Pick<KeyScan<FoundKeyRecord>, 'add'>;
   /** Drops those of the records whose blobs are gone. */
   dropStale(keyRecords: readonly NamingKeyRecord[]): Promise<void>;
-  /** `dropStale` does not get the records of blobs that are known to exist. */
-  readonly isPresent?: ((blob: BlobHash) => boolean) | undefined;
+  /** Set if a drop costs no more than a sync. Each page then gets its own, so that few records wait in memory. */
+  readonly isDropCheap?: true | undefined;
   /** A counter that increases with each blob deletion. */
   deletedCount(): number;
   /** Scans are postponed while this returns false. */
@@ -56,13 +56,12 @@ export class StaleKeyRecords {
   }
 
   async #dropAll(forEachPage: ForEachPage<FoundKeyRecord>, trust: Pick<StoreTrust, 'state'>): Promise<void> {
-    const { dropStale, isPresent, deletedCount, clock } = this.deps;
+    const { dropStale, isDropCheap, deletedCount, clock } = this.deps;
     const now = clock.now();
     const deletedBefore = now - limits.deletedKeyMilliseconds;
     // Keep a tombstone until all replicas must have seen it, or an older value could reappear. Keep a record dated in
     // the future by a fast clock, because a writer must read it to supersede it.
     const isOld = (record: Uint8Array) => timeOf(record) <= (deletedAt(record) === undefined ? now : deletedBefore);
-    const mayBeStale = (record: Uint8Array) => isOld(record) && !isPresent?.(decodeTarget(record).hash);
     // Several pages share a drop, which may cost a two-phase delete.
     const old: FoundKeyRecord[] = [];
     const dropBatch = async () => {
@@ -71,8 +70,8 @@ export class StaleKeyRecords {
       await dropStale(batch.map((record) => ({ ...record, blob: record.bytes && decodeTarget(record.bytes).hash })));
     };
     await forEachPage(async (page) => {
-      old.push(...page.filter(({ bytes }) => bytes === undefined || mayBeStale(bytes)));
-      if (old.length >= limits.keyRecordsListedCountMax) await dropBatch();
+      old.push(...page.filter(({ bytes }) => bytes === undefined || isOld(bytes)));
+      if (isDropCheap || old.length >= limits.keyRecordsListedCountMax) await dropBatch();
     });
     await dropBatch();
     // On a disk the count includes the drops above, so its value at the start would make another scan due.

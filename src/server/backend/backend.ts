@@ -118,7 +118,7 @@ interface KeyRecordHolder {
   readonly deletedCount: number;
 }
 
-type Cleaning = Pick<StaleKeyRecordsDeps, 'dropStale' | 'isPresent' | 'mayScan'>;
+type Cleaning = Pick<StaleKeyRecordsDeps, 'dropStale' | 'isDropCheap' | 'mayScan'>;
 
 /** Adapts a store that has all key records of the deployment. A node of a cluster has only some. */
 export function keyRecordsOf(deps: BackendDeps, store: KeyRecordHolder, cleaning: Cleaning): BackendKeyRecords {

@@ -26,7 +26,7 @@ export function localBackend(deps: BackendDeps, store: LocalStore): Backend & { 
     replication: undefined,
     keyRecords: keyRecordsOf(deps, store, {
       dropStale: (found) => dropStaleLocally(store.keyRecords, (blob) => store.has(blob), found),
-      isPresent: (blob) => store.has(blob),
+      isDropCheap: true,
     }),
     gc: {
       twoPhaseDelete: () => undefined,

@@ -17,7 +17,10 @@ export interface CacheSurveyDeps {
   readonly unclassified?: Pick<HashSet, 'has'> | undefined;
 }
 
-export interface SurveyedBlob extends Digest {
+export interface SurveyedBlob {
+  /** The `hashKey`, which takes a fifth of the memory of a hash. */
+  readonly key: string;
+  readonly size: number;
   readonly rank: number;
   readonly expiry: number;
 }
@@ -57,12 +60,12 @@ export class CacheSurvey {
 
   async #add({ leases, findEvictable, unclassified }: CacheSurveyDeps, page: readonly Digest[]): Promise<void> {
     const evictable = new Set((await findEvictable(page.map(({ hash }) => hash))).map(hashKey));
-    for (const digest of page) {
-      const { hash, size } = digest;
+    for (const { hash, size } of page) {
+      const key = hashKey(hash);
       this.#sizes.all += size;
-      if (!evictable.has(hashKey(hash))) this.#sizes.referenced += size;
+      if (!evictable.has(key)) this.#sizes.referenced += size;
       else if (unclassified?.has(hash)) this.#sizes.unclassified += size;
-      else this.evictable.push({ ...digest, rank: leases.rankOf(hash), expiry: leases.expiryOf(hash) });
+      else this.evictable.push({ key, size, rank: leases.rankOf(hash), expiry: leases.expiryOf(hash) });
     }
   }
 

@@ -4,7 +4,7 @@
 
 import type { PagedStore } from '../../base/blob-page.js';
 import type { BlobStore } from '../../base/blob-store.js';
-import { type BlobHash, type Digest, hashKey, hashLength, toHash } from '../../base/digest.js';
+import { type BlobHash, type Digest, hashKey, hashLength, hashOfKey, toDigest, toHash } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
@@ -115,8 +115,9 @@ export class EvictionScan {
   }
 
   /** A run may last for days, so this is checked again before the blob is deleted. */
-  #isCandidate({ hash, rank }: SurveyedBlob): boolean {
+  #isCandidate({ key, rank }: SurveyedBlob): boolean {
     const { leases } = this.deps;
+    const hash = hashOfKey(key);
     if (this.#protected?.has(hash) || this.#reserved?.has(hash)) return false;
     return !leases.retains(hash, leases.now - rank);
   }
@@ -145,7 +146,7 @@ export class EvictionScan {
       this.#cutoff = Math.max(this.#cutoff, newest.rank);
       const batch = queue.splice(0, count).filter((blob) => this.#isCandidate(blob));
       // Another node may have evicted some.
-      const stats = await this.deps.store.stat(batch.map(({ hash }) => hash));
+      const stats = await this.deps.store.stat(batch.map(({ key }) => hashOfKey(key)));
       const left = await this.#delete(batch.filter((_, index) => stats[index] !== undefined));
       this.#allowance -= batch.length - left.length;
       vetoed.push(...left);
@@ -157,11 +158,13 @@ export class EvictionScan {
   async #delete(batch: readonly SurveyedBlob[]): Promise<SurveyedBlob[]> {
     const { store, retaining, leases, counts, withChunks } = this.deps;
     if (batch.length === 0) return [];
-    const left = new Map(batch.map((blob) => [hashKey(blob.hash), blob]));
-    const sweep = async (blobs: readonly SurveyedBlob[], options?: SweepOptions) => {
-      const hashes = blobs
-        .filter((blob) => left.has(hashKey(blob.hash)) && this.#isCandidate(blob))
-        .map(({ hash }) => hash);
+    const left = new Map(batch.map((blob) => [blob.key, blob]));
+    const isLeft = (hash: BlobHash) => {
+      const blob = left.get(hashKey(hash));
+      return blob !== undefined && this.#isCandidate(blob);
+    };
+    const sweep = async (blobs: readonly Digest[], options?: SweepOptions) => {
+      const hashes = blobs.map(({ hash }) => hash).filter(isLeft);
       const deleted = hashes.length === 0 ? [] : await retaining.sweep(hashes, { ...options, evicts: true });
       for (const key of deleted.map(hashKey)) {
         const { size, rank, expiry } = left.get(key)!;
@@ -172,7 +175,7 @@ export class EvictionScan {
       return deleted;
     };
     const cause = { unusedSeconds: leases.now - this.#cutoff - rankSkewSeconds };
-    const evict = async (blobs: readonly SurveyedBlob[]) => {
+    const evict = async (blobs: readonly Digest[]) => {
       const standalone = await sweep(blobs, { remove: (some) => store.evict(some), cause });
       // Only holds protect a collectable blob, so it stays while a node cannot vote.
       const collectable = await sweep(blobs).catch((error: unknown) =>
@@ -180,13 +183,14 @@ export class EvictionScan {
       );
       return [...standalone, ...collectable];
     };
-    await (withChunks?.(batch, evict) ?? evict(batch));
+    const digests = batch.map(({ key, size }) => toDigest(hashOfKey(key), size));
+    await (withChunks?.(digests, evict) ?? evict(digests));
     return [...left.values()];
   }
 }
 
 /** The number of leading blobs whose sizes reach `bytes`, or of all blobs. */
-function countThatFrees(blobs: readonly Digest[], bytes: number): number {
+function countThatFrees(blobs: readonly SurveyedBlob[], bytes: number): number {
   let count = 0;
   for (let left = bytes; left > 0 && count < blobs.length; count++) left -= blobs[count]!.size;
   return count;

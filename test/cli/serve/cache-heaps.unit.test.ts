@@ -14,7 +14,7 @@ function restarts(values: readonly unknown[], overrides: Partial<NodeJS.Process>
     env: {},
     platform: 'linux',
   };
-  restartWithSmallHeaps(values, { ...node, execve, ...overrides } as unknown as NodeJS.Process);
+  restartWithSmallHeaps(values, 1, { ...node, execve, ...overrides } as unknown as NodeJS.Process);
   return execve.mock.calls;
 }
 
@@ -22,7 +22,7 @@ it("repeats the command with a limit, and keeps the operator's environment", () 
   const env = { MALLOC_ARENA_MAX: '8', OTHER: 'x' };
   const command = [
     '/node',
-    '--max-semi-space-size=6',
+    '--max-semi-space-size=8',
     '--no-allocation-site-pretenuring',
     '--trace-gc',
     'cairn',

@@ -71,7 +71,7 @@ export class LevelIndex implements IndexDb {
     // LevelDB aborts the process if it compacts a table whose keys are out of order. It reports missing files itself.
     const flaw = await damagedTable(directory, limits.indexCheckAtStartBytesMax).catch(() => undefined);
     if (flaw !== undefined) throw new CairnError('corrupt', `the index table ${flaw.path} is damaged: ${flaw.what}`);
-    const db = await LevelDb.open(directory, 'the index', options);
+    const db = await LevelDb.open(directory, 'the index', { cacheBytes: limits.indexCacheBytes, ...options });
     try {
       await checkFormat(db);
       return new LevelIndex(db, directory);
