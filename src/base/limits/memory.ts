@@ -36,14 +36,14 @@ export const memoryLimits = {
   /** Each half of V8's young generation, in every thread of a cache. */
   cacheSemiSpaceMebibytes: 8,
   /** How much a cache's heaps grow between full collections. */
-  cacheHeapGrowthPercent: 60,
+  cacheHeapGrowthPercent: 80,
   /** The delay before that is set. At least that of `bin/cairn`, whose setting it replaces. */
   cacheHeapGrowthDelayMilliseconds: 1000,
   /** Shorter buffers are cheaper to leave to the garbage collector than to pool, or to free. */
   pooledBufferBytesMin: kib + 1,
   freedBufferBytesMin: 8 * kib,
   /** What the pool of each thread keeps for reuse. It frees the rest. */
-  idleBuffersBytesMax: 6 * mib,
+  idleBuffersBytesMax: 12 * mib,
   idleBuffersCountMax: 256,
   /** The blocks in which a request's bytes wait for their consumer. */
   queueBlockBytesMax: 64 * kib,

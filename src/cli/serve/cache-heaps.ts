@@ -6,6 +6,7 @@ import { systemClock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 
 const sizeFlag = '--max-semi-space-size';
+const growthFlag = `--heap-growing-percent=${limits.cacheHeapGrowthPercent}`;
 
 /** Missing before Node 22.15, whose young generation is small anyway. */
 type Process = NodeJS.Process & { execve?(file: string, args: string[], env: NodeJS.ProcessEnv): never };
@@ -20,7 +21,7 @@ export function restartWithSmallHeaps(values: readonly unknown[], workers: numbe
   const isSet = [...execArgv, env.NODE_OPTIONS ?? ''].some((text) => text.replaceAll('_', '-').includes(sizeFlag));
   if (isSet || node.platform === 'win32' || node.channel !== undefined || values.flat().some(isReadOnce)) return;
   // V8 would take the rows of a paced scan for long-lived, and from then on allocate all such rows in the old generation.
-  const flags = [`${sizeFlag}=${limits.cacheSemiSpaceMebibytes}`, '--no-allocation-site-pretenuring'];
+  const flags = [`${sizeFlag}=${limits.cacheSemiSpaceMebibytes}`, growthFlag, '--no-allocation-site-pretenuring'];
   // glibc keeps the freed memory of each arena apart, and by default makes one for nearly every thread.
   const malloc = { MALLOC_ARENA_MAX: `${Math.max(1, workers)}` };
   node.execve?.(execPath, [execPath, ...flags, ...execArgv, ...argv.slice(1)], { ...malloc, ...env });
@@ -36,9 +37,9 @@ function isReadOnce(value: unknown): boolean {
   }
 }
 
-/** Applies to all threads. */
+/** For a server that has not restarted. It applies to all threads, but only after their next full collection. */
 export async function collectSooner(): Promise<void> {
+  if (process.execArgv.includes(growthFlag)) return;
   const { setFlagsFromString } = await import('node:v8');
-  const flag = `--heap-growing-percent=${limits.cacheHeapGrowthPercent}`;
-  systemClock.after(limits.cacheHeapGrowthDelayMilliseconds, () => setFlagsFromString(flag));
+  systemClock.after(limits.cacheHeapGrowthDelayMilliseconds, () => setFlagsFromString(growthFlag));
 }
