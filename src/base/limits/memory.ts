@@ -36,7 +36,7 @@ export const memoryLimits = {
   /** Each half of V8's young generation, in every thread of a cache. */
   cacheSemiSpaceMebibytes: 8,
   /** How much a cache's heaps grow between full collections. */
-  cacheHeapGrowthPercent: 80,
+  cacheHeapGrowthPercent: 60,
   /** The delay before that is set. At least that of `bin/cairn`, whose setting it replaces. */
   cacheHeapGrowthDelayMilliseconds: 1000,
   /** Shorter buffers are cheaper to leave to the garbage collector than to pool, or to free. */

@@ -23,7 +23,7 @@ it("repeats the command with a limit, and keeps the operator's environment", () 
   const command = [
     '/node',
     '--max-semi-space-size=8',
-    '--heap-growing-percent=80',
+    '--heap-growing-percent=60',
     '--no-allocation-site-pretenuring',
     '--trace-gc',
     'cairn',
