@@ -46,6 +46,7 @@ export async function exchange(call: HttpRequest): Promise<S3Response> {
   const { route, method, path, headers, signal, idleTimeoutMilliseconds: timeout } = call;
   signal.throwIfAborted();
   const sent = route.request({ method, path, headers, timeout });
+  freeSocketReads(sent);
   let abandon = () => {};
   let received: IncomingMessage | undefined;
   try {
@@ -77,6 +78,15 @@ export async function exchange(call: HttpRequest): Promise<S3Response> {
     // The response came before the request was fully sent, so the connection cannot be reused.
     if (!sent.writableEnded) sent.destroy();
   }
+}
+
+/** Node's parser listens first, and copies the body out of each read. */
+function freeSocketReads(sent: ClientRequest): void {
+  sent.once('socket', (socket) => {
+    socket.on('data', freeBuffer);
+    // This comes before the connection's next request, whose parser would listen second.
+    sent.once('close', () => socket.off('data', freeBuffer));
+  });
 }
 
 async function sendBody(sent: ClientRequest, body: HttpBody): Promise<void> {
