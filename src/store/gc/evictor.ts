@@ -177,7 +177,10 @@ export class Evictor implements Quota {
     const { scan, store } = this.#started;
     await scan.begin();
     const keptBytes = this.#space.capacityBytes - this.#attainableBytes(await scan.survey());
-    return capacityOf((await store.diskHeadroomBytes!()) + this.#space.storedBytes) - keptBytes;
+    // An evicted blob stops counting as stored before its file is gone, which in `memory` durability takes a flush.
+    await this.#rounds.settled().then(() => store.compact());
+    const { storedBytes } = this.#space;
+    return capacityOf(storedBytes + (await store.diskHeadroomBytes!())) - keptBytes;
   }
 
   /** Evicts about this much, whatever the size limit, and compacts the log. Calls must not overlap. */
