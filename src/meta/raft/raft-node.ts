@@ -258,7 +258,8 @@ export class RaftNode implements PeerHost {
       name: identity.name,
       clock,
       isAlone: () => this.group!.members.length === 1,
-      isClosed: () => this.isClosed(),
+      // A write is acknowledged before its rows can be read.
+      isClosed: () => this.readable().then(() => this.isClosed()),
       onFailed: (error) => {
         this.#refusal = error;
         onWrongDirectory?.(error.message, probationAdvice(identity.name));

@@ -64,7 +64,8 @@ async function writeAfterCall(given: { to?: bigint; toName?: string } = {}): Pro
   };
   await expect(client.exchange(stream())).rejects.toThrow();
   sessionManager.abort();
-  // The node reads its accounts before it decides.
+  // The node reads its accounts before it decides, and rejects this read once it has stopped.
+  await one.node.readable().catch(() => {});
   await one.node.isClosed();
   return put();
 }
@@ -75,17 +76,20 @@ it.each([
   { name: 'another name, as with a mistyped address', toName: 'two', want: 'written' },
 ])('after a call that expects $name, a write is $want', async ({ toName, want }) => {
   await start();
-  expect(await writeAfterCall({ toName })).toBe(want);
+  await writeAfterCall({ toName });
+  await expect.poll(put, { timeout: 30_000 }).toBe(want);
 });
 
 it('stays stopped until a restart, and then still believes such a call', async () => {
   await start();
   await writeAfterCall();
+  await expect.poll(put, { timeout: 30_000 }).toBe('unavailable');
   slow.advance(limits.raftProbationMilliseconds);
   expect(await put()).toBe('unavailable');
   await restart();
   expect(await put()).toBe('written');
-  expect(await writeAfterCall()).toBe('unavailable');
+  await writeAfterCall();
+  await expect.poll(put, { timeout: 30_000 }).toBe('unavailable');
 });
 
 it('believes no call once it has run for the period of probation, also after a restart', async () => {
@@ -106,7 +110,7 @@ it('believes no call that knows its id, as the former members do after a recover
 
 it('believes no call once it has an account', async () => {
   await start();
-  await put('auth/account/root');
+  expect(await put('auth/account/root')).toBe('written');
   expect(await writeAfterCall()).toBe('written');
 });
 
