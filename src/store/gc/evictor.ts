@@ -178,8 +178,10 @@ export class Evictor implements Quota {
     await scan.begin();
     const keptBytes = this.#space.capacityBytes - this.#attainableBytes(await scan.survey());
     // An evicted blob stops counting as stored before its file is gone, which in `memory` durability takes a flush.
-    await this.#rounds.settled().then(() => store.compact());
+    // Another round may begin during that flush, so the stored bytes are read first.
+    await this.#rounds.settled();
     const { storedBytes } = this.#space;
+    await store.compact();
     return capacityOf(storedBytes + (await store.diskHeadroomBytes!())) - keptBytes;
   }
 
