@@ -68,6 +68,10 @@ export class CacheSpace {
     }
   }
 
+  get isBoundByDisk(): boolean {
+    return this.#targetBytes < this.bytesMax;
+  }
+
   get capacityBytes(): number {
     return Math.floor(marks.full * this.bytesMax);
   }

@@ -292,6 +292,8 @@ export class Evictor implements Quota {
     const served = [...reservations.waiting];
     const [evictedBefore, begunAt] = [this.counts.blobs, leases.now];
     await scan.begin();
+    // The last measurement may have taken an upload that is stored by now for the file of another program.
+    if (this.#space.isBoundByDisk) await this.#space.measureDisk();
     if (reservations.hasLargeWrite) reservations.setAttainable(this.#attainableBytes(await scan.survey()));
     const outcome = await scan.evict(() => {
       this.#rounds.progress();
