@@ -163,8 +163,9 @@ it('downloads atomically over broken connections', async () => {
       let passed = 0;
       for await (const piece of upstream as AsyncIterable<Buffer>) {
         passed += piece.length;
-        if (isDownload && passed > leaveAfter) response.destroy();
-        if (!response.destroyed) response.write(piece);
+        // `destroy` would discard what the socket has not sent yet, which can be the whole response.
+        if (isDownload && passed > leaveAfter) return void request.socket.end();
+        response.write(piece);
       }
       response.end();
     });
