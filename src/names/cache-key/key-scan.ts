@@ -105,19 +105,28 @@ export class KeyScan<Listed extends ListedKeyRecord = ListedKeyRecord> {
   async #feed(visitors: Set<Visitor<Listed>>, pause: () => Promise<void>): Promise<void> {
     try {
       for (let after: BlobHash | undefined; visitors.size > 0; await pause()) {
-        const page = await this.deps.list(after, limits.namespacePageCountMax);
-        if (page.length === 0) break;
-        after = page.at(-1)!.key;
-        for (const visitor of visitors) {
-          await visitor.visit(page).catch((error: unknown) => {
-            visitors.delete(visitor);
-            visitor.reject(error);
-          });
-        }
+        after = await this.#feedPage(visitors, after);
+        if (after === undefined) break;
       }
       for (const { resolve } of visitors) resolve();
     } catch (error) {
       for (const { reject } of visitors) reject(error);
     }
+  }
+
+  /**
+   * Returns the last key of the page, or undefined at the end. The page must not live through the pause that follows, or V8
+   * would move every record of a scan to the old generation.
+   */
+  async #feedPage(visitors: Set<Visitor<Listed>>, after: BlobHash | undefined): Promise<BlobHash | undefined> {
+    const page = await this.deps.list(after, limits.namespacePageCountMax);
+    if (page.length === 0) return undefined;
+    for (const visitor of visitors) {
+      await visitor.visit(page).catch((error: unknown) => {
+        visitors.delete(visitor);
+        visitor.reject(error);
+      });
+    }
+    return page.at(-1)!.key;
   }
 }
