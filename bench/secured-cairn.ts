@@ -3,7 +3,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { cairn, type ServerProcess, type SpawnOptions, spawnCairn } from './processes.js';
-import { byDefault, defaultThreads } from './servers.js';
+import { byDefault, cacheDefaults, defaultThreads } from './servers.js';
 
 export interface SecuredCairn extends ServerProcess {
   /** A writer's token. */
@@ -14,6 +14,12 @@ export interface SecuredCairn extends ServerProcess {
 
 /** The row label of such a server. */
 export const withToken = `${byDefault}, with a token`;
+
+/** The flags of a cache that never fills, and its row label. It compresses blobs as they arrive, like bazel-remote. */
+export const largeCache = {
+  flags: [cacheDefaults.flag, '--cache=100GiB'],
+  label: `with \`--cache\`, ${cacheDefaults.label}, with a token`,
+} as const;
 
 export async function spawnSecuredCairn(
   directory: string,

@@ -15,7 +15,7 @@ import { spawnBazelRemote } from '../peers/bazel-remote.js';
 import { closeAll, type ServerProcess } from '../processes.js';
 import { findProgram, missingPrograms } from '../programs.js';
 import { compare } from '../report.js';
-import { spawnSecuredCairn, withToken } from '../secured-cairn.js';
+import { largeCache, spawnSecuredCairn } from '../secured-cairn.js';
 
 const [outputBytesMin, outputBytesMax] = [2 ** 10, 2 ** 21];
 const baseline = 'bazel-remote, by default (zstd)';
@@ -36,7 +36,7 @@ function actionsOf(count: number): Promise<BazelAction[]> {
 }
 
 async function openCaches(directory: string): Promise<Cache[]> {
-  const server = await spawnSecuredCairn(join(directory, 'cairn'), ['--cache=100GiB']);
+  const server = await spawnSecuredCairn(join(directory, 'cairn'), largeCache.flags);
   const caches: Cache[] = [];
   for (const [name, mode] of [
     [baseline, 'zstd'],
@@ -46,7 +46,10 @@ async function openCaches(directory: string): Promise<Cache[]> {
     if (peer !== undefined) caches.push({ name, server: peer, flags: grpcCache(peer.grpcUrl) });
   }
   const target = caches.length > 0 && { cpuAtLeast: { [baseline]: 1 } };
-  return [...caches, { name: `Cairn, ${withToken}`, server, flags: grpcCache(server.url, server.token), ...target }];
+  return [
+    ...caches,
+    { name: `Cairn, ${largeCache.label}`, server, flags: grpcCache(server.url, server.token), ...target },
+  ];
 }
 
 export async function cachedBuild(directory: string, count: number, effort: Effort): Promise<string> {

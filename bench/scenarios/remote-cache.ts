@@ -1,4 +1,4 @@
-// Bazel's remote cache calls, against Cairn with accounts and against bazel-remote. Every written blob is new.
+// Bazel's remote cache calls, against a Cairn cache with accounts and against bazel-remote. Every written blob is new.
 
 import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ import * as api from '../peers/remote-execution.js';
 import { closeAll, type ServerProcess } from '../processes.js';
 import { describeMissing } from '../programs.js';
 import { formatBudget, formatNumber } from '../report.js';
-import { spawnSecuredCairn, withToken } from '../secured-cairn.js';
+import { largeCache, spawnSecuredCairn } from '../secured-cairn.js';
 
 const kib = 1024;
 const mib = 1024 * kib;
@@ -159,7 +159,7 @@ interface Row {
 
 /** `scale` is 1, or less for a quick run. `only` selects the calls whose titles it matches. */
 export async function remoteCache(directory: string, scale: number, effort: Effort, only = /./): Promise<string> {
-  const cairn = await spawnSecuredCairn(join(directory, 'cairn'), ['--gateway=bazel']);
+  const cairn = await spawnSecuredCairn(join(directory, 'cairn'), largeCache.flags);
   const peers = [
     await spawnBazelRemote(join(directory, 'bazel-remote'), { storage_mode: 'zstd' }),
     await spawnBazelRemote(join(directory, 'bazel-remote-uncompressed')),
@@ -203,8 +203,8 @@ function report(rows: readonly Row[], hasPeer: boolean): string {
   return [
     "## Remote cache: Bazel's calls",
     '',
-    `Cairn runs ${withToken}. The ratio compares its rate with that of bazel-remote as it starts by default, with zstd on ` +
-      'disk. The blobs are pieces of a real executable, named by SHA-256, and travel uncompressed in messages of 16 KiB. ' +
+    `Cairn runs ${largeCache.label}. The ratio compares its rate with that of bazel-remote as it starts by default, so both ` +
+      'have zstd on disk. The blobs are pieces of a real executable, named by SHA-256, and travel uncompressed in messages of 16 KiB. ' +
       `The client is this process, with 16 calls in flight; 4 for 1 MiB and batches, and 1 for 256 MiB. ${bazelRemoteDurability}.`,
     '',
     '| calls per second (µs of CPU time each) | connections | Cairn | bazel-remote | bazel-remote, uncompressed | ratio | budget |',
