@@ -78,6 +78,7 @@ describeWith('the overview in Chromium', 'chromium', browserPath, (path) => {
     await files.snapshot('docs/', 'docs');
     const page = await open(server.url);
     await page.getByText(/7[45](\.\d)?%, by deduplication/).waitFor();
+    await page.getByText('Saved, at least').waitFor();
     expect(await page.getByText('Hit rate').count()).toBe(0);
   });
 

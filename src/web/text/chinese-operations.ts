@@ -116,9 +116,9 @@ export const chineseOperations: typeof englishOperations = {
     storedBytes: '实际占用',
     storedIn: { local: '位于此服务器', replicated: '整个集群单份副本的估算值', bucket: '位于存储桶', tier: '本地副本' },
     limit: (size) => `，上限 ${size}`,
-    saved: '已节省',
+    saved: '至少已节省',
     savedBy: (percent) => `去重和压缩节省了 ${percent}`,
-    notSaved: '去重和压缩尚未节省空间',
+    notSaved: '未计入重复的数据块、缓存值和未命名的目录树',
     unknown: '暂时未知',
     sizesMeaning:
       '逻辑大小取文件和目录树所有版本的总大小与所有数据块总大小中的较大者。实际占用不含索引，也不含删除后尚未释放的空间。',

@@ -128,9 +128,9 @@ export const englishOperations = {
       tier: 'in local copies',
     },
     limit: (size: string) => `; limit ${size}`,
-    saved: 'Saved',
+    saved: 'Saved, at least',
     savedBy: (percent: string) => `${percent}, by deduplication and compression`,
-    notSaved: 'by deduplication and compression so far',
+    notSaved: 'not counting equal blobs, cache values and unnamed trees',
     unknown: 'Not known at present',
     sizesMeaning:
       'The logical size is that of all versions of files and trees, or that of all blobs if it is larger. The stored size leaves out indexes, and space that deletions have not freed yet.',
