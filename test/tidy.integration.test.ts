@@ -5,6 +5,7 @@ import { existsSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { isNightly, tierOf } from './ci/tiers.js';
+import { listedEntries } from './support/data-entries.js';
 import { projectRoot } from './support/project-root.js';
 import { parseFrozenNames, retiredWordFinder } from './support/retired-words.js';
 import {
@@ -261,6 +262,13 @@ describe('files', () => {
 
   it('relative links in Markdown resolve', () => {
     expect(markdown.flatMap(deadLinks)).toEqual([]);
+  });
+
+  // released.system.test.ts checks the other direction, on real directories.
+  it('the manual lists no entry of the data directory that the code does not name', () => {
+    const names = listedEntries.map((path) => path.replace('log/.', ''));
+    expect(names).toContain('table.clean');
+    expect(names.filter((name) => !sources.some(({ text }) => text.includes(`'${name}'`)))).toEqual([]);
   });
 
   it('the manual names earlier releases only in the upgrade and format pages', () => {

@@ -10,6 +10,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parseHash } from '../../src/base/digest.js';
 import { type ConnectOptions, connect, FileClient } from '../../src/client/client.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
+import { unlistedEntries } from '../support/data-entries.js';
 import { freePorts } from '../support/free-ports.js';
 import { packDirectory, unpackDirectory } from '../support/packed-directory.js';
 import { type Connected, readAll, type StoredNames, storeAll } from '../support/released-data.js';
@@ -92,6 +93,7 @@ async function expectWhole(archive: string, kind: string): Promise<string> {
   } finally {
     expect(await server.stop()).toBe(0);
   }
+  expect(await unlistedEntries(join(place, 'data')), 'entries that the manual lacks').toEqual([]);
   return place;
 }
 

@@ -11,6 +11,7 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it, vi } from 'vitest';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { compressibleBytes } from '../support/converted-blobs.js';
+import { unlistedEntries } from '../support/data-entries.js';
 import { freePorts } from '../support/free-ports.js';
 import { itRandom } from '../support/it-random.js';
 import { seededRandom } from '../support/random.js';
@@ -127,6 +128,10 @@ async function run({ kind, how, matches }: Case): Promise<void> {
 const among = (entries: readonly string[]) => (path: string) => entries.includes(path);
 const isOfBlobs = (path: string) => /^(l[^/]*|index|table[^/]*)$/.test(path);
 const directories = await Promise.all((['store', 'cache', 'node'] as const).map(prepare));
+
+it.each(directories)('$kind: has only entries that the manual lists', async ({ kind }) => {
+  expect(await unlistedEntries(join(root, kind))).toEqual([]);
+});
 
 const cases = directories.flatMap(({ kind, running, stopped }) => {
   const casesOf = (how: Case['how'], names: readonly string[]) =>
