@@ -58,7 +58,7 @@ const { quick = false, only, kept } = flags;
 const effort: Effort = quick ? { warmUps: 0, runs: 1 } : { warmUps: 1, runs: Number(flags.runs ?? 5) };
 if (!Number.isInteger(effort.runs) || effort.runs < 1) throw new Error('--runs must be a positive integer');
 /** Relative to dist-bench/bench/. */
-const resultsPath = fileURLToPath(new URL('../../bench/RESULTS.md', import.meta.url));
+const project = fileURLToPath(new URL('../../', import.meta.url));
 
 async function metadata(directory: string, scale: number): Promise<string> {
   const { scenarios, close } = await metadataScenarios(directory, scale);
@@ -172,7 +172,7 @@ async function run(name: string): Promise<string> {
     const section = await scenarios[name]!(directory);
     const seconds = (performance.now() - start) / 1000;
     const part = formatRecorded(section, effort, before, seconds);
-    if (!quick) await record(resultsPath, Object.keys(scenarios), name, part);
+    if (!quick) await record(project, Object.keys(scenarios), name, part);
     return `${section}\n${name}: ${seconds.toFixed(1)} s\n`;
   } finally {
     await rm(directory, { recursive: true, force: true });

@@ -3,7 +3,10 @@
 import { execFileSync } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { cpus, release, totalmem, type } from 'node:os';
+import { join } from 'node:path';
 import { hashEngine } from '../src/lib/blake3/hasher.js';
+import { drawChart } from './chart.js';
+import { compareWithPeers } from './comparison.js';
 import { type Effort, type Measurement, measure, type Scenario } from './harness.js';
 import { describeMissing } from './programs.js';
 import { summarize } from './summary.js';
@@ -89,8 +92,12 @@ function machine(): string {
   return `${hardware}; ${type()} ${release()}, Node ${process.versions.node}, BLAKE3 ${hashEngine.name}.`;
 }
 
-/** Replaces one scenario's section in the results file. Sections are kept in the order of `names`. */
-export async function record(path: string, names: readonly string[], name: string, part: string): Promise<void> {
+/** The files that a run writes, relative to the project. */
+export const [resultsFile, chartFile] = ['bench/RESULTS.md', 'bench/comparison.svg'];
+
+/** Replaces one scenario's section in the results file, and draws the chart again. Sections are kept in the order of `names`. */
+export async function record(project: string, names: readonly string[], name: string, part: string): Promise<void> {
+  const path = join(project, resultsFile);
   const recorded = new Map<string, string>();
   const text = await readFile(path, 'utf8').catch(() => '');
   for (const [, known, body] of text.matchAll(/<!-- (\S+) -->\n([\s\S]*?)<!-- end -->/g)) recorded.set(known!, body!);
@@ -101,6 +108,7 @@ export async function record(path: string, names: readonly string[], name: strin
   });
   const results = parts.join('\n');
   await writeFile(path, headerFor(results) + results);
+  await writeFile(join(project, chartFile), drawChart(compareWithPeers(results)));
 }
 
 function commit(): string {

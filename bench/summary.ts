@@ -1,5 +1,5 @@
 // The summary on top of RESULTS.md. Its figures come from the recorded sections, so it is current after a run of any one
-// scenario. README repeats some of its rows.
+// scenario. The comparison in README takes some of its rows.
 
 /** Finds the cells of Cairn and of a peer. */
 type Lookup = (results: string, peer: string) => readonly (string | undefined)[];
@@ -82,14 +82,30 @@ const headlines: readonly Headline[] = [
   ],
 ];
 
+export interface Figures {
+  /** As recorded, with separators of thousands. */
+  readonly ours: string;
+  readonly theirs: string;
+  /** Above 1 if Cairn is better, whether that is the higher figure or the lower. */
+  readonly ratio: number;
+}
+
+/** The figures of the headline whose label has these first words. Undefined if its scenario or this peer was not recorded. */
+export function findFigures(results: string, start: string, peer: string): Figures | undefined {
+  const [, better, , lookup] = headlines.find(([label]) => label.startsWith(start))!;
+  const [ours, theirs] = lookup(results, peer).map((cell) => /^[\d,.]+/.exec(cell ?? '')?.[0]);
+  if (ours === undefined || theirs === undefined) return undefined;
+  const quotient = Number(ours.replaceAll(',', '')) / Number(theirs.replaceAll(',', ''));
+  return { ours, theirs, ratio: better === 'higher' ? quotient : 1 / quotient };
+}
+
 /** A row whose scenario or peer was not recorded says so. */
 export function summarize(results: string): string {
-  const lines = headlines.map(([label, better, peer, lookup]) => {
-    const [ours, theirs] = lookup(results, peer).map((cell) => /^[\d,.]+/.exec(cell ?? '')?.[0]);
-    if (ours === undefined || theirs === undefined) return `| ${label} | not recorded | | ${peer} |`;
-    const lead = Number(ours.replaceAll(',', '')) - Number(theirs.replaceAll(',', ''));
-    const loses = better === 'higher' ? lead < 0 : lead > 0;
-    return `| ${label} | ${loses ? `**${ours}**` : ours} | ${theirs} | ${peer} |`;
+  const lines = headlines.map(([label, , peer]) => {
+    const figures = findFigures(results, label, peer);
+    if (figures === undefined) return `| ${label} | not recorded | | ${peer} |`;
+    const { ours, theirs, ratio } = figures;
+    return `| ${label} | ${ratio < 1 ? `**${ours}**` : ours} | ${theirs} | ${peer} |`;
   });
   return ['| | Cairn | Peer | |', '|---|---:|---:|---|', ...lines].join('\n');
 }

@@ -36,10 +36,3 @@ it('is complete and current in RESULTS.md', () => {
   expect(summarize(results)).not.toContain('not recorded');
   expect(results).toContain(summarize(results));
 });
-
-it("has every row of README's comparison", () => {
-  const [, section] = /^## Performance\n(.*?)^## /ms.exec(readProjectFile('README.md'))!;
-  const rows = section!.match(/^\|.*/gm)!;
-  expect(rows.length).toBeGreaterThan(8);
-  expect(summarize(results).split('\n')).toEqual(expect.arrayContaining(rows));
-});

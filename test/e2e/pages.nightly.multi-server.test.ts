@@ -179,6 +179,19 @@ describeWith('the examples of the manual', 'curl', curl, () => {
     expect(await bash('curl --range', 'README.md')).toMatch(/\nApache License$/);
   });
 
+  it("print README's transcript", async () => {
+    const lines = exampleWith('$ bin/cairn sync', 'README.md').split('\n');
+    const commands = lines.filter((line) => line.startsWith('$ ')).map((line) => line.slice(2));
+    const shown = lines.filter((line) => !line.startsWith('$ ')).join('\n');
+    const fresh = await start(`cairn serve --listen 127.0.0.1:0 --data ${join(directory, 'transcript')}`);
+    onTestFinished(() => fresh.stop());
+    const printed = await run('bash', strict, ['exec 2>&1', ...commands].join('\n'), fresh.urls[0]);
+    // The file is random, so its digest and its chunks vary, as the times do. The units of the sizes remain.
+    const withoutVarying = (text: string) =>
+      text.replace(/(?<=blake3:)\w{64}|[\d.]+(?= (s,|KiB sent|MiB saved))/g, '…');
+    expect(withoutVarying(printed), printed).toBe(withoutVarying(shown));
+  });
+
   it('use blobs and streams over HTTP', async () => {
     expect(await bash('Range: bytes=1-3', 'docs/guides/http.md')).toMatch(/ell$/);
     expect(await bash('streams/letters', 'docs/guides/streams.md')).toMatch(/"size":4}\nne .*"size":7}\none two$/s);
@@ -484,8 +497,9 @@ describeWith('the examples of the manual', 'curl', curl, () => {
   });
 
   it('include no shell example that was not run', () => {
-    // newcomer.system.test.ts and install.system.test.ts run these.
+    // newcomer.system.test.ts, install.system.test.ts and .ci/run run these.
     exampleWith('npm ci && npm start', 'README.md');
+    exampleWith('npm ci && npm test', 'README.md');
     exampleWith('tar -xzf', 'README.md');
     exampleWith('tar -xzf', 'docs/operating/deploy.md');
     const commands = examples.filter(({ language }) => language === '');

@@ -17,6 +17,7 @@ const extras = [
   'buf.yaml',
   'bench/README.md',
   'bench/RESULTS.md',
+  'bench/comparison.svg',
   'examples',
   'sdk/checkout-cases.json',
   'sdk/go',

@@ -1,0 +1,46 @@
+import { expect, it } from 'vitest';
+import { drawChart } from '../../bench/chart.js';
+import { compareWithPeers, formatComparison } from '../../bench/comparison.js';
+import { chartFile, resultsFile } from '../../bench/report.js';
+import { readProjectFile } from '../support/source-tree.js';
+
+const recorded = compareWithPeers(readProjectFile(resultsFile));
+
+const sample = compareWithPeers(`## Full cache
+
+| at a steady rate | Cairn | bazel-remote |
+| CPU seconds | 4,000 | 1,000 |
+
+## Small reads over HTTP
+
+| responses per second | median |
+| GET, by default | 400 |
+| bazel-remote, by default | 10 |
+| bazel-remote, uncompressed | 100 |`);
+
+it('has a ratio above 1 only where Cairn is better, and omits what was not recorded', () => {
+  expect(sample.map(({ peer, ratio }) => [peer, ratio])).toEqual([
+    ['bazel-remote', 0.25],
+    ['bazel-remote, uncompressed', 4],
+  ]);
+});
+
+it('draws a loss and a win by the same factor equally long, on the two sides of 1', () => {
+  const [loss, win] = ['loss', 'win'].map((kind) => {
+    const [, x, width] = new RegExp(`<rect class="${kind}" x="(\\d+)" \\S+ width="(\\d+)"`).exec(drawChart(sample))!;
+    return { x: Number(x), width: Number(width) };
+  });
+  expect(loss!.width).toBeGreaterThan(0);
+  expect(win).toEqual({ x: loss!.x + loss!.width, width: loss!.width });
+});
+
+it('has a chart of the recorded results', () => {
+  expect(recorded).toHaveLength(8);
+  expect(readProjectFile(chartFile)).toBe(drawChart(recorded));
+});
+
+it("is README's table", () => {
+  const [, section] = /^## Performance\n(.*?)^## /ms.exec(readProjectFile('README.md'))!;
+  expect(section).toContain(`](${chartFile})`);
+  expect(section!.match(/^\|.*/gm)!.join('\n')).toBe(formatComparison(recorded));
+});
