@@ -9,6 +9,7 @@
 //                      worker: DelegatedDeletes, which sends each delete to the main thread's guard
 //                      tier: DelegatedDeletes, which sends it to the upstream
 //   LeasingStore       grants leases (in a cache) and records holds, both in memory that all threads share
+//   DurableLeaseStore  in a cache, inside LeasingStore: delays a result until its lease would survive a crash
 //   backend            see below
 //
 //   backend      main thread                                   worker
