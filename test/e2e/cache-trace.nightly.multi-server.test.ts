@@ -1,6 +1,7 @@
 // The benchmark's trace of builds against a full cache, while an operator works on it and servers fail. The cache grows
 // with the duration, up to 1 GiB.
 
+import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect } from 'vitest';
@@ -106,6 +107,15 @@ async function backUpAndScrub(server: string, directory: string): Promise<void> 
   }
 }
 
+/** Deletes every third file of a large blob, as a careless cleanup job would. The outputs of a short run are too small for files. */
+async function deleteBlobFiles(data: string, { cacheBytes }: Builds): Promise<void> {
+  if (cacheBytes < 128 * mib) return;
+  const entries = await readdir(join(data, 'large'), { recursive: true, withFileTypes: true });
+  const doomed = entries.filter((entry) => entry.isFile()).filter((_, index) => index % 3 === 0);
+  expect(doomed.length).toBeGreaterThan(0);
+  for (const { parentPath, name } of doomed) await rm(join(parentPath, name), { force: true });
+}
+
 async function expectFull(urls: readonly string[], { cacheBytes, client }: Builds): Promise<void> {
   for (const bytes of await metric(urls, 'cairn_store_stored_bytes')) {
     expect(bytes).toBeLessThan(cacheBytes);
@@ -125,7 +135,8 @@ itChaos('one server refuses nothing, and serves no wrong byte', 10, (chaos) =>
     let server = await startCairnServer(flags, installed);
     try {
       await builds.runUntilEviction([server.url], 0.5);
-      await builds.run([server.url], 0.35, () => backUpAndScrub(server.url, directory));
+      await builds.run([server.url], 0.1, () => deleteBlobFiles(join(directory, 'data'), builds));
+      await builds.run([server.url], 0.25, () => backUpAndScrub(server.url, directory));
       await builds.run([server.url], 0, async () => {
         await delay(500);
         builds.isServerDown = true;
