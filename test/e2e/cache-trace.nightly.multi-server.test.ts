@@ -107,7 +107,7 @@ async function backUpAndScrub(server: string, directory: string): Promise<void> 
   }
 }
 
-/** Deletes every third file of a large blob, as a careless cleanup job would. The outputs of a short run are too small for files. */
+/** Deletes every third file of a large blob, as a careless cleanup job would. The small cache of a short run may have none. */
 async function deleteBlobFiles(data: string, { cacheBytes }: Builds): Promise<void> {
   if (cacheBytes < 128 * mib) return;
   const entries = await readdir(join(data, 'large'), { recursive: true, withFileTypes: true });

@@ -2,7 +2,8 @@
 // while it is stopped. The server reports its status before any read or scrub, gets old and new uploads, and collects.
 //   - What it acknowledges ten seconds after the harm is never lost.
 //   - Healthy means readable.
-//   - Nothing intact is destroyed: all data reads back once the entries are put back.
+//   - Nothing intact is destroyed: all data reads back once the entries are put back. Only a cache may have forgotten a value
+//     whose file it missed, and only if no name references it.
 
 import { statSync } from 'node:fs';
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
@@ -78,6 +79,11 @@ async function exercise(url: string, earlier: readonly Upload[], fresh: readonly
   return { isHealthy, acknowledged };
 }
 
+/** Whether the upload had a file in `large/` before the harm, and has no name. */
+function isLargeValue(each: Upload): boolean {
+  return stored.includes(each) && each.bytes.length > 65_536 && !each.path.startsWith('/files/');
+}
+
 interface Case {
   readonly kind: Kind;
   readonly name: string;
@@ -114,12 +120,13 @@ async function run({ kind, how, matches }: Case): Promise<void> {
     }));
   if (!restarted?.isHealthy) {
     await putBack(data, aside, moved);
+    const kept = kind === 'cache' && moved.includes('large') ? all.filter((each) => !isLargeValue(each)) : all;
     await using(await start(kind, data), async (url) => {
       await cairn(url, 'scrub', '--now');
       // A node without peers serves no keys while its store counts as lost.
       if (kind === 'node') await cairn(url, 'cluster', 'accept-loss', '--yes');
       await cairn(url, 'gc', '--accept-loss', '--trust-metadata');
-      await eventually(async () => expect(await unreadable(url, all), 'destroyed').toEqual([]));
+      await eventually(async () => expect(await unreadable(url, kept), 'destroyed').toEqual([]));
     });
   }
   await rm(home, { recursive: true });
