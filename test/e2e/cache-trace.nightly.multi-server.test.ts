@@ -135,8 +135,8 @@ itChaos('one server refuses nothing, and serves no wrong byte', 10, (chaos) =>
     let server = await startCairnServer(flags, installed);
     try {
       await builds.runUntilEviction([server.url], 0.5);
-      await builds.run([server.url], 0.1, () => deleteBlobFiles(join(directory, 'data'), builds));
       await builds.run([server.url], 0.25, () => backUpAndScrub(server.url, directory));
+      await builds.run([server.url], 0.1, () => deleteBlobFiles(join(directory, 'data'), builds));
       await builds.run([server.url], 0, async () => {
         await delay(500);
         builds.isServerDown = true;
