@@ -199,6 +199,11 @@ describe('files', () => {
     expect([...escapes, ...matchesIn(paths, /@ts-(ignore|expect-error|nocheck)/)]).toEqual([]);
   });
 
+  it("the libraries recognize errors with isError, which also works in a test runner's sandbox", () => {
+    const paths = sources.map(({ path }) => path).filter((path) => !/^src\/(web\/|cli\/|base\/errors\.ts)/.test(path));
+    expect(matchesIn(paths, /instanceof Error\b/)).toEqual([]);
+  });
+
   // V8 allocates such a function in the old generation, where it keeps all that it captures until a full collection.
   it('code that runs for each request assigns no function literal to a property', () => {
     const forEachRequest =

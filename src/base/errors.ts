@@ -140,6 +140,11 @@ export function withMessage(cause: unknown, message: string): CairnError {
   return new CairnError(errorCode(cause), message, { cause, reason: errorReason(cause) });
 }
 
+/** Also true for an error from another realm. In a test runner's sandbox, Node's own errors are such errors. */
+export function isError(value: unknown): value is Error {
+  return value instanceof Error || /^\[object (Error|DOMException)\]$/.test(Object.prototype.toString.call(value));
+}
+
 export function errorReason(error: unknown): ErrorReason | undefined {
   return error instanceof CairnError ? error.reason : undefined;
 }

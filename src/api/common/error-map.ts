@@ -12,6 +12,7 @@ import {
   errorCodeHeader,
   errorReason,
   errorReasonHeader,
+  isError,
 } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
@@ -188,7 +189,7 @@ export function toLumeoError(error: unknown, now: number): LumeoError {
 /** `publicMessage`, with the code and call of the system error that caused the failure. Neither reveals a path. */
 export function publicMessageWithCause(error: unknown): string {
   const seen = new Set<Error>();
-  for (let cause = error; cause instanceof Error && !seen.has(cause); cause = cause.cause) {
+  for (let cause = error; isError(cause) && !seen.has(cause); cause = cause.cause) {
     seen.add(cause);
     const { code, syscall } = cause as NodeJS.ErrnoException;
     // Node appends the program's path to the call `spawn`.

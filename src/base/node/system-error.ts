@@ -1,6 +1,6 @@
 // Maps system errors to Cairn's error codes. Uses only the error's code, since messages differ between systems.
 
-import type { ErrorCode } from '../errors.js';
+import { type ErrorCode, isError } from '../errors.js';
 
 /** Errors that have their own code; all others are `storage`. */
 const codes: Readonly<Record<string, ErrorCode>> = {
@@ -12,7 +12,7 @@ const codes: Readonly<Record<string, ErrorCode>> = {
 
 /** Returns the system error code, such as `ENOENT`, or undefined for any other error. */
 export function systemCode(error: unknown): string | undefined {
-  const isSystems = error instanceof Error && 'syscall' in error && 'code' in error;
+  const isSystems = isError(error) && 'syscall' in error && 'code' in error;
   return isSystems && typeof error.code === 'string' ? error.code : undefined;
 }
 

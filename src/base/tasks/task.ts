@@ -4,7 +4,7 @@
 import { deferred } from '../async/deferred.js';
 import { throwIfCanceled } from '../async/interruptible.js';
 import { type Clock, nextTurn, sleep } from '../clock.js';
-import { CairnError } from '../errors.js';
+import { CairnError, isError } from '../errors.js';
 import { limits } from '../limits.js';
 import type { BackgroundTime } from './background-time.js';
 import type { TaskState, TaskStatus } from './task-status.js';
@@ -202,7 +202,7 @@ export class Task {
   warn(error: unknown): void {
     const { name, logLevel = 'warn' } = this.spec;
     this.#lastError = { at: this.deps.clock.now(), error };
-    const message = error instanceof Error ? error.message : String(error);
+    const message = isError(error) ? error.message : String(error);
     if (message === this.#loggedMessage) return;
     this.#loggedMessage = message;
     this.deps.report(logLevel, `the background task ${name} failed`, { task: name, err: error });

@@ -3,6 +3,7 @@
 
 import { closeSync, constants, fstatSync, lstatSync, openSync, readlinkSync, readSync } from 'node:fs';
 import { hashHex } from '../../base/digest.js';
+import { isError } from '../../base/errors.js';
 import { createHasher, hashBytes } from '../../lib/blake3/hasher.js';
 import { unwritable } from '../local/unwritable.js';
 import { hasPermissions } from './file-permissions.js';
@@ -73,7 +74,7 @@ export function examine(entries: readonly (ExpectedFile | ExpectedLink)[]): Exam
       return 'target' in entry ? examineLink(entry) : examineFile(entry);
     } catch (error) {
       if (errorName(error) === 'ENOENT') return ['missing'];
-      return { failure: error instanceof Error ? error.message.split(', ')[0]! : String(error) };
+      return { failure: isError(error) ? error.message.split(', ')[0]! : String(error) };
     }
   });
 }

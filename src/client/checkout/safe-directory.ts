@@ -22,7 +22,7 @@ import {
   rmdirSync,
   unlinkSync,
 } from 'node:fs';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, isError } from '../../base/errors.js';
 
 export type EntryKind = 'file' | 'directory' | 'symlink' | 'other';
 
@@ -229,5 +229,5 @@ function kindOf(entry: { isFile(): boolean; isDirectory(): boolean; isSymbolicLi
 
 /** The code of a system error, such as `ENOENT`. */
 export function errorName(error: unknown): string | undefined {
-  return error instanceof Error && 'code' in error ? String(error.code) : undefined;
+  return isError(error) && 'code' in error ? String(error.code) : undefined;
 }

@@ -4,7 +4,7 @@
 import { type ClientHttp2Session, connect, constants, type OutgoingHttpHeaders } from 'node:http2';
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { Clock } from '../../base/clock.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, isError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Address } from '../transport/address.js';
 import { type ConnectOptions, tlsOptions } from '../transport/connect-options.js';
@@ -88,7 +88,7 @@ export class Http2Session implements Session {
 
   /** True if the call failed because the server or its proxy supports only HTTP/1.1. */
   wantsHttp1({ cause }: CairnError): boolean {
-    const code = cause instanceof Error && 'code' in cause ? cause.code : undefined;
+    const code = isError(cause) && 'code' in cause ? cause.code : undefined;
     return !this.#hasSettings && (code === 'ERR_HTTP2_ERROR' || code === noCommonProtocol);
   }
 

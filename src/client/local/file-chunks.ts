@@ -1,7 +1,7 @@
 // Reads a file in large chunks with double buffering, so that disk reads overlap with the caller's work.
 
 import { type FileHandle, open } from 'node:fs/promises';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, isError } from '../../base/errors.js';
 import { freeBuffer } from '../../base/node/buffers.js';
 
 const chunkBytes = 1024 * 1024;
@@ -60,6 +60,6 @@ async function readAt(file: FileHandle, path: string, buffer: Uint8Array, positi
 }
 
 export function unreadable(path: string, error: unknown): CairnError {
-  const reason = error instanceof Error ? error.message : String(error);
+  const reason = isError(error) ? error.message : String(error);
   return new CairnError('failed_precondition', `cannot read ${path}: ${reason}`, { cause: error });
 }

@@ -4,6 +4,7 @@
 
 import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
 import { type Digest, hashLength } from '../../base/digest.js';
+import { isError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import { BlobPacker } from '../blobs/blob-pack.js';
@@ -29,7 +30,7 @@ export async function readFiles({ paths: joined, buffer }: ReadTask): Promise<Re
       files.push(file);
     } catch (error) {
       files.push(undefined);
-      failures.set(i, error instanceof Error ? error.message : String(error));
+      failures.set(i, isError(error) ? error.message : String(error));
     }
   }
   return { count: files.length, failures, ...columnsOf(files), envelope: packer.finish() };

@@ -1,6 +1,6 @@
 // Turns connection errors into messages that suggest a fix.
 
-import { CairnError } from '../../base/errors.js';
+import { CairnError, isError } from '../../base/errors.js';
 import type { Address } from './address.js';
 
 interface Reason {
@@ -69,10 +69,9 @@ const reasons: Readonly<Record<string, Reason>> = {
 export function connectionFailure(cause: unknown, address: Address): CairnError {
   if (cause instanceof CairnError) return cause;
   // An HTTP/2 stream only reports that it was cancelled. Its cause has the reason.
-  if (cause instanceof Error && cause.cause instanceof Error) return connectionFailure(cause.cause, address);
+  if (isError(cause) && isError(cause.cause)) return connectionFailure(cause.cause, address);
   const reason = cause === undefined ? ended : reasonOf(cause);
-  const message =
-    reason?.describe(address) ?? `${address.host}: ${cause instanceof Error ? cause.message : String(cause)}`;
+  const message = reason?.describe(address) ?? `${address.host}: ${isError(cause) ? cause.message : String(cause)}`;
   return new CairnError('unavailable', message, { cause });
 }
 
@@ -101,6 +100,6 @@ export function foreignResponse(status: number, { host }: Address): string {
 }
 
 function reasonOf(cause: unknown): Reason | undefined {
-  const code = cause instanceof Error && 'code' in cause ? String(cause.code) : '';
+  const code = isError(cause) && 'code' in cause ? String(cause.code) : '';
   return Object.hasOwn(reasons, code) ? reasons[code] : undefined;
 }

@@ -1,7 +1,7 @@
 // Maps gRPC statuses back to Cairn's error codes. Several codes share a status, so the server also sends the exact code
 // in a header. Without it, as for batch items, the table gives the most common code, which callers may refine.
 
-import { CairnError, type ErrorCode, errorCodes } from '../../base/errors.js';
+import { CairnError, type ErrorCode, errorCodes, isError } from '../../base/errors.js';
 
 /** Errors that end any bulk transfer, because its other items would fail too. */
 export const fatalTransferCodes: readonly ErrorCode[] = [
@@ -88,7 +88,7 @@ export function isBrokenConnection({ code }: CairnError): boolean {
 /** Wraps an error from the caller's content source as `failed_precondition`, unless it is already a `CairnError`. */
 export function sourceError(error: unknown): CairnError {
   if (error instanceof CairnError) return error;
-  const reason = error instanceof Error ? error.message : String(error);
+  const reason = isError(error) ? error.message : String(error);
   return new CairnError('failed_precondition', `the source failed: ${reason}`, { cause: error });
 }
 

@@ -3,7 +3,7 @@
 
 import fs from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { CairnError, type ErrorCode, type ErrorReason } from '../../base/errors.js';
+import { CairnError, type ErrorCode, type ErrorReason, isError } from '../../base/errors.js';
 import { errorCodeOf, permissionAdvice, systemCode } from '../../base/node/system-error.js';
 
 const closed: ReadonlySet<unknown> = new Set([
@@ -50,8 +50,8 @@ interface Cause {
 /** abstract-level wraps an error on opening into one that only says that opening failed. */
 function rootCause(error: unknown): Cause {
   let root = error;
-  while (root instanceof Error && root.cause instanceof Error) root = root.cause;
-  if (!(root instanceof Error)) return { code: undefined, message: String(root), system: undefined };
+  while (isError(root) && isError(root.cause)) root = root.cause;
+  if (!isError(root)) return { code: undefined, message: String(root), system: undefined };
   return { code: 'code' in root ? root.code : undefined, message: root.message, system: systemCode(root) };
 }
 

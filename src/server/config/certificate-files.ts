@@ -7,7 +7,7 @@ import { createSecureContext } from 'node:tls';
 import type { Certificates } from '../../api/listener/tls-server.js';
 import { type Clock, parseTime } from '../../base/clock.js';
 import { decodeText } from '../../base/decode-text.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, isError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { TlsFiles } from './config.js';
 import type { createLogger } from './logger.js';
@@ -118,7 +118,7 @@ async function withTlsError<T>(path: string, work: () => Promise<T> | T): Promis
   try {
     return await work();
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause);
+    const reason = isError(cause) ? cause.message : String(cause);
     throw new CairnError('failed_precondition', `${path} cannot be used for TLS: ${reason}`, { cause });
   }
 }

@@ -9,7 +9,7 @@
 
 import type { MessagePort } from 'node:worker_threads';
 import { type Deferred, deferred } from '../../base/async/deferred.js';
-import { CairnError, type ErrorCode, type ErrorReason, type ErrorSubject } from '../../base/errors.js';
+import { CairnError, type ErrorCode, type ErrorReason, type ErrorSubject, isError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { TransientMap } from '../../base/transient-map.js';
 
@@ -198,7 +198,7 @@ export class Channel<Local, Peer> {
 
 export function toPlainError(error: unknown): PlainError {
   if (!(error instanceof CairnError)) {
-    return { code: 'internal', message: error instanceof Error ? error.message : String(error), subject: undefined };
+    return { code: 'internal', message: isError(error) ? error.message : String(error), subject: undefined };
   }
   const { code, message, subject, reason, publicMessage } = error;
   return { code, message, subject, reason, publicMessage };

@@ -3,7 +3,7 @@
 
 import { ReadableStream } from 'node:stream/web';
 import { type Locker, Server } from '@tus/server';
-import { CairnError, type ErrorCode } from '../../../base/errors.js';
+import { CairnError, type ErrorCode, isError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { authorizeUpload } from '../../auth/file-access.js';
 import { authorizeName, type Principal } from '../../auth/principal.js';
@@ -130,7 +130,7 @@ function headersOf(response: Response): Record<string, string> {
 
 /** `@tus/server` fails with a status and a text, whereas an upload session throws an `Error`. */
 function refusalOf(failure: unknown, status: number, text: string, headers: Record<string, string>): Refusal {
-  if (failure instanceof Error) return new Refusal(failure, headers);
+  if (isError(failure)) return new Refusal(failure, headers);
   return new Refusal(new CairnError(codeOf[status] ?? 'invalid_argument', text.trim()), headers, status);
 }
 

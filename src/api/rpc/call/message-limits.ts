@@ -8,7 +8,7 @@ import { createGunzip } from 'node:zlib';
 import type { DescMessage, DescMethod } from '@bufbuild/protobuf';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { concatBytes } from '../../../base/bytes.js';
-import { CairnError } from '../../../base/errors.js';
+import { CairnError, isError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { AgentService } from '../../../gen/cairn/v1/agent_service_pb.js';
 import { BlobService } from '../../../gen/cairn/v1/blob_service_pb.js';
@@ -161,5 +161,5 @@ export class MessageCost {
 
 /** Matches Connect's error for an undecodable message. */
 export function malformedMessage(cause: unknown): ConnectError {
-  return new ConnectError(`parse binary: ${cause instanceof Error ? cause.message : cause}`, Code.Internal);
+  return new ConnectError(`parse binary: ${isError(cause) ? cause.message : cause}`, Code.Internal);
 }
