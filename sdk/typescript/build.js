@@ -1,15 +1,17 @@
-// Builds this package's dist/ from the project's compiled client. Packages that load files at run time are
-// dependencies. Of the others, only the code in use is bundled.
+// Builds this package's dist/, or the directory in the argument, from the project's compiled client. Add-ons and the
+// worker pool are dependencies. Of the others, only the code in use is bundled.
 
 import { copyFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { buildLibrary, bundleClient } from '../../dist-tools/build/library.js';
-import { manifestOf, project } from '../../dist-tools/project.js';
+import { bundle } from '../../dist-tools/build/bundle.js';
+import { buildLibrary } from '../../dist-tools/build/library.js';
+import { compiled, manifestOf, project } from '../../dist-tools/project.js';
 
-const output = fileURLToPath(new URL('dist', import.meta.url));
+const home = fileURLToPath(new URL('.', import.meta.url));
+const output = process.argv[2] ?? join(home, 'dist');
 const dependenciesOf = (manifest) => ({ ...manifest.dependencies, ...manifest.optionalDependencies });
-const manifest = manifestOf(dirname(output));
+const manifest = manifestOf(home);
 
 /** The package must install the versions that the project tests. */
 function checkVersions() {
@@ -25,6 +27,6 @@ function checkVersions() {
 
 checkVersions();
 await buildLibrary(output);
-const entries = ['client.js', 'sync/sync-worker.js', 'checkout/entry-worker.js'];
-await bundleClient(join(output, 'node'), 'node', entries, Object.keys(dependenciesOf(manifest)));
+const [client, ...workers] = ['client.js', 'sync/sync-worker.js', 'checkout/entry-worker.js'].map((entry) => join(compiled, 'client', entry));
+await bundle(join(output, 'node'), { modules: [client, ...workers], commonJs: [client], platform: 'node', external: Object.keys(dependenciesOf(manifest)) });
 copyFileSync(join(project, 'LICENSE'), join(output, 'LICENSE'));

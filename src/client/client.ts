@@ -1,5 +1,7 @@
 // The library's entry point for Node: `import { connect } from 'cairn'`. Browsers use browser.ts.
 
+/// <reference types="node" preserve="true" />
+
 export { type BlobHash, type Digest, formatDigest, formatHash, parseHash, toDigest } from '../base/digest.js';
 export { CairnError, type ErrorCode, type ErrorReason } from '../base/errors.js';
 export type { TreeOmissions } from '../base/tree-omissions.js';

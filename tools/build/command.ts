@@ -5,10 +5,9 @@ import { existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Plugin, RolldownPluginOption } from 'rolldown';
 import { compiled, project, toolsBuildInfo } from '../project.js';
-import { writeNotices } from './notices.js';
 
 /** Packages that load their own files at run time (native code, worker modules) cannot be bundled. */
-const leftAlone = /^(@napi-rs\/|blake3-wasm|fs-native-extensions|level|pino|piscina)/;
+const leftAlone = /^(@napi-rs\/|fs-native-extensions|level|pino|piscina)/;
 
 /**
  * An `import` of `node:http` evaluates its lazy exports, for which Node 22 and later load all of `fetch`: a tenth of a command's
@@ -23,28 +22,27 @@ const lazyHttp: Plugin = {
 export interface BundleOptions {
   /** Additional entry points. */
   readonly more?: readonly string[];
+  /** Those of them that are also bundled as CommonJS. */
+  readonly commonJs?: readonly string[];
   readonly plugins?: RolldownPluginOption;
 }
 
 /** Replaces `directory`, which must be two levels below the package root. */
-export async function bundleCommand(directory: string, { more = [], plugins }: BundleOptions = {}): Promise<void> {
+export async function bundleCommand(
+  directory: string,
+  { more = [], commonJs = [], plugins }: BundleOptions = {},
+): Promise<void> {
   if (isCurrent(directory, more)) return;
-  const { build } = await import('rolldown');
+  const { bundle } = await import('./bundle.js');
   // Build in a temporary directory, so that an interrupted build leaves no partial bundle.
   const unfinished = `${directory}-${process.pid}`;
-  const { output } = await build({
-    input: [join(compiled, 'cli/main.js'), ...more, ...threads()],
+  await bundle(unfinished, {
+    modules: [join(compiled, 'cli/main.js'), ...more, ...threads()],
+    commonJs,
     platform: 'node',
     external: leftAlone,
     plugins: [lazyHttp, plugins],
-    // One flat directory, because worker entry points are resolved relative to the module that starts them.
-    output: { dir: unfinished, entryFileNames: '[name].js', comments: false },
-    logLevel: 'warn',
   });
-  writeNotices(
-    unfinished,
-    output.flatMap((chunk) => (chunk.type === 'chunk' ? chunk.moduleIds : [])),
-  );
   rmSync(directory, { recursive: true, force: true });
   renameSync(unfinished, directory);
 }
@@ -56,7 +54,8 @@ export async function bundlePackage(): Promise<void> {
   const { buildLibrary } = await import('./library.js');
   const server = 'server/embedded-server.js';
   await buildLibrary(join(compiled, 'library'), { modules: [server], external: /^(node:|@bufbuild\/|@connectrpc\/)/ });
-  await bundleCommand(directory, { more: [join(compiled, 'client/client.js'), join(compiled, server)] });
+  const libraries = [join(compiled, 'client/client.js'), join(compiled, server)];
+  await bundleCommand(directory, { more: libraries, commonJs: libraries });
 }
 
 function isCurrent(directory: string, more: readonly string[]): boolean {

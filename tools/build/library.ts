@@ -4,9 +4,8 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { build, type ExternalOption } from 'rolldown';
 import { compiled } from '../project.js';
-import { writeNotices } from './notices.js';
+import { bundle } from './bundle.js';
 
 /** A program passes the descriptors to its own copy of this package, whose types match no other copy's. */
 const protobuf = /^@bufbuild\/protobuf/;
@@ -24,35 +23,13 @@ export async function buildLibrary(
   { modules = [], external = /^node:/ }: LibraryTypes = {},
 ): Promise<void> {
   rmSync(directory, { recursive: true, force: true });
-  await bundleClient(join(directory, 'browser'), 'browser', ['browser.js'], []);
-  await bundleClient(join(directory, 'proto'), 'browser', ['proto.js'], protobuf);
+  await bundle(join(directory, 'browser'), { modules: [join(compiled, 'client/browser.js')], platform: 'browser' });
+  const proto = [join(compiled, 'client/proto.js')];
+  await bundle(join(directory, 'proto'), { modules: proto, commonJs: proto, platform: 'browser', external: protobuf });
   copyTypes(join(directory, 'proto'), join(compiled, 'client/proto.js'), protobuf);
   for (const module of ['client/client.js', 'client/browser.js', ...modules]) {
     copyTypes(join(directory, 'types'), join(compiled, module), external);
   }
-}
-
-/** The output is flat, because workers are resolved relative to a chunk. */
-export async function bundleClient(
-  directory: string,
-  platform: 'node' | 'browser',
-  entries: readonly string[],
-  external: ExternalOption,
-): Promise<void> {
-  const { output } = await build({
-    input: entries.map((entry) => join(compiled, 'client', entry)),
-    platform,
-    external,
-    // With the annotations, an application's bundler drops what it does not use.
-    output: { dir: directory, comments: { annotation: true, jsdoc: false, legal: false } },
-    logLevel: 'warn',
-    // Some imports are dynamic so that the command starts faster. The library loads those modules anyway.
-    checks: { ineffectiveDynamicImport: false },
-  });
-  writeNotices(
-    directory,
-    output.flatMap((chunk) => (chunk.type === 'chunk' ? chunk.moduleIds : [])),
-  );
 }
 
 /** Copies the declarations of a module and of all that they import. Returns the module's path among the copies. */

@@ -23,7 +23,11 @@ function noticeOf(root: string, modules: readonly string[]): string {
     .map((entry) => join(entry.parentPath, entry.name))
     .filter((path) => !relative(root, path).includes('node_modules'));
   const read = (path: string) => readFileSync(path, 'utf8');
-  // A package without a license file has its notices at the top of each module.
-  const texts = files.length > 0 ? files.map(read) : modules.map((path) => /^(\/\/.*\n)*/.exec(read(path))![0]);
+  // A package without a license file has its notices at the top of each module, or for WebAssembly in its README.
+  const noticeIn = (path: string) =>
+    path.endsWith('.wasm')
+      ? /^## License.*/ms.exec(read(join(root, 'README.md')))![0]
+      : /^(\/\/.*\n)*/.exec(read(path))![0];
+  const texts = files.length > 0 ? files.map(read) : modules.map(noticeIn);
   return [`Bundled: ${name} ${version}, ${license}`, ...new Set(texts)].join('\n\n');
 }

@@ -1,25 +1,16 @@
 // CRC-32 as in gzip and zlib (RFC 1952, section 8), the checksum of all stored bytes. The native module is several
 // times faster; Node's own function is the fallback and gives the same results.
 
-import { createRequire } from 'node:module';
 import { crc32 as nodeCrc32 } from 'node:zlib';
+import { loadAddon } from './addon.js';
 
 /** Returns the checksum of `bytes`. Pass the checksum of the preceding bytes as `before` to continue it. */
 export type Crc32 = (bytes: Uint8Array, before?: number) => number;
 
-/** Returns undefined if the optional dependency does not load. */
-function loadNative(): Crc32 | undefined {
-  try {
-    return (createRequire(import.meta.url)('@node-rs/crc32') as typeof import('@node-rs/crc32')).crc32;
-  } catch {
-    return undefined;
-  }
-}
-
 /** Up to this length calling the native module costs more than it saves. */
 const smallBytes = 320;
 
-export const nativeCrc32: Crc32 | undefined = loadNative();
+export const nativeCrc32: Crc32 | undefined = loadAddon<typeof import('@node-rs/crc32')>('@node-rs/crc32')?.crc32;
 
 /** The checksum as 8 hex digits, for text formats. */
 export function crc32Text(bytes: Uint8Array): string {

@@ -1,6 +1,6 @@
 // The add-on that locks an open file. The kernel releases the lock when the file is closed or the process ends.
 
-import { createRequire } from 'node:module';
+import { loadAddon } from './addon.js';
 
 export interface LockAddon {
   /** False if another open file has the lock. Throws if the file system has no locks. Locks the whole file by default. */
@@ -9,9 +9,5 @@ export interface LockAddon {
 
 /** Undefined if the add-on has no build for this system. */
 export function loadLockAddon(): LockAddon | undefined {
-  try {
-    return createRequire(import.meta.url)('fs-native-extensions') as LockAddon;
-  } catch {
-    return undefined;
-  }
+  return loadAddon('fs-native-extensions');
 }

@@ -10,6 +10,7 @@ import { type Digest, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { commandName } from '../../base/node/command-name.js';
+import { ownFile } from '../../base/node/own-file.js';
 import { unreadable } from '../../client/local/file-chunks.js';
 import { type HashOutcome, hashPaths } from './hash-worker.js';
 
@@ -63,7 +64,7 @@ export class FileHasher {
 
   async #startPool(): Promise<Piscina<readonly string[], HashOutcome[]>> {
     const { startWorkers } = await import('../../client/local/worker-pool.js');
-    return startWorkers(new URL('./hash-worker.js', import.meta.url), this.#threads, 'hashPaths');
+    return startWorkers(ownFile(import.meta.url, 'hash-worker.js', 'hashing'), this.#threads, 'hashPaths');
   }
 
   async #run<File extends NamedFile>(

@@ -3,6 +3,7 @@
 import { availableParallelism } from 'node:os';
 import type { Piscina } from 'piscina';
 import { limits } from '../../base/limits.js';
+import { ownFile } from '../../base/node/own-file.js';
 import { InlineBudget, sizeOf } from '../local/inline-budget.js';
 import {
   type Examined,
@@ -24,6 +25,7 @@ type Pool = Piscina<Task, Examined[] | Present[] | Placed[]>;
 
 export class EntryWorkers {
   readonly threads = Math.min(availableParallelism(), limits.hashThreadsCountMax);
+  readonly #script = ownFile(import.meta.url, 'entry-worker.js', 'checkout');
   #pool: Promise<Pool> | undefined;
   readonly #inline = new InlineBudget();
 
@@ -54,7 +56,7 @@ export class EntryWorkers {
 
   #threadPool(): Promise<Pool> {
     this.#pool ??= import('../local/worker-pool.js').then(({ startWorkers }) =>
-      startWorkers(new URL('./entry-worker.js', import.meta.url), this.threads),
+      startWorkers(this.#script, this.threads),
     );
     return this.#pool;
   }

@@ -8,8 +8,7 @@ import { Piscina } from 'piscina';
  */
 export function startWorkers<Task, Result>(module: URL, threads: number, name?: string): Piscina<Task, Result> {
   const pool = new Piscina<Task, Result>({
-    // Threads can load only compiled code, so use dist/ even when the command runs from source.
-    filename: import.meta.url.endsWith('.ts') ? module.href.replace(/^(.*)\/src\//, '$1/dist/') : module.href,
+    filename: module.href,
     // A thread fails to start if it inherits this flag of `node --eval`.
     ...(process.execArgv.some((flag) => flag.startsWith('--input-type')) && { execArgv: [] }),
     ...(name !== undefined && { name }),

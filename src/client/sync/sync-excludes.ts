@@ -1,7 +1,6 @@
 // Exclude patterns, with the semantics of a .gitignore file at the root of the directory.
 
-import { createRequire } from 'node:module';
-import type Ignore from 'ignore';
+import ignore, { type Ignore } from 'ignore';
 import { limits } from '../../base/limits.js';
 import type { TreeOmissions } from '../../base/tree-omissions.js';
 import { arrayArgument, stringArgument } from '../arguments.js';
@@ -19,17 +18,14 @@ export function omissionsOf(excludes: Excludes | undefined, skippedPaths: readon
 }
 
 export class Excludes {
-  #rules: Ignore.Ignore;
+  #rules: Ignore;
   #testedCount = 0;
-  readonly #ignore: typeof Ignore;
   readonly #unmatchedPatterns: Set<string>;
   /** The unmatched patterns with negation removed, to detect when one first matches. */
-  #unmatched: Ignore.Ignore;
+  #unmatched: Ignore;
 
   constructor(readonly patterns: readonly string[]) {
-    // Loaded here, because most runs exclude nothing.
-    this.#ignore = createRequire(import.meta.url)('ignore') as typeof Ignore;
-    this.#rules = this.#ignore(options).add(patterns.map((pattern) => ({ pattern: fromTop(pattern) })));
+    this.#rules = ignore(options).add(patterns.map((pattern) => ({ pattern: fromTop(pattern) })));
     this.#unmatchedPatterns = new Set(patterns.filter(isRule));
     this.#unmatched = this.#unmatchedRules();
   }
@@ -37,7 +33,7 @@ export class Excludes {
   readonly isExcluded = (path: string, isDirectory: boolean): boolean => {
     // A matcher caches every path for ever, and a watch may see new ones without end.
     if (++this.#testedCount % limits.excludeCachePathsCountMax === 0) {
-      [this.#rules, this.#unmatched] = [this.#ignore(options).add(this.#rules), this.#unmatchedRules()];
+      [this.#rules, this.#unmatched] = [ignore(options).add(this.#rules), this.#unmatchedRules()];
     }
     const name = isDirectory ? `${path}/` : path;
     const { ignored, unignored } = this.#rules.test(name);
@@ -59,9 +55,9 @@ export class Excludes {
     }
   }
 
-  #unmatchedRules(): Ignore.Ignore {
+  #unmatchedRules(): Ignore {
     const rules = [...this.#unmatchedPatterns].map((mark) => ({ pattern: fromTop(mark).replace(/^!/, ''), mark }));
-    return this.#ignore(options).add(rules);
+    return ignore(options).add(rules);
   }
 }
 

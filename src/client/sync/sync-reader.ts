@@ -7,6 +7,7 @@ import type { Piscina } from 'piscina';
 import { type Digest, hashLength, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { ownFile } from '../../base/node/own-file.js';
 import { unreadable } from '../local/file-chunks.js';
 import { InlineBudget, sizeOf } from '../local/inline-budget.js';
 import type { FileStats } from './file-stats.js';
@@ -44,6 +45,7 @@ interface ReadBatch<File> extends ReadRun<File> {
 }
 
 export class SyncReader {
+  readonly #script = ownFile(import.meta.url, 'sync-worker.js', 'sync');
   #pool: Promise<Piscina<ReadTask, ReadResult>> | undefined;
   /** One core is left to this thread, and to a server on the same machine. */
   readonly #threads = Math.max(1, Math.min(availableParallelism() - 1, limits.hashThreadsCountMax));
@@ -115,7 +117,7 @@ export class SyncReader {
 
   async #startPool(): Promise<Piscina<ReadTask, ReadResult>> {
     const { startWorkers } = await import('../local/worker-pool.js');
-    return startWorkers(new URL('./sync-worker.js', import.meta.url), this.#threads, 'readAndMove');
+    return startWorkers(this.#script, this.#threads, 'readAndMove');
   }
 }
 

@@ -1,20 +1,13 @@
 // BLAKE3 with `@napi-rs/blake-hash`, several times faster than WebAssembly. The package is an optional dependency; the
 // engine is undefined if it does not load.
 
-import { createRequire } from 'node:module';
 import { type BlobHash, hashLength, toDigest, toHash } from '../../base/digest.js';
 import { assert } from '../../base/errors.js';
+import { loadAddon } from '../../base/node/addon.js';
 import type { HashEngine } from './hash-engine.js';
 
+/** Its declarations ask for a `Buffer`, but it reads any `Uint8Array`. */
 type NativeModule = typeof import('@napi-rs/blake-hash');
-
-function loadNative(): NativeModule | undefined {
-  try {
-    return createRequire(import.meta.url)('@napi-rs/blake-hash') as NativeModule;
-  } catch {
-    return undefined;
-  }
-}
 
 const decoded = Buffer.alloc(hashLength);
 
@@ -27,13 +20,13 @@ function decodeHash(text: string): BlobHash {
 function engineOf(native: NativeModule): HashEngine {
   return {
     name: 'native',
-    hash: (bytes) => decodeHash(native.blake3UrlSafeBase64(bytes)),
+    hash: (bytes) => decodeHash(native.blake3UrlSafeBase64(bytes as Buffer)),
     createHasher() {
       const state = new native.Blake3Hasher();
       let size = 0;
       return {
         update(bytes) {
-          state.update(bytes);
+          state.update(bytes as Buffer);
           size += bytes.length;
         },
         digest: () => toDigest(toHash(new Uint8Array(state.digestBuffer())), size),
@@ -43,6 +36,6 @@ function engineOf(native: NativeModule): HashEngine {
   };
 }
 
-const native = loadNative();
+const native = loadAddon<NativeModule>('@napi-rs/blake-hash');
 
 export const nativeEngine: HashEngine | undefined = native && engineOf(native);

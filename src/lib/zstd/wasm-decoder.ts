@@ -2,12 +2,11 @@
 // Cairn calls the module directly: the package's wrapper ignores errors, and cannot wait for input. The decoders of a
 // thread share one instance. Its memory cannot shrink, so a large one is dropped when its last decoder closes.
 
-import { readFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { assert } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { readPackageFile } from '../../base/node/package-file.js';
+import { compileWasm, instantiateWasm } from '../../base/node/web-assembly.js';
 import { blockBytesMax, frameBytesMax } from './frame-format.js';
-import { compileWasm, instantiateWasm } from './web-assembly.js';
 import type { FrameDecoder } from './zstd-engine.js';
 
 type Pointer = number;
@@ -34,7 +33,7 @@ let openCount = 0;
 function load(): Library {
   if (module === undefined) {
     // The package embeds the module as base64, in which WebAssembly's magic number begins with these letters.
-    const source = readFileSync(createRequire(import.meta.url).resolve('zstddec/stream'), 'latin1');
+    const source = readPackageFile('zstddec/stream', 'zstddec-stream.mjs').toString('latin1');
     const code = /AGFzbQ[\w+/=]+/.exec(source)?.[0];
     assert(code !== undefined, 'zstddec embeds its WebAssembly module');
     module = compileWasm(Buffer.from(code, 'base64'));
