@@ -26,6 +26,7 @@ import type { ConnectOptions, Traffic } from './transport/connect-options.js';
 import { isBrokenConnection } from './transport/error-codes.js';
 import { Link, totalTraffic } from './transport/link.js';
 import { isIdempotent } from './transport/methods.js';
+import { withProxy } from './transport/proxy.js';
 import { TransportLease } from './transport-lease.js';
 
 export interface TransportSettings extends ConnectOptions {
@@ -46,7 +47,7 @@ export function openNodeTransport(
   clock: Clock = systemClock,
   random: Random = systemRandom,
 ): ClientTransport {
-  const servers = [urls].flat().map((url) => new Server(checkedAddressOf(url), clock, options));
+  const servers = [urls].flat().map((url) => new Server(withProxy(checkedAddressOf(url)), clock, options));
   const { retryCount = limits.clientRetriesCount, retryIntervalMilliseconds = limits.clientRetryMilliseconds } =
     options;
   const attempts = new Attempts(servers, { retryCount, retryIntervalMilliseconds }, clock, random);
@@ -124,7 +125,8 @@ class Server {
 
   constructor(address: Address, clock: Clock, options: SessionOptions) {
     this.link = new Link(options.compression);
-    const known: KnownServer = { protocol: 'grpc', link: this.link };
+    // A forward proxy speaks HTTP/1.1.
+    const known: KnownServer = { protocol: address.proxy ? 'grpc-web over HTTP/1.1' : 'grpc', link: this.link };
     this.calls = new GrpcConnection(address, clock, { ...options, retiresWhenFull: false }, known);
     this.transfers = new GrpcConnection(address, clock, options, known);
     this.lease = new TransportLease(this.calls.call, clock);

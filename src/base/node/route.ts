@@ -15,6 +15,7 @@ interface RouteRequest {
   readonly headers: OutgoingHttpHeaders;
   /** The idle timeout, in milliseconds. */
   readonly timeout: number | undefined;
+  readonly signal?: AbortSignal;
 }
 
 export interface Route {
@@ -22,21 +23,22 @@ export interface Route {
   close(): void;
 }
 
-export function openRoute(origin: URL, network: Network): Route {
+/** Above `maxSockets` connections, requests wait. */
+export function openRoute(origin: URL, network: Network, maxSockets = Number.POSITIVE_INFINITY): Route {
   const proxy = network.proxyFor(origin);
-  if (proxy === undefined) return routeOver(origin, openAgent(origin, network));
-  const toProxy = openProxyRoute(proxy, network);
-  if (origin.protocol === 'https:') return routeOver(origin, new TunnelAgent(origin, toProxy, network));
+  if (proxy === undefined) return routeOver(origin, openAgent(origin, network, maxSockets));
+  const toProxy = openProxyRoute(proxy, network, maxSockets);
+  if (origin.protocol === 'https:') return routeOver(origin, new TunnelAgent(origin, toProxy, network, maxSockets));
   return {
     request: ({ path, ...rest }) => toProxy.request({ path: origin.origin + path, ...rest }),
     close: toProxy.close,
   };
 }
 
-function openAgent(server: URL, network: Network): Agent {
+function openAgent(server: URL, network: Network, maxSockets: number): Agent {
   return server.protocol === 'https:'
-    ? new TlsAgent({ keepAlive: true, ...tlsOptions(server, network) })
-    : new Agent({ keepAlive: true });
+    ? new TlsAgent({ keepAlive: true, maxSockets, ...tlsOptions(server, network) })
+    : new Agent({ keepAlive: true, maxSockets });
 }
 
 /** Names the server explicitly: Node would take the `Host` header, which does not name a proxy. */
@@ -51,8 +53,8 @@ function routeOver(server: URL, agent: Agent): Route {
   return { request: (options) => send({ agent, host, port: server.port, ...options }), close: () => agent.destroy() };
 }
 
-function openProxyRoute(proxy: URL, network: Network): Route {
-  const route = routeOver(proxy, openAgent(proxy, network));
+function openProxyRoute(proxy: URL, network: Network, maxSockets: number): Route {
+  const route = routeOver(proxy, openAgent(proxy, network, maxSockets));
   if (proxy.username === '') return route;
   const login = Buffer.from(percentDecode(`${proxy.username}:${proxy.password}`)).toString('base64');
   return {
@@ -67,8 +69,9 @@ class TunnelAgent extends TlsAgent {
     private readonly origin: URL,
     private readonly toProxy: Route,
     private readonly network: Network,
+    maxSockets: number,
   ) {
-    super({ keepAlive: true });
+    super({ keepAlive: true, maxSockets });
   }
 
   override createConnection(

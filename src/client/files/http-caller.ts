@@ -8,9 +8,10 @@ import { pipeline } from 'node:stream/promises';
 import { createGunzip } from 'node:zlib';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
+import type { Route } from '../../base/node/route.js';
 import type { Random } from '../../base/random.js';
 import { closedError, type PendingCalls } from '../pending-calls.js';
-import { type Address, addressOf } from '../transport/address.js';
+import { type Address, addressOf, hostAndProxyOf } from '../transport/address.js';
 import { Attempts } from '../transport/attempts.js';
 import {
   authorizationOf,
@@ -21,6 +22,7 @@ import {
 } from '../transport/connect-options.js';
 import { connectionFailure } from '../transport/connection-failure.js';
 import { Link } from '../transport/link.js';
+import { openProxyRoute, withProxy } from '../transport/proxy.js';
 import { decompressedBody } from './adaptive-body.js';
 import { sendPart } from './compressed-body.js';
 import { type FileCalls, type HttpCall, mayRetry, type StreamedBody } from './http-call.js';
@@ -67,10 +69,11 @@ export class HttpCaller implements FileCalls {
   constructor(options: HttpCallerOptions, clock: Clock, random: Random) {
     this.#options = options;
     this.link = new Link(options.compression);
-    this.#attempts = new Attempts(options.addresses.map(addressOf), options, clock, random);
+    const addresses = options.addresses.map(addressOf).map(withProxy);
+    this.#attempts = new Attempts(addresses, options, clock, random);
     this.#authorization = authorizationOf(options);
-    this.#pool = createPool(options);
-    this.#secondPool = createPool(options);
+    this.#pool = createPool(addresses, options);
+    this.#secondPool = createPool(addresses, options);
   }
 
   get pending(): PendingCalls {
@@ -101,9 +104,10 @@ export class HttpCaller implements FileCalls {
 
   close(): void {
     this.pending.close();
-    for (const { http, https } of [this.#pool, this.#secondPool]) {
+    for (const { http, https, proxyRoutes } of [this.#pool, this.#secondPool]) {
       http.destroy();
       https.destroy();
+      for (const route of proxyRoutes.values()) route?.close();
     }
   }
 
@@ -111,9 +115,8 @@ export class HttpCaller implements FileCalls {
     const { method, path, headers, body, takesAnyStatus, signal } = call;
     const { origin, host, isTls, prefix } = address;
     const pool = call.servesDownload ? this.#secondPool : this.#pool;
-    const request = (isTls ? httpsRequest : httpRequest)(`${origin}${prefix}${path}`, {
+    const sent = {
       method,
-      agent: isTls ? pool.https : pool.http,
       timeout: this.#options.connectTimeoutMilliseconds,
       headers: {
         ...headers,
@@ -121,7 +124,14 @@ export class HttpCaller implements FileCalls {
         ...(body instanceof Uint8Array && { 'content-length': body.length }),
       },
       ...(signal && { signal }),
-    });
+    };
+    const proxyRoute = pool.proxyRoutes.get(address);
+    const request =
+      proxyRoute?.request({ ...sent, path: prefix + path, headers: { host, ...sent.headers } }) ??
+      (isTls ? httpsRequest : httpRequest)(`${origin}${prefix}${path}`, {
+        agent: isTls ? pool.https : pool.http,
+        ...sent,
+      });
     let arrived: Readable | undefined;
     let received: IncomingMessage | undefined;
     // Destroying the pool is not enough: a queued request would get a new connection, and a download would resume.
@@ -135,7 +145,7 @@ export class HttpCaller implements FileCalls {
     });
     request.on('timeout', () => {
       if (request.socket?.connecting === false && isLocalStall(request, arrived)) return;
-      request.destroy(new CairnError('timeout', `${host} is not responding`));
+      request.destroy(new CairnError('timeout', `${hostAndProxyOf(address)} is not responding`));
     });
     const responded = new Promise<IncomingMessage>((resolve, reject) => {
       request.once('response', resolve);
@@ -161,7 +171,8 @@ export class HttpCaller implements FileCalls {
       if (!request.writableFinished) request.destroy();
       throw error;
     }
-    arrived = method === 'HEAD' ? response : bodyOf(response);
+    // The sockets of a proxy's route have no buffers of ours.
+    arrived = method === 'HEAD' || proxyRoute !== undefined ? response : bodyOf(response);
     const encoding = response.headers['content-encoding'];
     const content =
       encoding === 'gzip'
@@ -178,13 +189,15 @@ export class HttpCaller implements FileCalls {
 interface Pool {
   readonly http: HttpAgent;
   readonly https: HttpsAgent;
+  readonly proxyRoutes: ReadonlyMap<Address, Route | undefined>;
 }
 
-function createPool(options: HttpCallerOptions): Pool {
+function createPool(addresses: readonly Address[], options: HttpCallerOptions): Pool {
   const agent = { keepAlive: true, maxSockets: options.maxConnections };
   return {
     http: withOwnBuffers(new HttpAgent(agent)),
     https: withOwnBuffers(new HttpsAgent({ ...agent, ...tlsOptions(options) })),
+    proxyRoutes: new Map(addresses.map((address) => [address, openProxyRoute(address, options, agent.maxSockets)])),
   };
 }
 

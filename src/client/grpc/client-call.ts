@@ -8,6 +8,7 @@ import { constants, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'n
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { freeBuffer } from '../../base/node/buffers.js';
+import { hostAndProxyOf } from '../transport/address.js';
 import { connectionFailure } from '../transport/connection-failure.js';
 import { isWorthRestarting, type Link } from '../transport/link.js';
 import { checkStatus, isForeign, parseTrailers } from './call-status.js';
@@ -111,7 +112,7 @@ export class ClientCall {
       // No timeout if the stall is local: the caller is not reading, or its source is producing nothing.
       const isLocalStall = this.#messages.length > 0 || (!stream.writableEnded && stream.writableLength === 0);
       if (isLocalStall) stream.setTimeout(idleMilliseconds);
-      else this.#fail(new CairnError('timeout', `${session.address.host} is not responding`));
+      else this.#fail(new CairnError('timeout', `${hostAndProxyOf(session.address)} is not responding`));
     });
   }
 

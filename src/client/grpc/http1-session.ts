@@ -5,25 +5,37 @@ import type { OutgoingHttpHeaders } from 'node:http2';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 import { Duplex } from 'node:stream';
 import { limits } from '../../base/limits.js';
+import type { Route } from '../../base/node/route.js';
 import type { Address } from '../transport/address.js';
-import { type Credentials, tlsOptions } from '../transport/connect-options.js';
+import { type Credentials, type Timeouts, tlsOptions } from '../transport/connect-options.js';
+import { openProxyRoute } from '../transport/proxy.js';
 import type { CallStream, Session } from './session.js';
 
 export class Http1Session implements Session {
   readonly takesStreams = true;
   readonly failure = undefined;
   readonly #agent: HttpAgent | HttpsAgent;
+  readonly #proxyRoute: Route | undefined;
+  readonly #connectMilliseconds: number;
 
   constructor(
     readonly address: Address,
-    options: Credentials,
+    options: Credentials & Timeouts,
   ) {
     const agent = { keepAlive: true, maxSockets: limits.clientTransfersCountMax };
     this.#agent = address.isTls ? new HttpsAgent({ ...agent, ...tlsOptions(options) }) : new HttpAgent(agent);
+    this.#proxyRoute = openProxyRoute(address, options, agent.maxSockets);
+    this.#connectMilliseconds = options.connectTimeoutMilliseconds ?? limits.clientConnectMilliseconds;
   }
 
   request({ ':path': path, ':method': method, ...headers }: OutgoingHttpHeaders): CallStream {
-    const { origin, isTls } = this.address;
+    const { origin, host, isTls } = this.address;
+    if (this.#proxyRoute !== undefined) {
+      const sent = { method: String(method), path: String(path), headers: { host, ...headers } };
+      const request = this.#proxyRoute.request({ timeout: this.#connectMilliseconds, ...sent });
+      // That timeout is only for connecting. A call sets its own, or has none.
+      return new Http1Stream(request.setTimeout(0));
+    }
     const request = (isTls ? httpsRequest : httpRequest)(`${origin}${path}`, {
       method: String(method),
       headers,
@@ -55,6 +67,7 @@ export class Http1Session implements Session {
 
   destroy(): void {
     this.#agent.destroy();
+    this.#proxyRoute?.close();
   }
 }
 

@@ -9,6 +9,8 @@ export interface Address {
   readonly isTls: boolean;
   /** The path prefix: empty, or for example `/store`. */
   readonly prefix: string;
+  /** The forward proxy through which Node reaches the server. Messages name only its host: the URL may have a password. */
+  readonly proxy?: { readonly url: URL; readonly host: string };
 }
 
 /** Parses `HOST:PORT` or a URL. Throws `invalid_argument` for anything else. */
@@ -27,6 +29,11 @@ export function addressOf(text: string): Address {
     throw new CairnError('invalid_argument', `the address of ${host} must not contain a user name or password`);
   }
   return { origin, host, isTls: protocol === 'https:', prefix: pathname.replace(/\/+$/, '') };
+}
+
+/** Names the server in a message about its connection. */
+export function hostAndProxyOf({ host, proxy }: Address): string {
+  return proxy === undefined ? host : `${host} (through the proxy ${proxy.host})`;
 }
 
 export function urlOf({ origin, prefix }: Address): string {

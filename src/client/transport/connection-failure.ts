@@ -1,7 +1,7 @@
 // Turns connection errors into messages that suggest a fix.
 
 import { CairnError, isError } from '../../base/errors.js';
-import type { Address } from './address.js';
+import { type Address, hostAndProxyOf } from './address.js';
 
 interface Reason {
   readonly describe: (address: Address) => string;
@@ -71,7 +71,11 @@ export function connectionFailure(cause: unknown, address: Address): CairnError 
   // An HTTP/2 stream only reports that it was cancelled. Its cause has the reason.
   if (isError(cause) && isError(cause.cause)) return connectionFailure(cause.cause, address);
   const reason = cause === undefined ? ended : reasonOf(cause);
-  const message = reason?.describe(address) ?? `${address.host}: ${isError(cause) ? cause.message : String(cause)}`;
+  // Behind a proxy, the advice for a refused or closed connection would blame the server.
+  const advice = address.proxy === undefined || reason?.isPermanent ? reason : undefined;
+  const text = isError(cause) ? cause.message : String(cause ?? 'the connection was closed');
+  const host = hostAndProxyOf(address);
+  const message = advice?.describe({ ...address, host }) ?? `${host}: ${text}`;
   return new CairnError('unavailable', message, { cause });
 }
 
@@ -93,7 +97,10 @@ export function hasUnknownAuthority(failure: Error): boolean {
 }
 
 /** Describes a response that came from a proxy or another program instead of Cairn. */
-export function foreignResponse(status: number, { host }: Address): string {
+export function foreignResponse(status: number, address: Address): string {
+  const { host, proxy } = address;
+  if (proxy !== undefined)
+    return `${hostAndProxyOf(address)} returned HTTP ${status}, which is not from a Cairn server`;
   if (status === 413) return `a proxy at ${host} rejected the request body as too large (HTTP 413): raise its limit`;
   if (status >= 500) return `${host} returned HTTP ${status}, probably from a proxy that cannot reach the server`;
   return `${host} responded, but is not a Cairn server (HTTP ${status}): is the address correct?`;

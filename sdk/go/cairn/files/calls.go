@@ -54,7 +54,7 @@ func newCalls(config Config) (*calls, error) {
 func newHTTPClient(config Config) *http.Client {
 	return &http.Client{
 		Transport: &http.Transport{
-			Proxy:               http.ProxyFromEnvironment,
+			Proxy:               proxyFor,
 			DialContext:         wideDialer(config.ConnectTimeout),
 			TLSHandshakeTimeout: config.ConnectTimeout,
 			TLSClientConfig:     config.TLS,
@@ -180,7 +180,7 @@ func dataOf(response *http.Response, data any) error {
 		Data any `json:"data"`
 	}{data}
 	if err := json.Unmarshal(text, &body); err != nil {
-		return foreignError(response.StatusCode).causedBy(err)
+		return foreignError(response).causedBy(err)
 	}
 	return nil
 }
@@ -237,10 +237,10 @@ func (c *calls) attempt(ctx context.Context, address string, call call) (*http.R
 		if sent != nil && sent.failure() != nil {
 			return nil, sent.failure()
 		}
-		return nil, failure(request.URL.Host, causeOf(ctx, err))
+		return nil, failure(hostAndProxyOf(request), causeOf(ctx, err))
 	}
 	watch.responded()
-	response.Body = &receivedBody{body: response.Body, ctx: ctx, watch: watch, host: request.URL.Host}
+	response.Body = &receivedBody{body: response.Body, ctx: ctx, watch: watch, host: hostAndProxyOf(request)}
 	if response.StatusCode < 300 || response.StatusCode == http.StatusNotModified {
 		return response, nil
 	}
@@ -262,7 +262,7 @@ func refusal(response *http.Response, mayBeNamed bool) error {
 		Details map[string]string `json:"details"`
 	}
 	if err != nil || json.Unmarshal(text, &body) != nil || body.Code == 0 {
-		return foreignError(response.StatusCode)
+		return foreignError(response)
 	}
 	return &Error{
 		Code: body.Code, Name: body.Name, Message: body.Message, Reason: reason,

@@ -123,7 +123,7 @@ func isAboutTLS(err error) bool {
 // failure returns the error for a request with a missing or incomplete response.
 func failure(host string, err error) *Error {
 	var dial *net.OpError
-	if errors.As(err, &dial) && dial.Op == "dial" {
+	if errors.As(err, &dial) && (dial.Op == "dial" || dial.Op == "proxyconnect") {
 		return ErrConnectionRefused.withMessage("cannot reach %s: %v", host, err).causedBy(err)
 	}
 	if errors.Is(err, errIdle) {
@@ -133,7 +133,8 @@ func failure(host string, err error) *Error {
 }
 
 // foreignError returns the error for a response from a proxy or another program instead of Cairn.
-func foreignError(status int) *Error {
+func foreignError(response *http.Response) *Error {
+	status := response.StatusCode
 	kinds := map[int]*Error{
 		http.StatusUnauthorized:        ErrAuthenticationFailed,
 		http.StatusForbidden:           ErrPermissionDenied,
@@ -151,6 +152,10 @@ func foreignError(status int) *Error {
 		kind = ErrInvalidParameter
 	default:
 		kind = ErrInternal
+	}
+	if proxy, _ := proxyFor(response.Request); proxy != nil {
+		format := "the response through the proxy %s is not from a Cairn server (HTTP %d)"
+		return kind.withMessage(format, proxy.Host, status).withStatus(status)
 	}
 	format := "the response is not from a Cairn server (HTTP %d): is the address correct?"
 	if status == http.StatusRequestEntityTooLarge {

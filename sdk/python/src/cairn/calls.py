@@ -223,7 +223,7 @@ async def data_of(answer: Answer) -> Any:
     try:
         return json.loads(text).get("data")
     except (ValueError, AttributeError) as error:
-        raise NetworkError(_foreign(answer.status), answer.status) from error
+        raise NetworkError(_foreign(answer), answer.status) from error
 
 
 def error_of(code: object, message: str, status: int | None, details: Mapping[str, str] | None) -> CairnError:
@@ -289,7 +289,7 @@ async def _refusal(response: Answer) -> CairnError:
             return with_reason(error_of_name(name, str(body.get("message", name)), status), reason)
         return with_reason(error_of(body["code"], str(body["message"]), status, body.get("details")), reason)
     except (CairnError, ValueError, KeyError, TypeError):
-        return _foreign_errors.get(status, InternalError)(_foreign(status), status)
+        return _foreign_errors.get(status, InternalError)(_foreign(response), status)
 
 
 _foreign_errors: Mapping[int, type[CairnError]] = {
@@ -310,8 +310,11 @@ _foreign_errors: Mapping[int, type[CairnError]] = {
 }
 
 
-def _foreign(status: int) -> str:
+def _foreign(response: Answer) -> str:
     """Describes a response from a proxy or another program instead of Cairn."""
+    status = response.status
+    if response.proxy is not None:
+        return f"the response through the proxy {response.proxy} is not from a Cairn server (HTTP {status})"
     if status == 413:
         return "a proxy rejected the request body as too large (HTTP 413): raise its limit"
     if status >= 500:

@@ -11,7 +11,7 @@ import os
 from collections.abc import AsyncGenerator, Callable, Mapping
 from dataclasses import dataclass, field
 from time import sleep
-from typing import BinaryIO, Protocol, TypeVar
+from typing import Any, BinaryIO, Protocol, TypeVar
 
 import anyio
 import httpcore
@@ -19,10 +19,11 @@ import httpx
 
 from .blocking import iterate
 from .concurrency import Worker, raise_if_cancelled, run_in_tasks, run_in_threads
-from .config import ClientConfig, authorization_of, tls_context_of
+from .config import ClientConfig, addresses_of, authorization_of, tls_context_of
 from .errors import CairnError, ConnectionRefused, InvalidParameter, NetworkError, Timeout
 from .limits import DIRECT_BYTES_MIN, DIRECT_RANGE_BYTES_MIN, PIECE_BYTES
 from .per_process import PerProcess
+from .proxies import proxy_for
 
 T = TypeVar("T")
 
@@ -58,6 +59,10 @@ class Answer(Protocol):
     @property
     def headers(self) -> Mapping[str, str]: ...
 
+    @property
+    def proxy(self) -> str | None:
+        """The host of the forward proxy that passed the request."""
+
     def pieces(self) -> AsyncGenerator[bytes, None]:
         """The body, decompressed."""
 
@@ -83,9 +88,9 @@ class Wire(Protocol):
 _failures = (httpx.TransportError, httpx.DecodingError, httpcore.TimeoutException, httpcore.NetworkError)
 
 
-def _failure(error: Exception, url: str) -> CairnError:
-    host = httpx.URL(url).netloc.decode()
-    if isinstance(error, (httpx.ConnectError, httpx.ConnectTimeout)):
+def _failure(error: Exception, url: str, proxy: str | None) -> CairnError:
+    host = httpx.URL(url).netloc.decode() + ("" if proxy is None else f" (through the proxy {proxy})")
+    if isinstance(error, (httpx.ConnectError, httpx.ConnectTimeout, httpx.ProxyError)):
         return ConnectionRefused(f"cannot reach {host}: {error or 'no response'}")
     if isinstance(error, (httpx.TimeoutException, httpcore.TimeoutException)):
         return Timeout(f"{host} is not responding")
@@ -115,6 +120,31 @@ class _Settings:
         self.limits = httpx.Limits(
             max_connections=config.max_connections, max_keepalive_connections=config.max_connections
         )
+        self._proxies = {_origin_of(address): proxy_for(address) for address in addresses_of(config)}
+
+    def proxy_of(self, url: str) -> str | None:
+        """The proxy's host, for messages."""
+        proxy = self._proxies.get(_origin_of(url))
+        return None if proxy is None else proxy.url.netloc.decode()
+
+    def options(self, transport: Callable[..., object]) -> dict[str, Any]:
+        """The arguments of an httpx client. With a transport of ours, httpx does not read the proxy variables."""
+
+        def through(proxy: httpx.Proxy | None) -> object:
+            return transport(verify=self.verify, limits=self.limits, proxy=proxy)
+
+        mounts = {}
+        for origin, proxy in self._proxies.items():
+            try:
+                mounts[origin] = None if proxy is None else through(proxy)
+            except ImportError as error:
+                message = f"the proxy {self.proxy_of(origin)} needs httpx[socks]: install that, or set NO_PROXY"
+                raise InvalidParameter(message) from error
+        return {"headers": self.headers, "timeout": self.timeout, "transport": through(None), "mounts": mounts}
+
+
+def _origin_of(url: str) -> str:
+    return "/".join(url.split("/", 3)[:3])
 
 
 def _direct_bytes(response: httpx.Response, received: int) -> int:
@@ -136,7 +166,8 @@ def _refuse_after_fork(pid: int) -> None:
 
 
 class _BlockingResponse:
-    def __init__(self, response: httpx.Response, timeout: float) -> None:
+    def __init__(self, response: httpx.Response, timeout: float, proxy: str | None) -> None:
+        self.proxy = proxy
         self._response = response
         self._pid = os.getpid()
         self._timeout = timeout
@@ -166,7 +197,7 @@ class _BlockingResponse:
                 yield piece
                 _refuse_after_fork(self._pid)
         except _failures as error:
-            raise _failure(error, str(self._response.url)) from error
+            raise _failure(error, str(self._response.url), self.proxy) from error
 
     async def close(self) -> None:
         if os.getpid() == self._pid:
@@ -175,13 +206,11 @@ class _BlockingResponse:
 
 class BlockingWire:
     def __init__(self, config: ClientConfig) -> None:
-        settings = _Settings(config)
+        self._settings = _Settings(config)
         self._timeout = config.timeout
 
         def create() -> httpx.Client:
-            return httpx.Client(
-                headers=settings.headers, verify=settings.verify, timeout=settings.timeout, limits=settings.limits
-            )
+            return httpx.Client(**self._settings.options(httpx.HTTPTransport))
 
         self._pools = PerProcess(lambda: (create(), create()))
 
@@ -189,6 +218,7 @@ class BlockingWire:
         raise_if_cancelled()
         content = None if request.body is None else iterate(request.body.pieces())
         http = self._pools.get()[request.serves_download]
+        proxy = self._settings.proxy_of(request.url)
         prepared = http.build_request(
             request.method,
             request.url,
@@ -197,9 +227,9 @@ class BlockingWire:
             timeout=_timeout(request, http.timeout),
         )
         try:
-            return _BlockingResponse(http.send(prepared, stream=True), self._timeout)
+            return _BlockingResponse(http.send(prepared, stream=True), self._timeout, proxy)
         except httpx.TransportError as error:
-            raise _failure(error, request.url) from error
+            raise _failure(error, request.url, proxy) from error
 
     async def read(self, file: BinaryIO, size: int) -> bytes:
         raise_if_cancelled()
@@ -220,7 +250,8 @@ class BlockingWire:
 
 
 class _AsyncResponse:
-    def __init__(self, response: httpx.Response, timeout: float) -> None:
+    def __init__(self, response: httpx.Response, timeout: float, proxy: str | None) -> None:
+        self.proxy = proxy
         self._response = response
         self._pid = os.getpid()
         self._timeout = timeout
@@ -248,7 +279,7 @@ class _AsyncResponse:
                 yield piece
                 _refuse_after_fork(self._pid)
         except _failures as error:
-            raise _failure(error, str(self._response.url)) from error
+            raise _failure(error, str(self._response.url), self.proxy) from error
 
     async def close(self) -> None:
         if os.getpid() == self._pid:
@@ -257,19 +288,18 @@ class _AsyncResponse:
 
 class WaitingWire:
     def __init__(self, config: ClientConfig) -> None:
-        settings = _Settings(config)
+        self._settings = _Settings(config)
         self._timeout = config.timeout
 
         def create() -> httpx.AsyncClient:
-            return httpx.AsyncClient(
-                headers=settings.headers, verify=settings.verify, timeout=settings.timeout, limits=settings.limits
-            )
+            return httpx.AsyncClient(**self._settings.options(httpx.AsyncHTTPTransport))
 
         self._pools = PerProcess(lambda: (create(), create()))
 
     async def send(self, request: Request) -> Answer:
         content = None if request.body is None else request.body.pieces()
         http = self._pools.get()[request.serves_download]
+        proxy = self._settings.proxy_of(request.url)
         prepared = http.build_request(
             request.method,
             request.url,
@@ -278,9 +308,9 @@ class WaitingWire:
             timeout=_timeout(request, http.timeout),
         )
         try:
-            return _AsyncResponse(await http.send(prepared, stream=True), self._timeout)
+            return _AsyncResponse(await http.send(prepared, stream=True), self._timeout, proxy)
         except httpx.TransportError as error:
-            raise _failure(error, request.url) from error
+            raise _failure(error, request.url, proxy) from error
 
     async def read(self, file: BinaryIO, size: int) -> bytes:
         return await anyio.to_thread.run_sync(file.read, size)
