@@ -114,6 +114,18 @@ function bareHash(value: unknown, name: string): BlobHash {
   return (value instanceof Uint8Array ? value : new Uint8Array(value.buffer, value.byteOffset, hashLength)) as BlobHash;
 }
 
+/** Refuses other libraries' spellings of a range, which would return other bytes. Beside the right option they do no harm. */
+export function checkRangeOptions({
+  start,
+  length,
+  offset,
+  end,
+}: Partial<Record<'start' | 'length' | 'offset' | 'end', unknown>>): void {
+  if (offset !== undefined && start === undefined)
+    throw wrongArgument('offset', 'is not an option: use { start, length }');
+  if (end !== undefined && length === undefined) throw wrongArgument('end', 'is not an option: use { start, length }');
+}
+
 /** For calls that would do harm if they ignored a misspelled option, such as `dryRun`. */
 export function checkOptionNames<T extends object>(options: T, known: Readonly<Record<keyof T, true>>): void {
   if (typeof options !== 'object' || options === null) throw wrongType('options', 'an object', options);

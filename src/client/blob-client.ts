@@ -13,6 +13,7 @@ import type { HashEngine } from '../lib/blake3/hash-engine.js';
 import {
   arrayArgument,
   blobArgument,
+  checkRangeOptions,
   type DigestInput,
   type HashInput,
   hashArgument,
@@ -57,9 +58,9 @@ export interface BlobClientDeps {
 
 export class BlobClient {
   protected readonly pending = new PendingCalls();
+  protected readonly writer: BlobWriter;
   readonly #connection: BlobConnection;
   readonly #hashEngine: HashEngine;
-  readonly #writer: BlobWriter;
   readonly #inventory = new BlobInventory(() => this.#blobs());
   #services: Promise<Services> | undefined;
   #verifiedRange: Promise<typeof import('./blobs/proven-range.js')> | undefined;
@@ -67,7 +68,7 @@ export class BlobClient {
   constructor({ connection, hashEngine }: BlobClientDeps) {
     this.#connection = connection;
     this.#hashEngine = hashEngine;
-    this.#writer = new BlobWriter(connection, hashEngine, this.pending);
+    this.writer = new BlobWriter(connection, hashEngine, this.pending);
   }
 
   /** The generated RPC clients, loaded on first use. */
@@ -114,10 +115,11 @@ export class BlobClient {
 
   /**
    * Stores bytes, a string (as UTF-8), a stream of either, or a `Blob`, which is read incrementally. Throws
-   * `digest_mismatch` if the content differs from `expect`, `too_large` if a stream of unknown size exceeds 64 MiB.
+   * `digest_mismatch` if the content differs from `expect`, and in browsers `too_large` if a stream of unknown size exceeds
+   * 64 MiB.
    */
   put(source: ContentInput, options: PutOptions = {}): Promise<PutResult> {
-    return this.#writer.put(source, options);
+    return this.writer.put(source, options);
   }
 
   /**
@@ -125,7 +127,7 @@ export class BlobClient {
    * existed or why it was not stored. Throws `unavailable` or `timeout` if the server does not respond.
    */
   putSmall(blobs: readonly SmallBlob[], options: MissingOptions = {}): Promise<(boolean | CairnError)[]> {
-    return this.#writer.putSmall(blobs, options);
+    return this.writer.putSmall(blobs, options);
   }
 
   /**
@@ -145,7 +147,7 @@ export class BlobClient {
     items: Iterable<Item | Pack> | AsyncIterable<Item | Pack>,
     options: PutManyOptions<Item, Pack> = {},
   ): Promise<PutSummary> {
-    return this.#writer.putMany(items, options);
+    return this.writer.putMany(items, options);
   }
 
   /**
@@ -183,6 +185,7 @@ export class BlobClient {
    * `invalid_argument` if the blob is not a manifest, and otherwise fails like `get`.
    */
   async *getFile(manifest: HashInput, options: RangeOptions = {}): AsyncGenerator<Bytes> {
+    checkRangeOptions(options);
     const { manifestFile } = await import('./blobs/manifest-file.js');
     yield* manifestFile(this, hashArgument(manifest, 'manifest'), options) as AsyncGenerator<Bytes>;
   }
@@ -195,8 +198,10 @@ export class BlobClient {
 
   protected async resolve(
     blob: HashInput,
-    { start = 0, length, signal }: RangeOptions,
+    options: RangeOptions,
   ): Promise<{ readonly digest: Digest; readonly range: ByteRange }> {
+    checkRangeOptions(options);
+    const { start = 0, length, signal } = options;
     const { hash, size } = blobArgument(blob, 'digest');
     const digest = size === undefined ? await this.digestOf(hash, { signal }) : toDigest(hash, size);
     return { digest, range: resolveRange(digest.size, start, length) };

@@ -31,9 +31,9 @@ import { isBrokenConnection, sourceError, toCairnError } from './transport/error
 import type { CallOptions } from './transport/read-options.js';
 
 export interface PutOptions extends CallOptions, ReuseOptions {
-  /** Stored content that resembles this one. Node then sends only the differences, unless the source is a stream. */
+  /** Stored content that resembles this one. Node then sends only the differences, except of an unbuffered stream. */
   readonly like?: BaseInput | undefined;
-  /** The expected digest. If it includes the size, a stream is uploaded without being buffered in memory. */
+  /** The expected digest. If it includes the size, a stream is uploaded without being buffered. */
   readonly expect?: HashInput | ExpectedBlob | undefined;
   readonly onSent?: ((bytes: number) => void) | undefined;
   /** Stores a collectable blob, which is garbage-collected once nothing references it. */
@@ -47,6 +47,11 @@ export type PutResult = Pick<WriteResult, 'digest' | 'existed'>;
 export interface SmallBlob {
   readonly digest: HashInput;
   readonly bytes: BytesInput;
+}
+
+interface SendOptions extends Omit<PutOptions, 'expect'> {
+  /** Reads a stream again from its start. */
+  readonly reopen?: () => AsyncIterable<Uint8Array>;
 }
 
 export class BlobWriter {
@@ -65,6 +70,14 @@ export class BlobWriter {
     return this.pending.run(options.signal, (signal) => this.#hashAndPut(content, expected, { ...options, signal }));
   }
 
+  /** Stores content that `open` yields from its start on every call. */
+  async putRereadable(open: () => AsyncIterable<Uint8Array>, { expect, ...options }: PutOptions): Promise<PutResult> {
+    const expected = expect === undefined ? undefined : blobArgument(expect, 'expect');
+    const digest = await this.#digestOf(open(), options.signal);
+    checkExpected(expected, digest);
+    return this.#put(open(), digest, { ...options, reopen: open });
+  }
+
   async #hashAndPut(
     source: BlobSource | Blob,
     expect: ExpectedBlob | undefined,
@@ -79,16 +92,16 @@ export class BlobWriter {
     const whole = isRereadable ? source : await collect(interruptible(source, signal), limits.unnamedSourceBytesMax);
     const digest =
       whole instanceof Blob
-        ? await this.#digestOfFile(whole, signal)
+        ? await this.#digestOf(slicesOf(whole), signal)
         : toDigest(this.hashEngine.hash(whole), whole.length);
     checkExpected(expect, digest);
     return this.#put(whole, digest, options);
   }
 
-  async #digestOfFile(file: Blob, signal: AbortSignal | undefined): Promise<Digest> {
+  async #digestOf(pieces: AsyncIterable<Uint8Array>, signal: AbortSignal | undefined): Promise<Digest> {
     const hasher = this.hashEngine.createHasher();
     try {
-      for await (const piece of slicesOf(file)) {
+      for await (const piece of pieces) {
         throwIfCanceled(signal);
         hasher.update(piece);
       }
@@ -99,7 +112,7 @@ export class BlobWriter {
     return hasher.digest();
   }
 
-  async #put(source: BlobSource | Blob, digest: Digest, options: Omit<PutOptions, 'expect'>): Promise<PutResult> {
+  async #put(source: BlobSource | Blob, digest: Digest, options: SendOptions): Promise<PutResult> {
     const { asPart, like, onReused, ...how } = options;
     if (!(source instanceof Uint8Array) || source.length > limits.batchedBlobBytesMax) {
       const existed = await this.#putWithoutUpload(source, digest, options);
@@ -121,12 +134,12 @@ export class BlobWriter {
   async #putWithoutUpload(
     source: BlobSource | Blob,
     digest: Digest,
-    { asPart, like, copiesMin, signal, ...how }: Omit<PutOptions, 'expect'>,
+    { asPart, like, copiesMin, signal, reopen, ...how }: SendOptions,
   ): Promise<boolean | undefined> {
     const bases = like === undefined ? [] : [baseArgument(like)];
     const { deltas } = this.connection;
     if (deltas === undefined) return undefined;
-    const isStream = !(source instanceof Uint8Array || source instanceof Blob);
+    const isStream = reopen === undefined && !(source instanceof Uint8Array || source instanceof Blob);
     const hasBase = bases.length > 0 && deltas.isEnabled && !isStream;
     if (!asPart && (hasBase || digest.size >= limits.promotedPutBytesMin)) {
       // An upload needs no permission to read.
@@ -137,7 +150,7 @@ export class BlobWriter {
       if (missing?.length === 0) return isStream ? undefined : true;
     }
     if (!hasBase) return undefined;
-    const open = () => sourceArgument(source, 'source');
+    const open = reopen ?? (() => sourceArgument(source, 'source'));
     return (await deltas.client()).uploadBlob(digest, { ...how, bases, open, asParts: asPart, copiesMin, signal });
   }
 

@@ -3,15 +3,20 @@
 import type { Bytes } from '../base/bytes.js';
 import { type Clock, systemClock } from '../base/clock.js';
 import { type LocalFile, openLocalBase } from '../base/node/local-base.js';
+import { ordinaryFile } from '../base/node/ordinary-file.js';
 import { type Random, systemRandom } from '../base/random.js';
 import { hashEngine } from '../lib/blake3/hasher.js';
 import type { KvStore } from '../meta/kv.js';
-import type { HashInput } from './arguments.js';
+import { blobArgument, type HashInput, pathArgument } from './arguments.js';
 import type { LocatedStat } from './blob-inventory.js';
+import type { PutOptions, PutResult } from './blob-writer.js';
 import { resumed, verifiedWhole } from './blobs/download.js';
 import type { CheckedOutTree, CheckoutOptions } from './checkout/checkout.js';
+import { type ContentInput, isBytesInput, sourceArgument } from './content-argument.js';
 import type { GetOptions } from './directory-client.js';
 import type { FileClient } from './files/file-client.js';
+import { fileChunks } from './local/file-chunks.js';
+import { withSpooled } from './local/spool.js';
 import { ManagingClient } from './managing-client.js';
 import type { ClientTransport, TransportSettings } from './node-transport.js';
 import type { BlockClient } from './services/block-client.js';
@@ -34,6 +39,33 @@ export class CairnClient extends ManagingClient {
     this.#connection = connection;
     this.#clock = clock;
     this.#random = random;
+  }
+
+  /** A stream of any length is accepted. Without a size in `expect`, one above 64 MiB passes through a temporary file. */
+  override put(source: ContentInput, options: PutOptions = {}): Promise<PutResult> {
+    return isBytesInput(source) || source instanceof Blob
+      ? super.put(source, options)
+      : this.#putStream(source, options);
+  }
+
+  async #putStream(source: ContentInput, options: PutOptions): Promise<PutResult> {
+    const { expect } = options;
+    if (expect !== undefined && blobArgument(expect, 'expect').size !== undefined) return super.put(source, options);
+    return this.pending.run(options.signal, (signal) =>
+      withSpooled(sourceArgument(source, 'source'), signal, (whole) =>
+        whole instanceof Uint8Array
+          ? super.put(whole, { ...options, signal })
+          : this.writer.putRereadable(() => whole.read(0), { ...options, signal }),
+      ),
+    );
+  }
+
+  /** Stores a regular local file of any size as a blob. Throws `invalid_argument` if it is unreadable. */
+  putFile(path: string, options: PutOptions = {}): Promise<PutResult> {
+    return this.pending.run(options.signal, async (signal) => {
+      const { size } = await ordinaryFile(pathArgument(path, 'path'));
+      return this.writer.putRereadable(() => fileChunks(path, size), { ...options, signal });
+    });
   }
 
   override get(blob: HashInput, options: GetOptions = {}): AsyncGenerator<Bytes> {

@@ -140,7 +140,9 @@ it.each<[says: string, call: () => Promise<unknown>]>([
   ['items[0].open must be', () => client.putMany([untyped({ digest, bytes })])],
   ['items[0].digest must be', () => client.putMany([{ digest: untyped(formatHash(digest.hash)), open: () => bytes }])],
   ['blobs[0].bytes must be', () => client.putSmall([{ digest, bytes: untyped([1]) }])],
-  ['content must be', () => files.upload('wrong', untyped(Readable.from([bytes])))],
+  ['content must be', () => files.upload('wrong', untyped({ bytes }))],
+  ['path must not be empty', () => client.putFile('')],
+  ['not a regular file', () => client.putFile('.')],
   ['a piece of content must be', () => files.uploadStream('wrong', 1, untyped([1]))],
   ['name must be', () => files.upload(untyped(bytes), 'wrong')],
   ['files[0].content must be', () => files.uploadBatch([untyped({ name: 'wrong' })])],
@@ -154,6 +156,58 @@ it.each<[says: string, call: () => Promise<unknown>]>([
 ])('rejects with "%s"', async (says, call) => {
   await expect(call()).rejects.toMatchObject({ code: 'invalid_argument', message: expect.stringContaining(says) });
   expect(await files.find('wrong')).toBeUndefined();
+});
+
+describe.each([
+  ['end', { start: 0, end: 4 }],
+  ['offset', { offset: 7, length: 5 }],
+])('a range with %s', (name, range) => {
+  it.each<[string, (range: never) => Promise<unknown>]>([
+    ['bytes', (range) => client.bytes(digest, range)],
+    ['slice', (range) => buffer(client.slice(digest, range))],
+    ['getFile', (range) => buffer(client.getFile(digest, range))],
+    ['a tree', async (range) => buffer((await client.tree(await uploadTree(client, { a: 'b' }))).read('a', range))],
+    ['a file', (range) => files.download('any', range)],
+    ['a file in browsers', (range) => new browser.FileClient({ addresses: [served.url] }).download('any', range)],
+  ])('is refused for %s', async (_, read) => {
+    const refusal = {
+      code: 'invalid_argument',
+      subject: { id: name },
+      message: expect.stringContaining('start, length'),
+    };
+    await expect(read(untyped(range))).rejects.toMatchObject(refusal);
+  });
+});
+
+it('reads a range that has other spellings beside the right ones, and cuts only that of a file short', async () => {
+  const { digest } = await client.put('hello, world');
+  expect(await text(client.get(digest, untyped({ start: 7, length: 2, offset: 7, end: 9 })))).toBe('wo');
+  await expect(client.bytes(digest, { start: 7, length: 6 })).rejects.toMatchObject({ code: 'out_of_range' });
+  await files.upload('short', 'hello, world');
+  expect(String(await files.download('short', { start: 7, length: 6 }))).toBe('world');
+  await expect(files.download('short', { start: 12 })).rejects.toMatchObject({ code: 'out_of_range' });
+});
+
+it.each([
+  ['Node', FileClient],
+  ['browsers', browser.FileClient],
+])("takes a file's name for its id in %s", async (platform, Client) => {
+  const named = new Client({ addresses: [served.url] });
+  const name = `by name/${platform}`;
+  await named.upload(name, 'one');
+  const { file_id } = await named.upload(name, 'two');
+  expect(await named.info(name)).toEqual(await named.info(file_id));
+  expect(await text(files.downloadAll(name))).toBe('two');
+  expect(Buffer.from(await named.download(name, { version: 1, start: 1 })).toString()).toBe('ne');
+  expect(await named.digest(name)).toBe(formatHash(digestBlob('two').hash));
+  expect(await named.restore(name, 1)).toMatchObject({ version: 3 });
+  for await (const _ of named.prune(name, { last: 2 }));
+  expect(await named.versions(name)).toMatchObject({ total: 2 });
+  expect(await named.rename(name, `${name}.old`)).toMatchObject({ file_id });
+  await expect(named.delete(name)).rejects.toMatchObject({ code: 'not_found' });
+  await named.delete(`${name}.old`);
+  await expect(named.info(file_id)).rejects.toMatchObject({ code: 'not_found' });
+  named.close();
 });
 
 it('does not store a non-Blob as an empty file in browsers', async () => {

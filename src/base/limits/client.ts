@@ -54,7 +54,7 @@ export const clientLimits = {
   batchReadBytesMax: 2 * mib + 512 * kib,
   /** Payload of one upload message, and size of the reads from a file that is uploaded. */
   uploadChunkBytes: mib,
-  /** Bytes that the client buffers to hash a stream for which the caller gave no digest. */
+  /** Bytes that the client buffers to hash a stream for which the caller gave no digest. Node spools a longer one. */
   unnamedSourceBytesMax: 64 * mib,
   /** Chunks of a file that are read ahead of the one being consumed. */
   fileReadsAheadCount: 1,

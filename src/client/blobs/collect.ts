@@ -10,7 +10,10 @@ export async function collect(source: AsyncIterable<Uint8Array>, bytesMax: numbe
   for await (const piece of source) {
     length += piece.length;
     if (length > bytesMax)
-      throw new CairnError('too_large', `a stream with an unknown digest exceeds ${bytesMax} bytes`);
+      throw new CairnError(
+        'too_large',
+        `a stream with an unknown digest exceeds ${bytesMax} bytes: pass a Blob, or its digest in \`expect\``,
+      );
     pieces.push(new Uint8Array(piece));
   }
   return concatBytes(pieces) as Bytes;

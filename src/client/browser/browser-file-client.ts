@@ -5,6 +5,7 @@ import { systemClock } from '../../base/clock.js';
 import { parseHash } from '../../base/digest.js';
 import { systemRandom } from '../../base/random.js';
 import { browserEngine } from '../../lib/blake3/browser-engine.js';
+import { checkRangeOptions } from '../arguments.js';
 import { BasicFileClient, type DownloadFileOptions } from '../files/basic-file-client.js';
 import { type CheckDeps, manifestNamedBy, openFileCheck, refuseForeignContent } from '../files/checked-download.js';
 import type { FileDetails } from '../files/file-shapes.js';
@@ -34,9 +35,9 @@ export class FileClient extends BasicFileClient {
   }
 
   /** Throws `not_found` if the file or version does not exist, `out_of_range` if `start` is past its end. */
-  async download(fileId: string, options?: DownloadFileOptions): Promise<Bytes> {
+  async download(file: string, options?: DownloadFileOptions): Promise<Bytes> {
     const pieces: Uint8Array[] = [];
-    for await (const piece of this.downloadStream(fileId, options)) pieces.push(piece);
+    for await (const piece of this.downloadStream(file, options)) pieces.push(piece);
     return concatBytes(pieces) as Bytes;
   }
 
@@ -44,11 +45,11 @@ export class FileClient extends BasicFileClient {
    * Streams the content from a single response, and throws `unavailable` if that is interrupted. A whole file is
    * verified against its manifest (`corrupt` on a mismatch). A range is not verified.
    */
-  async *downloadStream(
-    fileId: string,
-    { version, start = 0, length, signal }: DownloadFileOptions = {},
-  ): AsyncGenerator<Uint8Array> {
+  async *downloadStream(file: string, options: DownloadFileOptions = {}): AsyncGenerator<Uint8Array> {
+    checkRangeOptions(options);
+    const { version, start = 0, length, signal } = options;
     if (length === 0) return;
+    const fileId = await this.idOf(file, signal);
     if (start === 0 && length === undefined) return yield* this.#downloadWhole(fileId, version, signal);
     const part = { start, length };
     const response = await this.#get(`${filePath(fileId)}${query({ version })}`, signal, rangeHeader(part));

@@ -1,5 +1,6 @@
 // The base of the Node and browser file clients. Uploads use sessions in which every step can be retried, so they
-// survive lost connections and server restarts. Sessions also allow any character in a name.
+// survive lost connections and server restarts. Sessions also allow any character in a name. A parameter `file` is an id, or
+// a name at the cost of one lookup.
 
 import { unlessCanceled } from '../../base/async/interruptible.js';
 import { formatHash } from '../../base/digest.js';
@@ -70,6 +71,8 @@ type Pieces = Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
 interface Cancelable {
   readonly signal?: AbortSignal | undefined;
 }
+
+const idPattern = /^f_[0-9a-f]{12,}$/;
 
 const post = (path: string, request: object) => ({ method: 'POST', path, ...jsonBody(request) }) as const;
 const get = (path: string) => ({ method: 'GET', path, isIdempotent: true }) as const;
@@ -188,8 +191,8 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
   }
 
   /** Returns a file's details. Throws `not_found` if the file or version does not exist. */
-  async info(fileId: string, { version }: { readonly version?: number | undefined } = {}): Promise<FileDetails> {
-    return this.#deps.calls.data(get(`${filePath(fileId)}/info${query({ version })}`));
+  async info(file: string, { version }: { readonly version?: number | undefined } = {}): Promise<FileDetails> {
+    return this.#deps.calls.data(get(`${filePath(await this.idOf(file))}/info${query({ version })}`));
   }
 
   /** Returns one page of files, sorted bytewise by name, and their total. To read all files, use `listPages`. */
@@ -246,17 +249,28 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
 
   /** Returns the details of the file with exactly this name. Throws `not_found` if the file or version does not exist. */
   async infoByName(name: string, options?: { readonly version?: number | undefined }): Promise<FileDetails> {
-    const found = await this.find(stringArgument(name, 'name'));
-    if (found === undefined) throw new CairnError('not_found', `there is no file ${JSON.stringify(name)}`);
-    return this.info(found.file_id, options);
+    return this.info(await this.#idOfName(stringArgument(name, 'name')), options);
+  }
+
+  /** Text of the form of an id is always an id, as in the Go and Python clients. */
+  protected async idOf(file: string, signal?: AbortSignal): Promise<string> {
+    return idPattern.test(stringArgument(file, 'fileId')) ? file : unlessCanceled(this.#idOfName(file), signal);
+  }
+
+  async #idOfName(name: string): Promise<string> {
+    const found = await this.find(name);
+    if (found !== undefined) return found.file_id;
+    throw new CairnError('not_found', `there is no file ${JSON.stringify(name)}`, {
+      subject: { kind: 'file', id: name },
+    });
   }
 
   /** Returns the BLAKE3 of a file's content as `blake3:HEX`. For the first call, the server may have to read the file. */
   async digest(
-    fileId: string,
+    file: string,
     { version, signal }: Pick<DownloadFileOptions, 'version' | 'signal'> = {},
   ): Promise<string> {
-    const call = { ...get(`${filePath(fileId)}/digest${query({ version })}`), signal };
+    const call = { ...get(`${filePath(await this.idOf(file, signal))}/digest${query({ version })}`), signal };
     return (await longCall<{ digest: string }>(this.#deps.calls, call)).digest;
   }
 
@@ -274,7 +288,8 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
   }
 
   /** Renames a file, which keeps its id and its versions. Throws `already_exists` if another file has the name. */
-  async rename(fileId: string, newName: string, { signal }: Cancelable = {}): Promise<FileDetails> {
+  async rename(file: string, newName: string, { signal }: Cancelable = {}): Promise<FileDetails> {
+    const fileId = await this.idOf(file, signal);
     this.#deps.onChange?.(fileId);
     const call = post(`${filePath(fileId)}/rename`, { file_name: stringArgument(newName, 'newName') });
     return this.#deps.calls.data<FileDetails>({ ...call, isIdempotent: false, signal }).catch(explainUnknownRoute);
@@ -327,15 +342,16 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
   }
 
   async versions(
-    fileId: string,
+    file: string,
     { page, pageSize }: PageQuery = {},
   ): Promise<NumberedPage & { readonly versions: readonly FileDetails[] }> {
-    const path = `${filePath(fileId)}/versions${query({ page, page_size: pageSize })}`;
+    const path = `${filePath(await this.idOf(file))}/versions${query({ page, page_size: pageSize })}`;
     return this.#deps.calls.data(get(path));
   }
 
   /** Restores an earlier version as the latest one. */
-  async restore(fileId: string, version: number): Promise<FileDetails> {
+  async restore(file: string, version: number): Promise<FileDetails> {
+    const fileId = await this.idOf(file);
     this.#deps.onChange?.(fileId);
     const path = `${filePath(fileId)}/versions/${version}/restore`;
     return this.#deps.calls.data({ method: 'POST', path, isIdempotent: false });
@@ -346,12 +362,12 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
    * nothing. The latest version is always kept. Throws `invalid_argument` for a rule that keeps nothing.
    */
   async *prune(
-    fileId: string,
+    file: string,
     { last, daily, weekly, monthly }: KeepRule,
     { dryRun = false }: { readonly dryRun?: boolean | undefined } = {},
   ): AsyncGenerator<FileDetails> {
     const rule = { keep_last: last, keep_daily: daily, keep_weekly: weekly, keep_monthly: monthly };
-    const path = `${filePath(fileId)}/versions/prune`;
+    const path = `${filePath(await this.idOf(file))}/versions/prune`;
     let before: number | undefined;
     for (let more = true; more; ) {
       const request = jsonBody({ ...rule, dry_run: dryRun, before });
@@ -364,9 +380,11 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
   }
 
   /** Deletes a file and all its versions. Throws `not_found` if it does not exist, or no longer has `name`. */
-  async delete(fileId: string, { name }: { readonly name?: string | undefined } = {}): Promise<void> {
+  async delete(file: string, { name }: { readonly name?: string | undefined } = {}): Promise<void> {
+    const fileId = await this.idOf(file);
     this.#deps.onChange?.(fileId);
-    const path = filePath(fileId) + query({ file_name: name });
+    // A file that was renamed after the lookup is no longer the one that the caller means.
+    const path = filePath(fileId) + query({ file_name: name ?? (fileId === file ? undefined : file) });
     await this.#deps.calls.data({ method: 'DELETE', path, isIdempotent: false });
   }
 }

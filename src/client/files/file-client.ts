@@ -13,9 +13,17 @@ import { ordinaryFile } from '../../base/node/ordinary-file.js';
 import { type Random, systemRandom } from '../../base/random.js';
 import { formatChunkId } from '../../format/chunk/chunk.js';
 import { hashEngine } from '../../lib/blake3/hasher.js';
-import { arrayArgument, type HashInput, hashArgument, stringArgument, wrongType } from '../arguments.js';
-import { type BytesInput, bytesArgument, isBytesInput } from '../content-argument.js';
+import {
+  arrayArgument,
+  checkRangeOptions,
+  type HashInput,
+  hashArgument,
+  stringArgument,
+  wrongType,
+} from '../arguments.js';
+import { bytesArgument, type ContentInput, isBytesInput, sourceArgument } from '../content-argument.js';
 import { fileChunks } from '../local/file-chunks.js';
+import { withSpooled } from '../local/spool.js';
 import type { CompressionMode, Credentials, Timeouts, Traffic } from '../transport/connect-options.js';
 import type { ReuseOptions } from '../transport/delta-calls.js';
 import { totalTraffic } from '../transport/link.js';
@@ -147,12 +155,9 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     this.#deltas = delta ? new FileDeltas({ addresses, options, calls: caller, files: this }) : undefined;
   }
 
-  /** Stores bytes, a string (as UTF-8) or a `Blob` under a name. Sends only what the latest version lacks. */
-  override async upload(
-    name: string,
-    content: BytesInput | Blob,
-    options: UploadFileOptions = {},
-  ): Promise<UploadedFile> {
+  /** Stores bytes, a string (as UTF-8), a `Blob` or a stream under a name. Sends only what the latest version lacks. */
+  override async upload(name: string, content: ContentInput, options: UploadFileOptions = {}): Promise<UploadedFile> {
+    if (!isBytesInput(content) && !(content instanceof Blob)) return this.#uploadSpooled(name, content, options);
     const source = isBytesInput(content) ? bytesArgument(content, 'content') : content;
     const [size, type] = source instanceof Blob ? [source.size, source.type || undefined] : [source?.byteLength];
     const isLarge = size > limits.batchedBlobBytesMax;
@@ -160,6 +165,17 @@ export class FileClient extends BasicFileClient<ResumableSession> {
       ? await this.#uploadDelta(name, size, () => source, { contentType: type, ...options })
       : undefined;
     return stored ?? super.upload(name, source, options);
+  }
+
+  #uploadSpooled(name: string, content: ContentInput, options: UploadFileOptions): Promise<UploadedFile> {
+    stringArgument(name, 'name');
+    return this.#caller.pending.run(options.signal, (signal) =>
+      withSpooled(sourceArgument(content, 'content'), signal, (whole) =>
+        whole instanceof Uint8Array
+          ? this.upload(name, whole, { ...options, signal })
+          : this.uploadResumable(name, whole.size, whole.read, { ...options, signal }),
+      ),
+    );
   }
 
   /** Resolves to undefined if the whole content must be uploaded. */
@@ -274,9 +290,11 @@ export class FileClient extends BasicFileClient<ResumableSession> {
    * Streams a file or a range. A whole file is verified against its manifest, and the stream fails with `corrupt` on a
    * mismatch. A range is not verified. The caller must consume or destroy the stream.
    */
-  async downloadStream(fileId: string, options: DownloadFileOptions = {}): Promise<Readable> {
+  async downloadStream(file: string, options: DownloadFileOptions = {}): Promise<Readable> {
+    checkRangeOptions(options);
     const { version, start = 0, length, signal } = options;
     if (length === 0) return Readable.from([]);
+    const fileId = await this.idOf(file, signal);
     if (start !== 0 || length !== undefined) return (await this.#request(fileId, options, undefined)).body;
     const { body, manifest } = await this.#open(fileId, options, undefined);
     if (manifest === undefined) {
@@ -352,22 +370,23 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   }
 
   /** Like `downloadStream`, but returns the content in one buffer. */
-  async download(fileId: string, options?: DownloadFileOptions): Promise<Buffer & Bytes> {
+  async download(file: string, options?: DownloadFileOptions): Promise<Buffer & Bytes> {
     const pieces: Uint8Array[] = [];
-    const body = await this.downloadStream(fileId, options);
+    const body = await this.downloadStream(file, options);
     for await (const piece of piecesOf(body, options?.signal)) pieces.push(piece);
     return Buffer.concat(pieces);
   }
 
   /**
-   * Streams the version that `info` or `list` returned, verified against its manifest (`corrupt` on a mismatch).
+   * Streams a file's latest version, or the one that `info` or `list` returned, verified against its manifest (`corrupt` on a mismatch).
    * Resumes if the connection breaks. Leaving the loop closes the connection.
    */
   async *downloadAll(
-    file: FileEntry & Pick<FileDetails, 'manifest'>,
+    given: string | (FileEntry & Pick<FileDetails, 'manifest'>),
     { like, ...options }: DownloadAllOptions = {},
   ): AsyncGenerator<Uint8Array> {
-    if (typeof file?.file_size !== 'number') throw wrongType('file', 'the result of info()', file);
+    const file = typeof given === 'string' ? await this.info(given) : given;
+    if (typeof file?.file_size !== 'number') throw wrongType('file', 'a name, an id or the result of info()', file);
     const { file_id: fileId, version, file_size: size } = file;
     if (size === 0) return;
     const base = like === undefined || this.#deltas === undefined ? undefined : await openLocalBase(like, size);
@@ -450,10 +469,8 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   }
 
   /** Returns a file's details. Throws `not_found` if the file or version does not exist. */
-  override async info(
-    fileId: string,
-    { version }: { readonly version?: number | undefined } = {},
-  ): Promise<FileDetails> {
+  override async info(file: string, { version }: { readonly version?: number | undefined } = {}): Promise<FileDetails> {
+    const fileId = await this.idOf(file);
     const path = `${filePath(fileId)}/info${query({ version })}`;
     const known = version === undefined ? this.#cache?.get(fileId) : undefined;
     const response = await this.#caller.call({ ...json(path), headers: known && { 'if-none-match': known.etag } });

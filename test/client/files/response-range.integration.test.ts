@@ -47,7 +47,9 @@ describe('a file range', () => {
   ])('is extracted from a full response: $name', async ({ start, length }) => {
     respond = whole;
     const end = start + (length ?? content.length);
-    expect((await files.download('f_1', { start, length })).equals(content.subarray(start, end))).toBe(true);
+    expect((await files.download('f_0123456789abcdef', { start, length })).equals(content.subarray(start, end))).toBe(
+      true,
+    );
   });
 
   it.each([
@@ -58,19 +60,21 @@ describe('a file range', () => {
     { name: 'multiple ranges', range: '', start: 10, length: 10 },
   ])('is rejected if the response has $name', async ({ range, start, length }) => {
     respond = partly(range, content.subarray(0, 10));
-    expect(await files.download('f_1', { start, length }).catch(errorCode)).toBe('corrupt');
+    expect(await files.download('f_0123456789abcdef', { start, length }).catch(errorCode)).toBe('corrupt');
   });
 
   it('cannot start past the end', async () => {
     respond = whole;
-    expect(await files.download('f_1', { start: 100_000 }).catch(errorCode)).toBe('out_of_range');
+    expect(await files.download('f_0123456789abcdef', { start: 100_000 }).catch(errorCode)).toBe('out_of_range');
   });
 
   it('closes the connection once it is complete', async () => {
     const closed = new Promise((resolve) => {
       respond = (response) => response.on('close', resolve).writeHead(200).write(content);
     });
-    expect((await files.download('f_1', { start: 10, length: 10 })).equals(content.subarray(10, 20))).toBe(true);
+    expect(
+      (await files.download('f_0123456789abcdef', { start: 10, length: 10 })).equals(content.subarray(10, 20)),
+    ).toBe(true);
     await closed;
   });
 });
