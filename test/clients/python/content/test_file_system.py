@@ -10,6 +10,7 @@ import fsspec
 import numpy as np
 import pandas as pd
 import pyarrow.dataset
+import pyarrow.parquet
 import pytest
 from fsspec.tests import abstract
 
@@ -188,6 +189,7 @@ def test_parquet(fs, server, proxy, tmp_path, monkeypatch, top):
     database.register_filesystem(fs)
     for read in (
         lambda: pd.read_parquet(url, columns=["c7"]),
+        lambda: pyarrow.parquet.read_table(url, columns=["c7"], filesystem=fs).to_pandas(),
         lambda: pyarrow.dataset.dataset(f"{top}/table", filesystem=fs).to_table(["c7"]).to_pandas(),
         lambda: database.sql(f"select c7 from read_parquet('cairn://{top}/table/*.parquet')").df(),
     ):
