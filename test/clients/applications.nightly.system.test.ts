@@ -91,9 +91,9 @@ afterAll(async () => {
 describe('a new project', () => {
   it('passes npm ci', () => npm('ci'));
 
-  it.each(packages)("compiles README's snippet with %s under --strict, and runs it", async (name) => {
+  it("compiles README's snippet under --strict, and runs it", async () => {
     const [, snippet] = /^```ts\n(.*?)^```$/ms.exec(readProjectFile('README.md'))!;
-    await write('readme.ts', snippet!.replace("'cairn'", `'${name}'`).replace('http://127.0.0.1:9000', server.url));
+    await write('readme.ts', snippet!.replace('http://127.0.0.1:9000', server.url));
     await execute(join(projectRoot, 'node_modules/.bin/tsc'), ['--strict', 'readme.ts']);
     expect((await execute(process.execPath, ['readme.js'])).stdout).toMatch(/world\n$/);
   });

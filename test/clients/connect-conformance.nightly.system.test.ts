@@ -28,7 +28,6 @@ describeWith('the Connect conformance suite', 'go', installed('go'), (go) => {
     await build({
       input: join(clientsDirectory, 'conformance/conformance-server.ts'),
       platform: 'node',
-      external: /^(@napi-rs\/|blake3-wasm)/,
       output: { file: server, codeSplitting: false },
       logLevel: 'warn',
     });
