@@ -27,6 +27,13 @@ function checkVersions() {
 
 checkVersions();
 await buildLibrary(output);
-const [client, ...workers] = ['client.js', 'sync/sync-worker.js', 'checkout/entry-worker.js'].map((entry) => join(compiled, 'client', entry));
-await bundle(join(output, 'node'), { modules: [client, ...workers], commonJs: [client], platform: 'node', external: Object.keys(dependenciesOf(manifest)) });
+const [client, ...workers] = ['client.js', 'sync/sync-worker.js', 'checkout/entry-worker.js'].map((entry) =>
+  join(compiled, 'client', entry),
+);
+await bundle(join(output, 'node'), {
+  modules: [client, ...workers],
+  commonJs: [client],
+  platform: 'node',
+  external: Object.keys(dependenciesOf(manifest)),
+});
 copyFileSync(join(project, 'LICENSE'), join(output, 'LICENSE'));

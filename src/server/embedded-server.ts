@@ -1,6 +1,7 @@
 // `cairn/server`: a whole server in the caller's process, for tests and tools. Every export is public API, so the options
 // are few, and independent of `ServerConfig`.
 
+import './refuse-bundle.js';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -8,9 +9,9 @@ import { Type } from '@sinclair/typebox';
 import { Value } from '@sinclair/typebox/value';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
-import { ownFile } from '../base/node/own-file.js';
 import { defaultKeepSeconds, type ServerConfig, serverConfig } from './config/config.js';
 import { parseGateways, parseOrigin } from './config/parse-settings.js';
+import { startServer as startConfiguredServer } from './server.js';
 
 export interface ServerOptions {
   /** The data directory, which outlives the server. Default: a temporary directory, which `close` deletes. */
@@ -49,9 +50,6 @@ const optionsSchema = Type.Partial(
  */
 export async function startServer(options: ServerOptions = {}): Promise<Server> {
   const config = configOf(options);
-  // In a bundle, the server's modules would fail to load, without naming the remedy.
-  ownFile(import.meta.url, 'request-worker.js', 'startServer');
-  const { startServer: startConfiguredServer } = await import('./server.js');
   const isTemporary = options.data === undefined;
   const data = resolve(options.data ?? (await mkdtemp(join(tmpdir(), 'cairn-'))));
   const removeTemporary = async () => {

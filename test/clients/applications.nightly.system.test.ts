@@ -173,9 +173,8 @@ describe('a project with tools', () => {
     });
 
     it('the server names the setting that it needs', async () => {
-      const program =
-        "import { startServer } from 'cairn/server'; startServer().catch(({ message }) => console.log(message));";
-      expect(await runBundled(program)).toMatch(/^startServer .*--external:cairn/);
+      const program = "import { startServer } from 'cairn/server'; startServer();";
+      await expect(runBundled(program)).rejects.toThrow(/cairn\/server needs .*--external:cairn/);
     });
   });
 
@@ -185,11 +184,18 @@ describe('a project with tools', () => {
       import * as small from 'cairn-client';
       ${useContent}
       export const dynamic = 'force-static';
-      export const GET = async () => Response.json([await useContent(whole), await useContent(small)]);`;
+      export async function GET() {
+        const client = whole.connect(process.env.CAIRN_SERVER, { timeoutMilliseconds: 240000 });
+        const synced = await client.sync('site', { cache: false }).then(({ filesRead }) => filesRead, String);
+        client.close();
+        return Response.json([await useContent(whole), await useContent(small), synced]);
+      }`;
     await write('app/store/route.js', route);
+    // For a busy machine. No setting concerns Cairn.
+    await write('next.config.js', 'export default { staticPageGenerationTimeout: 600 };');
     const { stdout, stderr } = await execute(process.execPath, ['node_modules/next/dist/bin/next', 'build']);
     expect(stdout + stderr).not.toContain('node_modules/cairn');
     const body = await readFile(join(cwd, '.next/server/app/store.body'), 'utf8');
-    expect(JSON.parse(body)).toEqual([contentResult, contentResult]);
+    expect(JSON.parse(body)).toEqual([contentResult, contentResult, 100]);
   });
 });

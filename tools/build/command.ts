@@ -54,7 +54,7 @@ export async function bundlePackage(): Promise<void> {
   const { buildLibrary } = await import('./library.js');
   const server = 'server/embedded-server.js';
   await buildLibrary(join(compiled, 'library'), { modules: [server], external: /^(node:|@bufbuild\/|@connectrpc\/)/ });
-  const libraries = [join(compiled, 'client/client.js'), join(compiled, server)];
+  const libraries = ['client/client.js', 'server/refuse-bundle.js', server].map((module) => join(compiled, module));
   await bundleCommand(directory, { more: libraries, commonJs: libraries });
 }
 

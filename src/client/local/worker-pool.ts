@@ -1,13 +1,16 @@
 // Worker thread pools, which keep hashing and file I/O off the main thread.
 
-import { Piscina } from 'piscina';
+import { createRequire } from 'node:module';
+import type { Piscina } from 'piscina';
 
 /**
  * Each thread loads `module` and calls its export `name`, unless a task names another. Idle threads are kept, because
  * starting one takes longer than most tasks.
  */
 export function startWorkers<Task, Result>(module: URL, threads: number, name?: string): Piscina<Task, Result> {
-  const pool = new Piscina<Task, Result>({
+  // Piscina starts its threads from its own files, so an application's bundler must not follow this.
+  const Pool: typeof Piscina = Reflect.apply(createRequire(module), undefined, ['piscina']);
+  const pool = new Pool<Task, Result>({
     filename: module.href,
     // A thread fails to start if it inherits this flag of `node --eval`.
     ...(process.execArgv.some((flag) => flag.startsWith('--input-type')) && { execArgv: [] }),

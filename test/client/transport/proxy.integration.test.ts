@@ -112,6 +112,10 @@ it.each(['http', 'https'])('names a proxy that refuses or is down, without its p
 
 it('is used by the command', async () => {
   const env = { NODE_USE_ENV_PROXY: '1', http_proxy: process.env.http_proxy!, no_proxy: 'direct.test' };
-  const { stdout } = await runCairn(['put', '-', '--server', 'http://store.test:9000'], { input: 'hello', env, ownProcess: true });
+  const { stdout } = await runCairn(['put', '-', '--server', 'http://store.test:9000'], {
+    input: 'hello',
+    env,
+    ownProcess: true,
+  });
   expect([stdout, ...seen]).toEqual([expect.stringContaining('blake3:'), 'store.test:9000']);
 });
