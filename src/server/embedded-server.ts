@@ -1,6 +1,7 @@
 // `cairn/server`: a whole server in the caller's process, for tests and tools. Every export is public API, so the options
 // are few, and independent of `ServerConfig`.
 
+import './refuse-bundle.js';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
