@@ -124,7 +124,10 @@ describe('stat, ls, rm, path', () => {
     const partly = await run(['stat', nameA, absent]);
     expect(partly).toMatchObject({ code: exitCodes.notFound, stdout: `${nameA} 100\n` });
     expect(partly.stderr).toContain(absent);
-    expect((await run(['stat', '--json', nameA])).stdout).toBe(`{"digest":"${nameA}","size":100}\n`);
+    // The last field appears once the server has finished its first scrub.
+    expect((await run(['stat', '--json', nameA])).stdout).toMatch(
+      new RegExp(`^\\{"digest":"${nameA}","size":100(,"checkedSince":"[^"]+")?\\}\n$`),
+    );
 
     const listed = (await run(['ls'])).stdout.split('\n').filter(Boolean);
     expect(listed).toEqual([...listed].sort());
