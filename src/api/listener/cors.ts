@@ -1,5 +1,5 @@
 // CORS for all HTTP protocols: which origins may call the server from a browser, and which response headers they may
-// read. By default none may.
+// read. By default none may. An allowed origin may send any request header.
 
 import { cors as connectCors } from '@connectrpc/connect';
 import { errorCodeHeader, errorReasonHeader } from '../../base/errors.js';
@@ -17,27 +17,6 @@ export interface CorsResponse {
 
 const allowedMethods = [
   ...new Set([...connectCors.allowedMethods, 'GET', 'HEAD', 'PUT', 'POST', 'PATCH', 'DELETE']),
-].join(', ');
-
-const allowedHeaders = [
-  ...connectCors.allowedHeaders,
-  'Authorization',
-  'X-Cairn-Transport-Token',
-  'Cairn-Copies',
-  'Range',
-  'If-Range',
-  'If-Match',
-  'If-None-Match',
-  'If-Modified-Since',
-  'If-Unmodified-Since',
-  'Content-Encoding',
-  'Tus-Resumable',
-  'Upload-Length',
-  'Upload-Metadata',
-  'Upload-Offset',
-  'X-HTTP-Method-Override',
-  'X-Requested-With',
-  'X-Request-Id',
 ].join(', ');
 
 const exposedHeaders = [
@@ -79,7 +58,9 @@ export function createCors(origins: readonly string[]): Cors {
     response.setHeader('access-control-allow-origin', everyone ? '*' : (origin as string));
     if (request.method === 'OPTIONS' && request.headers['access-control-request-method'] !== undefined) {
       response.setHeader('access-control-allow-methods', allowedMethods);
-      response.setHeader('access-control-allow-headers', allowedHeaders);
+      // The wildcard `*` would not cover Authorization.
+      response.setHeader('access-control-allow-headers', request.headers['access-control-request-headers'] ?? '');
+      response.setHeader('vary', 'Origin, Access-Control-Request-Headers');
       response.setHeader('access-control-max-age', String(preflightSeconds));
       response.writeHead(204);
       response.end();

@@ -21,15 +21,7 @@ beforeAll(async () => {
 afterAll(() => Promise.all(Object.values(servers).map(({ server }) => server.close())));
 
 const tus = '/api/v1/tus';
-/** The request and response headers of tus clients (tus 1.0, "Headers"). */
-const tusRequest = [
-  'tus-resumable',
-  'upload-length',
-  'upload-metadata',
-  'upload-offset',
-  'x-http-method-override',
-  'x-request-id',
-];
+/** The response headers that tus clients read (tus 1.0, "Headers"). */
 const tusResponse = [
   'tus-resumable',
   'tus-version',
@@ -39,7 +31,8 @@ const tusResponse = [
   'upload-expires',
 ];
 
-const preflight = { 'access-control-request-method': 'PUT', 'access-control-request-headers': 'range' };
+const requested = 'authorization,baggage,cache-control,range,sentry-trace,traceparent';
+const preflight = { 'access-control-request-method': 'PUT', 'access-control-request-headers': requested };
 
 describe.each<HttpVersion>(['h1', 'h2'])('preflights over %s', (version) => {
   it.each([
@@ -54,17 +47,13 @@ describe.each<HttpVersion>(['h1', 'h2'])('preflights over %s', (version) => {
         headers: { origin, ...preflight },
       });
       expect(headers['access-control-allow-origin']).toBe(want);
+      expect('access-control-allow-headers' in headers).toBe(want !== undefined);
       if (want === undefined) continue;
       expect(status).toBe(204);
       expect(words(headers['access-control-allow-methods'])).toEqual(
         expect.arrayContaining(['get', 'head', 'put', 'post', 'patch', 'delete']),
       );
-      expect(words(headers['access-control-allow-headers'])).toEqual(
-        expect.arrayContaining([
-          ...['content-type', 'connect-protocol-version', 'x-grpc-web', 'authorization', 'range'],
-          ...tusRequest,
-        ]),
-      );
+      expect(headers['access-control-allow-headers']).toBe(requested);
     }
   });
 });
