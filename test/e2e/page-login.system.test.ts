@@ -173,6 +173,37 @@ describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
     }
   });
 
+  it('lets the page of another site embed signed links', async () => {
+    const { server, url } = await serve(new MemoryStore());
+    const other = await serve(new MemoryStore());
+    const [client, files] = [connect(url), new FileClient({ addresses: [url] })];
+    const page = await browser.newPage();
+    try {
+      const [image, video] = [await page.screenshot(), await recordVideo(browser)];
+      const access = await client.access();
+      await page.goto(`http://localhost:${other.port}/livez`);
+      for (const [name, bytes, tag, width] of [
+        ['a.png', image, 'img', 'naturalWidth'],
+        ['a.webm', video, 'video', 'videoWidth'],
+      ] as const) {
+        await files.upload(name, bytes);
+        for (const target of [{ file: name }, { blob: (await client.put(bytes)).digest.hash }]) {
+          const shown = await page.evaluate(`new Promise((resolve) => {
+            const element = document.createElement('${tag}');
+            element.onload = element.onloadeddata = element.onerror = () => resolve(element.${width});
+            element.src = '${(await access.createLink(target, 600)).url}';
+          })`);
+          expect(shown, `${name} as a ${Object.keys(target)}`).toBeGreaterThan(0);
+        }
+      }
+    } finally {
+      await page.context().close();
+      client.close();
+      files.close();
+      await Promise.all([server.close(), other.server.close()]);
+    }
+  });
+
   it('verifies a small video before playing it, and translates what references a blob into Chinese', async () => {
     const { server, url } = await serve(new MemoryStore());
     const files = new FileClient({ addresses: [url] });

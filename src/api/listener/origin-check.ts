@@ -1,7 +1,8 @@
 // Host and origin checks against cross-site request forgery. A loopback server may require no credentials, and any page
 // in a local browser can reach it. On other addresses, browsers add ambient credentials: client certificates and saved
 // passwords. A cross-site request is recognized by Origin, or by Sec-Fetch-Site if it has none (an embedded image); DNS
-// rebinding is recognized by Host. Clients other than browsers pass.
+// rebinding is recognized by Host. Clients other than browsers pass. Any page may embed a signed link, since its URL is
+// the credential.
 
 import { CairnError } from '../../base/errors.js';
 import { isLoopback } from '../../base/loopback.js';
@@ -16,14 +17,17 @@ export interface OriginCheckDeps {
 }
 
 /** Returns a `permission_denied` error, or undefined if the request passes. */
-export type OriginCheck = (request: Pick<NodeRequest, 'headers'>) => CairnError | undefined;
+export type OriginCheck = (request: CheckedRequest) => CairnError | undefined;
+
+type CheckedRequest = Pick<NodeRequest, 'headers'> & Partial<Pick<NodeRequest, 'method' | 'url'>>;
 
 export function loopbackOriginCheck({ allowedHosts, corsOrigins }: OriginCheckDeps): OriginCheck {
   const ours = new Set(allowedHosts.map((host) => host.toLowerCase()));
   const isGood = cachedHostCheck((host) => isOurs(hostName(host), ours));
   const refuseForeign = originCheck(corsOrigins);
 
-  return ({ headers }) => {
+  return (request) => {
+    const { headers } = request;
     // HTTP/2 clients may send Host as well as :authority. Both must name this server.
     const hosts = [headers[':authority'], headers.host].filter((host) => host !== undefined) as string[];
     const [first] = hosts;
@@ -33,7 +37,7 @@ export function loopbackOriginCheck({ allowedHosts, corsOrigins }: OriginCheckDe
         `host ${JSON.stringify(first ?? '')} is not allowed on this loopback server`,
       );
     }
-    return refuseForeign(headers, first);
+    return refuseForeign(request, first);
   };
 }
 
@@ -45,23 +49,27 @@ export interface ExposedOriginCheckDeps extends Pick<OriginCheckDeps, 'corsOrigi
 /** The check for a server that other machines can reach. It applies only to requests with ambient credentials. */
 export function exposedOriginCheck({ corsOrigins, requestsClientCertificates }: ExposedOriginCheckDeps): OriginCheck {
   const refuseForeign = originCheck(corsOrigins);
-  return ({ headers }) => {
+  return (request) => {
+    const { headers } = request;
     const { authorization } = headers;
     const isAmbient = authorization === undefined ? requestsClientCertificates : /^basic\b/i.test(authorization);
-    return isAmbient ? refuseForeign(headers, String(headers[':authority'] ?? headers.host ?? '')) : undefined;
+    return isAmbient ? refuseForeign(request, String(headers[':authority'] ?? headers.host ?? '')) : undefined;
   };
 }
 
 /** Refuses origins other than the configured ones and the server's own, which `host` names. */
 function originCheck(corsOrigins: readonly string[]) {
   const allowsEveryOrigin = corsOrigins.includes('*');
-  return (headers: Parameters<OriginCheck>[0]['headers'], host: string): CairnError | undefined => {
+  return ({ headers, method, url }: CheckedRequest, host: string): CairnError | undefined => {
     const { origin } = headers;
     if (allowsEveryOrigin) return undefined;
     if (origin === undefined) {
       const site = headers['sec-fetch-site'];
       const embedded = (site === 'cross-site' || site === 'same-site') && headers['sec-fetch-mode'] !== 'navigate';
-      return embedded ? new CairnError('permission_denied', 'cross-site requests are not allowed') : undefined;
+      if (!embedded || (method === 'GET' && url?.startsWith('/links/'))) return undefined;
+      const advice =
+        "embed a signed link, or give the element the attribute crossorigin and pass the page's origin to --cors-origin";
+      return new CairnError('permission_denied', `cross-site requests are not allowed: ${advice}`);
     }
     if (corsOrigins.includes(origin) || isSameOrigin(origin, host)) return undefined;
     return new CairnError('permission_denied', `requests from origin ${origin} are not allowed`);
