@@ -17,11 +17,14 @@ import {
 } from './principal.js';
 import { credentialOf } from './signed-tokens.js';
 
-/** Hashes are in hex. `name` is the name that the maker needed the right to read. */
+/**
+ * Hashes are in hex. `name` is the name that the maker needed the right to read. `urlName` is the only name that may
+ * follow the token. Links that were issued without one accept any.
+ */
 export type LinkTarget =
-  | { readonly kind: 'blob'; readonly hash: string }
+  | { readonly kind: 'blob'; readonly hash: string; readonly urlName?: string }
   | { readonly kind: 'tree'; readonly hash: string; readonly name?: string; readonly version?: number }
-  | { readonly kind: 'file'; readonly fileId: string; readonly version: number }
+  | { readonly kind: 'file'; readonly fileId: string; readonly version: number; readonly urlName?: string }
   | { readonly kind: 'upload'; readonly hash: string; readonly size: number };
 
 interface LinkData extends Pick<Principal, 'session' | 'accountStamp' | 'issuerStamp' | 'job' | 'grants'> {

@@ -3,7 +3,7 @@
 //
 // | request | effect |
 // |---|---|
-// | GET, HEAD `/links/TOKEN/NAME` | reads the link's blob or file. NAME is ignored, and may be left out |
+// | GET, HEAD `/links/TOKEN/NAME` | reads the link's blob or file. Other names are not found: programs look for side files there |
 // | GET, HEAD `/links/TOKEN/PATH`, `/links/TOKEN.tar` | reads the link's tree, as under `/trees` |
 // | PUT `/links/TOKEN` | stores the blob of an upload link |
 
@@ -24,6 +24,7 @@ import type { HttpResponse } from './response.js';
 import type { Route, RouteHandler } from './router.js';
 import { type ServeTreeDeps, serveTree, serveTreeArchive } from './trees/serve-tree.js';
 import { isRclone, wantsHtml } from './trees/tree-index.js';
+import { decodePart } from './v1/api-route.js';
 import { downloadFile } from './v1/download-file.js';
 import { putBlob, type WriteBlobDeps } from './write-blob.js';
 
@@ -84,6 +85,9 @@ async function read(
   token: string,
   path: string,
 ): Promise<HttpResponse> {
+  if ('urlName' in target && decodePart(path) !== `/${target.urlName}`) {
+    throw new CairnError('not_found', `this link ends in ${JSON.stringify(target.urlName)}`);
+  }
   switch (target.kind) {
     case 'blob': {
       const view = { contentType: 'application/octet-stream', headers: {}, size: undefined };

@@ -26,6 +26,8 @@ export const httpLimits = {
   batchFilesCountMax: 1000,
   /** Files of one batch that are received but not yet durable. */
   batchFilesInFlightCountMax: 128,
+  /** The percent-encoded name in which a link ends: the longest file name of most file systems. */
+  linkNameCharactersMax: 255,
   /** Distinct lookups of one turn that a worker's later requests can join. */
   coalescedCallsCountMax: 16,
 } as const;

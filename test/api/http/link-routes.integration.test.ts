@@ -1,10 +1,17 @@
+import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { Links } from '../../../src/api/auth/links.js';
+import { unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
+import { systemClock } from '../../../src/base/clock.js';
 import type { LinkTarget } from '../../../src/client/services/access-client.js';
 import { TreeService } from '../../../src/gen/cairn/v1/tree_service_pb.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import { LevelKv } from '../../../src/meta/level-kv.js';
+import { testAccounts } from '../../support/accounts.js';
 import { runCairn } from '../../support/cairn-process.js';
 import { formHeaders, formOf } from '../../support/multipart.js';
 import { content, contentPath, treeNode } from '../../support/named-operations.js';
+import { serve } from '../../support/served.js';
 import { everything, startTeams } from '../../support/teams.js';
 import { testDirectory } from '../../support/tiers.js';
 
@@ -44,6 +51,52 @@ it('reads a blob, a version of a file and a tree, with ranges, and nothing else'
   }
   expect(await guest.get(paths[2]!.replace('/a.txt', '.tar'))).toContain(content);
   expect(await guest.get(paths[2]!.replace('a.txt', `../../blobs/${contentPath.slice(-64)}`))).toBe(404);
+});
+
+it('responds only under its own name, also after the file is renamed', async () => {
+  const { ann, guest, paths } = await start();
+  const [{ file_id: id }] = JSON.parse(`${await ann.get('/api/v1/files')}`).data.files;
+  expect(await ann.status(`POST /api/v1/files/${id}/rename`, { file_name: 'mobile/c.mp4' })).toBe(200);
+  expect(paths[0]).toMatch(/\/[0-9a-f]{64}$/);
+  for (const path of paths.slice(0, 2)) {
+    const directory = path.slice(0, path.lastIndexOf('/'));
+    for (const headers of [{}, { range: 'bytes=0-3' }]) {
+      expect(await guest.status(`GET ${path}`, undefined, headers)).toBeLessThan(300);
+      for (const other of [`${path}.ovr`, `${path}/`, `${directory}/c.mp4`, `${directory}/`, directory]) {
+        expect(await guest.status(`GET ${other}`, undefined, headers), other).toBe(404);
+      }
+    }
+    expect(await guest.status(`HEAD ${path}.ovr`)).toBe(404);
+  }
+  expect(await guest.get(paths[1]!.replace('a%20b.mp4', '%61%20b%2emp4'))).toBe(content);
+});
+
+it('serves a link that was issued without a name under any name', async () => {
+  const data = await testDirectory();
+  const kv = await LevelKv.open({ directory: join(data, 'meta'), nodeId: 'test' });
+  const { accounts } = await testAccounts({ kv });
+  const target = { kind: 'blob', hash: contentPath.slice(-64) } as const;
+  const { token } = await new Links({ accounts, clock: systemClock }).sign(unrestrictedPrincipal, target, 600);
+  await accounts.close();
+  await kv.close();
+  const { server, url } = await serve(undefined, { data });
+  onTestFinished(() => server.close());
+  await fetch(url + contentPath, { method: 'PUT', body: content });
+  for (const name of ['', '/any.mp4']) expect(await (await fetch(`${url}/links/${token}${name}`)).text()).toBe(content);
+});
+
+it('can be embedded by any page, unlike the other URLs of a loopback server', async () => {
+  const { ann, guest, paths } = await start();
+  const embedded = { 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'no-cors' };
+  for (const path of paths) {
+    expect(await guest.status(`GET ${path}`, undefined, embedded)).toBe(200);
+    expect(await guest.status(`GET ${path}`, undefined, { ...embedded, host: 'other.example' })).toBe(403);
+    expect(await guest.status(`GET ${path}`, undefined, { origin: 'https://other.example' })).toBe(403);
+  }
+  for (const path of [contentPath, '/files/web/a%20b.mp4']) {
+    const refused = await ann.http(`GET ${path}`, undefined, embedded);
+    expect(refused).toMatchObject({ status: 403, text: expect.stringContaining('crossorigin') });
+  }
 });
 
 it('takes no other token for a link', async () => {

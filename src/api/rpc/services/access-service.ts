@@ -17,6 +17,7 @@ import { parseTreeReference } from '../../../names/tree/tree-reference.js';
 import type { Authorizer } from '../../auth/authorizer.js';
 import { authorizeFile } from '../../auth/file-access.js';
 import { namespacesOf, ownRights } from '../../auth/grants.js';
+import { linkNameOf } from '../../auth/link-name.js';
 import { type Links, type LinkTarget, permissionOfLink } from '../../auth/links.js';
 import { authorize, authorizeName, type Principal } from '../../auth/principal.js';
 import { callNodes } from '../../trees/tree-nodes.js';
@@ -119,18 +120,14 @@ async function findTarget(
       const hash = toHash(value);
       const [stat] = await store.stat([hash]);
       if (stat === undefined) throw new CairnError('not_found', `there is no blob ${formatHash(hash)}`);
-      return { target: { kind, hash: hashHex(hash) }, suffix: '' };
+      const hex = hashHex(hash);
+      return { target: { kind, hash: hex, urlName: hex }, suffix: `/${hex}` };
     }
     case 'file': {
       const fileId = await findFile(files, maker, value.name);
       const { name, version } = await files.info(fileId, { version: Number(value.version) || undefined });
-      const last = name.slice(name.lastIndexOf('/') + 1);
-      // Clients would resolve `.` and `..` in a URL.
-      return {
-        target: { kind, fileId, version },
-        name,
-        suffix: /^\.*$/.test(last) ? '' : `/${encodeURIComponent(last)}`,
-      };
+      const urlName = linkNameOf({ fileId, name });
+      return { target: { kind, fileId, version, urlName }, name, suffix: `/${encodeURIComponent(urlName)}` };
     }
     case 'tree':
       await TreeReader.open(callNodes(store, signal), toHash(value));

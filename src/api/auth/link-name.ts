@@ -1,0 +1,26 @@
+// The name in which a file's link ends. `curl -O` saves a response under that segment without decoding it, so its
+// percent-encoded form must be a valid file name.
+
+import { posix } from 'node:path';
+import { limits } from '../../base/limits.js';
+import type { FileInfo } from '../../names/file/file-info.js';
+
+/** The last segment of the file's name, shortened before its extension if necessary. Not encoded. */
+export function linkNameOf({ fileId, name }: Pick<FileInfo, 'fileId' | 'name'>): string {
+  const last = name.slice(name.lastIndexOf('/') + 1);
+  // Clients would resolve `.` and `..` in a URL.
+  if (/^\.*$/.test(last)) return fileId;
+  const { name: stem, ext } = posix.parse(last);
+  const start = longestStart(stem, limits.linkNameCharactersMax - encodeURIComponent(ext).length);
+  return start === '' ? longestStart(last, limits.linkNameCharactersMax) : start + ext;
+}
+
+function longestStart(text: string, encodedLengthMax: number): string {
+  let [start, left] = ['', encodedLengthMax];
+  for (const character of text) {
+    left -= encodeURIComponent(character).length;
+    if (left < 0) break;
+    start += character;
+  }
+  return start;
+}
