@@ -2,11 +2,13 @@
 
 import type { BlobHash } from '../../base/digest.js';
 import { type ByteRange, resolveRange } from '../../base/range.js';
+import { locateChunks } from '../../format/chunk/locate-chunks.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { encodeBranch, encodeLeaf } from '../../format/chunk/manifest-node.js';
 import { loadManifestNode } from '../../format/chunk/manifest-reader.js';
+import { readChunks } from '../../format/chunk/read-chunks.js';
 import type { FileInfo } from './file-info.js';
-import { type ReadFileDeps, readFile, readShortRange } from './read-file.js';
+import { type ReadFileDeps, readFile } from './read-file.js';
 
 export interface FileReadOptions extends Pick<ReadFileDeps, 'readPiece'> {
   /** Aborts the read with `canceled`. */
@@ -39,7 +41,7 @@ export interface OpenFileDeps extends Pick<ReadFileDeps, 'store' | 'budget' | 'c
 export function openFile({ info, manifest }: FoundVersion, { store, budget, clock, hold }: OpenFileDeps): OpenFile {
   return {
     info,
-    read: (range, scratch) => readShortRange(store, manifest, range, scratch),
+    read: async (range, scratch) => readChunks(store, await locateChunks(store, manifest, range), range, scratch),
     async manifestRoot() {
       const node = await loadManifestNode(store, manifest.root);
       return 'chunks' in node ? encodeLeaf(node.chunks) : encodeBranch(node.level, node.children);

@@ -4,18 +4,16 @@
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import type { BlobHandle, BlobStore, Prefetch } from '../../base/blob-store.js';
-import { concatBytes } from '../../base/bytes.js';
 import type { Clock } from '../../base/clock.js';
-import { lostContent } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { BufferPair } from '../../base/node/buffer-pair.js';
 import { BufferScope } from '../../base/node/buffer-scope.js';
 import { PieceSize } from '../../base/piece-size.js';
 import type { ByteRange } from '../../base/range.js';
-import { formatChunkId } from '../../format/chunk/chunk.js';
 import { type LocatedChunk, locateChunks } from '../../format/chunk/locate-chunks.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { ManifestReader } from '../../format/chunk/manifest-reader.js';
+import { openChunk, type ReadPiece, readChunk, readPlain } from '../../format/chunk/read-chunks.js';
 import { type CutPiece, ReadAheadPiece } from './read-ahead-piece.js';
 
 export interface ReadFileDeps {
@@ -33,35 +31,10 @@ export interface ReadFileDeps {
   readonly readPiece?: ReadPiece | undefined;
 }
 
-type ReadPiece = (chunk: BlobHandle, range: ByteRange, scratch?: Uint8Array) => Promise<Uint8Array>;
-
-const readPlain: ReadPiece = (chunk, range, scratch) => chunk.read(range, scratch);
-
 /** Pieces start at 64 KiB and grow to 1 MiB if the budget allows. The caller owns them unless `recycles` is set. */
 export function readFile(deps: ReadFileDeps): AsyncGenerator<Uint8Array> {
   const { chunkCount, bytes } = deps.manifest;
   return chunkCount === 1 && bytes <= limits.firstReadBytes ? readOnlyPiece(deps) : readPieces(deps);
-}
-
-/** Reads a range of at most `firstReadBytes` in one step. The result may be in `scratch`. */
-export async function readShortRange(
-  store: Pick<BlobStore, 'open'>,
-  manifest: Manifest,
-  range: ByteRange,
-  scratch?: Uint8Array,
-): Promise<Uint8Array> {
-  const chunks = await locateChunks(store, manifest, range);
-  const parts: Uint8Array[] = [];
-  for (const chunk of chunks) {
-    const part = {
-      start: Math.max(0, range.start - chunk.offset),
-      end: Math.min(chunk.digest.size, range.end - chunk.offset),
-    };
-    parts.push(
-      await readChunk(store, chunk, part, (blob) => blob.read(part, parts.length === 0 ? scratch : undefined)),
-    );
-  }
-  return parts.length === 1 ? parts[0]! : concatBytes(parts);
 }
 
 /** The fast path for a small file, which has nothing to read ahead. */
@@ -170,26 +143,4 @@ async function* openChunks(
     await unused?.handle.close();
     await chunks.return(undefined);
   }
-}
-
-async function readChunk(
-  store: Pick<BlobStore, 'open'>,
-  chunk: LocatedChunk,
-  range: ByteRange,
-  readPiece: ReadPiece,
-): Promise<Uint8Array> {
-  const handle = await openChunk(store, chunk);
-  try {
-    return await readPiece(handle, range);
-  } finally {
-    await handle.close();
-  }
-}
-
-async function openChunk(store: Pick<BlobStore, 'open'>, { digest }: LocatedChunk): Promise<BlobHandle> {
-  const handle = await store.open(digest.hash);
-  if (handle !== undefined && handle.digest.size === digest.size) return handle;
-  await handle?.close();
-  const id = formatChunkId(digest);
-  throw lostContent(`chunk ${id} is missing`, { subject: { kind: 'chunk', id } });
 }

@@ -1,18 +1,15 @@
 // Reads ranges of a blob that is stored as a manifest of chunks. Chunks are ordinary blobs, so their own checksums verify
 // them. A chunk or manifest node that is missing or damaged makes the read fail with `corrupt`.
 
-import { allDone } from '../../../base/async/all-done.js';
 import type { BlobHandle } from '../../../base/blob-store.js';
-import { joinInto } from '../../../base/bytes.js';
 import { type Digest, formatHash } from '../../../base/digest.js';
 import { errorCode, lostContent } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
-import { scratchBytes } from '../../../base/node/buffer-pair.js';
-import { withBuffers } from '../../../base/node/buffer-scope.js';
 import type { ByteRange } from '../../../base/range.js';
 import { type LocatedChunk, locateChunks } from '../../../format/chunk/locate-chunks.js';
 import type { Manifest } from '../../../format/chunk/manifest-builder.js';
 import { ManifestReader } from '../../../format/chunk/manifest-reader.js';
+import { joinChunks, readChunks } from '../../../format/chunk/read-chunks.js';
 import { compress, rawFrame } from '../../../lib/zstd/zstd.js';
 import { frameOf } from './compress-blob.js';
 import type { ChunkSource } from './encodable-store.js';
@@ -37,45 +34,20 @@ export class ChunkedBlob {
 
   /** Like `BlobHandle.read`. */
   read(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
-    const length = range.end - range.start;
-    return withBuffers(async (buffers) => {
-      const parts = await this.#readParts(range, (chunk, part) =>
-        chunk.read(
-          part,
-          part.end - part.start === length ? scratch : buffers.take(scratchBytes(part, chunk.digest.size)),
-        ),
-      );
-      return parts.length === 1 ? parts[0]! : joinInto(scratch, parts);
-    });
+    return this.#withChunks(range, (chunks) => readChunks(this.deps.chunks, chunks, range, scratch));
   }
 
   /** Like `BlobHandle.readCompressed`. Chunks that are stored plain are compressed now. */
   readCompressed(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
-    return withBuffers(async (buffers) => {
-      const read = async (chunk: BlobHandle, part: ByteRange) => {
-        const buffer = buffers.take(scratchBytes(part, chunk.digest.size));
-        return chunk.readCompressed?.(part, buffer) ?? transientFrame(await chunk.read(part, buffer));
-      };
-      return joinInto(scratch, await this.#readParts(range, read));
-    });
+    return this.#withChunks(range, (chunks) => joinChunks(this.deps.chunks, chunks, range, readFrames, scratch));
   }
 
-  /** Reads the part of each chunk that is in the range, concurrently. */
-  async #readParts(
+  async #withChunks(
     range: ByteRange,
-    read: (chunk: BlobHandle, part: ByteRange) => Promise<Uint8Array>,
-  ): Promise<Uint8Array[]> {
-    const readPart = async ({ digest: { hash, size }, offset }: LocatedChunk) => {
-      const chunk = await this.deps.chunks.open(hash);
-      try {
-        if (chunk?.digest.size !== size) throw lostContent(`the chunk ${formatHash(hash)} is missing`);
-        return await read(chunk, { start: Math.max(0, range.start - offset), end: Math.min(size, range.end - offset) });
-      } finally {
-        await chunk?.close();
-      }
-    };
+    read: (chunks: readonly LocatedChunk[]) => Promise<Uint8Array>,
+  ): Promise<Uint8Array> {
     try {
-      return await allDone<Uint8Array[]>((await this.#chunksIn(range)).map(readPart));
+      return await read(await this.#chunksIn(range));
     } catch (cause) {
       // A replica reports this if it has lost the chunk since it was opened.
       if (errorCode(cause) !== 'not_found') throw cause;
@@ -112,6 +84,10 @@ export class ChunkedBlob {
     this.#isClosed = true;
     this.deps.onClose?.();
   }
+}
+
+async function readFrames(chunk: BlobHandle, part: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
+  return chunk.readCompressed?.(part, scratch) ?? transientFrame(await chunk.read(part, scratch));
 }
 
 /** Most plain chunks are incompressible, so this tries a sample first. */

@@ -1,0 +1,75 @@
+// Reads a byte range from the chunks that overlap it, for files and for blobs that are stored as chunks. A chunk that is
+// missing or has another size than its manifest states fails the read with `corrupt`.
+
+import { allDone } from '../../base/async/all-done.js';
+import type { BlobHandle, BlobStore } from '../../base/blob-store.js';
+import { joinInto } from '../../base/bytes.js';
+import { lostContent } from '../../base/errors.js';
+import { scratchBytes } from '../../base/node/buffer-pair.js';
+import { withBuffers } from '../../base/node/buffer-scope.js';
+import type { ByteRange } from '../../base/range.js';
+import { formatChunkId } from './chunk.js';
+import type { LocatedChunk } from './locate-chunks.js';
+
+type Store = Pick<BlobStore, 'open'>;
+
+/** Reads a range of an open chunk, plain or in an encoded form. */
+export type ReadPiece = (chunk: BlobHandle, range: ByteRange, scratch?: Uint8Array) => Promise<Uint8Array>;
+
+export const readPlain: ReadPiece = (chunk, range, scratch) => chunk.read(range, scratch);
+
+/** Like `BlobHandle.read`. It reads the chunks concurrently. */
+export function readChunks(
+  store: Store,
+  chunks: readonly LocatedChunk[],
+  range: ByteRange,
+  scratch?: Uint8Array,
+): Promise<Uint8Array> {
+  if (chunks.length === 1) return readChunk(store, chunks[0]!, partOf(chunks[0]!, range), readPlain, scratch);
+  return joinChunks(store, chunks, range, readPlain, scratch);
+}
+
+/** Concatenates what `read` returns for the part of each chunk that is in the range. */
+export function joinChunks(
+  store: Store,
+  chunks: readonly LocatedChunk[],
+  range: ByteRange,
+  read: ReadPiece,
+  scratch?: Uint8Array,
+): Promise<Uint8Array> {
+  return withBuffers(async (buffers) => {
+    const reads = chunks.map((chunk) => {
+      const part = partOf(chunk, range);
+      return readChunk(store, chunk, part, read, buffers.take(scratchBytes(part, chunk.digest.size)));
+    });
+    return joinInto(scratch, await allDone<Uint8Array[]>(reads));
+  });
+}
+
+function partOf({ digest, offset }: LocatedChunk, { start, end }: ByteRange): ByteRange {
+  return { start: Math.max(0, start - offset), end: Math.min(digest.size, end - offset) };
+}
+
+/** `part` is relative to the chunk. */
+export async function readChunk(
+  store: Store,
+  chunk: LocatedChunk,
+  part: ByteRange,
+  read: ReadPiece,
+  scratch?: Uint8Array,
+): Promise<Uint8Array> {
+  const handle = await openChunk(store, chunk);
+  try {
+    return await read(handle, part, scratch);
+  } finally {
+    await handle.close();
+  }
+}
+
+export async function openChunk(store: Store, { digest }: LocatedChunk): Promise<BlobHandle> {
+  const handle = await store.open(digest.hash);
+  if (handle !== undefined && handle.digest.size === digest.size) return handle;
+  await handle?.close();
+  const id = formatChunkId(digest);
+  throw lostContent(`chunk ${id} is missing`, { subject: { kind: 'chunk', id } });
+}
