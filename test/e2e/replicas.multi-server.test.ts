@@ -3,7 +3,7 @@
 import { readdir, rm, stat } from 'node:fs/promises';
 import { request } from 'node:http';
 import { join } from 'node:path';
-import { beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
 import { errorCode } from '../../src/base/errors.js';
 import { connect } from '../../src/client/connect.js';
@@ -14,9 +14,11 @@ import { placementKey } from '../../src/store/replicated/placement/placement.js'
 import { startCairnServer } from '../support/cairn-process.js';
 import { withDirectory } from '../support/local-store.js';
 import { killWorker, mortalWorkers } from '../support/mortal-workers.js';
+import { putNamed, rangeReader } from '../support/named-content.js';
 import { RaftProcesses } from '../support/raft-processes.js';
 import { seededRandom } from '../support/random.js';
 import { useCluster } from '../support/shared-cluster.js';
+import { TeamCaller } from '../support/teams.js';
 import { TraceCollector } from '../support/trace-collector.js';
 
 const random = seededRandom(3);
@@ -157,6 +159,24 @@ describe('three servers with workers', () => {
     };
     await expect.poll(() => nodesOf('PUT /blobs/{hash}')).toHaveLength(2);
     await expect.poll(() => nodesOf('POST /api/v1/files')).not.toEqual([]);
+  });
+
+  it('see the changes of names that another server has acknowledged', async () => {
+    const [first, second] = cluster().group.urls;
+    const writer = new TeamCaller(first!, undefined);
+    onTestFinished(() => writer.close());
+    const read = rangeReader(second!, 1);
+    const reads = async () => [await read('/files/named'), await read('/trees/@named/a')].flat();
+    let id = '';
+    for (const content of ['one', 'two']) {
+      id = await putNamed(writer, 'named', content);
+      expect(await reads()).toEqual([content, content]);
+    }
+    const link = new URL((await (await writer.client.access()).createLink({ file: id }, 600)).url).pathname;
+    expect(await read(link)).toEqual(['two']);
+    await writer.http(`DELETE /api/v1/files/${id}`);
+    await (await writer.client.namedTrees()).delete('named');
+    expect([...(await reads()), ...(await read(link))]).toEqual([404, 404, 404]);
   });
 
   it('store, copy and delete blobs after their workers have died in the middle of a write', async () => {

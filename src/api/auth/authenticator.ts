@@ -242,7 +242,7 @@ export class Authenticator {
 
   /**
    * Returns an earlier principal with its current permissions. Throws `unauthenticated` if its account, password, login
-   * or token is gone. An expired access token is accepted as long as its login is valid.
+   * or token is gone. An expired access token is accepted as long as its login is valid, so `expiresAt` is that of the login.
    */
   async reauthenticate(principal: Principal, permission?: Permission): Promise<Principal> {
     if (isAnonymous(principal)) return this.#publicReader();
@@ -254,7 +254,10 @@ export class Authenticator {
   }
 
   async #lookUpAgain({ name, session, accountStamp }: Principal): Promise<Principal> {
-    if (session !== undefined) return (await this.#lookUpSession(name, session)).principal;
+    if (session !== undefined) {
+      const { principal, until } = await this.#lookUpSession(name, session);
+      return Number.isFinite(until) ? { ...principal, expiresAt: until } : principal;
+    }
     const account = await this.deps.accountStore.get(name);
     const stamps = account === undefined ? [] : [creationStamp(account), passwordStamp(account)];
     if (account !== undefined && stamps.some((stamp) => stamp === accountStamp)) return principalOf(account, undefined);

@@ -31,6 +31,14 @@ interface LinkData extends Pick<Principal, 'session' | 'accountStamp' | 'issuerS
   readonly target: LinkTarget;
 }
 
+interface OpenLink {
+  readonly target: LinkTarget;
+  /** With its current rights. */
+  readonly maker: Principal;
+  /** When the link, its signing key or its maker's credentials expire, in Unix milliseconds. */
+  readonly validUntil: number;
+}
+
 export interface LinksDeps {
   readonly accounts: Pick<Accounts, 'signed' | 'authenticator' | 'exist'>;
   readonly clock: Pick<Clock, 'now'>;
@@ -75,10 +83,10 @@ export class Links {
   }
 
   /**
-   * Returns the target, and the maker with its current rights. The caller must check the name of a file. Throws
-   * `permission_denied`, and never `unauthenticated`, for which a browser would ask for a password.
+   * The caller must check the name of a file. Throws `permission_denied`, and never `unauthenticated`, for which a browser
+   * would ask for a password.
    */
-  async open(token: string): Promise<{ readonly target: LinkTarget; readonly maker: Principal }> {
+  async open(token: string): Promise<OpenLink> {
     const { accounts } = this.deps;
     let reason = 'the link is invalid or has expired';
     let subject: ErrorSubject | undefined;
@@ -92,7 +100,8 @@ export class Links {
       const maker = accounts.exist() ? await accounts.authenticator.reauthenticate(signer) : unrestrictedPrincipal;
       authorize(maker, permissionOfLink(target));
       if (target.kind === 'tree' && target.name !== undefined) authorizeName(maker, 'read', target.name);
-      return { target, maker: { ...maker, credential } };
+      const validUntil = Math.min(signer.expiresAt, maker.expiresAt ?? signer.expiresAt);
+      return { target, maker: { ...maker, credential }, validUntil };
     } catch (cause) {
       if (!['unauthenticated', 'permission_denied'].includes(errorCode(cause))) throw cause;
       throw new CairnError('permission_denied', reason, { cause, subject: subject ?? (cause as CairnError).subject });

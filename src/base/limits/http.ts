@@ -30,4 +30,7 @@ export const httpLimits = {
   linkNameCharactersMax: 255,
   /** Distinct lookups of one turn that a worker's later requests can join. */
   coalescedCallsCountMax: 16,
+  /** Size and TTL of each of a worker's caches of names and links. The TTL covers a failed write that commits later. */
+  cachedLookupsCountMax: 4096,
+  cachedLookupMilliseconds: 60_000,
 } as const;

@@ -36,6 +36,7 @@ export interface FileRow {
 export const noFiles: FileCounts = { files: 0, versions: 0, chunks: 0, bytes: 0 };
 
 export const fileKeys = {
+  all: () => textKey('file/'),
   byId: (fileId: string) => textKey(`file/id/${fileId}`),
   byName: (name: string) => textKey(`file/name/${name}`),
   allVersions: () => textKey('file/version/'),

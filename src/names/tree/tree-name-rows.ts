@@ -33,6 +33,7 @@ export interface TreeNameRow {
 }
 
 export const treeNameKeys = {
+  all: () => textKey('tree/'),
   names: () => textKey('tree/name/'),
   name: (name: string) => textKey(`tree/name/${name}`),
   allVersions: () => textKey('tree/version/'),

@@ -31,7 +31,7 @@ import { takesFrames } from './copies.js';
 import { composeGateways, composeTierCalls, keepsKeyValues } from './gateways.js';
 import { composeHandlers, type Handlers } from './handlers.js';
 import { composeHealth, composeHistory, diskReporter, watchFiles } from './health.js';
-import { composeNames } from './names.js';
+import { composeNames, countingNameChanges } from './names.js';
 import { openNamespaces } from './namespaces.js';
 import { openAuditLog } from './observers.js';
 import { composeRetention, composeTrust } from './retention.js';
@@ -113,7 +113,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       deps.onWaiting(peers);
     },
   });
-  const { metadata } = storage;
+  const metadata = countingNameChanges(storage.metadata, numbers);
   const { kv, peerCertificates } = metadata;
   closers.add(() => storage.store.close());
   await tier?.startSaving();

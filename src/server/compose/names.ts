@@ -17,16 +17,21 @@ import type { ClusterHealthSource } from '../../cluster/cluster.js';
 import { nodeStats } from '../../cluster/node-stats.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { FollowedRows } from '../../meta/followed-rows.js';
+import { reportingKv } from '../../meta/reporting-kv.js';
 import { NumberedFiles } from '../../names/block/numbered-files.js';
 import { FileCatalog } from '../../names/file/file-catalog.js';
+import { fileKeys } from '../../names/file/file-rows.js';
 import { FileService } from '../../names/file/file-service.js';
 import { UploadSessions } from '../../names/file/session/upload-sessions.js';
 import { LiveStreams } from '../../names/stream/live-streams.js';
 import { streamKeys } from '../../names/stream/stream-rows.js';
+import { treeNameKeys } from '../../names/tree/tree-name-rows.js';
 import { TreeNames } from '../../names/tree/tree-names.js';
 import { StagingFiles } from '../../store/cas/files/staging-files.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
+import type { OpenedMetadata } from '../backend/open-metadata.js';
 import { readDocument } from '../documents.js';
+import type { SharedNumbers } from '../threads/shared-numbers.js';
 import { version } from '../version.js';
 import { readUiDocument, readUiFile } from '../web-files.js';
 import { type ClusterComposition, composeCluster } from './cluster.js';
@@ -48,6 +53,12 @@ export interface NamesComposition {
   readonly numberedFiles: NumberedFiles;
   readonly streams: LiveStreams;
   readonly apiRoutes: readonly Route[];
+}
+
+/** Voids the names that workers have cached before any change of a file or a named tree is acknowledged. */
+export function countingNameChanges(metadata: OpenedMetadata, { nameGeneration }: SharedNumbers): OpenedMetadata {
+  const prefixes = [fileKeys.all(), treeNameKeys.all()];
+  return { ...metadata, kv: reportingKv(metadata.kv, prefixes, () => Atomics.add(nameGeneration, 0, 1)) };
 }
 
 export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {

@@ -1,6 +1,6 @@
 // The composition root of a worker thread. A worker serves the RPC fast path and, over plain HTTP, blobs, trees, links,
 // file contents and short uploads. It reads the main thread's store directly, or calls the replicas in a cluster. The main
-// thread resolves each name and link, and serves all other requests.
+// thread resolves the names and links that the worker has not cached, and serves all other requests.
 
 import { setMaxListeners } from 'node:events';
 import { AnonymousRequests } from '../../api/auth/anonymous-requests.js';
@@ -53,9 +53,10 @@ import type { Leases } from '../../store/gc/leases.js';
 import { UnreplicatedStore } from '../../store/replicated/unreplicated-store.js';
 import type { WorkerReplication } from '../backend/worker-replication.js';
 import { admittingReplica, writeSpace } from '../backend/write-space.js';
-import type { ListenAddress, ServerConfig } from '../config/config.js';
+import { engineOf, type ListenAddress, type ServerConfig } from '../config/config.js';
 import { originChecksFor } from '../config/origin-checks.js';
 import type { Runtime } from '../config/runtime.js';
+import { cachedLookup } from '../threads/cached-lookup.js';
 import { filesProxy } from '../threads/file-proxy.js';
 import type { Forwarder } from '../threads/forwarder.js';
 import type { BudgetShares, SharedNumbers } from '../threads/shared-numbers.js';
@@ -176,11 +177,15 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   const uploads = { own: openUploads(config, clock), all: channel.proxy('uploads') };
   channel.expose('uploads', uploads.own);
   shutdown.signal.addEventListener('abort', () => uploads.own.close());
-  const treeNames = { find: channel.coalesce(channel.proxy('treeNames').find) };
-  const links = { open: channel.coalesce(channel.proxy('links').open) };
+  // Another server acknowledges its changes of shared metadata before this one learns of them.
+  const cacheBy = (counter: Int32Array) => ({ generation: engineOf(config).isShared ? undefined : counter, clock });
+  const names = cacheBy(numbers.nameGeneration);
+  const treeNames = { find: cachedLookup(names, channel.coalesce(channel.proxy('treeNames').find)) };
+  const openLink = channel.coalesce(channel.proxy('links').open);
+  const links = { open: cachedLookup(cacheBy(numbers.credentialGeneration), openLink, ({ validUntil }) => validUntil) };
   const handlersOver = (store: BlobStore, gatewayMethods: readonly FastPathMethod[] = []): ClientHandlers => {
     const over = { ...fastPathDeps, store, outboards, uploads };
-    const files = filesProxy(channel, { store, budget, clock });
+    const files = filesProxy(channel, { store, budget, clock }, names);
     const httpDeps = { ...over, authorizer, random, treeNames };
     const apiRoutes = [
       ...routerRows([fileContentRoute({ files, random }), fileUploadRoute({ files })]),

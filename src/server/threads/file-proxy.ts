@@ -10,6 +10,7 @@ import type { PlacedChunk } from '../../format/chunk/manifest-reader.js';
 import { type FileInfo, manifestOfFile } from '../../names/file/file-info.js';
 import type { FileService, UploadOptions } from '../../names/file/file-service.js';
 import { type OpenFileDeps, openFile } from '../../names/file/open-file.js';
+import { cachedLookup, type LookupCacheDeps } from './cached-lookup.js';
 import type { Channel } from './channel.js';
 
 type Listings = Pick<FileService, 'listAfter' | 'folder'>;
@@ -70,9 +71,11 @@ let holdsCount = 0;
 export function filesProxy(
   channel: Pick<Channel<unknown, { files: FilesService }>, 'proxy' | 'coalesce'>,
   deps: Pick<OpenFileDeps, 'store' | 'budget' | 'clock'>,
+  names: LookupCacheDeps,
 ): Listings & Pick<FileService, 'findByName' | 'open' | 'openVersion' | 'upload'> {
   const remote = channel.proxy('files');
   const [find, findByName] = [channel.coalesce(remote.find), channel.coalesce(remote.findByName)];
+  const findVersion = cachedLookup(names, async (key) => receivedInfo(await find(...parseVersionKey(key))));
   // These calls fail only when the server stops.
   const ignore = () => {};
   let hasHeld = false;
@@ -87,11 +90,11 @@ export function filesProxy(
   const openVersion = (info: FileInfo) => openFile({ info, manifest: manifestOfFile(info) }, openDeps);
   return {
     openVersion,
-    open: async (fileId, { version } = {}) => openVersion(receivedInfo(await find(fileId, version))),
-    async findByName(name) {
+    open: async (fileId, { version } = {}) => openVersion(await findVersion(`${version ?? ''}/${fileId}`)),
+    findByName: cachedLookup(names, async (name) => {
       const info = await findByName(name);
       return info && receivedInfo(info);
-    },
+    }),
     listAfter: remote.listAfter,
     folder: remote.folder,
     async upload(name, source, { ifExists, when, contentType, copiesMin, writer } = {}) {
@@ -101,6 +104,11 @@ export function filesProxy(
       return { chunks: chunks.map(receivedChunk), ...receivedInfo(info) };
     },
   };
+}
+
+function parseVersionKey(key: string): [fileId: string, version: number | undefined] {
+  const slash = key.indexOf('/');
+  return [key.slice(slash + 1), slash === 0 ? undefined : Number(key.slice(0, slash))];
 }
 
 function sentInfo(info: FileInfo): SentInfo {

@@ -15,6 +15,8 @@ export interface SharedNumbers {
   readonly credentialGeneration: Int32Array;
   /** Incremented whenever the key that signs tokens may have been rotated. */
   readonly keyGeneration: Int32Array;
+  /** Incremented whenever a file or a named tree may have changed through this server: see `cachedLookup`. */
+  readonly nameGeneration: Int32Array;
   /** 1 once the blobs have replicas on other nodes. */
   readonly isReplicated: Int32Array;
   /** The number of two-phase deletes that are prepared on this node. */
@@ -41,6 +43,7 @@ export function newSharedNumbers(leases?: SharedLeases): SharedNumbers {
     needsCredentials: number(),
     credentialGeneration: number(),
     keyGeneration: number(),
+    nameGeneration: number(),
     isReplicated: number(),
     pendingDeletes: number(),
     leases,

@@ -20,7 +20,12 @@ it('holds a file for each read, until the read ends or the worker exits', async 
     return () => void isHeld.splice(index, 1, false);
   };
   main.expose('files', filesService(Object.assign(files, { hold })));
-  const proxy = () => filesProxy(channel, { store, budget: new ByteBudget(0), clock: systemClock });
+  const proxy = () =>
+    filesProxy(
+      channel,
+      { store, budget: new ByteBudget(0), clock: systemClock },
+      { generation: undefined, clock: systemClock },
+    );
 
   const { chunks, ...info } = await proxy().upload('name', Buffer.from('content'));
   expect(info).toEqual(await files.info(info.fileId));

@@ -1,0 +1,32 @@
+// A decorator for the metadata, which reports the transactions that may have changed certain keys. Unlike a watch, it
+// reports before the transaction's caller continues, and it misses the transactions of other servers.
+
+import { compareKeys, isInSpan, type KeySpan, prefixRange, spanOf } from './keys.js';
+import type { KvStore, Operation } from './kv.js';
+
+/** Calls `onChange` when a transaction that writes below one of the prefixes has ended, even with an error. */
+export function reportingKv(kv: KvStore, prefixes: readonly Uint8Array[], onChange: () => void): KvStore {
+  const spans = prefixes.map((prefix) => spanOf(prefixRange(prefix)));
+  const isReported = (operation: Operation) => spans.some((span) => writesIn(operation, span));
+  return {
+    get: (...request) => kv.get(...request),
+    range: (...request) => kv.range(...request),
+    count: (...request) => kv.count(...request),
+    txn: (txn) =>
+      txn.success.some(isReported) || txn.failure?.some(isReported) ? kv.txn(txn).finally(onChange) : kv.txn(txn),
+    watch: (range, options) => kv.watch(range, options),
+    compact: (revision) => kv.compact(revision),
+    status: () => kv.status(),
+    close: () => kv.close(),
+  };
+}
+
+function writesIn(operation: Operation, span: KeySpan): boolean {
+  if (operation.kind !== 'delete') return operation.kind === 'put' && isInSpan(operation.key, span);
+  const deleted = spanOf(operation.range);
+  return startsBeforeEnd(deleted, span) && startsBeforeEnd(span, deleted);
+}
+
+function startsBeforeEnd({ start }: KeySpan, { end }: KeySpan): boolean {
+  return end === undefined || compareKeys(start, end) < 0;
+}

@@ -1,0 +1,42 @@
+// A worker's cache of what the main thread has looked up, such as the version that a name stands for. The main thread
+// increments a counter in shared memory before it acknowledges a change, which voids all entries. So a cached result is
+// never older than the last acknowledged change. Errors and absent results are not cached.
+
+import { boundedMap } from '../../base/bounded-map.js';
+import type { Clock } from '../../base/clock.js';
+import { limits } from '../../base/limits.js';
+
+export interface LookupCacheDeps {
+  /** The counter. Undefined if the main thread does not learn of every change in time; then nothing is cached. */
+  readonly generation: Int32Array | undefined;
+  readonly clock: Pick<Clock, 'now'>;
+}
+
+interface Entry<Result> {
+  readonly result: Promise<Result>;
+  readonly generation: number;
+  readonly expiresAt: number;
+}
+
+/** `validUntil` returns when a result expires by itself, in Unix milliseconds. Callers share results, and must not change them. */
+export function cachedLookup<Result>(
+  { generation: counter, clock }: LookupCacheDeps,
+  lookUp: (key: string) => Promise<Result>,
+  validUntil: (result: Result) => number = () => Number.POSITIVE_INFINITY,
+): (key: string) => Promise<Result> {
+  if (counter === undefined) return lookUp;
+  const entries = boundedMap<string, Entry<Result>>(limits.cachedLookupsCountMax);
+  return (key) => {
+    // Read before the call, so that a change during the call voids its result.
+    const generation = Atomics.load(counter, 0);
+    const entry = entries.get(key);
+    if (entry?.generation === generation && clock.now() < entry.expiresAt) return entry.result;
+    const result: Promise<Result> = lookUp(key).then((found) => {
+      if (found === undefined) return found;
+      const expiresAt = Math.min(validUntil(found), clock.now() + limits.cachedLookupMilliseconds);
+      entries.set(key, { result, generation, expiresAt });
+      return found;
+    });
+    return result;
+  };
+}
