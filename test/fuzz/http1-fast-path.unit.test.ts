@@ -8,7 +8,6 @@ import { Duplex } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { PlainGets } from '../../src/api/common/plain-gets.js';
-import { hashHex } from '../../src/base/digest.js';
 import { itRandom } from '../support/it-random.js';
 import type { SeededRandom } from '../support/random.js';
 import { rethrow } from '../support/stream-memory.js';
@@ -19,7 +18,13 @@ interface Read {
   readonly headers: IncomingHttpHeaders;
 }
 
-const line = `GET /blobs/${'ab'.repeat(32)} HTTP/1.1\r\n`;
+const paths = [
+  `/blobs/${'ab'.repeat(32)}`,
+  '/trees/@web%2Fsite/a%20b.txt',
+  "/files/a/../~!$&'()*+,;=:",
+  '/links/a.b-c_d/',
+  '//a',
+];
 const headers = ['Accept: */*', 'range: bytes=10-99', 'Range:bytes=0-0', 'Connection: keep-alive', 'x-a:\t b '];
 const oddHeaders = ['Content-Length: 3', 'Transfer-Encoding: chunked', 'host: b', ' folded', 'a : b', ''];
 const oddEnds = ['\n', '\r', '\r\r\n', '\n\r', '\r\n\r\n', '\r\n '];
@@ -29,7 +34,10 @@ function fuzzedRequest(random: SeededRandom): Uint8Array {
   lines.splice(random.below(lines.length + 1), 0, 'Host: localhost');
   lines.splice(random.chance(0.9) ? lines.length : random.below(lines.length), 0, '');
   const head = Buffer.from(lines.map((text) => text + (random.chance(0.95) ? '\r\n' : random.pick(oddEnds))).join(''));
-  const request = Buffer.concat([Buffer.from(line), random.chance(0.3) ? mutateBytes(random, head) : head]);
+  const request = Buffer.concat([
+    Buffer.from(`GET ${random.pick(paths)} HTTP/1.1\r\n`),
+    random.chance(0.3) ? mutateBytes(random, head) : head,
+  ]);
   return random.chance(0.05) ? mutateBytes(random, request) : request;
 }
 
@@ -50,9 +58,9 @@ async function readByFastPath(bytes: Uint8Array): Promise<Read | undefined> {
       // Like the server, declines a second range or a differently spelled one.
       return given.range === undefined;
     },
-    serve({ hash, range }) {
+    serve({ path, range }) {
       const asked = range && { range: `bytes=${range.start}-${range.end - 1}` };
-      read = { url: `/blobs/${hashHex(hash)}`, headers: { ...admitted, ...asked } };
+      read = { url: path, headers: { ...admitted, ...asked } };
       return true;
     },
   };

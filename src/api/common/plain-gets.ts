@@ -1,16 +1,16 @@
-// The HTTP/1.1 side of the fast path for `GET /blobs/{hash}`. Node's HTTP server costs more per request than reading a
-// small blob, so a connection bypasses it as long as each read from the socket is exactly one simple GET of a blob. At
-// the first read that is anything else, the connection is handed to Node's server permanently.
+// The HTTP/1.1 side of the GET fast path. Node's HTTP server costs more per request than reading a small blob, so a
+// connection bypasses it as long as each read from the socket is exactly one simple GET that the listener serves. At the
+// first read that is anything else, the connection is handed to Node's server permanently.
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
-import { type BlobHash, parseHash } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import type { ByteRange } from '../../base/range.js';
 
 export interface PlainGet {
-  readonly hash: BlobHash;
-  /** As requested, so it may exceed the blob. Undefined for the whole blob. */
+  /** Not decoded. */
+  readonly path: string;
+  /** As requested, so it may exceed the content. Undefined for all of it. */
   readonly range: ByteRange | undefined;
   /** Without the range. */
   readonly headers: IncomingHttpHeaders;
@@ -28,8 +28,8 @@ interface AdmittedHeaders extends Pick<PlainGet, 'headers'> {
   readonly lines: string;
 }
 
-const requestLine = /^GET \/blobs\/([0-9a-f]{64}) HTTP\/1\.1\r\n/;
-const requestLineLength = `GET /blobs/${'0'.repeat(64)} HTTP/1.1\r\n`.length;
+/** A path of the characters that RFC 3986 allows in one, so without a query. */
+const requestLine = new RegExp(`^GET (/[\\w%/.~!$&'()*+,;=:@-]{0,${limits.plainPathBytesMax}}) HTTP/1\\.1\r\n`);
 /** Matches a whole header line before the final blank line. 15 digits always fit a JavaScript number exactly. */
 const rangeLine = /(?<=^|\r\n)range: ?bytes=(\d{1,15})-(\d{1,15})\r\n(?!$)/i;
 /** Header lines that all servers and proxies parse alike, with no bytes after them. This prevents request smuggling. */
@@ -67,17 +67,17 @@ export class PlainGets {
     const take = (piece: Buffer) => {
       if (this.#busy.has(socket)) return;
       const text = piece.toString('latin1');
-      const hex = requestLine.exec(text)?.[1];
-      const { range, lines } = withoutRange(text.slice(requestLineLength));
-      if (hex !== undefined && lines !== admitted?.lines) admitted = this.#admit(lines);
+      const [line = '', path] = requestLine.exec(text) ?? [];
+      const { range, lines } = withoutRange(text.slice(line.length));
+      if (path !== undefined && lines !== admitted?.lines) admitted = this.#admit(lines);
       // Backpressure from a client that reads slowly is left to Node's server.
-      if (hex === undefined || admitted === undefined || socket.writableNeedDrain) {
+      if (path === undefined || admitted === undefined || socket.writableNeedDrain) {
         giveBack(piece);
         leave();
         return;
       }
       const { headers } = admitted;
-      const serving = this.listener.serve({ hash: parseHash(hex), range, headers }, socket);
+      const serving = this.listener.serve({ path, range, headers }, socket);
       if (serving === true) return;
       giveBack(piece);
       if (serving === false) leave();

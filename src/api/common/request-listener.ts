@@ -17,6 +17,6 @@ export interface RequestListeners {
   readonly handler: RequestListener;
   /** The RPC fast path for HTTP/2. */
   readonly streams: StreamListener;
-  /** The fast path for blob GETs over HTTP/1.1, if enabled. */
+  /** The GET fast path over HTTP/1.1, if enabled. */
   readonly gets?: GetListener | undefined;
 }

@@ -42,7 +42,7 @@ export interface HttpDeps extends ExchangeDeps, RoutesDeps, ProxyDeps {
 
 export interface HttpHandler {
   readonly handler: RequestListener;
-  /** The fast path for blob GETs. */
+  /** The GET fast path. */
   readonly gets: GetListener;
   /** Sends an error response without routing the request. */
   refuse(request: NodeRequest, response: NodeResponse, error: CairnError): void;
@@ -91,7 +91,7 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
     gets: {
       admits: wantsWholeBlob,
       serve(get, socket) {
-        const serving = servePlainGet(deps, get, socket);
+        const serving = servePlainGet(deps, router, get, socket);
         if (typeof serving === 'boolean') return serving;
         const forget = () => void inFlight.delete(call);
         const call: Promise<void> = serving.then(forget, forget);

@@ -18,14 +18,16 @@ import { contentTypeOf } from './content-type.js';
 import { isEncoded } from './decoded-body.js';
 import type { Exchange } from './exchange.js';
 import { linkErrorPage } from './link-error-page.js';
-import { serveBlob } from './read-blob.js';
+import { passivePage } from './passive-page.js';
+import { openBlobRange, serveBlob } from './read-blob.js';
 import { declaredBytes } from './request-body.js';
 import type { HttpResponse } from './response.js';
-import type { Route, RouteHandler } from './router.js';
-import { type ServeTreeDeps, serveTree, serveTreeArchive } from './trees/serve-tree.js';
+import type { Route, RouteHandler, RouteMethod } from './router.js';
+import type { ContentRequest, OpenContent, RangeRequest } from './short-range.js';
+import { openTreeRange, type ServeTreeDeps, serveTree, serveTreeArchive, type TreeLink } from './trees/serve-tree.js';
 import { isRclone, wantsHtml } from './trees/tree-index.js';
 import { decodePart } from './v1/api-route.js';
-import { downloadFile } from './v1/download-file.js';
+import { downloadFile, fileContent } from './v1/download-file.js';
 import { putBlob, type WriteBlobDeps } from './write-blob.js';
 
 export interface LinkRoutesDeps extends ServeTreeDeps, WriteBlobDeps {
@@ -40,6 +42,11 @@ export function withoutLink(path: string): string {
   return path.replace(/eyJ[\w.-]{40,}/g, 'TOKEN');
 }
 
+/** A cached response would outlive the link. */
+const linkHeaders = { 'cache-control': 'private, no-cache', 'referrer-policy': 'no-referrer' };
+const treeHeaders = { ...passivePage, ...linkHeaders };
+const blobView = { contentType: 'application/octet-stream', headers: linkHeaders, size: undefined };
+
 export function linkRoutes(deps: LinkRoutesDeps): Route[] {
   type Serve = (exchange: Exchange, target: LinkTarget, token: string, path: string) => Promise<HttpResponse>;
   const linked =
@@ -47,19 +54,19 @@ export function linkRoutes(deps: LinkRoutesDeps): Route[] {
     async (exchange, token, path) => {
       if (exchange.method !== 'PUT' && wantsHtml(exchange) && !isRclone(exchange))
         exchange.describeError = linkErrorPage;
-      const { target, maker } = await deps.links.open(token);
-      exchange.admitted(deps.authorizer, maker, permissionOfLink(target));
-      if (target.kind === 'tree') await refuseDeletedTree(deps, target);
-      const { headers, ...response } = await serve(exchange, target, token, path === undefined ? '' : `/${path}`);
-      // A cached response would outlive the link.
-      const own = { 'cache-control': 'private, no-cache', 'referrer-policy': 'no-referrer' };
-      return { ...response, headers: { ...headers, ...own } };
+      const target = await admit(deps, exchange, token);
+      const { headers, ...response } = await serve(exchange, target, token, restOf(path));
+      return { ...response, headers: { ...headers, ...linkHeaders } };
     };
   // The handlers authorize with the link.
-  const reads = { need: 'public', handle: linked((exchange, ...link) => read(deps, exchange, ...link)) } as const;
+  const reads: RouteMethod = {
+    need: 'public',
+    handle: linked((exchange, ...link) => read(deps, exchange, ...link)),
+    openRange: (request, token, path) => openRange(deps, request, token, path),
+  };
   const archive: Serve = async (exchange, target, token) => {
     if (target.kind !== 'tree') throw new CairnError('not_found', 'this is not the link of a tree');
-    return serveTreeArchive(deps, exchange, target.hash, { ...target, token });
+    return serveTreeArchive(deps, exchange, target.hash, treeLink(target, token));
   };
   const writes = { need: 'public', handle: linked((exchange, target) => write(deps, exchange, target)) } as const;
   return [
@@ -67,6 +74,18 @@ export function linkRoutes(deps: LinkRoutesDeps): Route[] {
     { path: '/links/{token}', methods: { GET: reads, PUT: writes } },
     { path: '/links/{token}/{path...}', methods: { GET: reads, PUT: writes } },
   ];
+}
+
+function restOf(path: string | undefined): string {
+  return path === undefined ? '' : `/${path}`;
+}
+
+/** Makes the link's maker the caller. */
+async function admit(deps: LinkRoutesDeps, request: ContentRequest, token: string): Promise<LinkTarget> {
+  const { target, maker } = await deps.links.open(token);
+  request.admitted(deps.authorizer, maker, permissionOfLink(target));
+  if (target.kind === 'tree') await refuseDeletedTree(deps, target);
+  return target;
 }
 
 /** A name that was deleted and used again has the same version numbers, so the hash must match too. */
@@ -85,25 +104,63 @@ async function read(
   token: string,
   path: string,
 ): Promise<HttpResponse> {
-  if ('urlName' in target && decodePart(path) !== `/${target.urlName}`) {
-    throw new CairnError('not_found', `this link ends in ${JSON.stringify(target.urlName)}`);
-  }
+  refuseOtherName(target, path);
   switch (target.kind) {
-    case 'blob': {
-      const view = { contentType: 'application/octet-stream', headers: {}, size: undefined };
-      return serveBlob(deps, exchange, parseHash(target.hash), view);
-    }
+    case 'blob':
+      return serveBlob(deps, exchange, parseHash(target.hash), blobView);
     case 'file': {
-      const file = await deps.files.open(target.fileId, target);
-      if (!allows(exchange.principal, 'read', file.info.name)) throw new CairnError('permission_denied', endedLink);
+      const file = await openFile(deps, exchange, target);
       return downloadFile(exchange, deps.random, file, contentTypeOf(file.info.name));
     }
     case 'tree':
       if (path === '') return { status: 308, headers: { location: `./${token}/` } };
-      return serveTree(deps, exchange, target.hash, path, { ...target, token });
+      return serveTree(deps, exchange, target.hash, path, treeLink(target, token));
     case 'upload':
       throw new CairnError('permission_denied', 'this link only uploads: use PUT');
   }
+}
+
+/** Like `read`, for the GET fast path. */
+async function openRange(
+  deps: LinkRoutesDeps,
+  request: RangeRequest,
+  token: string,
+  path: string | undefined,
+): Promise<OpenContent | undefined> {
+  const target = await admit(deps, request, token);
+  const rest = restOf(path);
+  refuseOtherName(target, rest);
+  switch (target.kind) {
+    case 'blob':
+      return openBlobRange(deps.store, request, parseHash(target.hash), blobView);
+    case 'file': {
+      const source = await openFile(deps, request, target);
+      return { content: fileContent(request, source.info, contentTypeOf(source.info.name), linkHeaders), source };
+    }
+    case 'tree':
+      return openTreeRange(deps, request, target.hash, rest, treeLink(target, token));
+    case 'upload':
+      return undefined;
+  }
+}
+
+function refuseOtherName(target: LinkTarget, path: string): void {
+  if (!('urlName' in target) || decodePart(path) === `/${target.urlName}`) return;
+  throw new CairnError('not_found', `this link ends in ${JSON.stringify(target.urlName)}`);
+}
+
+async function openFile(
+  { files }: LinkRoutesDeps,
+  { principal }: ContentRequest,
+  target: LinkTarget & { kind: 'file' },
+) {
+  const file = await files.open(target.fileId, target);
+  if (!allows(principal, 'read', file.info.name)) throw new CairnError('permission_denied', endedLink);
+  return file;
+}
+
+function treeLink({ name }: LinkTarget & { kind: 'tree' }, token: string): TreeLink {
+  return { token, name, headers: treeHeaders };
 }
 
 async function write(deps: LinkRoutesDeps, exchange: Exchange, target: LinkTarget): Promise<HttpResponse> {

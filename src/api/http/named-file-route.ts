@@ -14,8 +14,9 @@ import type { Exchange } from './exchange.js';
 import { htmlIndex, type IndexEntry } from './html-index.js';
 import type { HttpResponse } from './response.js';
 import type { Route } from './router.js';
+import type { ContentRequest, OpenContent, RangeRequest } from './short-range.js';
 import { decodePart, readQuery } from './v1/api-route.js';
-import { downloadFile } from './v1/download-file.js';
+import { downloadFile, fileContent } from './v1/download-file.js';
 import { versionQuery } from './v1/schemas.js';
 
 export interface NamedFileDeps {
@@ -27,23 +28,54 @@ export interface NamedFileDeps {
 export function namedFileRoute(deps: NamedFileDeps): Route {
   return {
     path: '/files/{name...}',
-    methods: { GET: { need: 'read:name', handle: (exchange, path) => serveName(deps, exchange, path) } },
+    methods: {
+      GET: {
+        need: 'read:name',
+        handle: (exchange, path) => serveName(deps, exchange, path),
+        openRange: (request, path) => openName(deps, request, path),
+      },
+    },
   };
+}
+
+/** The URL has the name. rclone would take one in this header for the whole path, and skip the files of subfolders. */
+const withoutName = { 'content-disposition': 'attachment' };
+
+function parseName(path: string): { readonly name: string; readonly isFolder: boolean } {
+  const name = decodePart(path);
+  if (name !== '') checkFileName(name);
+  return { name, isFolder: path === '' || path.endsWith('/') };
+}
+
+async function openName(
+  { files }: NamedFileDeps,
+  request: RangeRequest,
+  path: string,
+): Promise<OpenContent | undefined> {
+  const { name, isFolder } = parseName(path);
+  const found = isFolder ? undefined : await findReadable(files, request, name);
+  return (
+    found && {
+      content: fileContent(request, found, contentTypeOf(name), withoutName),
+      source: files.openVersion(found),
+    }
+  );
+}
+
+function findReadable(files: NamedFileDeps['files'], { principal }: ContentRequest, name: string) {
+  return allows(principal, 'read', name) ? files.findByName(name) : undefined;
 }
 
 async function serveName({ files, random }: NamedFileDeps, exchange: Exchange, path: string): Promise<HttpResponse> {
   const { principal } = exchange;
-  const name = decodePart(path);
-  if (name !== '') checkFileName(name);
+  const { name, isFolder } = parseName(path);
   const { version } = readQuery(exchange.query, versionQuery);
-  const isFolder = path === '' || path.endsWith('/');
-  const found = !isFolder && allows(principal, 'read', name) ? await files.findByName(name) : undefined;
+  const found = isFolder ? undefined : await findReadable(files, exchange, name);
   if (found !== undefined) {
     const file =
       version === undefined ? files.openVersion(found) : await openFileAs(files, principal, found.fileId, { version });
     const response = await downloadFile(exchange, random, file, contentTypeOf(name));
-    // The URL has the name. rclone would take one in this header for the whole path, and skip the files of subfolders.
-    return { ...response, headers: { ...response.headers, 'content-disposition': 'attachment' } };
+    return { ...response, headers: { ...response.headers, ...withoutName } };
   }
   const prefix = isFolder ? name : `${name}/`;
   const within = namespacesOf(principal, 'read');

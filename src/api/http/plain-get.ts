@@ -1,133 +1,174 @@
-// The fast path of `GET /blobs/{hash}`: writes the response for a small blob or a short range straight to the socket. The
-// response and the call record are the same as those of `read-blob.ts`. This path never sends an error: it declines the
-// request, and the general handler then serves or refuses it.
+// The GET fast path: writes the response for a small blob, or for a short range of any content, straight to the socket. The
+// routes supply the content and its headers, so the response and the call record are those of the general handler. This path
+// never sends an error: it declines the request, and the general handler then serves or refuses it.
 
 import type { Socket } from 'node:net';
-import type { BlobHandle, BlobStore } from '../../base/blob-store.js';
+import type { BlobStore } from '../../base/blob-store.js';
 import { type Clock, dateAt } from '../../base/clock.js';
-import { hashHex } from '../../base/digest.js';
+import { parseHash, toDigest } from '../../base/digest.js';
+import { assert } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
 import type { ByteRange } from '../../base/range.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { clientOf, type ProxyDeps } from '../auth/connection.js';
-import { type Principal, unrestrictedPrincipal } from '../auth/principal.js';
+import { anonymousPrincipal, type Permission, type Principal } from '../auth/principal.js';
 import type { CallObserver, OtherCall } from '../common/call-log.js';
 import type { PlainGet } from '../common/plain-gets.js';
-import { contentRange } from './byte-ranges.js';
-import { blobVary, immutableCaching } from './read-blob.js';
+import { rangeHeaders, wholeHeaders } from './content-response.js';
+import { blobContent, plainView } from './read-blob.js';
+import type { ResponseHeaders } from './response.js';
+import type { FoundRange, Router } from './router.js';
+import { isShort, type RangeRequest, readShortRange, shortScratchBytes } from './short-range.js';
 
 export interface PlainGetDeps extends ProxyDeps {
-  readonly store: Pick<BlobStore, 'readNow' | 'open'>;
+  readonly store: Pick<BlobStore, 'readNow'>;
   readonly authorizer: Pick<Authorizer, 'isOpen' | 'admit' | 'watch'>;
   readonly clock: Clock;
   nextCallId(): string;
   readonly onCall: CallObserver;
 }
 
-/** A request that the authorizer has admitted. */
-interface Admitted extends PlainGet {
-  readonly socket: Socket;
-  readonly principal: Principal;
-  readonly started: number;
-}
-
-/** The route's name in `routes.ts`, for logs and metrics. */
-const method = 'GET /blobs/{hash}';
+const wholeBlobRoute = 'GET /blobs/{hash}';
+const hexDigest = /^[0-9a-f]{64}$/;
 const bearer = /^bearer /i;
-/** Space reserved in front of the body; more than the longest response head. */
-const headBytesMax = 512;
-const wholeBufferBytes = headBytesMax + limits.fastPathCopiedBytesMax;
-const rangeBufferBytes = headBytesMax + limits.shortRangeBufferBytes;
+/** Space reserved in front of the body. The longest head has a file's name twice, once percent-encoded. */
+const headBytesMax = 8192;
 const encoder = new TextEncoder();
 const keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${limits.idleConnectionMillisecondsMax / 1000}\r\n\r\n`;
+const noRange = { start: 0, end: 0 };
+/** Finding content is bounded work, so it continues if the client disconnects. */
+const neverAborted = new AbortController().signal;
+
+/** Stands in for the `Exchange` of the general handler. */
+class PlainRequest implements RangeRequest {
+  principal = anonymousPrincipal;
+  account = '';
+  need: Permission = 'public';
+  readonly signal = neverAborted;
+  readonly started: number;
+
+  constructor(
+    readonly clock: Clock,
+    readonly socket: Socket,
+    readonly headers: PlainGet['headers'],
+    readonly range: ByteRange,
+    readonly route: FoundRange,
+  ) {
+    this.started = clock.monotonic();
+  }
+
+  admitted(_authorizer: unknown, principal: Principal, need: Permission): void {
+    this.principal = principal;
+    this.account = principal.name;
+    this.need = need;
+  }
+}
 
 /** Returns whether the request was served. If not, nothing was sent or recorded. */
-export function servePlainGet(deps: PlainGetDeps, get: PlainGet, socket: Socket): boolean | Promise<boolean> {
-  const started = deps.clock.monotonic();
+export function servePlainGet(
+  deps: PlainGetDeps,
+  router: Pick<Router, 'findRange'>,
+  { path, range, headers }: PlainGet,
+  socket: Socket,
+): boolean | Promise<boolean> {
+  const route = router.findRange(path);
+  if (route === undefined) return false;
+  if (range === undefined ? route.name !== wholeBlobRoute : range.start >= range.end || !isShort(range)) return false;
+  const request = new PlainRequest(deps.clock, socket, headers, range ?? noRange, route);
   const serve = (principal: Principal | undefined) => {
     if (principal === undefined) return false;
-    const { hash, range, headers } = get;
-    const request = { hash, range, headers, socket, principal, started };
-    return range === undefined ? serveWhole(deps, request) : serveRange(deps, request, range);
+    request.admitted(deps.authorizer, principal, route.need);
+    return range === undefined ? serveWhole(deps, request) : serveRange(deps, request);
   };
-  const admitted = admit(deps, get, socket);
+  const admitted = admit(deps, request);
   return admitted instanceof Promise ? admitted.then(serve, () => false) : serve(admitted);
 }
 
 /**
- * Calls the authorizer for every request, as the general handler does; nothing is cached per connection. Only bearer tokens
- * are tried: the general handler checks a declined request again, so a wrong password would be audited as two failed logins.
+ * Calls the authorizer for every request, as the general handler does; nothing is cached per connection. Passwords are not
+ * tried: the general handler checks a declined request again, so a wrong one would be audited as two failed logins.
  */
-function admit(deps: PlainGetDeps, { headers }: PlainGet, socket: Socket) {
+function admit(deps: PlainGetDeps, request: PlainRequest) {
   const { authorizer } = deps;
-  const { authorization } = headers;
-  if (authorizer.isOpen()) return unrestrictedPrincipal;
-  if (authorization === undefined || !bearer.test(authorization)) return undefined;
-  const { address, certificateName } = clientOf(deps, { socket, headers });
+  const { authorization } = request.headers;
+  if (authorization !== undefined && !bearer.test(authorization) && !authorizer.isOpen()) return undefined;
+  const { address, certificateName } = clientOf(deps, request);
   try {
-    return authorizer.admit({ authorization, address, certificateName }, 'read:blob');
+    return authorizer.admit({ authorization, address, certificateName }, request.route.need);
   } catch {
     return undefined;
   }
 }
 
 /** Serves a blob that the store can read synchronously. */
-function serveWhole(deps: PlainGetDeps, request: Admitted): boolean {
-  const memory = takeBuffer(wholeBufferBytes);
-  const size = deps.store.readNow?.(request.hash, memory.subarray(headBytesMax));
+function serveWhole(deps: PlainGetDeps, request: PlainRequest): boolean {
+  const [name] = request.route.parts as [string];
+  if (!hexDigest.test(name)) return false;
+  const hash = parseHash(name);
+  const memory = takeBuffer(headBytesMax + limits.fastPathCopiedBytesMax);
+  const size = deps.store.readNow?.(hash, memory.subarray(headBytesMax));
   if (size === undefined) {
     returnBuffer(memory);
     return false;
   }
-  send(deps, request, { size, memory, body: { start: headBytesMax, end: headBytesMax + size } });
+  const headers = wholeHeaders(blobContent(request, toDigest(hash, size), plainView));
+  send(deps, request, { status: '200 OK', headers, memory, body: { start: headBytesMax, end: headBytesMax + size } });
   return true;
 }
 
-/** Serves a range of at most `firstReadBytes`. Returns false on any error. */
-async function serveRange(deps: PlainGetDeps, request: Admitted, range: ByteRange): Promise<boolean> {
-  if (range.start >= range.end || range.end - range.start > limits.firstReadBytes) return false;
-  const handle = await deps.store.open(request.hash, { range }).catch(() => undefined);
-  if (handle === undefined) return false;
-  const memory = takeBuffer(rangeBufferBytes);
-  const body = await readInto(memory, handle, range).catch(() => undefined);
-  await handle.close().catch(() => {});
-  if (body === undefined) {
-    returnBuffer(memory);
+/** Returns false on any error. */
+async function serveRange(deps: PlainGetDeps, request: PlainRequest): Promise<boolean> {
+  const { range, route } = request;
+  let memory: Uint8Array | undefined;
+  let response: PlainResponse;
+  try {
+    const opened = await route.openRange(request, ...route.parts);
+    if (opened === undefined || range.end > opened.content.size) {
+      await opened?.source.close?.();
+      return false;
+    }
+    const { content, source } = opened;
+    memory = takeBuffer(headBytesMax + shortScratchBytes(content.size));
+    const body = placeIn(memory, await readShortRange(source, range, memory.subarray(headBytesMax)));
+    response = { status: '206 Partial Content', headers: rangeHeaders(content, range), memory, body };
+  } catch {
+    if (memory !== undefined) returnBuffer(memory);
     return false;
   }
-  send(deps, request, { size: handle.digest.size, memory, body });
+  send(deps, request, response);
   return true;
 }
 
-/** Returns the position of the bytes in `memory`, or undefined if the range ends beyond the blob. */
-async function readInto(memory: Uint8Array, handle: BlobHandle, range: ByteRange): Promise<ByteRange | undefined> {
-  if (range.end > handle.digest.size) return undefined;
-  const bytes = await handle.read(range, memory.subarray(headBytesMax));
+/** Copies the bytes unless they were read into `memory`, and returns their position. */
+function placeIn(memory: Uint8Array, bytes: Uint8Array): ByteRange {
   const isInPlace = bytes.buffer === memory.buffer;
   if (!isInPlace) memory.set(bytes, headBytesMax);
   const start = isInPlace ? bytes.byteOffset - memory.byteOffset : headBytesMax;
   return { start, end: start + bytes.length };
 }
 
-interface Content {
-  /** The size of the whole blob. */
-  readonly size: number;
+interface PlainResponse {
+  readonly status: string;
+  /** Their values are printable ASCII, and no lists. */
+  readonly headers: ResponseHeaders;
   /** Returns to the pool when the socket has finished with it. */
   readonly memory: Uint8Array;
   /** The position of the body in `memory`; at least `headBytesMax` from its start. */
   readonly body: ByteRange;
 }
 
-function send(deps: PlainGetDeps, request: Admitted, { size, memory, body }: Content): void {
+function send(deps: PlainGetDeps, request: PlainRequest, { status, headers, memory, body }: PlainResponse): void {
   const { clock, authorizer } = deps;
   const { socket, principal, started } = request;
   const bytesOut = body.end - body.start;
   // The id is taken here, not in the callback, because it names the current trace.
   const id = deps.nextCallId();
-  // The head is ASCII, so each character is one byte.
-  const head = headOf(request, size, bytesOut, clock.now());
+  let head = `HTTP/1.1 ${status}\r\n`;
+  for (const name in headers) head += `${name}: ${headers[name]}\r\n`;
+  head += `Date: ${dateOf(clock.now())}\r\n${keepAlive}`;
   const start = body.start - head.length;
+  assert(start >= 0, 'the head fits in front of the body');
   encoder.encodeInto(head, memory.subarray(start, body.start));
   let failure: OtherCall['code'] = 'canceled';
   let stopWatching: (() => void) | undefined;
@@ -143,7 +184,7 @@ function send(deps: PlainGetDeps, request: Admitted, { size, memory, body }: Con
       account: principal.name,
       caller: principal,
       protocol: 'http',
-      method,
+      method: request.route.name,
       code,
       bytesIn: 0,
       bytesOut,
@@ -156,22 +197,11 @@ function send(deps: PlainGetDeps, request: Admitted, { size, memory, body }: Con
     socket.destroy();
   };
   const cancelTimeout = clock.after(limits.stalledBodyMillisecondsMax, abortWith('timeout'));
-  const cancelWatch = authorizer.watch(principal, 'read:blob', abortWith('unauthenticated'));
+  const cancelWatch = authorizer.watch(principal, request.need, abortWith('unauthenticated'));
   stopWatching = () => {
     cancelTimeout();
     cancelWatch();
   };
-}
-
-function headOf({ hash, range, principal }: Admitted, size: number, length: number, now: number): string {
-  return (
-    `HTTP/1.1 ${range === undefined ? '200 OK' : '206 Partial Content'}\r\n` +
-    `content-type: application/octet-stream\r\ncontent-length: ${length}\r\n` +
-    (range === undefined ? '' : `content-range: ${contentRange(range, size)}\r\n`) +
-    `accept-ranges: bytes\r\netag: "blake3:${hashHex(hash)}"\r\n` +
-    `cache-control: ${immutableCaching(principal.name)}\r\nx-content-type-options: nosniff\r\n` +
-    `vary: ${blobVary}\r\nDate: ${dateOf(now)}\r\n${keepAlive}`
-  );
 }
 
 let [dateSecond, date] = [-1, ''];

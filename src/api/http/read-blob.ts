@@ -1,4 +1,4 @@
-// GET and HEAD of a blob in the general handler, including conditional and range requests, and zstd.
+// GET and HEAD of a blob, including conditional and range requests, and zstd.
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { BlobStore } from '../../base/blob-store.js';
@@ -11,10 +11,11 @@ import { compressedPieces } from '../flow/compressed-pieces.js';
 import { preferredCoding } from './accept-encoding.js';
 import { blobBody } from './blob-body.js';
 import { blobTag } from './conditions.js';
-import { type ContentResponse, contentResponse, respondToCondition } from './content-response.js';
+import { type Content, type ContentResponse, contentResponse, respondToCondition } from './content-response.js';
 import { encodedHeaders, responseCoding } from './encoded-response.js';
 import type { Exchange } from './exchange.js';
 import type { HttpResponse, ResponseHeaders } from './response.js';
+import type { OpenContent, RangeRequest } from './short-range.js';
 
 export interface ReadBlobDeps {
   readonly store: BlobStore;
@@ -32,11 +33,12 @@ export interface BlobView {
 }
 
 /** `cache-control` for content that is addressed by its digest. */
-const immutableMaxAge = 'max-age=31536000, immutable';
+const publicCaching = 'public, max-age=31536000, immutable';
+const privateCaching = 'private, max-age=31536000, immutable';
 /** `Accept` can select a slice, and the origin check can refuse the request. */
 export const blobVary = 'accept, origin';
 
-const plainView: BlobView = {
+export const plainView: BlobView = {
   contentType: 'application/octet-stream',
   headers: { vary: blobVary },
   size: undefined,
@@ -103,29 +105,49 @@ export function expectedRange(exchange: Exchange): ByteRange {
   return first === undefined ? emptyRange : { start: Number(first), end: last ? Number(last) + 1 : fullRange.end };
 }
 
-function blobResponse(exchange: Exchange, random: Random, { hash, size }: Digest, view: BlobView): ContentResponse {
-  if (view.size !== undefined && view.size !== size) throw noSuchBlob(hash);
+/** Opens a blob for the GET fast path. Throws `not_found` if it is missing. */
+export async function openBlobRange(
+  store: Pick<BlobStore, 'open'>,
+  request: RangeRequest,
+  hash: BlobHash,
+  view: BlobView,
+): Promise<OpenContent> {
+  const source = await store.open(hash, { range: request.range });
+  if (source !== undefined && isExpected(source.digest, view)) {
+    return { content: blobContent(request, source.digest, view), source };
+  }
+  await source?.close();
+  throw noSuchBlob(hash);
+}
+
+function isExpected({ size }: Digest, view: BlobView): boolean {
+  return (view.size ?? size) === size;
+}
+
+export function blobContent(request: Pick<Exchange, 'account'>, { hash, size }: Digest, view: BlobView): Content {
   const tag = blobTag(hash);
-  const { contentType } = view;
-  const plain = { 'accept-ranges': 'bytes', ...immutableHeaders(exchange, tag), ...view.headers };
+  const headers = { 'accept-ranges': 'bytes', ...immutableHeaders(request, tag), ...view.headers };
+  return { size, tag, contentType: view.contentType, headers };
+}
+
+function blobResponse(exchange: Exchange, random: Random, digest: Digest, view: BlobView): ContentResponse {
+  if (!isExpected(digest, view)) throw noSuchBlob(digest.hash);
+  const content = blobContent(exchange, digest, view);
+  const { size, tag, contentType, headers: plain } = content;
   const coding = size < limits.responseCompressBytesMin ? undefined : responseCoding(exchange, blobCodings);
   const headers = coding === undefined ? plain : encodedHeaders(plain, tag);
   const unmodified = respondToCondition(exchange, tag, headers);
   if (unmodified !== undefined) return { ...unmodified, parts: [] };
-  if (coding === undefined) return contentResponse(exchange, random, { size, tag, contentType, headers });
+  if (coding === undefined) return contentResponse(exchange, random, content);
   const encoded = { 'content-type': contentType, 'content-encoding': coding, ...headers };
   return { status: 200, headers: encoded, parts: [{ start: 0, end: size }] };
-}
-
-/** The `cache-control` of immutable content. A response to an account must stay out of shared caches. */
-export function immutableCaching(account: string): string {
-  return `${account === '' ? 'public' : 'private'}, ${immutableMaxAge}`;
 }
 
 export function immutableHeaders({ account }: Pick<Exchange, 'account'>, tag: string): ResponseHeaders {
   return {
     etag: tag,
-    'cache-control': immutableCaching(account),
+    // A response to an account must stay out of shared caches.
+    'cache-control': account === '' ? publicCaching : privateCaching,
     // Browsers must never sniff the bytes as a script.
     'x-content-type-options': 'nosniff',
   };

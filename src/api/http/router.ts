@@ -8,13 +8,21 @@ import { noRouteMessage } from '../common/error-map.js';
 import { refuseConditions } from './conditions.js';
 import type { Exchange } from './exchange.js';
 import { type DescribeError, type HttpResponse, Refusal } from './response.js';
+import type { OpenContent, RangeRequest } from './short-range.js';
 
 export type RouteHandler = (exchange: Exchange, ...parts: string[]) => Promise<HttpResponse> | HttpResponse;
+
+type OpenRange = (request: RangeRequest, ...parts: string[]) => Promise<OpenContent | undefined>;
 
 export interface RouteMethod {
   /** The required permission. */
   readonly need: Permission;
   readonly handle: RouteHandler;
+  /**
+   * For the GET fast path: authorizes and opens the content of which `handle` would send a range, to a request without a
+   * query or a condition. If it throws or returns undefined, `handle` gets the request.
+   */
+  readonly openRange?: OpenRange | undefined;
   /** Whether the handler evaluates preconditions. If not, the router refuses conditional writes. */
   readonly isConditional?: boolean | undefined;
 }
@@ -37,15 +45,28 @@ export interface Found {
   readonly describeError?: DescribeError | undefined;
 }
 
+/** The result of routing on the GET fast path. */
+export interface FoundRange extends Pick<Found, 'name' | 'need'> {
+  readonly openRange: OpenRange;
+  readonly parts: readonly string[];
+}
+
+interface Row {
+  readonly route: Route;
+  readonly pattern: RegExp;
+  /** `Found.name` for a GET. */
+  readonly getName: string;
+}
+
 export class Router {
-  readonly routes: readonly { readonly route: Route; readonly pattern: RegExp }[];
+  readonly routes: readonly Row[];
 
   /** `explainUnknown` may say why a path has no route. */
   constructor(
     routes: readonly Route[],
     private readonly explainUnknown?: (path: string) => string | undefined,
   ) {
-    this.routes = routes.map((route) => ({ route, pattern: patternOf(route.path) }));
+    this.routes = routes.map((route) => ({ route, pattern: patternOf(route.path), getName: `GET ${route.path}` }));
   }
 
   find(method: string, path: string, accept = ''): Found {
@@ -55,7 +76,8 @@ export class Router {
         throw new CairnError('not_found', this.explainUnknown?.(path) ?? noRouteMessage);
       });
     }
-    const { route, parts } = match;
+    const { route } = match.row;
+    const { parts } = match;
     const found = route.methods[method === 'HEAD' ? 'GET' : method];
     if (Object.hasOwn(route.methods, method === 'HEAD' ? 'GET' : method) && found !== undefined) {
       const { need, handle, isConditional = false } = found;
@@ -76,11 +98,21 @@ export class Router {
     });
   }
 
-  #match(path: string, accept: string): { route: Route; parts: string[] } | undefined {
-    for (const { route, pattern } of this.routes) {
+  /** Undefined unless the route of a GET has `openRange`. */
+  findRange(path: string): FoundRange | undefined {
+    const match = this.#match(path, '');
+    const get = match?.row.route.methods.GET;
+    return (
+      get?.openRange && { name: match!.row.getName, need: get.need, openRange: get.openRange, parts: match!.parts }
+    );
+  }
+
+  #match(path: string, accept: string): { row: Row; parts: string[] } | undefined {
+    for (const row of this.routes) {
+      const { route, pattern } = row;
       if (route.accept !== undefined && !accepts(accept, route.accept)) continue;
       const match = pattern.exec(path);
-      if (match !== null) return { route, parts: match.slice(1) };
+      if (match !== null) return { row, parts: match.slice(1) };
     }
     return undefined;
   }

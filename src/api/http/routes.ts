@@ -1,14 +1,15 @@
 // The routes for blobs, trees, health and metrics. The file API is in `v1/api-v1.ts`.
 
+import { parseHash } from '../../base/digest.js';
 import { namespacesOf } from '../auth/grants.js';
 import type { ServingStatus } from '../common/serving-state.js';
 import type { Metrics } from '../metrics/metrics.js';
 import { metricsWithin } from '../metrics/namespace-metrics.js';
-import { readBlob } from './read-blob.js';
+import { openBlobRange, plainView, readBlob } from './read-blob.js';
 import { type ReadSliceDeps, readSlice, sliceType } from './read-slice.js';
 import { jsonResponse } from './response.js';
 import type { Route } from './router.js';
-import { type ServeTreeDeps, serveTree, serveTreeArchive } from './trees/serve-tree.js';
+import { openTreeRange, type ServeTreeDeps, serveTree, serveTreeArchive } from './trees/serve-tree.js';
 import { deleteBlob, postBlob, putBlob, type WriteBlobDeps } from './write-blob.js';
 
 export interface RoutesDeps extends ReadSliceDeps, ServeTreeDeps, WriteBlobDeps {
@@ -33,7 +34,11 @@ export function routes(deps: RoutesDeps): Route[] {
     {
       path: '/blobs/{hash}',
       methods: {
-        GET: { need: 'read:blob', handle: (exchange, hash) => readBlob(deps, exchange, hash) },
+        GET: {
+          need: 'read:blob',
+          handle: (exchange, hash) => readBlob(deps, exchange, hash),
+          openRange: (request, hash) => openBlobRange(store, request, parseHash(hash), plainView),
+        },
         PUT: { need: 'write:blob', isConditional: true, handle: (exchange, hash) => putBlob(deps, exchange, hash) },
         DELETE: { need: 'delete', isConditional: true, handle: (exchange, hash) => deleteBlob(store, exchange, hash) },
       },
@@ -50,7 +55,11 @@ export function routes(deps: RoutesDeps): Route[] {
     {
       path: '/trees/{tree}/{path...}',
       methods: {
-        GET: { need: 'read:name', handle: (exchange, tree, path) => serveTree(deps, exchange, tree, `/${path}`) },
+        GET: {
+          need: 'read:name',
+          handle: (exchange, tree, path) => serveTree(deps, exchange, tree, `/${path}`),
+          openRange: (request, tree, path) => openTreeRange(deps, request, tree, `/${path}`),
+        },
       },
     },
     {

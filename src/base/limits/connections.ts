@@ -11,8 +11,9 @@ export const connectionsLimits = {
   headersMillisecondsMax: 60_000,
   /** Idle timeout of an HTTP/1.1 keep-alive connection. */
   idleConnectionMillisecondsMax: 75_000,
-  /** Requests with longer headers skip the fast path for GETs and go to Node's HTTP server. */
+  /** Requests with longer headers or a longer path skip the fast path for GETs and go to Node's HTTP server. */
   plainHeadersBytesMax: 2 * kib,
+  plainPathBytesMax: 4 * kib,
   connectionsCountMax: 16_384,
   /** Upper bound on the default number of worker threads. */
   defaultWorkersCountMax: 4,

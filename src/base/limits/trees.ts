@@ -13,7 +13,7 @@ export const treesLimits = {
   /** Decoded nodes cached per tree reader. */
   treeNodesCachedCountMax: 64,
   /** Paths per thread whose files are remembered for range requests. */
-  resolvedPathsCountMax: 512,
+  resolvedPathsCountMax: 4096,
   /** Nodes that a tree reader prefetches. */
   treeNodesAheadCountMax: 32,
   /** Nodes whose position in the tree a client caches, and prefetched nodes that it keeps until they are requested. */

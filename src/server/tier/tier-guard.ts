@@ -117,6 +117,8 @@ export class TierGuard {
     if (path.startsWith('/trees/')) {
       return {
         ...method,
+        openRange: async (request, tree, ...rest) =>
+          isHashText(tree) ? method.openRange?.(request, tree, ...rest) : undefined,
         handle: (exchange, tree, ...rest) =>
           isHashText(tree) ? method.handle(exchange, tree, ...rest) : Promise.reject(notServed('named trees')),
       };

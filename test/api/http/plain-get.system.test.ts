@@ -1,7 +1,7 @@
-// The fast path of `GET /blobs` on a real server with accounts. The server's Node parser has a header limit below that of the
+// The GET fast path on a real server with accounts. The server's Node parser has a header limit below that of the
 // fast path, so a padded request gets 200 only from the fast path, and 431 from Node.
 
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { Agent, get, type IncomingMessage } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,6 +10,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { hashHex } from '../../../src/base/digest.js';
 import { connect } from '../../../src/client/client.js';
+import { FileClient } from '../../../src/client/files/file-client.js';
+import type { LinkTarget } from '../../../src/client/services/access-client.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { password } from '../../support/accounts.js';
 import { type CairnServerProcess, startCairnServer } from '../../support/cairn-process.js';
@@ -50,12 +52,12 @@ describe.each([0, 2])('with %i workers', (workers) => {
   function connection() {
     const agent = new Agent({ keepAlive: true, maxSockets: 1 });
     agents.push(agent);
-    return async (authorization: string | undefined, more: Record<string, string> = {}) => {
-      const request = get(server.url + path, { agent, headers: { ...(authorization && { authorization }), ...more } });
+    return async (authorization: string | undefined, more: Record<string, string> = {}, at = path) => {
+      const request = get(server.url + at, { agent, headers: { ...(authorization && { authorization }), ...more } });
       const response = await new Promise<IncomingMessage>((resolve, reject) => {
         request.on('response', resolve).on('error', reject);
       });
-      const headers = { ...response.headers, date: '' };
+      const headers: IncomingMessage['headers'] = { ...response.headers, date: '' };
       return { status: response.statusCode, headers, body: await buffer(response), isReused: request.reusedSocket };
     };
   }
@@ -88,6 +90,50 @@ describe.each([0, 2])('with %i workers', (workers) => {
     expect(fast).toEqual(await connection()(basic, more));
     expect(fast.body).toEqual('range' in more ? blob.subarray(10, 100) : blob);
     expect(fast.headers).toHaveProperty('cache-control', expect.stringMatching(/^private,/));
+  });
+
+  describe('for a range by name', () => {
+    const name = `open/${'é'.repeat(60)} 1.mp4`;
+    const content = Buffer.from(seededRandom(8).bytes(200_000));
+    const paths: Record<string, string> = {
+      file: `/files/${encodeURI(name)}`,
+      'named tree': '/trees/@open%2Fsite/a.css',
+    };
+
+    beforeAll(async () => {
+      const files = new FileClient({ addresses: [server.url], user: 'root', password });
+      await files.upload(name, content).finally(() => files.close());
+      const { hash } = (await admin.put(content)).digest;
+      const directory = await mkdtemp(join(tmpdir(), 'cairn-plain-get-'));
+      await writeFile(join(directory, 'a.css'), content);
+      await admin
+        .sync(directory, { name: 'open/site', cache: false })
+        .finally(() => rm(directory, { recursive: true }));
+      const access = await admin.access();
+      await access.setNamespace({ namespace: 'open', isPublic: true });
+      const link = async (target: LinkTarget) => new URL((await access.createLink(target, 3600)).url).pathname;
+      paths.tree = `/trees/${hashHex((await (await admin.namedTrees()).find('open/site')).tree)}/a.css`;
+      paths["blob's link"] = await link({ blob: hash });
+      paths["file's link"] = await link({ file: name });
+      paths["tree's link"] = `${await link({ tree: 'open/site' })}a.css`;
+    });
+    afterAll(async () => (await admin.access()).setNamespace({ namespace: 'open', isPublic: false }));
+
+    it.each(['file', 'tree', 'named tree', "blob's link", "file's link", "tree's link"])(
+      'responds as the general handler does: %s',
+      async (kind) => {
+        const more = { range: 'bytes=60000-125535' };
+        for (const header of [undefined, (await newToken()).header]) {
+          const fast = await connection()(header, { ...more, ...padding }, paths[kind]);
+          // The fast path takes no query.
+          const general = await connection()(header, more, `${paths[kind]}?`);
+          expect([fast.status, fast.body.equals(content.subarray(60_000, 125_536))]).toEqual([206, true]);
+          // `Last-Modified` changes once in the second after an upload.
+          const dated = { 'last-modified': general.headers['last-modified'] && expect.any(String) };
+          expect(fast.headers).toEqual({ ...general.headers, ...dated });
+        }
+      },
+    );
   });
 
   it('leaves passwords to the general handler', async () => {

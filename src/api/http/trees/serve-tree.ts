@@ -5,7 +5,16 @@
 // scripts, form submissions and loads from other servers.
 
 import { boundedMap } from '../../../base/bounded-map.js';
-import { type BlobHash, type Digest, hashHex, hashKey, parseHash, toDigest, toHash } from '../../../base/digest.js';
+import {
+  type BlobHash,
+  type Digest,
+  hashHex,
+  hashKey,
+  hashLength,
+  parseHash,
+  toDigest,
+  toHash,
+} from '../../../base/digest.js';
 import { CairnError, rethrowAsLost } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { resolvePath } from '../../../format/tree/resolve-path.js';
@@ -22,15 +31,16 @@ import type { Exchange } from '../exchange.js';
 import { generatedResponse } from '../generated-response.js';
 import { htmlIndex } from '../html-index.js';
 import { passivePage } from '../passive-page.js';
-import { immutableHeaders, type ReadBlobDeps, serveBlob } from '../read-blob.js';
+import { type BlobView, immutableHeaders, openBlobRange, type ReadBlobDeps, serveBlob } from '../read-blob.js';
 import { type HttpResponse, jsonResponse, type ResponseHeaders } from '../response.js';
+import type { ContentRequest, OpenContent, RangeRequest } from '../short-range.js';
 import { archiveBytes } from '../tar-archive.js';
 import { decodePart } from '../v1/api-route.js';
 import { dispositionOf } from '../v1/download-file.js';
 import { archiveItems, archiveVersion, refuseMissingFiles, selectItems } from './tree-archive.js';
 import { indexEntries, isRclone, wantsHtml } from './tree-index.js';
 import { listDirectory } from './tree-listing.js';
-import { parseTreePath } from './tree-path.js';
+import { parseTreePath, type TreePath } from './tree-path.js';
 
 export interface ServeTreeDeps extends ReadBlobDeps {
   /** Undefined on a server without a metadata store. */
@@ -49,32 +59,76 @@ interface ServedTree {
 }
 
 /** The signed link through which a tree is served. */
-interface TreeLink {
+export interface TreeLink extends Pick<ServedTree, 'name' | 'headers'> {
   readonly token: string;
-  readonly name?: string;
 }
+
+const publicByName = { ...passivePage, 'cache-control': 'no-cache' };
+const privateByName = { ...passivePage, 'cache-control': 'private, no-cache' };
 
 /** `segment` is a digest, or `@` and a name, still percent-encoded, also its slashes. */
 async function findTree(
   { treeNames }: ServeTreeDeps,
-  exchange: Exchange,
+  { principal, account }: ContentRequest,
   segment: string,
   link: TreeLink | undefined,
 ): Promise<ServedTree> {
   if (!/^(@|%40)/.test(segment) || treeNames === undefined) {
     const root = parseHash(segment);
     const name = link?.name;
-    return { root, segment: link?.token ?? hashHex(root), name, title: name ?? hashHex(root), headers: passivePage };
+    const hex = segment.slice(-2 * hashLength).toLowerCase();
+    return { root, segment: link?.token ?? hex, name, title: name ?? hex, headers: link?.headers ?? passivePage };
   }
   const text = decodePart(segment).slice(1);
-  authorizeName(exchange.principal, 'read', parseTreeReference(text).name);
+  authorizeName(principal, 'read', parseTreeReference(text).name);
   const { tree } = await treeNames.find(text);
-  const headers = { ...passivePage, 'cache-control': exchange.account === '' ? 'no-cache' : 'private, no-cache' };
+  const headers = account === '' ? publicByName : privateByName;
   return { root: tree, segment: `@${encodeURIComponent(text)}`, name: text, title: text, headers };
 }
 
 /** The files that range requests have resolved, by root and URL path. A tree is immutable, so no entry becomes stale. */
 const resolvedFiles = boundedMap<string, Digest>(limits.resolvedPathsCountMax);
+
+/** What a path leads to: a file, or the directory with these names. */
+type FoundEntry = { readonly file: Digest } | { readonly reader: TreeReader; readonly directory: readonly string[] };
+
+/** `key` is the entry of `resolvedFiles` to use, if any. */
+async function findEntry(
+  { store }: ServeTreeDeps,
+  request: ContentRequest,
+  tree: ServedTree,
+  { names, endsInSlash }: TreePath,
+  key: string | undefined,
+): Promise<FoundEntry> {
+  const known = key === undefined ? undefined : resolvedFiles.get(key);
+  // A name keeps its tree. Any other tree may have been deleted since.
+  if (known !== undefined && (tree.name !== undefined || (await store.stat([tree.root]))[0] !== undefined)) {
+    return { file: known };
+  }
+  const reader = await TreeReader.open(callNodes(store, request.signal), tree.root, tree.name);
+  const entry = await resolvePath(reader, names);
+  if (entry === undefined || (entry.kind === 'file' && endsInSlash)) throw notInTree(names);
+  if (entry.kind !== 'file') return { reader, directory: entry.names };
+  // The hash is a view of its node, which the copy does not keep in memory.
+  const file = toDigest(toHash(new Uint8Array(entry.digest.hash)), entry.digest.size);
+  if (key !== undefined) resolvedFiles.set(key, file);
+  return { file };
+}
+
+/** Opens a file for the GET fast path. Undefined for a directory. The arguments are those of `serveTree`. */
+export async function openTreeRange(
+  deps: ServeTreeDeps,
+  request: RangeRequest,
+  segment: string,
+  path: string,
+  link?: TreeLink,
+): Promise<OpenContent | undefined> {
+  const tree = await findTree(deps, request, segment, link);
+  const parsed = parseTreePath(path);
+  const found = await findEntry(deps, request, tree, parsed, hashKey(tree.root) + path);
+  if (!('file' in found)) return undefined;
+  return openBlobRange(deps.store, request, found.file.hash, viewOf(tree, found.file, parsed.names.at(-1)!));
+}
 
 /** `path` is the rest of the URL path after `segment`. */
 export async function serveTree(
@@ -85,23 +139,12 @@ export async function serveTree(
   link?: TreeLink,
 ): Promise<HttpResponse> {
   const tree = await findTree(deps, exchange, segment, link);
-  const { names, endsInSlash } = parseTreePath(path);
+  const parsed = parseTreePath(path);
+  const { names, endsInSlash } = parsed;
   const key = exchange.header('range') === undefined ? undefined : hashKey(tree.root) + path;
-  const known = key === undefined ? undefined : resolvedFiles.get(key);
-  // A name keeps its tree. Any other tree may have been deleted since.
-  if (known !== undefined && (tree.name !== undefined || (await deps.store.stat([tree.root]))[0] !== undefined)) {
-    return serveFile(deps, exchange, tree, known, names.at(-1)!);
-  }
-  const reader = await TreeReader.open(callNodes(deps.store, exchange.signal), tree.root, tree.name);
-  const entry = await resolvePath(reader, names);
-  if (entry === undefined) throw notInTree(names);
-  if (entry.kind === 'file') {
-    if (endsInSlash) throw notInTree(names);
-    // The hash is a view of its node, which the copy does not keep in memory.
-    if (key !== undefined)
-      resolvedFiles.set(key, toDigest(toHash(new Uint8Array(entry.digest.hash)), entry.digest.size));
-    return serveFile(deps, exchange, tree, entry.digest, names.at(-1)!);
-  }
+  const found = await findEntry(deps, exchange, tree, parsed, key);
+  if ('file' in found) return serveFile(deps, exchange, tree, found.file, names.at(-1)!);
+  const { reader, directory } = found;
   if (!endsInSlash) {
     // Without the slash, a browser would resolve the page's relative links against the parent directory. The redirect
     // is relative, because a proxy may serve Cairn under a path prefix.
@@ -109,9 +152,9 @@ export async function serveTree(
     return { status: 308, headers: { ...tree.headers, location } };
   }
   const negotiated = { ...tree, headers: { ...tree.headers, vary: 'accept, user-agent, origin' } };
-  const index = isRclone(exchange) ? undefined : await resolvePath(reader, [...entry.names, 'index.html']);
+  const index = isRclone(exchange) ? undefined : await resolvePath(reader, [...directory, 'index.html']);
   if (index?.kind === 'file') return serveFile(deps, exchange, negotiated, index.digest, 'index.html');
-  return serveListing(exchange, negotiated, reader, entry.names.join('/'), names.length);
+  return serveListing(exchange, negotiated, reader, directory.join('/'), names.length);
 }
 
 /** `depth` counts the URL's segments below the root. After a symbolic link, `directory` may have more or fewer. */
@@ -143,15 +186,17 @@ const listingVersion = 1;
 function serveFile(
   deps: ReadBlobDeps,
   exchange: Exchange,
-  { headers }: ServedTree,
-  { hash, size }: Digest,
+  tree: ServedTree,
+  file: Digest,
   name: string,
 ): Promise<HttpResponse> {
-  return serveBlob(deps, exchange, hash, {
-    contentType: contentTypeOf(name),
-    headers,
-    size,
-  }).catch((error) => rethrowAsLost(error, JSON.stringify(name)));
+  return serveBlob(deps, exchange, file.hash, viewOf(tree, file, name)).catch((error) =>
+    rethrowAsLost(error, JSON.stringify(name)),
+  );
+}
+
+function viewOf({ headers }: ServedTree, { size }: Digest, name: string): BlobView {
+  return { contentType: contentTypeOf(name), headers, size };
 }
 
 function notInTree(names: readonly string[]): CairnError {

@@ -3,18 +3,17 @@
 
 import { constants, createGzip } from 'node:zlib';
 import contentDisposition from 'content-disposition';
-import { limits } from '../../../base/limits.js';
 import type { Random } from '../../../base/random.js';
 import type { FileInfo } from '../../../names/file/file-info.js';
 import type { OpenFile } from '../../../names/file/open-file.js';
 import { readFrames } from '../../flow/compressed-pieces.js';
 import type { Part } from '../../flow/read-ahead.js';
-import { onlyShortRange } from '../blob-body.js';
 import { blobTag, lastModified } from '../conditions.js';
-import { contentResponse, respondToCondition } from '../content-response.js';
+import { type Content, contentResponse, respondToCondition } from '../content-response.js';
 import { encodedHeaders, responseCoding } from '../encoded-response.js';
 import type { Exchange } from '../exchange.js';
-import { type HttpResponse, piecesOf } from '../response.js';
+import { type HttpResponse, piecesOf, type ResponseHeaders } from '../response.js';
+import { onlyShortRange, readShortRange, shortScratchBytes } from '../short-range.js';
 import { throughZlib } from '../through-zlib.js';
 import { inlineManifest } from './inline-manifest.js';
 
@@ -26,19 +25,14 @@ export async function downloadFile(
   contentType = 'application/octet-stream',
 ): Promise<HttpResponse> {
   const { info } = file;
-  const tag = blobTag(info.manifest);
   const manifest = await inlineManifest(exchange, file);
-  const plain = {
-    etag: tag,
-    'last-modified': lastModified(info.modifiedAt, exchange.clock.now()),
-    'accept-ranges': 'bytes',
-    // A new version can appear at any time.
-    'cache-control': 'no-cache',
-    'content-disposition': dispositionOf(info),
-    'x-content-type-options': 'nosniff',
-    vary: 'accept-encoding, origin',
-    ...(manifest !== undefined && { 'cairn-manifest': manifest }),
-  };
+  const content = fileContent(
+    exchange,
+    info,
+    contentType,
+    manifest === undefined ? {} : { 'cairn-manifest': manifest },
+  );
+  const { tag, headers: plain } = content;
   // An empty file has no piece to make a zstd frame of.
   const coding = responseCoding(exchange, info.size === 0 ? ['gzip'] : ['zstd', 'gzip']);
   const headers = coding === undefined ? plain : encodedHeaders(plain, tag);
@@ -56,11 +50,32 @@ export async function downloadFile(
       body: piecesOf(encoded),
     };
   }
-  const { parts, ...head } = contentResponse(exchange, random, { size: info.size, tag, contentType, headers });
+  const { parts, ...head } = contentResponse(exchange, random, content);
   const range = head.status === 206 ? onlyShortRange(parts) : undefined;
-  if (range !== undefined)
-    return { ...head, body: await file.read(range, exchange.buffers.take(limits.shortRangeBufferBytes)) };
-  return { ...head, body: piecesOf(partsOf(file, parts, exchange.signal)) };
+  if (range === undefined) return { ...head, body: piecesOf(partsOf(file, parts, exchange.signal)) };
+  return { ...head, body: await readShortRange(file, range, exchange.buffers.take(shortScratchBytes(info.size))) };
+}
+
+/** `more` adds or replaces headers. */
+export function fileContent(
+  { clock }: Pick<Exchange, 'clock'>,
+  info: FileInfo,
+  contentType: string,
+  more: ResponseHeaders,
+): Content {
+  const tag = blobTag(info.manifest);
+  const headers = {
+    etag: tag,
+    'last-modified': lastModified(info.modifiedAt, clock.now()),
+    'accept-ranges': 'bytes',
+    // A new version can appear at any time.
+    'cache-control': 'no-cache',
+    'content-disposition': more['content-disposition'] ?? dispositionOf(info),
+    'x-content-type-options': 'nosniff',
+    vary: 'accept-encoding, origin',
+    ...more,
+  };
+  return { size: info.size, tag, contentType, headers };
 }
 
 /** Makes browsers save the response under the file's name: ASCII in `filename`, the exact name in `filename*`. */
