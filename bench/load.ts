@@ -110,13 +110,14 @@ export interface WrkResult {
   readonly p99Milliseconds: number;
 }
 
-/** A script for wrk that requests ranges anywhere in the content. Each run requests other ranges. */
-export function rangeScript(sizeBytes: number, rangeBytes: number): string {
+/** A script for wrk that requests ranges anywhere in the content, at its URL or at any of `paths`. Each run requests others. */
+export function rangeScript(sizeBytes: number, rangeBytes: number, paths: readonly string[] = []): string {
   return `math.randomseed(os.time())
+local paths = {${paths.map((path) => JSON.stringify(path))}}
 request = function()
   local start = math.random(0, ${sizeBytes - rangeBytes})
   wrk.headers["Range"] = "bytes=" .. start .. "-" .. (start + ${rangeBytes - 1})
-  return wrk.format()
+  return wrk.format(nil, #paths > 0 and paths[math.random(#paths)] or nil)
 end
 `;
 }

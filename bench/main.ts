@@ -37,6 +37,7 @@ import { placements } from './scenarios/placement.js';
 import { postgresFiles } from './scenarios/postgres-files.js';
 import { provenReads } from './scenarios/proven-reads.js';
 import { ranges } from './scenarios/ranges.js';
+import { rangesByName } from './scenarios/ranges-by-name.js';
 import { remoteCache } from './scenarios/remote-cache.js';
 import { replicas } from './scenarios/replicas.js';
 import { rpcProtocols } from './scenarios/rpc-protocols.js';
@@ -118,6 +119,12 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
   'small-downloads': (directory) => compare(smallDownloads(directory, quick ? 500 : 20_000), effort),
   'http-reads': (directory) => httpReads(directory, quick ? briefly : thoroughly, effort),
   ranges: (directory) => ranges(directory, quick ? briefly : { mebibytes: 4096, seconds: 3 }, effort),
+  'ranges-by-name': (directory) =>
+    rangesByName(
+      directory,
+      quick ? { ...briefly, namesCount: 8 } : { mebibytes: 256, namesCount: 1000, seconds: 1 },
+      effort,
+    ),
   'proven-reads': (directory) => provenReads(directory, quick ? 4 : 512, quick ? 64 : 4096, effort),
   negotiate: (directory) => compare(negotiations(directory, quick ? 4096 : 200_000, quick ? 2 : 32), effort),
   'many-blobs': (directory) => manyBlobs(directory, quick ? few : tenMillion),

@@ -1,10 +1,9 @@
 // A build cache in its normal state: full, so that it evicts for every write. Both servers get the same trace. They are
 // filled first, and then measured flat out, and at a rate that both sustain.
 
-import { readdir, readFile, stat, writeFile } from 'node:fs/promises';
+import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { newKeys, signCertificate } from '../../test/support/x509.js';
 import { aboutTrace, BuildTrace, type TracedAction } from '../build-trace.js';
 import { GrpcConnection } from '../grpc-load.js';
 import { concurrently } from '../harness.js';
@@ -13,6 +12,7 @@ import { closeAll, processorSeconds, type ServerProcess, spawnCairn } from '../p
 import { describeMissing } from '../programs.js';
 import { formatNumber } from '../report.js';
 import { spawnSecuredCairn } from '../secured-cairn.js';
+import { selfSigned, tlsFlags } from '../self-signed.js';
 import { cacheDefaults } from '../servers.js';
 import { TraceClient } from '../trace-client.js';
 
@@ -124,7 +124,7 @@ export async function fullCache(directory: string, limitMib: number): Promise<st
     const steady = await runAll(measuredPerMib, steadyFraction * Math.min(...flatOut.map(({ rate }) => rate)));
     const largeMessages = await run(caches[0]!, nextActions(measuredPerMib), { messageBytes: mib });
     await cairn.close();
-    withTls = await spawnCairn(ours, [...flags, ...(await tlsFlags(directory))], traced);
+    withTls = await spawnCairn(ours, [...flags, ...tlsFlags(await selfSigned(directory))], traced);
     const restarted: Cache = { ...caches[0]!, process: withTls, url: withTls.url, before };
     await run(restarted, nextActions(warmingPerMib));
     const others = {
@@ -172,16 +172,4 @@ function countsTableOf(runs: Readonly<Record<string, Figures>>): string[] {
     ),
     '',
   ];
-}
-
-/** With a self-signed certificate. */
-async function tlsFlags(directory: string): Promise<string[]> {
-  const [cert, key] = [join(directory, 'cert.pem'), join(directory, 'key.pem')];
-  const { publicKey, privateKey: issuerKey } = newKeys();
-  await writeFile(
-    cert,
-    signCertificate({ subject: 'bench', issuer: 'bench', publicKey, issuerKey, days: 365, isAuthority: false }),
-  );
-  await writeFile(key, issuerKey.export({ type: 'pkcs8', format: 'pem' }));
-  return ['--tls-cert', cert, '--tls-key', key];
 }

@@ -26,7 +26,7 @@ it('runs every scenario to its end', { timeout: 30 * 60_000 }, async () => {
     'Small',
     'Ranges',
     'Latency',
-    ...Array(3).fill('Ranges'),
+    ...Array(6).fill('Ranges'),
     'Verified',
     'Verified',
     'Verified',
