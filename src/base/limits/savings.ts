@@ -34,7 +34,7 @@ export const savingsLimits = {
   chunkedReaderCellsCount: 2 ** 14,
   /** How far ahead a reader of a chunked blob resolves the manifest. */
   chunkWindowBytes: 32 * mib,
-  /** Memory per thread for the manifest nodes of random reads: those of about 100 GiB. Short manifests are not cached. */
+  /** Memory per thread for the manifest nodes of random reads: those of about 100 GiB. A short manifest is cached only for a file's short ranges. */
   cachedManifestBytesMax: 8 * mib,
   cachedManifestChunksCountMin: 32,
   /** From this size, an incompressible blob is cut only if its sketch shows that it shares chunks. */

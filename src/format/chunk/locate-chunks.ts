@@ -1,5 +1,5 @@
 // Finds the chunks of a byte range for random reads, which would otherwise spend most of their time decoding the same
-// manifest nodes. Each thread caches the nodes of long manifests in a compact form. The cache is keyed by content and is
+// manifest nodes. Each thread caches the nodes, by default only of long manifests. The cache is keyed by content and is
 // never stale, but it hides the loss of a node: code that checks or copies a manifest must use `ManifestReader`.
 
 import type { BlobStore } from '../../base/blob-store.js';
@@ -34,6 +34,7 @@ export async function locateChunks(
   store: Pick<BlobStore, 'open'>,
   manifest: Manifest,
   { start, end }: ByteRange,
+  cachesNodes = manifest.chunkCount >= limits.cachedManifestChunksCountMin,
 ): Promise<LocatedChunk[]> {
   const chunks: LocatedChunk[] = [];
   const visit = async (hash: BlobHash, origin: number, bytes: number, level?: number) => {
@@ -41,7 +42,7 @@ export async function locateChunks(
     let node = recent.get(key);
     if (node === undefined) {
       node = compact(await loadManifestNode(store, hash));
-      if (manifest.chunkCount >= limits.cachedManifestChunksCountMin) recent.set(key, node);
+      if (cachesNodes) recent.set(key, node);
     }
     const { hashes, offsets } = node;
     const rows = offsets.length - 1;

@@ -41,7 +41,7 @@ export interface OpenFileDeps extends Pick<ReadFileDeps, 'store' | 'budget' | 'c
 export function openFile({ info, manifest }: FoundVersion, { store, budget, clock, hold }: OpenFileDeps): OpenFile {
   return {
     info,
-    read: async (range, scratch) => readChunks(store, await locateChunks(store, manifest, range), range, scratch),
+    read: async (range, scratch) => readChunks(store, await locateChunks(store, manifest, range, true), range, scratch),
     async manifestRoot() {
       const node = await loadManifestNode(store, manifest.root);
       return 'chunks' in node ? encodeLeaf(node.chunks) : encodeBranch(node.level, node.children);
