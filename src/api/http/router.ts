@@ -51,22 +51,20 @@ export interface FoundRange extends Pick<Found, 'name' | 'need'> {
   readonly parts: readonly string[];
 }
 
-interface Row {
-  readonly route: Route;
-  readonly pattern: RegExp;
-  /** `Found.name` for a GET. */
-  readonly getName: string;
-}
-
 export class Router {
-  readonly routes: readonly Row[];
+  readonly routes: readonly { readonly route: Route; readonly pattern: RegExp }[];
+  readonly #rangeRoutes: readonly (Omit<FoundRange, 'parts'> & { readonly pattern: RegExp })[];
 
   /** `explainUnknown` may say why a path has no route. */
   constructor(
     routes: readonly Route[],
     private readonly explainUnknown?: (path: string) => string | undefined,
   ) {
-    this.routes = routes.map((route) => ({ route, pattern: patternOf(route.path), getName: `GET ${route.path}` }));
+    this.routes = routes.map((route) => ({ route, pattern: patternOf(route.path) }));
+    this.#rangeRoutes = this.routes.flatMap(({ route: { path, methods }, pattern }) => {
+      const get = methods.GET;
+      return get?.openRange ? [{ name: `GET ${path}`, need: get.need, openRange: get.openRange, pattern }] : [];
+    });
   }
 
   find(method: string, path: string, accept = ''): Found {
@@ -76,8 +74,7 @@ export class Router {
         throw new CairnError('not_found', this.explainUnknown?.(path) ?? noRouteMessage);
       });
     }
-    const { route } = match.row;
-    const { parts } = match;
+    const { route, parts } = match;
     const found = route.methods[method === 'HEAD' ? 'GET' : method];
     if (Object.hasOwn(route.methods, method === 'HEAD' ? 'GET' : method) && found !== undefined) {
       const { need, handle, isConditional = false } = found;
@@ -98,21 +95,20 @@ export class Router {
     });
   }
 
-  /** Undefined unless the route of a GET has `openRange`. */
+  /** Considers only the routes with `openRange`, which must therefore decline the paths of earlier routes. */
   findRange(path: string): FoundRange | undefined {
-    const match = this.#match(path, '');
-    const get = match?.row.route.methods.GET;
-    return (
-      get?.openRange && { name: match!.row.getName, need: get.need, openRange: get.openRange, parts: match!.parts }
-    );
+    for (const { name, need, openRange, pattern } of this.#rangeRoutes) {
+      const match = pattern.exec(path);
+      if (match !== null) return { name, need, openRange, parts: match.slice(1) };
+    }
+    return undefined;
   }
 
-  #match(path: string, accept: string): { row: Row; parts: string[] } | undefined {
-    for (const row of this.routes) {
-      const { route, pattern } = row;
+  #match(path: string, accept: string): { route: Route; parts: string[] } | undefined {
+    for (const { route, pattern } of this.routes) {
       if (route.accept !== undefined && !accepts(accept, route.accept)) continue;
       const match = pattern.exec(path);
-      if (match !== null) return { row, parts: match.slice(1) };
+      if (match !== null) return { route, parts: match.slice(1) };
     }
     return undefined;
   }

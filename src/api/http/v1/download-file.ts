@@ -63,19 +63,31 @@ export function fileContent(
   contentType: string,
   more: ResponseHeaders,
 ): Content {
-  const tag = blobTag(info.manifest);
+  const { tag, disposition } = described(info);
   const headers = {
     etag: tag,
     'last-modified': lastModified(info.modifiedAt, clock.now()),
     'accept-ranges': 'bytes',
     // A new version can appear at any time.
     'cache-control': 'no-cache',
-    'content-disposition': more['content-disposition'] ?? dispositionOf(info),
+    'content-disposition': disposition,
     'x-content-type-options': 'nosniff',
     vary: 'accept-encoding, origin',
     ...more,
   };
   return { size: info.size, tag, contentType, headers };
+}
+
+/** A worker's cached version is the same object for all its requests. */
+const descriptions = new WeakMap<FileInfo, { readonly tag: string; readonly disposition: string }>();
+
+function described(info: FileInfo) {
+  let description = descriptions.get(info);
+  if (description === undefined) {
+    description = { tag: blobTag(info.manifest), disposition: dispositionOf(info) };
+    descriptions.set(info, description);
+  }
+  return description;
 }
 
 /** Makes browsers save the response under the file's name: ASCII in `filename`, the exact name in `filename*`. */
