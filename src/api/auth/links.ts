@@ -17,15 +17,26 @@ import {
 } from './principal.js';
 import { credentialOf } from './signed-tokens.js';
 
-/** Hashes are in hex. `name` is the name that the maker needed the right to read. */
+/**
+ * Hashes are in hex. `name` is the name that the maker needed the right to read. `urlName` is the only name that may
+ * follow the token. Links that were issued without one accept any.
+ */
 export type LinkTarget =
-  | { readonly kind: 'blob'; readonly hash: string }
+  | { readonly kind: 'blob'; readonly hash: string; readonly urlName?: string }
   | { readonly kind: 'tree'; readonly hash: string; readonly name?: string; readonly version?: number }
-  | { readonly kind: 'file'; readonly fileId: string; readonly version: number }
+  | { readonly kind: 'file'; readonly fileId: string; readonly version: number; readonly urlName?: string }
   | { readonly kind: 'upload'; readonly hash: string; readonly size: number };
 
 interface LinkData extends Pick<Principal, 'session' | 'accountStamp' | 'issuerStamp' | 'job' | 'grants'> {
   readonly target: LinkTarget;
+}
+
+interface OpenLink {
+  readonly target: LinkTarget;
+  /** With its current rights. */
+  readonly maker: Principal;
+  /** When the link, its signing key or its maker's credentials expire, in Unix milliseconds. */
+  readonly validUntil: number;
 }
 
 export interface LinksDeps {
@@ -72,10 +83,10 @@ export class Links {
   }
 
   /**
-   * Returns the target, and the maker with its current rights. The caller must check the name of a file. Throws
-   * `permission_denied`, and never `unauthenticated`, for which a browser would ask for a password.
+   * The caller must check the name of a file. Throws `permission_denied`, and never `unauthenticated`, for which a browser
+   * would ask for a password.
    */
-  async open(token: string): Promise<{ readonly target: LinkTarget; readonly maker: Principal }> {
+  async open(token: string): Promise<OpenLink> {
     const { accounts } = this.deps;
     let reason = 'the link is invalid or has expired';
     let subject: ErrorSubject | undefined;
@@ -89,7 +100,8 @@ export class Links {
       const maker = accounts.exist() ? await accounts.authenticator.reauthenticate(signer) : unrestrictedPrincipal;
       authorize(maker, permissionOfLink(target));
       if (target.kind === 'tree' && target.name !== undefined) authorizeName(maker, 'read', target.name);
-      return { target, maker: { ...maker, credential } };
+      const validUntil = Math.min(signer.expiresAt, maker.expiresAt ?? signer.expiresAt);
+      return { target, maker: { ...maker, credential }, validUntil };
     } catch (cause) {
       if (!['unauthenticated', 'permission_denied'].includes(errorCode(cause))) throw cause;
       throw new CairnError('permission_denied', reason, { cause, subject: subject ?? (cause as CairnError).subject });

@@ -8,13 +8,21 @@ import { noRouteMessage } from '../common/error-map.js';
 import { refuseConditions } from './conditions.js';
 import type { Exchange } from './exchange.js';
 import { type DescribeError, type HttpResponse, Refusal } from './response.js';
+import type { OpenContent, RangeRequest } from './short-range.js';
 
 export type RouteHandler = (exchange: Exchange, ...parts: string[]) => Promise<HttpResponse> | HttpResponse;
+
+type OpenRange = (request: RangeRequest, ...parts: string[]) => Promise<OpenContent | undefined>;
 
 export interface RouteMethod {
   /** The required permission. */
   readonly need: Permission;
   readonly handle: RouteHandler;
+  /**
+   * For the GET fast path: authorizes and opens the content of which `handle` would send a range, to a request without a
+   * query or a condition. If it throws or returns undefined, `handle` gets the request.
+   */
+  readonly openRange?: OpenRange | undefined;
   /** Whether the handler evaluates preconditions. If not, the router refuses conditional writes. */
   readonly isConditional?: boolean | undefined;
 }
@@ -37,8 +45,15 @@ export interface Found {
   readonly describeError?: DescribeError | undefined;
 }
 
+/** The result of routing on the GET fast path. */
+export interface FoundRange extends Pick<Found, 'name' | 'need'> {
+  readonly openRange: OpenRange;
+  readonly parts: readonly string[];
+}
+
 export class Router {
   readonly routes: readonly { readonly route: Route; readonly pattern: RegExp }[];
+  readonly #rangeRoutes: readonly (Omit<FoundRange, 'parts'> & { readonly pattern: RegExp })[];
 
   /** `explainUnknown` may say why a path has no route. */
   constructor(
@@ -46,6 +61,10 @@ export class Router {
     private readonly explainUnknown?: (path: string) => string | undefined,
   ) {
     this.routes = routes.map((route) => ({ route, pattern: patternOf(route.path) }));
+    this.#rangeRoutes = this.routes.flatMap(({ route: { path, methods }, pattern }) => {
+      const get = methods.GET;
+      return get?.openRange ? [{ name: `GET ${path}`, need: get.need, openRange: get.openRange, pattern }] : [];
+    });
   }
 
   find(method: string, path: string, accept = ''): Found {
@@ -74,6 +93,15 @@ export class Router {
     return other(() => {
       throw new Refusal(new CairnError('unimplemented', `${route.path} supports only ${allow}`), { allow }, 405);
     });
+  }
+
+  /** Considers only the routes with `openRange`, which must therefore decline the paths of earlier routes. */
+  findRange(path: string): FoundRange | undefined {
+    for (const { name, need, openRange, pattern } of this.#rangeRoutes) {
+      const match = pattern.exec(path);
+      if (match !== null) return { name, need, openRange, parts: match.slice(1) };
+    }
+    return undefined;
   }
 
   #match(path: string, accept: string): { route: Route; parts: string[] } | undefined {

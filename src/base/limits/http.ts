@@ -26,6 +26,11 @@ export const httpLimits = {
   batchFilesCountMax: 1000,
   /** Files of one batch that are received but not yet durable. */
   batchFilesInFlightCountMax: 128,
+  /** The percent-encoded name in which a link ends: the longest file name of most file systems. */
+  linkNameCharactersMax: 255,
   /** Distinct lookups of one turn that a worker's later requests can join. */
   coalescedCallsCountMax: 16,
+  /** Size and TTL of each of a worker's caches of names and links. The TTL covers a failed write that commits later. */
+  cachedLookupsCountMax: 4096,
+  cachedLookupMilliseconds: 60_000,
 } as const;
