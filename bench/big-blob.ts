@@ -57,7 +57,7 @@ export function uploadMessages({ digest, pieces }: Pick<BigBlob, 'digest' | 'pie
 }
 
 /** Writes a file and syncs its data. */
-export async function writeDurably(path: string, pieces: readonly Uint8Array[]): Promise<void> {
+export async function writeDurably(path: string, pieces: Iterable<Uint8Array>): Promise<void> {
   const file = await open(path, 'w');
   for (const piece of pieces) await file.write(piece);
   await file.datasync();

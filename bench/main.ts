@@ -18,6 +18,7 @@ import { buckets } from './scenarios/buckets.js';
 import { cachedBuild } from './scenarios/cached-build.js';
 import { coldReads } from './scenarios/cold-reads.js';
 import { collection } from './scenarios/collection.js';
+import { command } from './scenarios/command.js';
 import { distance } from './scenarios/distance.js';
 import { elections } from './scenarios/elections.js';
 import { fileClients } from './scenarios/file-clients.js';
@@ -28,7 +29,7 @@ import { httpReads } from './scenarios/http-reads.js';
 import { httpDownloads, httpUploads } from './scenarios/http-streams.js';
 import { httpWrites } from './scenarios/http-writes.js';
 import { idle } from './scenarios/idle.js';
-import { lessData } from './scenarios/less-data.js';
+import { lessData, slowLink } from './scenarios/less-data.js';
 import { manyBlobs } from './scenarios/many-blobs.js';
 import { memoryUnderLoad } from './scenarios/memory.js';
 import { aboutMetadata, metadataScenarios } from './scenarios/metadata.js';
@@ -138,12 +139,14 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
   'sync-cold': (directory) => compare(syncs(directory, quick ? 200 : 50_000, false), effort),
   'sync-warm': (directory) => compare(syncs(directory, quick ? 200 : 50_000, true), effort),
   backups: (directory) => backupsAndRestore(directory, quick ? 200 : 100_000),
+  'slow-link': (directory) => withCorpus(directory, (corpus) => slowLink(directory, corpus)),
   'less-data': (directory) => withCorpus(directory, (corpus) => lessData(directory, corpus)),
   'cold-reads': (directory) =>
     withCorpus(directory, ({ executable }) =>
       coldReads(directory, executable, quick ? { seconds: 0.1, downloads: 1 } : { seconds: 1, downloads: 3 }, effort),
     ),
   'file-clients': (directory) => fileClients(directory, quick ? 4 : 1024, effort),
+  command: (directory) => command(directory, quick ? 4 : 768, quick ? 1 : 10, effort),
   metadata: (directory) => metadata(directory, quick ? 0.02 : 1),
   'postgres-files': (directory) =>
     postgresFiles(

@@ -78,7 +78,7 @@ export async function fileClients(directory: string, mebibytes: number, effort: 
       put('curl, a form', () => curlForm(files, file, [credentials])),
       ...clients.map(({ name, ask }) => ({ ...put(name, () => ask(`up ${file}`)), budget })),
       // Only this client compares the content with the latest version, in order to send a delta.
-      { ...put('TypeScript, over an unrelated version', () => clients[0]!.ask(`replace ${file}`)), budget },
+      { ...put('TypeScript, over an unrelated version', () => clients[0]!.ask(`replace ${file}`)), budget: 0.75 },
     ],
   };
   try {

@@ -194,24 +194,39 @@ function diskSection(sizes: Outcome['disk']): string {
 
 const converted = 'Cairn, once the blobs are cold or after `cairn gc`';
 
-function timeSection({ packages }: Corpus, outcomes: readonly Outcome[]): string {
+/** The time that Cairn and rsync take to move both versions of the packages. */
+export async function slowLink(directory: string, { packages }: Corpus): Promise<string> {
+  const missing = missingPrograms(['rsync']);
+  const corpus = { packages, updates: [] };
+  const ours = await moveCorpus(join(directory, 'cairn'), openCairnTool, corpus);
+  const rsync = missing.length > 0 ? undefined : await moveCorpus(join(directory, 'rsync'), openRsync, corpus);
+  const ways = ['up', 'down'] as const;
   const total = ({ costs }: Outcome, way: 'up' | 'down', of: keyof Cost) =>
-    packages.flatMap((each) => costs.get(each)!).reduce((sum, cost) => sum + cost[way][of], 0);
-  const rows = outcomes.map((outcome) => [
+    [...costs.values()].flat().reduce((sum, cost) => sum + cost[way][of], 0);
+  const row = (outcome: Outcome, budget: string) => [
     outcome.name,
-    ...(['up', 'down'] as const).flatMap((way) => [
+    ...ways.flatMap((way) => [
       total(outcome, way, 'seconds').toFixed(1),
       formatNumber(total(outcome, way, 'bytes') / mib),
     ]),
-  ]);
-  return [
+    budget,
+  ];
+  const budgets = ways.flatMap((way) => {
+    const ratio = rsync && total(ours, way, 'seconds') / total(rsync, way, 'seconds');
+    return ratio === undefined ? [] : `${way} ${atMost(ratio, 1.2, '1.2')} × rsync: ${ratio.toFixed(2)}`;
+  });
+  return `${[
     `## Less data: both versions over a link of ${megabits} Mbit/s`,
-    "The same packages, each version up and then down, including the start of each command. The link is a proxy on loopback that adds no latency. Cairn's blobs are still plain, so it compresses as it sends. restic's server is `rclone serve restic`. rsync keeps only the newest version, and does not sync it to disk.",
-    table(['tool', 'seconds up', 'MiB up', 'seconds down', 'MiB down'], rows),
-  ].join('\n\n');
+    `${packages.map(({ name }) => name).join('; ')}. Each version goes up and then down, including the start of each command. The link is a proxy on loopback that adds no latency. Cairn's blobs are still plain, so it compresses as it sends. rsync keeps only the newest version, and does not sync it to disk.`,
+    table(
+      ['tool', 'seconds up', 'MiB up', 'seconds down', 'MiB down', 'budget'],
+      [row(ours, budgets.join('; ')), ...(rsync ? [row(rsync, '')] : [])],
+    ),
+    ...missing.map(describeMissing),
+  ].join('\n\n')}\n`;
 }
 
-/** Four sections of the report. */
+/** Three sections of the report. */
 export async function lessData(directory: string, corpus: Corpus): Promise<string> {
   const missing = missingPrograms(['restic', 'rclone', 'rsync', 'bazel-remote']);
   const at = (name: string) => join(directory, name);
@@ -233,7 +248,6 @@ export async function lessData(directory: string, corpus: Corpus): Promise<strin
     await smallEdit(at('edit'), corpus.executable),
     await updatesSection(corpus, outcomes),
     diskSection([...outcomes.flatMap(({ disk }) => disk), ...(theirs ? [['bazel-remote', theirs] as const] : [])]),
-    timeSection(corpus, outcomes),
     ...missing.map(describeMissing),
   ].join('\n\n')}\n`;
 }

@@ -52,6 +52,7 @@ it('runs every scenario to its end', { timeout: 30 * 60_000 }, async () => {
     ...Array(3).fill('Stored'),
     'Files',
     'Files',
+    ...Array(5).fill('Command'),
     ...Array(5).fill('Metadata'),
     'PostgreSQL',
     'Elections',
