@@ -60,7 +60,7 @@ export class BlobClient {
   readonly #connection: BlobConnection;
   readonly #hashEngine: HashEngine;
   readonly #writer: BlobWriter;
-  readonly #inventory = new BlobInventory(() => this.#blobs());
+  readonly #inventory: BlobInventory;
   #services: Promise<Services> | undefined;
   #verifiedRange: Promise<typeof import('./blobs/proven-range.js')> | undefined;
 
@@ -68,6 +68,7 @@ export class BlobClient {
     this.#connection = connection;
     this.#hashEngine = hashEngine;
     this.#writer = new BlobWriter(connection, hashEngine, this.pending);
+    this.#inventory = new BlobInventory(connection, () => this.#blobs());
   }
 
   /** The generated RPC clients, loaded on first use. */

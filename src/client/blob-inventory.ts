@@ -6,7 +6,9 @@ import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { arrayArgument, type HashInput, hashArgument } from './arguments.js';
 import type { Services } from './services/services.js';
+import type { BlobConnection } from './transport/blob-connection.js';
 import { called } from './transport/called.js';
+import { decodeStats, encodeStat } from './transport/message.js';
 import type { CallOptions } from './transport/read-options.js';
 import { decodeDigest, inRunsOf } from './transport/wire.js';
 
@@ -60,7 +62,10 @@ export interface BlobUsage {
 }
 
 export class BlobInventory {
-  constructor(private readonly service: () => Promise<Services['blobs']>) {}
+  constructor(
+    private readonly connection: Pick<BlobConnection, 'call'>,
+    private readonly service: () => Promise<Services['blobs']>,
+  ) {}
 
   async digestOf(blob: HashInput, { signal }: CallOptions): Promise<Digest> {
     const hash = hashArgument(blob, 'hash');
@@ -84,42 +89,14 @@ export class BlobInventory {
   async #statOnce(
     hashes: readonly BlobHash[],
     withLocalPath: boolean,
-    {
-      signal,
-      withoutParts = false,
-      asParts = false,
-      reliedOn = false,
-      withoutChunks = false,
-      asUse = false,
-      asReader = false,
-      precedesWrite = false,
-    }: StatOptions,
+    options: StatOptions,
   ): Promise<(LocatedStat | undefined)[]> {
-    const blobs = await this.service();
-    const request = {
-      hashes: [...hashes],
-      withLocalPath,
-      withoutParts,
-      asParts,
-      reliedOn,
-      withoutChunks,
-      asUse,
-      asReader,
-      precedesWrite,
-    };
-    const { items } = await called(blobs.stat(request, signal && { signal }), signal);
-    return hashes.map((_, i) => {
-      const item = items[i];
-      if (item?.sizeBytes === undefined) return undefined;
-      const { sizeBytes, localPath, checkedSinceMs } = item;
-      const checkedSince = checkedSinceMs === undefined ? undefined : Number(checkedSinceMs);
-      return {
-        size: Number(sizeBytes),
-        localPath,
-        checkedSince,
-        ...(item.isUnleased && { isUnleased: true as const }),
-      };
-    });
+    const { signal } = options;
+    const request = encodeStat(hashes, options, withLocalPath);
+    const items = decodeStats(
+      await called(this.connection.call('/cairn.v1.BlobService/Stat', request, signal), signal),
+    );
+    return hashes.map((_, i) => items[i]);
   }
 
   async *list({ signal, after: last, firstCount, partsOnly = false }: ListAfterOptions): AsyncGenerator<Digest> {

@@ -5,6 +5,7 @@ import {
   create,
   type DescMessage,
   type DescMethod,
+  type DescService,
   fromBinary,
   type MessageInitShape,
   toBinary,
@@ -26,7 +27,7 @@ export function transportOver({ call, open }: Pick<BlobConnection, 'call'> & Par
   return {
     async unary(method, signal, _timeout, _headers, input) {
       const response = await call(pathOf(method), encode(method.input, input), signal);
-      return { ...common(method), stream: false, message: fromBinary(method.output, response) };
+      return new RpcResponse(method, false, fromBinary(method.output, response));
     },
     async stream(method, signal, _timeout, _headers, inputs) {
       if (open === undefined)
@@ -47,7 +48,7 @@ export function transportOver({ call, open }: Pick<BlobConnection, 'call'> & Par
           yield fromBinary(method.output, next);
         }
       }
-      return { ...common(method), stream: true, message: messages() };
+      return new RpcResponse(method, true, messages());
     },
   };
 }
@@ -65,6 +66,23 @@ function encode<Input extends DescMessage>(input: Input, message: MessageInitSha
   }
 }
 
-function common<Method extends DescMethod>(method: Method) {
-  return { service: method.parent, method, header: new Headers(), trailer: new Headers() };
+/** Creates its headers on demand: the first use of `Headers` makes Node load all of `fetch`. */
+class RpcResponse<Method extends DescMethod, Stream extends boolean, Message> {
+  constructor(
+    readonly method: Method,
+    readonly stream: Stream,
+    readonly message: Message,
+  ) {}
+
+  get service(): DescService {
+    return this.method.parent;
+  }
+
+  get header(): Headers {
+    return new Headers();
+  }
+
+  get trailer(): Headers {
+    return new Headers();
+  }
 }

@@ -1,5 +1,6 @@
-// Hand-written codecs for the messages of a sync (see proto/). The generated code is several times slower for thousands
-// of small items, and takes longer to load than an RPC takes to run. Each request is one contiguous envelope.
+// Hand-written codecs for the messages of a sync and a download (see proto/). The generated code is several times slower
+// for thousands of small items, and takes longer to load than an RPC takes to run. Each request is one contiguous
+// envelope.
 
 import { type BlobHash, type Digest, hashLength, toDigest, toHash } from '../../base/digest.js';
 import {
@@ -60,7 +61,7 @@ export function encodeUpload(digest: Digest, { asParts, copiesMin = 0, isResumab
   return writer.finish();
 }
 
-/** The most bytes that the write options add to a message. */
+/** The most bytes that a request's options add to a message. */
 const extraBytesMax = 16;
 
 /** Adds `copies_min` to an encoded `FindMissingRequest` or `BatchWriteRequest`. */
@@ -99,6 +100,31 @@ export function encodeSliceRequest(hash: BlobHash, { start, end }: ByteRange): U
   writer.bytes(hash);
   writer.tag(tags.number2, start);
   writer.tag(tags.number3, length);
+  return writer.finish();
+}
+
+/** The flags of `StatRequest`, in the order of their field numbers, which start at 3. */
+const statFlags = [
+  'withoutParts',
+  'asParts',
+  'reliedOn',
+  'withoutChunks',
+  'asUse',
+  'asReader',
+  'precedesWrite',
+] as const;
+
+type StatFlags = { readonly [Flag in (typeof statFlags)[number]]?: boolean | undefined };
+
+/** `StatRequest`. */
+export function encodeStat(hashes: readonly BlobHash[], flags: StatFlags, withLocalPath: boolean): Uint8Array {
+  const writer = new EnvelopeWriter(hashes.length * fieldLength(hashLength) + extraBytesMax);
+  for (const hash of hashes) {
+    writer.tag(tags.bytes1, hashLength);
+    writer.bytes(hash);
+  }
+  if (withLocalPath) writer.tag(tags.number2, 1);
+  for (const [index, flag] of statFlags.entries()) if (flags[flag]) writer.tag(tags.number3 + 8 * index, 1);
   return writer.finish();
 }
 
@@ -144,6 +170,21 @@ export function decodeBatchResults(message: Uint8Array): BatchItemResult[] {
   return results;
 }
 
+interface StatItem {
+  readonly size: number;
+  readonly localPath: string | undefined;
+  readonly checkedSince: number | undefined;
+  readonly isUnleased?: true;
+}
+
+/** `StatResponse`. An item is undefined if its blob does not exist. */
+export function decodeStats(message: Uint8Array): (StatItem | undefined)[] {
+  const items: (StatItem | undefined)[] = [];
+  const reader = new Reader(message);
+  while (reader.next()) if (reader.field === 1) items.push(decodeStat(reader.bytes()));
+  return items;
+}
+
 /** `CheckTreeResponse`. */
 export function decodeTreeCheck(message: Uint8Array): { complete: boolean; missing: Digest[] } {
   const check = { complete: false, missing: [] as Digest[] };
@@ -179,6 +220,21 @@ function decodeBatchResult(item: Uint8Array): BatchItemResult {
     }
   }
   return { existed, code, message };
+}
+
+function decodeStat(item: Uint8Array): StatItem | undefined {
+  let size: number | undefined;
+  let localPath: string | undefined;
+  let checkedSince: number | undefined;
+  let isUnleased = false;
+  const reader = new Reader(item);
+  while (reader.next()) {
+    if (reader.field === 2) size = reader.number;
+    else if (reader.field === 3) localPath = new TextDecoder().decode(reader.bytes());
+    else if (reader.field === 4) checkedSince = reader.number;
+    else if (reader.field === 5) isUnleased = reader.number !== 0;
+  }
+  return size === undefined ? undefined : { size, localPath, checkedSince, ...(isUnleased && { isUnleased }) };
 }
 
 function decodeDigest(bytes: Uint8Array): Digest {

@@ -9,6 +9,7 @@ import {
   decodeCommittedSize,
   decodeData,
   decodeDigests,
+  decodeStats,
   decodeTransportDetails,
   decodeTreeCheck,
   encodeBytes,
@@ -16,9 +17,15 @@ import {
   encodeDigests,
   encodeResource,
   encodeSliceRequest,
+  encodeStat,
 } from '../../../src/client/transport/message.js';
 import { encodeDigest } from '../../../src/client/transport/wire.js';
-import { BatchWriteResponseSchema, ReadSliceRequestSchema } from '../../../src/gen/cairn/v1/blob_service_pb.js';
+import {
+  BatchWriteResponseSchema,
+  ReadSliceRequestSchema,
+  StatRequestSchema,
+  StatResponseSchema,
+} from '../../../src/gen/cairn/v1/blob_service_pb.js';
 import { CheckTreeRequestSchema, CheckTreeResponseSchema } from '../../../src/gen/cairn/v1/tree_service_pb.js';
 import {
   NegotiateBlobsRequestSchema,
@@ -81,6 +88,16 @@ describe('requests', () => {
     }
   });
 
+  it('encode a lookup with each of its flags, and with all', () => {
+    const hashes = digests.map(({ hash }) => hash);
+    const names = StatRequestSchema.fields.slice(1).map(({ localName }) => localName);
+    for (const set of [[], ...names.map((name) => [name]), names]) {
+      const flags = Object.fromEntries(set.map((name) => [name, true]));
+      const message = messageIn(encodeStat(hashes, flags, set.includes('withLocalPath')));
+      expect(message).toEqual(toBinary(StatRequestSchema, create(StatRequestSchema, { hashes, ...flags })));
+    }
+  });
+
   it('encode a tree', () => {
     const { hash } = digests[0]!;
     expect(fromBinary(CheckTreeRequestSchema, messageIn(encodeBytes(hash))).tree).toEqual(hash);
@@ -128,6 +145,20 @@ describe('responses', () => {
     const details = { serverAddr: {}, authToken: 'a-token', recommendedConcurrency: 300 };
     const message = toBinary(TransportDetailsSchema, create(TransportDetailsSchema, details));
     expect(decodeTransportDetails(message)).toEqual({ authToken: 'a-token', recommendedConcurrency: 300 });
+  });
+
+  it('describe present, empty and absent blobs', () => {
+    const { hash } = digests[0]!;
+    const items = [
+      { hash, sizeBytes: 2n ** 40n, localPath: '/data/é', checkedSinceMs: 1_800_000_000_000n, isUnleased: true },
+      { hash },
+      { hash, sizeBytes: 0n },
+    ];
+    expect(decodeStats(toBinary(StatResponseSchema, create(StatResponseSchema, { items })))).toEqual([
+      { size: 2 ** 40, localPath: '/data/é', checkedSince: 1_800_000_000_000, isUnleased: true },
+      undefined,
+      { size: 0 },
+    ]);
   });
 
   it('are rejected if truncated', () => {
