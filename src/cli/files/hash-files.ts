@@ -6,6 +6,7 @@ import { stat } from 'node:fs/promises';
 import { availableParallelism } from 'node:os';
 import type { Piscina } from 'piscina';
 import { inBatches } from '../../base/async/in-batches.js';
+import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { type Digest, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -40,6 +41,7 @@ type Checked<File> = { readonly file: File; readonly size: number; readonly erro
 export class FileHasher {
   readonly #threads = Math.min(availableParallelism(), limits.hashThreadsCountMax);
   #pool: Promise<Piscina<readonly string[], HashOutcome[]>> | undefined;
+  #tasksCount = 0;
 
   /** Yields one result per file, in order. Anything but a readable regular file yields an error. */
   async *hash<File extends NamedFile>(
@@ -83,14 +85,14 @@ export class FileHasher {
     });
   }
 
-  /** Hashes a few small files inline, which is faster than starting a thread. */
+  /** Hashes a few small files inline, which is faster than starting a thread. So is a first file of any size. */
   async #hashPaths(paths: string[], bytes: number, signal: AbortSignal | undefined): Promise<HashOutcome[]> {
-    if (
-      this.#pool === undefined &&
-      paths.length <= limits.mainThreadHashFilesCountMax &&
-      bytes <= limits.mainThreadHashBytesMax
-    ) {
-      return hashPaths(paths);
+    const isFirstFile = this.#tasksCount++ === 0 && paths.length === 1;
+    const areSmall = paths.length <= limits.mainThreadHashFilesCountMax && bytes <= limits.mainThreadHashBytesMax;
+    if (this.#pool === undefined && (areSmall || isFirstFile)) {
+      const outcomes = await hashPaths(paths, signal);
+      throwIfCanceled(signal);
+      return outcomes;
     }
     this.#pool ??= this.#startPool();
     const pool = await this.#pool;

@@ -17,12 +17,12 @@ interface HashedBytes {
 const smallBytesMax = 1024 * 1024;
 const shared = new Uint8Array(smallBytesMax + 1);
 
-/** One outcome for each path, in order. */
-export async function hashPaths(paths: readonly string[]): Promise<HashOutcome[]> {
+/** One outcome for each path, in order. A large file fails if the signal aborts while it is read. */
+export async function hashPaths(paths: readonly string[], signal?: AbortSignal): Promise<HashOutcome[]> {
   const outcomes: HashOutcome[] = [];
   for (const path of paths) {
     try {
-      outcomes.push(hashSmall(path) ?? (await hashLarge(path)));
+      outcomes.push(hashSmall(path) ?? (await hashLarge(path, signal)));
     } catch (error) {
       outcomes.push({ failure: error instanceof Error ? error.message : String(error) });
     }
@@ -30,9 +30,9 @@ export async function hashPaths(paths: readonly string[]): Promise<HashOutcome[]
   return outcomes;
 }
 
-async function hashLarge(path: string): Promise<HashedBytes> {
+async function hashLarge(path: string, signal: AbortSignal | undefined): Promise<HashedBytes> {
   const before = statSync(path);
-  const { hash, size } = await hashFile(path);
+  const { hash, size } = await hashFile(path, signal);
   return { hash, size, hasChanged: isOther(before, statSync(path)) };
 }
 

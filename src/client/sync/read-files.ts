@@ -16,14 +16,15 @@ const shared = new Uint8Array(smallBytesMax + 1);
 /** Do not follow a link, or block on a FIFO, that has replaced the file. */
 const openFlags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
 
-export async function readFiles({ paths: joined, buffer }: ReadTask): Promise<ReadResult> {
+/** A large file is reported as failed if the signal aborts while it is read. */
+export async function readFiles({ paths: joined, buffer }: ReadTask, signal?: AbortSignal): Promise<ReadResult> {
   const paths = joined.split('\0');
   const failures = new Map<number, string>();
   const files: (ReadFile | undefined)[] = [];
   const packer = new BlobPacker(limits.syncTaskFilesCountMax, limits.batchWriteBytesMax, buffer);
   for (const [i, path] of paths.entries()) {
     try {
-      const file = await readFile(path, packer, i === 0);
+      const file = await readFile(path, packer, i === 0, signal);
       if (file === undefined) break;
       if (file.isPacked) packer.add(file.digest);
       files.push(file);
@@ -66,11 +67,16 @@ interface ReadFile {
 }
 
 /** Undefined if the file must wait for the next task. Never undefined for the first file. */
-async function readFile(path: string, packer: BlobPacker, isFirst: boolean): Promise<ReadFile | undefined> {
+async function readFile(
+  path: string,
+  packer: BlobPacker,
+  isFirst: boolean,
+  signal: AbortSignal | undefined,
+): Promise<ReadFile | undefined> {
   for (let attempt = 1; ; attempt++) {
     const read = readSmall(path, packer);
     if (read === 'full' || (read === 'large' && !isFirst)) return undefined;
-    if (read === 'large') return await readLarge(path);
+    if (read === 'large') return await readLarge(path, signal);
     if (!read.hasChanged || attempt === limits.fileReadAttemptsCountMax) return read;
   }
 }
@@ -101,9 +107,9 @@ function readSmall(path: string, packer: BlobPacker): ReadFile | 'full' | 'large
 }
 
 /** Like `readSmall`, for any size. Never rereads: a large file that grew would most likely grow again. */
-async function readLarge(path: string): Promise<ReadFile> {
+async function readLarge(path: string, signal: AbortSignal | undefined): Promise<ReadFile> {
   const before = statFile(path);
-  const digest = await hashFile(path);
+  const digest = await hashFile(path, signal);
   const stats = statFile(path);
   return { digest, stats, isPacked: false, hasChanged: digest.size !== stats.size || !sameStats(before, stats) };
 }

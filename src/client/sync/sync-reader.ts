@@ -4,6 +4,7 @@
 
 import { availableParallelism } from 'node:os';
 import type { Piscina } from 'piscina';
+import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { type Digest, hashLength, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -96,8 +97,10 @@ export class SyncReader {
 
   async #run<File extends FileToRead>(batch: readonly File[], signal: AbortSignal): Promise<ReadBatch<File>> {
     const task = { paths: batch.map(({ absolute }) => absolute).join('\0'), buffer: this.#buffers.pop() };
-    const isInline = this.#inline.takes(batch, ({ absolute }) => sizeOf(absolute));
-    const result = isInline ? await readFiles(task) : await this.#readInThread(task, signal);
+    // A thread does not make a lone file faster, and a large one is read in steps that do not block.
+    const isInline = this.#inline.takes(batch, ({ absolute }) => (batch.length === 1 ? 0 : sizeOf(absolute)));
+    const result = isInline ? await readFiles(task, signal) : await this.#readInThread(task, signal);
+    throwIfCanceled(signal);
     const { count, envelope } = result;
     this.#batchCount = count < batch.length ? count : Math.min(2 * this.#batchCount, limits.syncTaskFilesCountMax);
     const outcomes = batch.slice(0, count).map((file, i) => outcomeOf(file, result, i));
