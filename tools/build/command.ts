@@ -3,22 +3,13 @@
 
 import { existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Plugin, RolldownPluginOption } from 'rolldown';
+import type { RolldownPluginOption } from 'rolldown';
 import { compiled, project, toolsBuildInfo } from '../project.js';
 import { writeNotices } from './notices.js';
+import { quickStart } from './quick-start.js';
 
 /** Packages that load their own files at run time (native code, worker modules) cannot be bundled. */
 const leftAlone = /^(@napi-rs\/|blake3-wasm|fs-native-extensions|level|pino|piscina)/;
-
-/**
- * An `import` of `node:http` evaluates its lazy exports, for which Node 22 and later load all of `fetch`: a tenth of a command's
- * time. A `require` does not.
- */
-const lazyHttp: Plugin = {
-  name: 'lazy-http',
-  resolveId: { filter: { id: /^(node:)?http$/ }, handler: () => '\0http.cjs' },
-  load: { filter: { id: /^.http\.cjs$/ }, handler: () => "module.exports = process.getBuiltinModule('node:http');" },
-};
 
 export interface BundleOptions {
   /** Additional entry points. */
@@ -36,7 +27,7 @@ export async function bundleCommand(directory: string, { more = [], plugins }: B
     input: [join(compiled, 'cli/main.js'), ...more, ...threads()],
     platform: 'node',
     external: leftAlone,
-    plugins: [lazyHttp, plugins],
+    plugins: [quickStart(), plugins],
     // One flat directory, because worker entry points are resolved relative to the module that starts them.
     output: { dir: unfinished, entryFileNames: '[name].js', comments: false },
     logLevel: 'warn',
