@@ -12,7 +12,6 @@ import { resolveRange } from '../base/range.js';
 import { orFallBack } from '../client/delta/fall-back.js';
 import type { FileClient } from '../client/files/file-client.js';
 import type { FileDetails, FileEntry } from '../client/files/file-shapes.js';
-import { freedAfterUse } from '../client/local/freed-after-use.js';
 import { canBeBase, rememberBase, rememberedBase } from '../client/local/remembered-bases.js';
 import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
 import { addCommand, type CommandHelp } from './command/help.js';
@@ -264,7 +263,8 @@ async function get(client: FileClient, context: CommandContext, id: string, flag
     path,
     label: formatPath(name),
     bytes: size,
-    pieces: freedAfterUse(client.downloadAll(info, { like: path, onReused: meter.onReused, signal: context.signal })),
+    pieces: client.downloadAll(info, { like: path, onReused: meter.onReused, signal: context.signal }),
+    givesBuffers: true,
   });
   if (!isFile) return;
   remember(path!, info);

@@ -54,6 +54,8 @@ export const commandLimits = {
   outputBytesMax: 64 * kib,
   /** How often a pipe is polled for a reader. */
   pipeReaderPollMilliseconds: 50,
+  /** A download pauses once this much waits for the write in flight. */
+  unwrittenDownloadBytesMax: mib,
   /** Size of one range of a parallel download. */
   downloadPartBytes: 8 * mib,
   /** Smallest blob whose interrupted download leaves a file for the next run. */

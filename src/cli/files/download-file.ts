@@ -8,8 +8,8 @@ import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { ByteRange } from '../../base/range.js';
 import type { CairnClient } from '../../client/cairn-client.js';
-import { freedAfterUse } from '../../client/local/freed-after-use.js';
 import { hashFile } from '../../client/local/hash-file.js';
+import { writeDownload } from '../../client/local/write-download.js';
 import { type FileWork, writeWhole } from '../terminal/write-whole.js';
 import { missingRanges } from './missing-ranges.js';
 
@@ -111,15 +111,12 @@ async function fetchPart(download: FileDownload, file: FileHandle, part: ByteRan
     isDelta = true;
     download.onReused(count);
   };
-  let at = part.start;
-  const pieces = client.get(digest, { start: at, length: part.end - at, verify, like, onReused, signal });
-  for await (const piece of freedAfterUse(pieces)) {
-    if (isDelta) await base?.stopResuming();
-    for (let written = 0; written < piece.length; ) {
-      const { bytesWritten } = await file.write(piece, written, piece.length - written, at - range.start + written);
-      written += bytesWritten;
+  const { start, end } = part;
+  async function* pieces(): AsyncGenerator<Uint8Array> {
+    for await (const piece of client.get(digest, { start, length: end - start, verify, like, onReused, signal })) {
+      if (isDelta) await base?.stopResuming();
+      yield piece;
     }
-    at += piece.length;
-    onBytes(piece.length);
   }
+  await writeDownload(file, pieces(), { start: start - range.start, onWritten: onBytes });
 }

@@ -12,8 +12,8 @@ import { formatPath } from '../../base/escape-controls.js';
 import { limits } from '../../base/limits.js';
 import type { FileItem } from '../../format/tree/tree-item.js';
 import type { DirectoryClient } from '../directory-client.js';
-import { freedAfterUse } from '../local/freed-after-use.js';
 import { unwritable } from '../local/unwritable.js';
+import { writeDownload } from '../local/write-download.js';
 import { TransferGroup } from '../transport/transfer-group.js';
 import type { CheckoutBases, NewEntry } from './checkout-bases.js';
 import type { NewFile } from './entry-worker.js';
@@ -170,11 +170,7 @@ export class CheckoutWriter {
       const replaced = replacedFile(directory.path, name);
       const file = await open(path, newFileFlags, creationMode(item, replaced));
       try {
-        await bases.use(wanted, async (like) => {
-          for await (const piece of freedAfterUse(client.get(item.digest, { like, onReused, signal }))) {
-            for (let at = 0; at < piece.length; ) at += (await file.write(piece, at)).bytesWritten;
-          }
-        });
+        await bases.use(wanted, (like) => writeDownload(file, client.get(item.digest, { like, onReused, signal })));
         setTime(file.fd, item);
         inheritPermissions(file.fd, item, replacedFile(directory.path, name) ?? replaced);
       } finally {

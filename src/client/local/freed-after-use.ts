@@ -12,8 +12,12 @@ import { freeBuffer } from '../../base/node/buffers.js';
 export async function* freedAfterUse(pieces: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   for await (const piece of pieces) {
     yield piece;
-    const { buffer, byteOffset, length } = piece;
-    const isLast = length > 0 && byteOffset + length === buffer.byteLength;
-    if (isLast && buffer.byteLength > limits.sharedSlabBytesMax) freeBuffer(new Uint8Array(buffer));
+    freePiece(piece);
   }
+}
+
+/** Call for each piece of such a source, in order, once it has been used. */
+export function freePiece({ buffer, byteOffset, length }: Uint8Array): void {
+  const isLast = length > 0 && byteOffset + length === buffer.byteLength;
+  if (isLast && buffer.byteLength > limits.sharedSlabBytesMax) freeBuffer(new Uint8Array(buffer));
 }
