@@ -30,6 +30,14 @@ interface ClientCallDeps {
   readonly compression: CallCompression;
 }
 
+/** An envelope of the request, and the bytes that are sent for it. */
+interface Outgoing {
+  readonly plain: Uint8Array;
+  readonly bytes: Uint8Array;
+  /** Whether the call has tried to compress it. */
+  readonly wasTried: boolean;
+}
+
 /** gRPC's `UNIMPLEMENTED`. */
 const unimplemented = '12';
 
@@ -216,7 +224,8 @@ export class ClientCall {
 
   #take(piece: Buffer): void {
     this.#freeLastRead(piece);
-    this.#session.recordRead(piece.length);
+    // A change to compression discards what is in flight, so the window must not grow just before it.
+    if (this.#link.mode !== 'auto' || !this.#link.down.seemsSlow) this.#session.recordRead(piece.length);
     this.#receivedBytes += piece.length;
     this.#link.receivedBytes += piece.length;
     if (this.#isWaiting.down) this.#link.down.moved(piece.length);
@@ -250,28 +259,45 @@ export class ClientCall {
   async #sendAll(envelopes: Uint8Array | RequestEnvelopes): Promise<void> {
     try {
       // The server has not acted on a message that is incomplete.
-      if (envelopes instanceof Uint8Array) await this.#sendOne(envelopes, () => true);
-      else {
-        envelopes.begin();
-        for (let index = 0; !this.#isOver; index++) {
-          const envelope = await envelopes.envelope(index);
-          if (envelope === undefined) break;
-          await this.#sendOne(envelope, () => this.#isIdempotent && envelopes.canRepeat);
-          if (!this.#isOver && !this.#hasFailedWrite) envelopes.markSent(envelope);
-        }
-      }
+      if (envelopes instanceof Uint8Array) await this.#sendOne(await this.#encode(envelopes), () => true);
+      else await this.#sendEach(envelopes);
       this.#stream.end();
     } catch (error) {
       this.#fail(error);
     }
   }
 
-  async #sendOne(plain: Uint8Array, canRepeat: () => boolean): Promise<void> {
-    const link = this.#link;
+  /** While a compressed message is sent, the next one is read and compressed, so that a slow link does not wait for it. */
+  async #sendEach(envelopes: RequestEnvelopes): Promise<void> {
+    const prepare = async (index: number) => {
+      const plain = await envelopes.envelope(index);
+      return plain && this.#encode(plain);
+    };
+    envelopes.begin();
+    let ahead: Promise<Outgoing | undefined> | undefined;
+    for (let index = 0; !this.#isOver; index++) {
+      const message = await (ahead ?? prepare(index));
+      if (message === undefined || this.#isOver) break;
+      const { plain, bytes } = message;
+      if (bytes !== plain) envelopes.markSent(plain);
+      // Until the server has accepted more than a first window, reading on could make a refused request unrepeatable.
+      ahead = bytes !== plain && this.#sentBytes >= limits.uploadChunkBytes ? prepare(index + 1) : undefined;
+      ahead?.catch(() => {});
+      await this.#sendOne(message, () => this.#isIdempotent && envelopes.canRepeat);
+      if (!this.#isOver && !this.#hasFailedWrite) envelopes.markSent(plain);
+    }
+  }
+
+  async #encode(plain: Uint8Array): Promise<Outgoing> {
     const encoding = this.#compression.encode(plain);
-    let rest = encoding === undefined ? plain : await encoding;
+    return { plain, bytes: encoding === undefined ? plain : await encoding, wasTried: encoding !== undefined };
+  }
+
+  async #sendOne({ bytes, wasTried }: Outgoing, canRepeat: () => boolean): Promise<void> {
+    const link = this.#link;
+    let rest = bytes;
     const step = async () => {
-      const missesCompression = encoding === undefined && link.hasZstd === true && link.compressesRequests;
+      const missesCompression = !wasTried && link.hasZstd === true && link.compressesRequests;
       if (missesCompression && isWorthRestarting(this.#sentBytes, rest.length) && canRepeat()) this.#restart();
       if (!this.#isOver) rest = rest.subarray(await this.#sendPiece(rest));
     };

@@ -44,6 +44,11 @@ export class LinkMeter {
     return !this.isProbing && !this.#isSlow && this.#slowCount === 0;
   }
 
+  /** True if the latest samples of a probe were slow, but are too few for a decision. */
+  get seemsSlow(): boolean {
+    return this.isProbing && !this.#isSlow && this.#slowCount > 0;
+  }
+
   /** Call when a transfer begins to wait for the link. Transfers may wait concurrently. */
   beginWait(): void {
     this.#account();

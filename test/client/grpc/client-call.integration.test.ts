@@ -1,12 +1,19 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
+import { Duplex } from 'node:stream';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { envelopeOf } from '../../../src/base/envelope.js';
+import { limits } from '../../../src/base/limits.js';
+import { ClientCall } from '../../../src/client/grpc/client-call.js';
+import { noCompression } from '../../../src/client/grpc/compressed-envelope.js';
 import { GrpcConnection } from '../../../src/client/grpc/grpc-connection.js';
 import { Http2Session } from '../../../src/client/grpc/http2-session.js';
+import { RequestEnvelopes } from '../../../src/client/grpc/request-envelopes.js';
+import type { Session } from '../../../src/client/grpc/session.js';
 import { addressOf } from '../../../src/client/transport/address.js';
+import { Link } from '../../../src/client/transport/link.js';
 
 // A stream that is not destroyed keeps its buffers, and keeps the program alive.
 it('frees the stream of an abandoned response that has arrived in full', async () => {
@@ -32,4 +39,50 @@ it('frees the stream of an abandoned response that has arrived in full', async (
   response.giveUp();
   await expect.poll(() => stream.destroyed).toBe(true);
   expect(await response.next().catch(() => undefined)).toBeUndefined();
+});
+
+/** A call on a stream whose writes take a turn of the event loop each. */
+function callOn(link: Link, events: string[], compression = noCompression) {
+  const stream = new Duplex({
+    read() {},
+    write(bytes: Buffer, _encoding, done) {
+      setImmediate(() => {
+        events.push(`sent ${bytes[0]}`);
+        done();
+      });
+    },
+  });
+  const session = { request: () => stream, recordRead: vi.fn(), ownsReads: () => false };
+  const about = { isStreaming: true, mayStartEmpty: false, isIdempotent: true };
+  const deps = { headers: {}, signal: undefined, idleMilliseconds: undefined, link, compression, ...about };
+  return { call: new ClientCall(session as unknown as Session, deps), stream, session };
+}
+
+it('compresses the next message while one is sent, once the server has accepted the request', async () => {
+  const events: string[] = [];
+  const encode = async (envelope: Uint8Array) => {
+    events.push(`compressed ${envelope[0]}`);
+    return envelope.slice(0, limits.uploadChunkBytes);
+  };
+  const { call, stream } = callOn(new Link('always'), events, { ...noCompression, encode });
+  async function* envelopes() {
+    for (let index = 0; index < 4; index++) yield new Uint8Array(2 * limits.uploadChunkBytes).fill(index);
+  }
+  call.send(new RequestEnvelopes(envelopes, true));
+  await once(stream, 'finish');
+  expect(events.join(', ')).toBe(
+    'compressed 0, sent 0, compressed 1, compressed 2, sent 1, compressed 3, sent 2, sent 3',
+  );
+});
+
+it('keeps its window from growing while the link seems slow, until that is decided', () => {
+  const link = new Link('auto');
+  const { stream, session } = callOn(link, []);
+  const counted = Array.from({ length: limits.slowLinkSamplesCount + 1 }, () => {
+    session.recordRead.mockClear();
+    stream.emit('data', envelopeOf(new Uint8Array(1)));
+    link.down.transferred(1000, limits.linkSampleMilliseconds);
+    return session.recordRead.mock.calls.length;
+  });
+  expect(counted).toEqual([1, ...Array(limits.slowLinkSamplesCount - 1).fill(0), 1]);
 });
