@@ -23,6 +23,13 @@ export const deltaLimits = {
   deltaReadBytesMax: 32 * mib,
   /** Consecutive attempts at a delta upload that break without progress, before the client uploads the whole content. */
   deltaUploadsCountMax: 2,
+  /** From this size, an upload compares samples before it compares whole chunk lists. */
+  sampledUploadBytesMin: 128 * mib,
+  /** The length of a window of a base's sample, in average chunks, and the windows per page. */
+  sampleWindowChunksCount: 8,
+  samplePageWindowsCountMax: 64,
+  /** The least number of runs in the sample of local content. */
+  sampleRunsCount: 32,
   /** A page of a chunk list ends after this much content, or after this long. */
   chunkListPageBytes: 64 * mib,
   chunkListPageMilliseconds: 5000,

@@ -18,6 +18,7 @@ import type { DeltaServiceClient } from './compare-chunks.js';
 import { type DeltaDownload, downloadDelta } from './delta-download.js';
 import { piecesOf, planCopy, planUpload, resultOf, sendDelta } from './delta-upload.js';
 import { orFallBack } from './fall-back.js';
+import { looksUnrelated } from './sample-chunks.js';
 
 export interface DeltaFile {
   readonly name: string;
@@ -43,6 +44,7 @@ export class DeltaClient implements DeltaCalls {
     const getOffset = async () =>
       (await orFallBack(getUploadOffset(this.calls.open, digest, upload), upload.signal)) ?? 0;
     const send = async () => {
+      if (await this.looksUnrelated(digest.size, upload)) return undefined;
       const [plan, offset] = await Promise.all([
         planUpload(this.#service, digest.size, upload),
         isResumable ? getOffset() : 0,
@@ -65,7 +67,12 @@ export class DeltaClient implements DeltaCalls {
     return orFallBack(send(), upload.signal);
   }
 
-  /** Like `uploadBlob`, but stores a file version and returns it. */
+  /** True if a sample of large content shows that no base is worth comparing. Throws only `canceled`. */
+  async looksUnrelated(size: number, upload: Pick<DeltaUpload, 'bases' | 'open' | 'signal'>): Promise<boolean> {
+    return size >= limits.sampledUploadBytesMin && looksUnrelated(this.#service, size, upload);
+  }
+
+  /** Like `uploadBlob`, but stores a file version and returns it, and leaves `looksUnrelated` to the caller. */
   uploadFile(
     { name, size, contentType, failIfExists, knownVersion, equalBlob }: DeltaFile,
     upload: DeltaUpload,

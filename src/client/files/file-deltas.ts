@@ -51,12 +51,21 @@ export class FileDeltas {
     const given = like === undefined ? [] : [baseArgument(like)];
     return this.deps.calls.pending.run(callerSignal, async (signal) => {
       const source = () => sourceArgument(open(), 'content');
-      const [latest, equalBlob] = await Promise.all([
-        orFallBack(unlessCanceled(this.#latest(name, signal), signal), signal),
+      const failIfExists = ifExists === 'fail';
+      const findBases = async () => {
+        const latest = await orFallBack(unlessCanceled(this.#latest(name, signal), signal), signal);
+        const bases =
+          latest === undefined ? given : [latest.base, ...given.filter((base) => !isSame(base, latest.base))];
+        const isUseless =
+          bases.length === 0 ||
+          (failIfExists && latest !== undefined) ||
+          (await (await this.client()).looksUnrelated(size, { bases, open: source, signal }));
+        return { latest, bases: isUseless ? [] : bases };
+      };
+      const [{ latest, bases }, equalBlob] = await Promise.all([
+        findBases(),
         orFallBack(this.#findEqualBlob(size, source, signal), signal),
       ]);
-      const failIfExists = ifExists === 'fail';
-      const bases = latest === undefined ? given : [latest.base, ...given.filter((base) => !isSame(base, latest.base))];
       if ((bases.length === 0 && equalBlob === undefined) || (failIfExists && latest !== undefined)) return undefined;
       const stored = await (await this.client()).uploadFile(
         { name, size, contentType, failIfExists, knownVersion: latest?.version ?? 0, equalBlob },

@@ -5,6 +5,7 @@
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { Semaphore } from '../../../base/async/semaphore.js';
 import { type BoundedMap, boundedMap } from '../../../base/bounded-map.js';
+import { concatBytes } from '../../../base/bytes.js';
 import type { Clock } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
@@ -16,6 +17,11 @@ export interface PageRequest {
   readonly averageBytes: number;
   readonly start: number;
   readonly signal: AbortSignal;
+}
+
+interface SamplePage {
+  readonly rows: Uint8Array;
+  readonly nextStart: number;
 }
 
 export class ChunkLists {
@@ -35,6 +41,26 @@ export class ChunkLists {
     // Another call may compute the page while this one waits.
     const compute = async () => this.#pages.get(key) ?? this.#remember(key, await this.#compute(request));
     return this.#pages.get(key) ?? this.#computing.run(compute);
+  }
+
+  /** Returns the rows of the windows from `start` on, and the start of the next window. Samples are not cached. */
+  sample({ content, averageBytes, start, signal }: PageRequest, strideBytes: number): Promise<SamplePage> {
+    const windowBytes = limits.sampleWindowChunksCount * averageBytes;
+    if (strideBytes < windowBytes) {
+      throw new CairnError('invalid_argument', `stride_bytes must be 0, or at least ${windowBytes}`);
+    }
+    return this.#computing.run(async () => {
+      const deadline = this.clock.monotonic() + limits.chunkListPageMilliseconds;
+      const windowsCountMax = Math.min(limits.samplePageWindowsCountMax, limits.chunkListPageBytes / windowBytes);
+      const windows: Uint8Array[] = [];
+      let at = start;
+      while (at < content.size && windows.length < windowsCountMax && this.clock.monotonic() <= deadline) {
+        const pieces = content.read([{ start: at, end: Math.min(at + windowBytes, content.size) }], { recycles: true });
+        windows.push((await listChunks(pieces, { averageBytes, signal })).rows);
+        at += Math.min(strideBytes, limits.blobBytesMax);
+      }
+      return { rows: concatBytes(windows), nextStart: at };
+    });
   }
 
   async #compute({ content, averageBytes, start, signal }: PageRequest): Promise<Uint8Array> {

@@ -21,11 +21,14 @@ export function deltaService(deps: AssembleDeps & PromoteDeps): ServiceImpl<type
   const { clock } = deps;
   const lists = new ChunkLists(clock);
   return {
-    async listChunks({ content: message, averageBytes, start: first }, { signal }) {
+    async listChunks({ content: message, averageBytes, start: first, strideBytes }, { signal }) {
       checkAverage(averageBytes);
       const content = await findContent(deps, message, signal);
       const { start } = resolveRange(content.size, first, undefined);
-      return { chunks: await lists.page({ content, averageBytes, start, signal }), sizeBytes: BigInt(content.size) };
+      const [request, sizeBytes] = [{ content, averageBytes, start, signal }, BigInt(content.size)];
+      if (strideBytes === 0n) return { chunks: await lists.page(request), sizeBytes };
+      const { rows, nextStart } = await lists.sample(request, Number(strideBytes));
+      return { chunks: rows, sizeBytes, nextStart: BigInt(nextStart) };
     },
 
     async *readRanges(request, { signal }) {

@@ -63,3 +63,17 @@ it('fails if not even one chunk can be read in time', async () => {
   const { page } = setUp({ pieceBytes: 1, pieceMilliseconds: 1000 });
   await expect(page('a')).rejects.toMatchObject({ code: 'timeout' });
 });
+
+it('ends a page of a sample at the deadline, and refuses a stride that would read bytes twice', async () => {
+  let now = 0;
+  const lists = new ChunkLists({ monotonic: () => now });
+  async function* read([range]: readonly { start: number; end: number }[]) {
+    now += 0.6 * limits.chunkListPageMilliseconds;
+    yield bytes.subarray(range!.start, range!.end);
+  }
+  const request = { content: { key: '', size: bytes.length, read }, averageBytes, start: 10, signal };
+  const windowBytes = limits.sampleWindowChunksCount * averageBytes;
+  const { rows, nextStart } = await lists.sample(request, windowBytes + 1);
+  expect([new ChunkList(rows).bytes, nextStart]).toEqual([2 * windowBytes, 12 + 2 * windowBytes]);
+  expect(() => lists.sample(request, windowBytes - 1)).toThrow(expect.objectContaining({ code: 'invalid_argument' }));
+});

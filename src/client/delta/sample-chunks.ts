@@ -1,0 +1,95 @@
+// Finds out cheaply whether large content is unrelated to its bases, before both sides list all their chunks.
+//
+// The server lists a short window of a base at every stride. The client lists a few runs of its own content, each long
+// enough to contain a whole window, however far the content has shifted. A shared region that spans a run is therefore
+// always found, and smaller regions are found in proportion to their bytes. Both sides stop at the first common chunk.
+
+import { throwIfCanceled, unlessCanceled, yieldTurn } from '../../base/async/interruptible.js';
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { averageChunkBytes, ChunkList, listChunks } from '../../format/delta/chunk-list.js';
+import { PieceReader } from '../../format/delta/piece-reader.js';
+import { called } from '../transport/called.js';
+import type { DeltaUpload, StoredContent } from '../transport/delta-calls.js';
+import { type DeltaServiceClient, encodeContent } from './compare-chunks.js';
+import { piecesOf } from './delta-upload.js';
+
+interface Sampling {
+  readonly size: number;
+  readonly averageBytes: number;
+  readonly windowBytes: number;
+  readonly strideBytes: number;
+  readonly signal: AbortSignal;
+}
+
+/** True if the samples are complete and have no chunk in common. Throws only `canceled`. */
+export async function looksUnrelated(
+  service: Pick<DeltaServiceClient, 'listChunks'>,
+  size: number,
+  { bases, open, signal }: Pick<DeltaUpload, 'bases' | 'open' | 'signal'>,
+): Promise<boolean> {
+  const averageBytes = averageChunkBytes(size);
+  const windowBytes = limits.sampleWindowChunksCount * averageBytes;
+  // With this stride, both sides list about the same number of bytes.
+  const strideBytes = windowBytes * Math.ceil(Math.sqrt(size / windowBytes / limits.sampleRunsCount));
+  const ended = new AbortController();
+  const either = AbortSignal.any(signal === undefined ? [ended.signal] : [ended.signal, signal]);
+  const sampling = { size, averageBytes, windowBytes, strideBytes, signal: either };
+  const [local, stored] = [new Set<number>(), new Set<number>()];
+  const collect = async (lists: AsyncIterable<ChunkList>, own: Set<number>, other: Set<number>) => {
+    for await (const list of lists) {
+      for (let index = 0; index < list.count; index++) {
+        const key = list.lengthOf(index) * 2 ** 32 + list.keyOf(index);
+        if (other.has(key)) return ended.abort();
+        own.add(key);
+      }
+    }
+  };
+  const sides = Promise.all([
+    collect(localRuns(open, sampling), local, stored),
+    ...bases.map((base) => collect(storedWindows(service, base, sampling), stored, local)),
+  ]);
+  const isUnrelated = await unlessCanceled(sides, either).then(
+    () => !either.aborted,
+    () => false,
+  );
+  ended.abort();
+  throwIfCanceled(signal);
+  return isUnrelated;
+}
+
+/** The runs start at multiples of the stride, so that content that has not shifted is cut as on the server. */
+async function* localRuns(open: DeltaUpload['open'], sampling: Sampling): AsyncGenerator<ChunkList> {
+  const { size, windowBytes, strideBytes, signal } = sampling;
+  const runBytes = strideBytes + windowBytes;
+  const spacing = strideBytes * Math.max(2, Math.floor(size / limits.sampleRunsCount / strideBytes));
+  const content = new PieceReader(piecesOf(open));
+  try {
+    for (let start = 0; start + runBytes <= size; start += spacing) {
+      if (start > 0) for await (const _skipped of content.take(spacing - runBytes)) await yieldTurn(signal);
+      yield await listChunks(content.take(runBytes), sampling);
+    }
+  } finally {
+    await content.close();
+  }
+}
+
+async function* storedWindows(
+  service: Pick<DeltaServiceClient, 'listChunks'>,
+  base: StoredContent,
+  { size, averageBytes, strideBytes, signal }: Sampling,
+): AsyncGenerator<ChunkList> {
+  const request = { content: encodeContent(base), averageBytes, strideBytes: BigInt(strideBytes) };
+  for (let start = 0, end = 1; start < end; ) {
+    const page = await called(service.listChunks({ ...request, start: BigInt(start) }, { signal }), signal);
+    const list = new ChunkList(page.chunks);
+    const windowsCount = (Number(page.nextStart) - start) / strideBytes;
+    // Servers before 0.5.0 ignore the stride. This also bounds the sample, whatever the server sends.
+    if (windowsCount < 1 || list.count > windowsCount * (4 * limits.sampleWindowChunksCount + 1)) {
+      throw new CairnError('unimplemented', 'the server does not list samples');
+    }
+    yield list;
+    start = Number(page.nextStart);
+    end = Math.min(Number(page.sizeBytes), size * limits.deltaRatioMax);
+  }
+}
