@@ -173,7 +173,8 @@ it('downloads atomically over broken connections', async () => {
   await once(breaking, 'listening');
   try {
     const through = { server: `http://127.0.0.1:${(breaking.address() as AddressInfo).port}` };
-    const got = await runCairn(['file', 'get', file_id, '-o', path('large')], through);
+    // On a busy machine the proxy looks like a slow link, and a change to zstd would start again without a range.
+    const got = await runCairn(['file', 'get', file_id, '-o', path('large'), '--compression', 'never'], through);
     expect(got).toMatchObject({ code: 0, stdout: '' });
     expect((await readFile(path('large'))).equals(content)).toBe(true);
     expect(downloads.length).toBeGreaterThan(2);
