@@ -2,7 +2,6 @@
 // "racily clean"). A write can go unnoticed in two ways. Timestamps come from a coarse clock, so a second write in the
 // same tick is invisible. And with mmap, only the first write to a page updates them, until the page is written back.
 
-import { execFile } from 'node:child_process';
 import { readFileSync, statfsSync, statSync } from 'node:fs';
 import { promisify } from 'node:util';
 import type { Clock } from '../../base/clock.js';
@@ -54,6 +53,8 @@ export class ReliableTimes {
   /** Forces writeback of the directory's file system, giving up after a timeout. */
   async writeOut(directory: string): Promise<void> {
     if (process.platform !== 'linux' || this.delayOf(directory) === Number.POSITIVE_INFINITY) return;
+    // Loaded lazily, because most runs flush nothing.
+    const { execFile } = await import('node:child_process');
     const startedAt = this.clock.now();
     try {
       await promisify(execFile)('sync', ['-f', directory], { timeout: limits.flushMillisecondsMax });

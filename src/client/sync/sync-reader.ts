@@ -97,7 +97,7 @@ export class SyncReader {
 
   async #run<File extends FileToRead>(batch: readonly File[], signal: AbortSignal): Promise<ReadBatch<File>> {
     const task = { paths: batch.map(({ absolute }) => absolute).join('\0'), buffer: this.#buffers.pop() };
-    // A thread does not make a lone file faster, and a large one is read in steps that do not block.
+    // A thread does not make a single file faster, and a large one is read in steps that do not block.
     const isInline = this.#inline.takes(batch, ({ absolute }) => (batch.length === 1 ? 0 : sizeOf(absolute)));
     const result = isInline ? await readFiles(task, signal) : await this.#readInThread(task, signal);
     throwIfCanceled(signal);

@@ -69,7 +69,7 @@ it('draws no conclusion from a missing base, or from a server that ignores the s
   expect(await sample(other, { listChunks })).toBe(false);
 });
 
-it('spares a large upload the whole chunk list of an unrelated base', async () => {
+it('skips the whole chunk list of an unrelated base in a large upload', async () => {
   const [page, samplePage] = [vi.spyOn(ChunkLists.prototype, 'page'), vi.spyOn(ChunkLists.prototype, 'sample')];
   onTestFinished(() => void vi.restoreAllMocks());
   const content = Buffer.alloc(limits.sampledUploadBytesMin);

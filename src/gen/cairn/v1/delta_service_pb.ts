@@ -110,7 +110,7 @@ export type ListChunksResponse = Message<"cairn.v1.ListChunksResponse"> & {
   sizeBytes: bigint;
 
   /**
-   * For a sample, the `start` of the next page, which may lie beyond the content. Otherwise 0.
+   * For a sample, the `start` of the next page, which may be beyond the content. Otherwise 0.
    *
    * @generated from field: uint64 next_start = 3;
    */
