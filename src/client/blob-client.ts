@@ -61,7 +61,7 @@ export class BlobClient {
   protected readonly writer: BlobWriter;
   readonly #connection: BlobConnection;
   readonly #hashEngine: HashEngine;
-  readonly #inventory = new BlobInventory(() => this.#blobs());
+  readonly #inventory: BlobInventory;
   #services: Promise<Services> | undefined;
   #verifiedRange: Promise<typeof import('./blobs/proven-range.js')> | undefined;
 
@@ -69,6 +69,7 @@ export class BlobClient {
     this.#connection = connection;
     this.#hashEngine = hashEngine;
     this.writer = new BlobWriter(connection, hashEngine, this.pending);
+    this.#inventory = new BlobInventory(connection, () => this.#blobs());
   }
 
   /** The generated RPC clients, loaded on first use. */

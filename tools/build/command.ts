@@ -3,21 +3,12 @@
 
 import { existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Plugin, RolldownPluginOption } from 'rolldown';
+import type { RolldownPluginOption } from 'rolldown';
 import { compiled, project, toolsBuildInfo } from '../project.js';
+import { quickStart } from './quick-start.js';
 
 /** Packages that load their own files at run time (native code, worker modules) cannot be bundled. */
 const leftAlone = /^(@napi-rs\/|fs-native-extensions|level|pino|piscina)/;
-
-/**
- * An `import` of `node:http` evaluates its lazy exports, for which Node 22 and later load all of `fetch`: a tenth of a command's
- * time. A `require` does not.
- */
-const lazyHttp: Plugin = {
-  name: 'lazy-http',
-  resolveId: { filter: { id: /^(node:)?http$/ }, handler: () => '\0http.cjs' },
-  load: { filter: { id: /^.http\.cjs$/ }, handler: () => "module.exports = process.getBuiltinModule('node:http');" },
-};
 
 export interface BundleOptions {
   /** Additional entry points. */
@@ -41,7 +32,7 @@ export async function bundleCommand(
     commonJs,
     platform: 'node',
     external: leftAlone,
-    plugins: [lazyHttp, plugins],
+    plugins: [quickStart(), plugins],
   });
   rmSync(directory, { recursive: true, force: true });
   renameSync(unfinished, directory);
