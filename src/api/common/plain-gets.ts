@@ -14,6 +14,8 @@ export interface PlainGet {
   readonly range: ByteRange | undefined;
   /** Without the range. */
   readonly headers: IncomingHttpHeaders;
+  /** Whether the listener has served no request of this connection yet. */
+  readonly isFirst: boolean;
 }
 
 export interface GetListener {
@@ -52,6 +54,7 @@ export class PlainGets {
 
   serve(socket: Socket): void {
     let admitted: AdmittedHeaders | undefined;
+    let isFirst = true;
     const fail = (error: unknown) => {
       this.onException(error);
       this.#busy.delete(socket);
@@ -67,8 +70,9 @@ export class PlainGets {
     const take = (piece: Buffer) => {
       if (this.#busy.has(socket)) return;
       const text = piece.toString('latin1');
-      const [line = '', path] = requestLine.exec(text) ?? [];
-      const { range, lines } = withoutRange(text.slice(line.length));
+      const line = requestLine.exec(text);
+      const path = line?.[1];
+      const { range, lines } = withoutRange(text.slice(line?.[0].length));
       if (path !== undefined && lines !== admitted?.lines) admitted = this.#admit(lines);
       // Backpressure from a client that reads slowly is left to Node's server.
       if (path === undefined || admitted === undefined || socket.writableNeedDrain) {
@@ -77,7 +81,8 @@ export class PlainGets {
         return;
       }
       const { headers } = admitted;
-      const serving = this.listener.serve({ path, range, headers }, socket);
+      const serving = this.listener.serve({ path, range, headers, isFirst }, socket);
+      isFirst = false;
       if (serving === true) return;
       giveBack(piece);
       if (serving === false) leave();

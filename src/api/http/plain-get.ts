@@ -9,7 +9,7 @@ import { parseHash, toDigest } from '../../base/digest.js';
 import { assert } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
-import type { ByteRange } from '../../base/range.js';
+import { type ByteRange, fullRange } from '../../base/range.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { clientOf, type ProxyDeps } from '../auth/connection.js';
 import { anonymousPrincipal, type Permission, type Principal } from '../auth/principal.js';
@@ -36,7 +36,6 @@ const bearer = /^bearer /i;
 const headBytesMax = 8192;
 const encoder = new TextEncoder();
 const keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${limits.idleConnectionMillisecondsMax / 1000}\r\n\r\n`;
-const noRange = { start: 0, end: 0 };
 /** Finding content is bounded work, so it continues if the client disconnects. */
 const neverAborted = new AbortController().signal;
 
@@ -69,17 +68,20 @@ class PlainRequest implements RangeRequest {
 export function servePlainGet(
   deps: PlainGetDeps,
   router: Pick<Router, 'findRange'>,
-  { path, range, headers }: PlainGet,
+  { path, range, headers, isFirst }: PlainGet,
   socket: Socket,
 ): boolean | Promise<boolean> {
   const route = router.findRange(path);
   if (route === undefined) return false;
   if (range === undefined ? route.name !== wholeBlobRoute : range.start >= range.end || !isShort(range)) return false;
-  const request = new PlainRequest(deps.clock, socket, headers, range ?? noRange, route);
+  const request = new PlainRequest(deps.clock, socket, headers, range ?? fullRange, route);
   const serve = (principal: Principal | undefined) => {
     if (principal === undefined) return false;
     request.admitted(deps.authorizer, principal, route.need);
-    return range === undefined ? serveWhole(deps, request) : serveRange(deps, request);
+    if (range !== undefined) return serveOpened(deps, request);
+    // A declined request ends the connection's fast path, which one cold blob should not. A first request is often the only
+    // one, and for a large blob, which the general handler would open again.
+    return serveNow(deps, request) || (!isFirst && serveOpened(deps, request));
   };
   const admitted = admit(deps, request);
   return admitted instanceof Promise ? admitted.then(serve, () => false) : serve(admitted);
@@ -102,7 +104,7 @@ function admit(deps: PlainGetDeps, request: PlainRequest) {
 }
 
 /** Serves a blob that the store can read synchronously. */
-function serveWhole(deps: PlainGetDeps, request: PlainRequest): boolean {
+function serveNow(deps: PlainGetDeps, request: PlainRequest): boolean {
   const [name] = request.route.parts as [string];
   if (!hexDigest.test(name)) return false;
   const hash = parseHash(name);
@@ -117,21 +119,26 @@ function serveWhole(deps: PlainGetDeps, request: PlainRequest): boolean {
   return true;
 }
 
-/** Returns false on any error. */
-async function serveRange(deps: PlainGetDeps, request: PlainRequest): Promise<boolean> {
-  const { range, route } = request;
+/** Serves a short range, or a whole blob that is no longer. Returns false on any error. */
+async function serveOpened(deps: PlainGetDeps, request: PlainRequest): Promise<boolean> {
+  const { route } = request;
+  const isWhole = request.range === fullRange;
   let memory: Uint8Array | undefined;
   let response: PlainResponse;
   try {
     const opened = await route.openRange(request, ...route.parts);
-    if (opened === undefined || range.end > opened.content.size) {
-      await opened?.source.close?.();
+    if (opened === undefined) return false;
+    const { content, source } = opened;
+    const range = isWhole ? { start: 0, end: content.size } : request.range;
+    if (range.end > content.size || !isShort(range)) {
+      await source.close?.();
       return false;
     }
-    const { content, source } = opened;
     memory = takeBuffer(headBytesMax + shortScratchBytes(content.size));
     const body = placeIn(memory, await readShortRange(source, range, memory.subarray(headBytesMax)));
-    response = { status: '206 Partial Content', headers: rangeHeaders(content, range), memory, body };
+    response = isWhole
+      ? { status: '200 OK', headers: wholeHeaders(content), memory, body }
+      : { status: '206 Partial Content', headers: rangeHeaders(content, range), memory, body };
   } catch {
     if (memory !== undefined) returnBuffer(memory);
     return false;

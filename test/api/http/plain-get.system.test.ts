@@ -92,6 +92,18 @@ describe.each([0, 2])('with %i workers', (workers) => {
     expect(fast.headers).toHaveProperty('cache-control', expect.stringMatching(/^private,/));
   });
 
+  it('keeps a connection for a short blob that needs an asynchronous read, but not for a long one', async () => {
+    const { header } = await newToken({ operations: ['read'] });
+    const [short, long] = [65_536, 65_537].map((size) => Buffer.from(seededRandom(size).bytes(size)));
+    const pathOf = async (bytes: Buffer) => `/blobs/${hashHex((await admin.put(bytes)).digest.hash)}`;
+    const [send] = await servedConnections(header);
+    const at = await pathOf(short!);
+    const fast = await send!(header, padding, at);
+    expect({ ...fast, isReused: false }).toEqual(await connection()(basic, {}, at));
+    expect(fast.body.equals(short!)).toBe(true);
+    expect((await send!(header, padding, await pathOf(long!))).status).toBe(431);
+  });
+
   describe('for a range by name', () => {
     const name = `open/${'é'.repeat(60)} 1.mp4`;
     const content = Buffer.from(seededRandom(8).bytes(200_000));
