@@ -180,7 +180,7 @@ function send(deps: PlainGetDeps, request: PlainRequest, { status, headers, memo
   let failure: OtherCall['code'] = 'canceled';
   let stopWatching: (() => void) | undefined;
   socket.write(memory.subarray(start, body.end), (error) => {
-    returnBuffer(memory);
+    returnBuffer(memory, 'attached');
     stopWatching?.();
     const { peer } = clientOf(deps, request);
     const code = error ? failure : 'ok';
