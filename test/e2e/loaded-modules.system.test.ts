@@ -55,3 +55,14 @@ it('moves one large file without a thread or `fetch`', async () => {
     expect([args, (await run(...args)).urls.filter((url) => slowToLoad.test(url))]).toEqual([args, []]);
   }
 });
+
+it("gives an application's bundler no path from the client to the command or the server", async () => {
+  const chunks = new Set(['client.js']);
+  for (const chunk of chunks) {
+    const text = await readFile(join(projectRoot, 'dist/bundle', chunk), 'latin1');
+    for (const [, imported] of text.matchAll(/(?:from |import |import\()"\.\/([^"]+\.js)"/g)) chunks.add(imported!);
+  }
+  const names = [...chunks];
+  expect(names).toContainEqual(expect.stringMatching(/^sync-/));
+  expect(names.filter((name) => /^(program|server)-/.test(name))).toEqual([]);
+});

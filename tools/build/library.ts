@@ -42,7 +42,7 @@ function copyTypes(directory: string, module: string, external: RegExp): string 
   mkdirSync(dirname(target), { recursive: true });
   // The empty file ends import cycles.
   writeFileSync(target, '');
-  const specifiers = /(?<=^(?:import|export) .*from ['"]|\bimport\(['"])(?<!^ *\*.*)[^'"]+/gm;
+  const specifiers = /(?<=^(?:import|export) .*from ['"]|^import ['"]|\bimport\(['"])(?<!^ *\*.*)[^'"]+/gm;
   const text = readFileSync(declarationsOf(module), 'utf8').replace(specifiers, (name) => {
     if (external.test(name)) return name;
     const imported = name.startsWith('.') ? resolve(dirname(module), name) : fileURLToPath(import.meta.resolve(name));

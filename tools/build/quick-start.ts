@@ -26,10 +26,13 @@ const noChildProcess: Plugin = {
   },
 };
 
-/** Each chunk gets the modules that every command loads, that its roots import, and that no earlier chunk has. */
+/**
+ * Each chunk gets the modules that every command loads, that its roots import, and that no earlier chunk has. For the client,
+ * dynamic imports count too: if it reached the last chunk, an application's bundler would follow that to the whole server.
+ */
 const firstChunks = {
   base: ['client/sync/sync-worker.js', 'client/checkout/entry-worker.js', 'cli/files/hash-worker.js'],
-  'blob-client': ['client/connect.js'],
+  'blob-client': ['client/connect.js', 'client/client.js'],
   program: ['cli/program.js'],
 };
 
@@ -45,7 +48,8 @@ function fewChunks(): Plugin {
       chunks.clear();
       const always = importedBy(this, firstChunks.program);
       for (const [name, roots] of Object.entries(firstChunks)) {
-        for (const id of importedBy(this, roots)) if (always.has(id) && !chunks.has(id)) chunks.set(id, name);
+        const imported = importedBy(this, roots, name === 'blob-client');
+        for (const id of imported) if (always.has(id) && !chunks.has(id)) chunks.set(id, name);
       }
     },
     outputOptions(options) {
@@ -55,10 +59,13 @@ function fewChunks(): Plugin {
   };
 }
 
-/** The roots, and all that they import statically. */
-function importedBy(context: PluginContext, roots: readonly string[]): Set<string> {
+/** The roots, and all that they import. */
+function importedBy(context: PluginContext, roots: readonly string[], followsDynamic = false): Set<string> {
   const ids = new Set(roots.map((root) => join(compiled, root)));
-  for (const id of ids) for (const imported of context.getModuleInfo(id)?.importedIds ?? []) ids.add(imported);
+  for (const id of ids) {
+    const { importedIds = [], dynamicallyImportedIds = [] } = context.getModuleInfo(id) ?? {};
+    for (const imported of [...importedIds, ...(followsDynamic ? dynamicallyImportedIds : [])]) ids.add(imported);
+  }
   return ids;
 }
 
