@@ -55,7 +55,7 @@ function actionWorks(some: (count: number) => number): Work[] {
     {
       title: 'GetActionResult, 3 outputs',
       width: 16,
-      stored: () => [...outputs.map(writeCall), ...actions.map(update)],
+      stored: () => [...outputs.map((blob) => writeCall(blob)), ...actions.map(update)],
       calls: () => many(some(15_000), () => grpcCall(api.getActionResult, [api.getActionResultMessage(pick(actions))])),
     },
     {
