@@ -18,7 +18,6 @@ export interface Digest {
 export const hashLength = 32;
 
 const textPrefix = 'blake3:';
-const hex64 = /^[0-9a-fA-F]{64}$/;
 
 /** Wraps 32 bytes as a hash, without copying. Throws `invalid_argument` for any other length. */
 export function toHash(bytes: Uint8Array): BlobHash {
@@ -39,24 +38,32 @@ export function toDigest(hash: BlobHash, size: number | bigint): Digest {
 
 /** Parses `blake3:<64 hex>`, or the 64 hex digits alone. */
 export function parseHash(text: string): BlobHash {
-  const hex = text.startsWith(textPrefix) ? text.slice(textPrefix.length) : text;
-  if (!hex64.test(hex)) {
-    throw new CairnError('invalid_argument', `invalid digest ${JSON.stringify(text)}: expected blake3:<64 hex digits>`);
-  }
+  const hash = hashOfHex(text.startsWith(textPrefix) ? text.slice(textPrefix.length) : text);
+  if (hash !== undefined) return hash;
+  throw new CairnError('invalid_argument', `invalid digest ${JSON.stringify(text)}: expected blake3:<64 hex digits>`);
+}
+
+/** Undefined unless the text is 64 hex digits. A regular expression would take longer to check them than this takes in all. */
+export function hashOfHex(hex: string): BlobHash | undefined {
+  if (hex.length !== 2 * hashLength) return undefined;
   const hash = new Uint8Array(hashLength);
   for (let i = 0; i < hashLength; i++) {
-    hash[i] = 16 * valueOfDigit[hex.charCodeAt(2 * i)]! + valueOfDigit[hex.charCodeAt(2 * i + 1)]!;
+    const byte = ((valueOfDigit[hex.charCodeAt(2 * i)] ?? -1) << 4) | (valueOfDigit[hex.charCodeAt(2 * i + 1)] ?? -1);
+    if (byte < 0) return undefined;
+    hash[i] = byte;
   }
   return hash as BlobHash;
 }
 
-/** Maps a character code to the value of that hex digit, in either case. */
-const valueOfDigit = Array.from({ length: 128 }, (_, code) => Number.parseInt(String.fromCharCode(code), 16));
+/** Maps an ASCII code to the value of that hex digit, in either case, or to -1. */
+const valueOfDigit = Int8Array.from({ length: 128 }, (_, code) =>
+  '0123456789abcdef'.indexOf(String.fromCharCode(code).toLowerCase()),
+);
 const codeOfDigit = Array.from('0123456789abcdef', (digit) => digit.charCodeAt(0));
 
 /** Whether the text is meant as a digest, valid or not. */
 export function isHashText(text: string): boolean {
-  return text.startsWith(textPrefix) || hex64.test(text);
+  return text.startsWith(textPrefix) || hashOfHex(text) !== undefined;
 }
 
 /** Encodes bytes as hex. Builds 32 bytes' worth per call, since concatenating byte by byte would create a rope. */

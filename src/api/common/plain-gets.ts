@@ -32,8 +32,8 @@ interface AdmittedHeaders extends Pick<PlainGet, 'headers'> {
 
 /** A path of the characters that RFC 3986 allows in one, so without a query. */
 const requestLine = new RegExp(`^GET (/[\\w%/.~!$&'()*+,;=:@-]{0,${limits.plainPathBytesMax}}) HTTP/1\\.1\r\n`);
-/** Matches a whole header line before the final blank line. 15 digits always fit a JavaScript number exactly. */
-const rangeLine = /(?<=^|\r\n)range: ?bytes=(\d{1,15})-(\d{1,15})\r\n(?!$)/i;
+/** Matches a whole header line before the final blank line, with the line break before it. 15 digits always fit a JavaScript number exactly. */
+const rangeLine = /\r\nrange: ?bytes=(\d{1,15})-(\d{1,15})(?=\r\n(?!$))/i;
 /** Header lines that all servers and proxies parse alike, with no bytes after them. This prevents request smuggling. */
 const headerLines = /^(?:[!#$%&'*+.^_`|~0-9A-Za-z-]+:[\t\x20-\x7e]*\r\n)+\r\n$/;
 /** Headers that announce a body or change how the response begins. */
@@ -72,7 +72,7 @@ export class PlainGets {
       const text = piece.toString('latin1');
       const line = requestLine.exec(text);
       const path = line?.[1];
-      const { range, lines } = withoutRange(text.slice(line?.[0].length));
+      const { range, lines } = withoutRange(text, line?.[0].length ?? 0);
       if (path !== undefined && lines !== admitted?.lines) admitted = this.#admit(lines);
       // Backpressure from a client that reads slowly is left to Node's server.
       if (path === undefined || admitted === undefined || socket.writableNeedDrain) {
@@ -140,12 +140,12 @@ export class PlainGets {
   }
 }
 
-/** Splits off the first Range header, the only line that varies between a client's range requests. */
-function withoutRange(lines: string): { readonly range: ByteRange | undefined; readonly lines: string } {
-  const found = rangeLine.exec(lines);
-  if (found === null) return { range: undefined, lines };
-  const others = lines.slice(0, found.index) + lines.slice(found.index + found[0].length);
-  return { range: { start: Number(found[1]), end: Number(found[2]) + 1 }, lines: others };
+/** Splits the header lines, which begin at `start`, from the first Range header: the only one that varies between a client's ranges. */
+function withoutRange(text: string, start: number): { readonly range: ByteRange | undefined; readonly lines: string } {
+  const found = rangeLine.exec(text);
+  if (found === null) return { range: undefined, lines: text.slice(start) };
+  const others = text.slice(0, found.index) + text.slice(found.index + found[0].length);
+  return { range: { start: Number(found[1]), end: Number(found[2]) + 1 }, lines: others.slice(start) };
 }
 
 /** Returns undefined for headers that need a full parser. */

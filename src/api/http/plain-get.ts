@@ -5,7 +5,7 @@
 import type { Socket } from 'node:net';
 import type { BlobStore } from '../../base/blob-store.js';
 import { type Clock, dateAt } from '../../base/clock.js';
-import { parseHash, toDigest } from '../../base/digest.js';
+import { hashOfHex, toDigest } from '../../base/digest.js';
 import { assert } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
@@ -30,11 +30,9 @@ export interface PlainGetDeps extends ProxyDeps {
 }
 
 const wholeBlobRoute = 'GET /blobs/{hash}';
-const hexDigest = /^[0-9a-f]{64}$/;
 const bearer = /^bearer /i;
 /** Space reserved in front of the body. The longest head has a file's name twice, once percent-encoded. */
 const headBytesMax = 8192;
-const encoder = new TextEncoder();
 const keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${limits.idleConnectionMillisecondsMax / 1000}\r\n\r\n`;
 /** Finding content is bounded work, so it continues if the client disconnects. */
 const neverAborted = new AbortController().signal;
@@ -105,9 +103,8 @@ function admit(deps: PlainGetDeps, request: PlainRequest) {
 
 /** Serves a blob that the store can read synchronously. */
 function serveNow(deps: PlainGetDeps, request: PlainRequest): boolean {
-  const [name] = request.route.parts as [string];
-  if (!hexDigest.test(name)) return false;
-  const hash = parseHash(name);
+  const hash = hashOfHex(request.route.parts[0]!);
+  if (hash === undefined) return false;
   const memory = takeBuffer(headBytesMax + limits.fastPathCopiedBytesMax);
   const size = deps.store.readNow?.(hash, memory.subarray(headBytesMax));
   if (size === undefined) {
@@ -176,11 +173,12 @@ function send(deps: PlainGetDeps, request: PlainRequest, { status, headers, memo
   head += `Date: ${dateOf(clock.now())}\r\n${keepAlive}`;
   const start = body.start - head.length;
   assert(start >= 0, 'the head fits in front of the body');
-  encoder.encodeInto(head, memory.subarray(start, body.start));
+  const response = Buffer.from(memory.buffer, memory.byteOffset + start, body.end - start);
+  response.write(head, 'latin1');
   let failure: OtherCall['code'] = 'canceled';
   let stopWatching: (() => void) | undefined;
-  socket.write(memory.subarray(start, body.end), (error) => {
-    returnBuffer(memory, 'attached');
+  socket.write(response, (error) => {
+    returnBuffer(memory);
     stopWatching?.();
     const { peer } = clientOf(deps, request);
     const code = error ? failure : 'ok';

@@ -42,16 +42,13 @@ function memoryFor(length: number): ArrayBuffer {
   return index === idle.length - 1 ? idle.pop()! : idle.splice(index, 1)[0]!;
 }
 
-/**
- * Makes the buffer available for reuse. Nothing may use it, or a view of it, afterwards. An owner whose whole request takes
- * microseconds may save the detaching with `'attached'`, if it has seen the end of every view.
- */
-export function returnBuffer(buffer: Uint8Array, stays?: 'attached'): void {
+/** Makes the buffer available for reuse. Nothing may use it, or a view of it, afterwards. */
+export function returnBuffer(buffer: Uint8Array): void {
   abandonBuffer(buffer);
   if (ledger !== undefined) buffer.fill(poison);
   if (buffer.length < limits.pooledBufferBytesMin) return;
   const returned = buffer.buffer as Transferable;
-  const memory = (stays === undefined && returned.transferToFixedLength?.()) || returned;
+  const memory = returned.transferToFixedLength?.() ?? returned;
   idle.push(memory);
   idleBytes += memory.byteLength;
   while (idleBytes > limits.idleBuffersBytesMax || idle.length > limits.idleBuffersCountMax) {
