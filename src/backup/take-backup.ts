@@ -12,6 +12,7 @@ import { allRows } from '../meta/all-rows.js';
 import { currentRevision } from '../meta/current-revision.js';
 import { textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
+import { decodeTarget, isUnclassifiedAlias } from '../names/cache-key/target.js';
 import type { NamedTree } from '../names/tree/tree-name-rows.js';
 import type { CopyDeps, CopyProgress } from '../store/copy/copy-blobs.js';
 import { copyBlobs } from '../store/copy/copy-blobs.js';
@@ -38,6 +39,7 @@ export interface BackupSource extends CopySource, FingerprintedSource {
   list(options: { readonly collectableOnly: boolean }): AsyncIterable<Digest>;
   /** Suspends GC until the returned function is called. Calls `onLost` if the hold ends before that. */
   holdAll(onLost: () => void): Promise<() => void>;
+  isCache(): Promise<boolean>;
 }
 
 export interface TakeBackupDeps {
@@ -114,7 +116,7 @@ async function copySnapshot(deps: TakeBackupDeps, cluster: string): Promise<Copi
   const metadata = await storePages(backedUpRows(kinds, source.kv, await currentRevision(source.kv)), ofMetadata);
   const keyRecords = await storePages(source.keyRecords(), ofKeyRecords);
   const listed = new HashSet();
-  const { gaps, unreadable } = await copyListed(
+  const { gaps, unreadable: failed } = await copyListed(
     deps,
     recording(source.list({ collectableOnly: false }), listed, ofBlobs),
     listed,
@@ -127,19 +129,20 @@ async function copySnapshot(deps: TakeBackupDeps, cluster: string): Promise<Copi
   const present = new HashSet();
   for await (const { hash } of allBlobs(store)) present.add(hash);
   const incomplete: IncompleteRoot[] = [];
-  const reachable = await findReachable({
+  const named = await findReachable({
     store,
     kv,
     kinds,
     present,
     onIncomplete: (root) => void incomplete.push(root),
   });
-  for await (const { value } of allRows(new SnapshotRows(store, keyRecords))) {
-    // A missing target is no loss: it was evicted, or the key has been overwritten since.
-    const blob = kinds.referenceIn(value);
-    if (blob !== undefined) reachable.add(blob);
-  }
-  const { carried, lost } = await findDamaged(deps, gaps, { listed, present, reachable });
+  const { keyed, unclassified } = await findKeyed(kinds, new SnapshotRows(store, keyRecords));
+  const reachable = { has: (hash: BlobHash) => named.has(hash) || keyed.has(hash) };
+  // A cache evicts a damaged blob that no name references, so that blob is no loss.
+  const forgets = incomplete.every(({ isUnreadable }) => !isUnreadable) && (await source.isCache());
+  const needed = { has: (hash: BlobHash) => !forgets || named.has(hash) || unclassified.has(hash) };
+  const { carried, lost } = await findDamaged(deps, gaps, { listed, present, reachable, needed });
+  const unreadable = failed.filter(needed.has);
   const isStandalone = (hash: BlobHash) =>
     (listed.has(hash) && !listedCollectable.has(hash)) || carried.standalone.has(hash);
   const lacking = new Set(incomplete.map(({ blob }) => blob && hashKey(blob)));
@@ -198,11 +201,24 @@ async function* recording(blobs: AsyncIterable<Digest>, hashes: HashSet, fingerp
   }
 }
 
+/** The values of cache keys, and the blobs that may be git-lfs objects of 0.2.0. A missing value was evicted or overwritten. */
+async function findKeyed(kinds: DataKinds, keyRecords: SnapshotRows) {
+  const [keyed, unclassified] = [new HashSet(), new HashSet()];
+  for await (const { value } of allRows(keyRecords)) {
+    const blob = kinds.referenceIn(value);
+    if (blob !== undefined) keyed.add(blob);
+    else if (isUnclassifiedAlias(value)) unclassified.add(decodeTarget(value).hash);
+  }
+  return { keyed, unclassified };
+}
+
+type BlobSets = Readonly<Record<'listed' | 'present' | 'reachable' | 'needed', Pick<HashSet, 'has'>>>;
+
 /** A damaged blob was not deleted, so the new snapshot keeps the repository's copy, which may be the last good one. */
 async function findDamaged(
   { source, repository }: TakeBackupDeps,
   gaps: readonly Digest[],
-  { listed, present, reachable }: Readonly<Record<'listed' | 'present' | 'reachable', HashSet>>,
+  { listed, present, reachable, needed }: BlobSets,
 ) {
   const wasStandalone = new HashSet();
   const vanished = [...gaps];
@@ -217,7 +233,7 @@ async function findDamaged(
   for await (const blob of source.damaged(vanished)) {
     const { hash } = blob;
     // A blob that was listed and copied has an intact replica on another node.
-    if ((listed.has(hash) && present.has(hash)) || seen.has(hash)) continue;
+    if ((listed.has(hash) && present.has(hash)) || seen.has(hash) || !needed.has(hash)) continue;
     seen.add(hash);
     (present.has(hash) ? carried.all : lost).push(hash);
     // A chunk stays with the blobs that it was cut from.
@@ -241,7 +257,7 @@ interface BackedUp {
   readonly metadata: readonly Digest[];
   readonly keyRecords: readonly Digest[];
   isStandalone(hash: BlobHash): boolean;
-  readonly reachable: HashSet;
+  readonly reachable: Pick<HashSet, 'has'>;
 }
 
 /** Yields the snapshot's items, sorted by path. */

@@ -7,6 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { BuildTrace } from '../../bench/build-trace.js';
 import { GrpcConnection, GrpcFailure } from '../../bench/grpc-load.js';
+import { cacheDefaults } from '../../bench/servers.js';
 import { type Caller, TraceClient, WrongBytes } from '../../bench/trace-client.js';
 import { runCairn, startCairnServer } from '../support/cairn-process.js';
 import { type Chaos, itChaos } from '../support/it-random.js';
@@ -130,13 +131,15 @@ async function expectFull(urls: readonly string[], { cacheBytes, client }: Build
 itChaos('one server refuses nothing, and serves no wrong byte', 10, (chaos) =>
   withDirectory(async (directory) => {
     const builds = new Builds(chaos, 60);
-    const flags = ['--data', join(directory, 'data'), '--cache', `${builds.cacheBytes}`, '--workers', '2'];
+    const flags = ['--data', join(directory, 'data'), '--cache', `${builds.cacheBytes}`, cacheDefaults.flag];
     const installed = { ownProcess: true, program: join(projectRoot, 'bin/cairn'), node: process.execPath };
     let server = await startCairnServer(flags, installed);
     try {
       await builds.runUntilEviction([server.url], 0.5);
-      await builds.run([server.url], 0.25, () => backUpAndScrub(server.url, directory));
-      await builds.run([server.url], 0.1, () => deleteBlobFiles(join(directory, 'data'), builds));
+      await builds.run([server.url], 0.35, async () => {
+        await deleteBlobFiles(join(directory, 'data'), builds);
+        await backUpAndScrub(server.url, directory);
+      });
       await builds.run([server.url], 0, async () => {
         await delay(500);
         builds.isServerDown = true;

@@ -15,7 +15,7 @@ import { blobFileOf, flipByte, flipInLog } from '../support/damage-blobs.js';
 import { remoteDigest } from '../support/floods.js';
 import { MemoryObjectStore } from '../support/memory-object-store.js';
 import { TeamCaller } from '../support/teams.js';
-import { startTestServer, startTier } from '../support/tiers.js';
+import { startTestServer, startTier, testDirectory } from '../support/tiers.js';
 
 const cache = { bytesMax: 2 ** 26, keepSeconds: 3600, whenFull: 'evict' } as const;
 
@@ -108,6 +108,21 @@ it('finds the other deleted files after one', async () => {
   for (const bytes of values) await rm(await server.fileOf(bytes));
   expect(await server.status(casPath(values[0]!))).toBe(404);
   await expect.poll(server.usage).toMatchObject({ NumFiles: 0 });
+});
+
+it.each([
+  { name: 'an unnamed blob of a cache', settings: {}, folder: '/cas', code: 0 },
+  { name: 'a named blob of a cache', settings: {}, folder: '/lfs/art/objects', code: 5 },
+  { name: 'an unnamed blob of another store', settings: { cache: undefined }, folder: '/cas', code: 5 },
+])('exits with $code from a backup that finds the file of $name deleted', async ({ settings, folder, code }) => {
+  const server = await start(settings);
+  const [lost, kept] = [randomBytes(300_000), randomBytes(300_000)];
+  for (const bytes of [lost, kept]) await server.put(`${folder}/${hash('sha256', bytes)}`, bytes);
+  await rm(await server.fileOf(lost));
+  const repository = await testDirectory();
+  expect(await runCairn(['backup', repository], { server: server.url })).toMatchObject({ code });
+  const { stdout } = await runCairn(['backup', repository, '--contents'], { server: server.url });
+  expect([lost, kept].map((bytes) => stdout.includes(formatHash(digestBlob(bytes).hash)))).toEqual([false, true]);
 });
 
 it('frees a chunked value that has a damaged chunk', async () => {

@@ -71,6 +71,7 @@ export async function backUp(
       fingerprints: () => fingerprintsOf({ store: plain, kv, kinds: dataKinds, listKeyRecords }, signal),
       async *damaged() {},
       holdAll: async () => holds.begin(true),
+      isCache: async () => false,
     }),
     repository,
     kinds: dataKinds,

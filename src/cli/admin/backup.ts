@@ -5,7 +5,7 @@ import type { Command } from 'commander';
 import { summarizeNames } from '../../backup/left-out.js';
 import type { BackupRepository } from '../../backup/repository.js';
 import { formatTime } from '../../base/clock.js';
-import { type Digest, formatHash } from '../../base/digest.js';
+import { type Digest, emptyDigest, formatHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import type { KeepRule } from '../../base/keep-rule.js';
 import type { CairnClient } from '../../client/cairn-client.js';
@@ -260,6 +260,8 @@ async function sourceOf(client: CairnClient, signal: AbortSignal) {
     changeToken: () => retention.changeToken({ signal }),
     fingerprints: () => retention.fingerprints({ signal }),
     holdAll: (onLost: () => void) => retention.holdParts({ all: true, signal, onLost }),
+    // Only a cache has leases.
+    isCache: async () => (await retention.extendLease([emptyDigest], { signal })).keptUntil !== undefined,
   };
 }
 
