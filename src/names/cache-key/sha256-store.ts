@@ -99,6 +99,8 @@ export class Sha256Store implements NamedBlobs {
     const { store, keyRecords, durability } = this.deps;
     const pieces = new Interruptible(source);
     const waiting = new AbortController();
+    // Without a reason, each call would create an exception with its stack.
+    const stopWaiting = () => waiting.abort('the upload has ended');
     let overtakenBy: WriteResult | undefined;
     const watchForConcurrentWrite = async () => {
       await keyRecords.written(expect.hash, waiting.signal);
@@ -113,7 +115,7 @@ export class Sha256Store implements NamedBlobs {
     // The alias is written even if it exists, because concurrent uploads of the same bytes wait for that write. It keeps
     // the bytes of a 0.2.0 alias, which protect the blob from eviction.
     const aliasOf = async (blob: Digest) => {
-      waiting.abort();
+      stopWaiting();
       const [known] = await keyRecords.read([expect.hash]);
       alias = { key: expect.hash, bytes: known ?? encodeAlias(blob) };
       return alias;
@@ -133,7 +135,7 @@ export class Sha256Store implements NamedBlobs {
       checkExpected(expect, overtakenBy.digest, 'sha256');
       return overtakenBy;
     } finally {
-      waiting.abort();
+      stopWaiting();
     }
   }
 

@@ -32,12 +32,21 @@ function nameOf({ instanceName, actionDigest, digestFunction }: ActionKey): Cach
   return { namespace: `bazel/${instanceName}`, key: `${digestFunction || 1}/${actionDigest!.hash}/${size}` };
 }
 
-/** Returns the encoded result. Throws `not_found` also if an output is missing or malformed. */
-export async function getActionResult(
+export const noSuchResult = (): CairnError => new CairnError('not_found', 'action result not found');
+
+/** Like `findActionResult`, but throws `not_found` for a miss. */
+export async function getActionResult(...lookup: Parameters<typeof findActionResult>): Promise<Uint8Array> {
+  const result = await findActionResult(...lookup);
+  if (result === undefined) throw noSuchResult();
+  return result;
+}
+
+/** Returns the encoded result. Undefined also if an output is missing or malformed. */
+export async function findActionResult(
   deps: Omit<GatewayReading, 'uploads' | 'putValue'>,
   request: GetActionResultRequest,
   call: Cancelable & { readonly principal: Principal },
-): Promise<Uint8Array> {
+): Promise<Uint8Array | undefined> {
   const name = nameOf(request);
   const store = storeFor(forCaller(deps, call.principal), request.digestFunction);
   const keys = keysToRead(call.principal, name);
@@ -49,7 +58,6 @@ export async function getActionResult(
     result = await readWhole(hit.blobs, hit.cacheKey.blob).catch(missUnlessFault);
   }
   deps.countLookup(name.namespace, result !== undefined);
-  if (result === undefined) throw new CairnError('not_found', 'action result not found');
   return result;
 }
 

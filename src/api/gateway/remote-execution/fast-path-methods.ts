@@ -2,6 +2,7 @@
 // except that ByteStream uses the fast path's own upload and download code.
 
 import { create, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
+import type { ConnectError } from '@connectrpc/connect';
 import { envelopeOf } from '../../../base/envelope.js';
 import {
   ActionCache,
@@ -19,6 +20,7 @@ import {
   WriteResponseSchema,
 } from '../../../gen/google/bytestream/bytestream_pb.js';
 import { forCaller } from '../../auth/object-access.js';
+import { asConnectError } from '../../common/error-map.js';
 import { BatchBuffers } from '../../flow/batch-buffers.js';
 import { missingIndexes } from '../../rpc/blobs/missing-digests.js';
 import type { MessageCost } from '../../rpc/call/message-limits.js';
@@ -30,7 +32,7 @@ import { messageReader } from '../../rpc/fast-path/request-messages.js';
 import { type ChunkMessageForm, UploadChunks } from '../../rpc/fast-path/upload.js';
 import { rethrowDamageAsMiss } from '../damage-as-miss.js';
 import type { GatewayReading } from '../gateway-deps.js';
-import { getActionResult, updateActionResult } from './action-cache.js';
+import { findActionResult, noSuchResult, updateActionResult } from './action-cache.js';
 import { anyCount, batchReadBlobs, batchUpdateBlobs, findMissingBlobs, type Lookups } from './blob-storage.js';
 import { openResource, resourceBlocks } from './byte-stream.js';
 import { storeFor } from './remote-digest.js';
@@ -119,9 +121,14 @@ export function remoteMethods(all: GatewayReading, lookups: Lookups): FastPathMe
       messages.release();
     }
   };
+  /** All misses share one error, and so its encoded trailers. New ones would cost more than the lookup. */
+  let miss: ConnectError | undefined;
   const getResult: Serve = async (call, messages) => {
     const request = await messages.only('unary', readGetActionResult);
-    return [envelopeOf(await getActionResult(all, request, call))];
+    const result = await findActionResult(all, request, call);
+    if (result !== undefined) return [envelopeOf(result)];
+    miss ??= asConnectError(noSuchResult());
+    throw miss;
   };
   const updateResult: Serve = async (call, messages) => {
     // Copy the bytes, because inlined outputs are views of them.

@@ -68,9 +68,20 @@ const grpc: StreamingProtocol = {
   needsHttp2: true,
   hasEnvelopes: true,
   endFlag: 0,
-  end: (error, own) =>
-    (error ?? own) === undefined ? grpcOk : { trailers: Object.fromEntries(withPlainMessage(trailersOf(error, own))) },
+  end(error, own) {
+    if (own !== undefined) return grpcEnd(error, own);
+    if (error === undefined) return grpcOk;
+    if (lastGrpcFailure?.error !== error) lastGrpcFailure = { error, end: grpcEnd(error, undefined) };
+    return lastGrpcFailure.end;
+  },
 };
+
+/** For a method that throws the same error again and again, such as a cache miss. */
+let lastGrpcFailure: { readonly error: ConnectError; readonly end: ResponseEnd } | undefined;
+
+function grpcEnd(error: ConnectError | undefined, own: Headers | undefined): ResponseEnd {
+  return { trailers: Object.fromEntries(withPlainMessage(trailersOf(error, own))) };
+}
 
 const grpcWeb: StreamingProtocol = {
   ...grpcHeaders,

@@ -12,7 +12,7 @@ import type { ExchangeListener, FastPathExchange, WholeResponse } from './exchan
 /** Encoded response headers, by content type, without and with the announcement of zstd. */
 const plainHeads = new Map<string, HeaderBlock>();
 const zstdHeads = new Map<string, HeaderBlock>();
-/** Encoded trailers. Only the success trailers are ever reused. */
+/** Encoded trailers. Only those of success and of a cache miss are reused. */
 const encodedTrailers = new WeakMap<object, HeaderBlock>();
 
 export class Http2Exchange implements FastPathExchange {
