@@ -124,7 +124,8 @@ it('accepts digests as text', async () => {
   const [hash, sized] = [formatHash(digest.hash), formatDigest(digest)];
   const access = await client.access();
   await failsWith('invalid_argument', access.createLink({ upload: hash }, 3600));
-  const { url } = await access.createLink({ upload: sized }, 3600);
+  await failsWith('invalid_argument', access.createLink({ upload: sized }, '1h' as never));
+  const { url } = await access.createLink({ upload: sized });
   expect((await fetch(url, { method: 'PUT', body: 'as text' })).status).toBe(201);
   expect(await client.putMany([{ digest: sized, open: () => 'as text' }])).toMatchObject({ presentCount: 1 });
   expect((await (await client.retention()).extendLease([sized])).missing).toEqual([]);

@@ -104,7 +104,7 @@ describe('with the npm package', () => {
     onTestFinished(async () => void (await open.stop()));
     const [, program] = /^```ts\n(.*?)^```$/ms.exec(readProjectFile('docs/guides/connect.md'))!;
     await writeFile(join(work, 'examples/connect-web/guide.js'), program!.replace('http://127.0.0.1:9000', open.url));
-    expect(await shell('connect-web', 'node guide.js')).toBe('Cairn\n');
+    expect(await shell('connect-web', 'node guide.js')).toBe('Cairn\nHello, Cairn!\n');
   });
 
   it('the CI job sends only an edit from a fresh runner, and prints a link', async () => {

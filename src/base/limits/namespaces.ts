@@ -26,6 +26,8 @@ export const namespaceLimits = {
   quotaReservedFraction: 0.8,
   /** Writes of cache keys whose outputs are being counted. Further ones are left to the next count. */
   quotaPendingKeysCountMax: 1024,
+  /** The lifetime of a signed link: by default, and at most. */
+  linkSeconds: 3600,
   linkSecondsMax: 30 * 24 * 3600,
   /** The age at which an issuer's keys are fetched again, in the background. */
   issuerKeysRefreshMilliseconds: 10 * 60_000,

@@ -3,6 +3,7 @@
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { isHashText } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
 import type { NamespaceSettings, QuotaEvictions } from '../../base/namespace.js';
 import { AccessService, type NamespaceSettings as SettingsMessage } from '../../gen/cairn/v1/access_service_pb.js';
 import { type DigestInput, digestArgument, type HashInput, hashArgument, wrongType } from '../arguments.js';
@@ -76,7 +77,12 @@ export class AccessClient {
   }
 
   /** Signs a link that works without credentials for this many seconds, and no longer than the caller's credentials. */
-  async createLink(target: LinkTarget, seconds: number, { signal }: CallOptions = {}): Promise<Link> {
+  async createLink(
+    target: LinkTarget,
+    seconds: number = limits.linkSeconds,
+    { signal }: CallOptions = {},
+  ): Promise<Link> {
+    if (!Number.isFinite(Number(seconds))) throw wrongType('seconds', 'a number', seconds);
     const request = { target: targetMessage(target), expiresIn: BigInt(Math.ceil(seconds)) };
     const { path, expiresAtMs } = await called(this.#service.createLink(request, signal && { signal }));
     return { url: this.#serverUrl + path, expiresAt: Number(expiresAtMs) };
