@@ -31,7 +31,7 @@ import type {
   SessionState,
   UploadedFile,
 } from './file-shapes.js';
-import { type FileCalls, filePath, jsonBody, query } from './http-call.js';
+import { type FileCalls, filePath, getCall, jsonBody, query } from './http-call.js';
 import { explainUnknownRoute, longCall } from './long-call.js';
 import { PartBuffer } from './part-buffer.js';
 import type { UploadSession } from './upload-session.js';
@@ -75,8 +75,6 @@ interface Cancelable {
 const idPattern = /^f_[0-9a-f]{12,}$/;
 
 const post = (path: string, request: object) => ({ method: 'POST', path, ...jsonBody(request) }) as const;
-const get = (path: string) => ({ method: 'GET', path, isIdempotent: true }) as const;
-
 export class BasicFileClient<Session extends UploadSession = UploadSession> {
   readonly #deps: BasicFileClientDeps<Session>;
 
@@ -180,7 +178,7 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
   /** Returns one page of incomplete uploads. */
   async listUploadSessions({ page, pageSize }: PageQuery = {}): Promise<Session[]> {
     const path = `/api/v1/uploads${query({ page, page_size: pageSize })}`;
-    const { uploads } = await this.#deps.calls.data<{ uploads: SessionState[] }>(get(path));
+    const { uploads } = await this.#deps.calls.data<{ uploads: SessionState[] }>(getCall(path));
     return uploads.map((state) => this.#deps.openSession(state, uniqueName(this.#deps.random)));
   }
 
@@ -192,7 +190,7 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
 
   /** Returns a file's details. Throws `not_found` if the file or version does not exist. */
   async info(file: string, { version }: { readonly version?: number | undefined } = {}): Promise<FileDetails> {
-    return this.#deps.calls.data(get(`${filePath(await this.idOf(file))}/info${query({ version })}`));
+    return this.#deps.calls.data(getCall(`${filePath(await this.idOf(file))}/info${query({ version })}`));
   }
 
   /** Returns one page of files, sorted bytewise by name, and their total. To read all files, use `listPages`. */
@@ -203,7 +201,7 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
   }: PageQuery & { readonly prefix?: string | undefined } = {}): Promise<
     NumberedPage & { readonly files: readonly FileEntry[] }
   > {
-    return this.#deps.calls.data(get(`/api/v1/files${query({ prefix, page, page_size: pageSize })}`));
+    return this.#deps.calls.data(getCall(`/api/v1/files${query({ prefix, page, page_size: pageSize })}`));
   }
 
   /**
@@ -232,12 +230,12 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
 
   /** A server without cursors ignores `after`, and returns the first numbered page. */
   #listAfter({ prefix, after = '', pageSize }: CursorQuery): Promise<FilesPage> {
-    return this.#deps.calls.data(get(`/api/v1/files${query({ prefix, after, page_size: pageSize })}`));
+    return this.#deps.calls.data(getCall(`/api/v1/files${query({ prefix, after, page_size: pageSize })}`));
   }
 
   /** Lists the files and folders directly under `prefix`, such as `photos/`, starting after the name `after`. */
   folder({ prefix, after, pageSize }: CursorQuery = {}): Promise<FolderEntries> {
-    return this.#deps.calls.data(get(`/api/v1/folders${query({ prefix, after, page_size: pageSize })}`));
+    return this.#deps.calls.data(getCall(`/api/v1/folders${query({ prefix, after, page_size: pageSize })}`));
   }
 
   /** Returns the file with exactly this name, or undefined. */
@@ -270,7 +268,7 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     file: string,
     { version, signal }: Pick<DownloadFileOptions, 'version' | 'signal'> = {},
   ): Promise<string> {
-    const call = { ...get(`${filePath(await this.idOf(file, signal))}/digest${query({ version })}`), signal };
+    const call = getCall(`${filePath(await this.idOf(file, signal))}/digest${query({ version })}`, signal);
     return (await longCall<{ digest: string }>(this.#deps.calls, call)).digest;
   }
 
@@ -346,7 +344,7 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     { page, pageSize }: PageQuery = {},
   ): Promise<NumberedPage & { readonly versions: readonly FileDetails[] }> {
     const path = `${filePath(await this.idOf(file))}/versions${query({ page, page_size: pageSize })}`;
-    return this.#deps.calls.data(get(path));
+    return this.#deps.calls.data(getCall(path));
   }
 
   /** Restores an earlier version as the latest one. */

@@ -1,55 +1,33 @@
 // The file client for Node: versioned, named files over the LumeoFS API, with failover between servers.
 
-import { posix } from 'node:path';
-import { Readable } from 'node:stream';
+import type { Readable } from 'node:stream';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { type BoundedMap, boundedMap } from '../../base/bounded-map.js';
 import type { Bytes } from '../../base/bytes.js';
 import { type Clock, sleep, systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { type LocalBase, type LocalFile, openLocalBase } from '../../base/node/local-base.js';
 import { ordinaryFile } from '../../base/node/ordinary-file.js';
 import { type Random, systemRandom } from '../../base/random.js';
 import { formatChunkId } from '../../format/chunk/chunk.js';
-import { hashEngine } from '../../lib/blake3/hasher.js';
-import {
-  arrayArgument,
-  checkRangeOptions,
-  type HashInput,
-  hashArgument,
-  stringArgument,
-  wrongType,
-} from '../arguments.js';
+import { arrayArgument, type HashInput, hashArgument, stringArgument, wrongType } from '../arguments.js';
 import { bytesArgument, type ContentInput, isBytesInput, sourceArgument } from '../content-argument.js';
 import { fileChunks } from '../local/file-chunks.js';
 import { withSpooled } from '../local/spool.js';
 import type { CompressionMode, Credentials, Timeouts, Traffic } from '../transport/connect-options.js';
-import type { ReuseOptions } from '../transport/delta-calls.js';
 import { totalTraffic } from '../transport/link.js';
-import { AdaptiveBody, streamOf, type WholeResponse } from './adaptive-body.js';
 import { BasicFileClient, type DownloadFileOptions, type UploadFileOptions } from './basic-file-client.js';
-import { type BatchCall, type BatchDownloaded, type BatchUploaded, downloadParts, uploadForm } from './batch.js';
-import {
-  type CheckDeps,
-  manifestNamedBy,
-  type NamedManifest,
-  openFileCheck,
-  refuseForeignContent,
-  wantsManifest,
-} from './checked-download.js';
+import { type BatchCall, type BatchDownloaded, type BatchUploaded, uploadForm } from './batch.js';
 import { gzipped, nextPartBytes } from './compressed-body.js';
 import { FileDeltas } from './file-deltas.js';
-import type { FileDetails, FileEntry, RebalanceStatus, UploadedFile } from './file-shapes.js';
+import { type DownloadAllOptions, FileDownloads, type KnownFile } from './file-downloads.js';
+import type { FileDetails, RebalanceStatus, UploadedFile } from './file-shapes.js';
 import { formOf, type NamedContent } from './form-body.js';
-import { filePath, jsonBody, query } from './http-call.js';
+import { filePath, getCall, jsonBody, query } from './http-call.js';
 import { HttpCaller } from './http-caller.js';
 import { dataOf, piecesOf } from './read-body.js';
-import { rangeHeader } from './requested-range.js';
-import { rangeOfResponse } from './response-range.js';
 import { type ReadFrom, ResumableSession } from './resumable-session.js';
 import { resumableUpload } from './resumable-upload.js';
-import { type OpenedDownload, resumedDownload } from './resumed-download.js';
 
 export interface FileClientOptions extends Credentials, Timeouts {
   /** `HOST:PORT` or URLs. The client fails over to the next one if a server does not respond. */
@@ -69,12 +47,6 @@ export interface FileClientOptions extends Credentials, Timeouts {
   readonly delta?: boolean | undefined;
 }
 
-export interface DownloadAllOptions extends ReuseOptions {
-  /** A local file that resembles this one, such as an earlier version. Only the chunks that it lacks are fetched. */
-  readonly like?: LocalFile | undefined;
-  readonly signal?: AbortSignal | undefined;
-}
-
 /** The result of a chunk recovery. */
 export interface RecoveredChunks {
   readonly verified_chunks: number;
@@ -83,21 +55,6 @@ export interface RecoveredChunks {
   /** The ids of chunks with no intact replica. */
   readonly lost_chunks: readonly string[];
 }
-
-interface OpenedFile extends OpenedDownload {
-  readonly manifest: NamedManifest | undefined;
-}
-
-interface FileResponse extends OpenedFile, WholeResponse {
-  readonly body: Readable;
-  /** The length of the content in the body, if the response declares it. */
-  readonly size: number | undefined;
-}
-
-/** The server compresses only if the client prefers the coding to identity. */
-const prefers = (coding: 'gzip' | 'zstd') => ({ 'accept-encoding': `${coding}, identity;q=0.5` });
-
-const json = (path: string, signal?: AbortSignal) => ({ method: 'GET', path, isIdempotent: true, signal }) as const;
 
 export class FileClient extends BasicFileClient<ResumableSession> {
   readonly #caller: HttpCaller;
@@ -108,6 +65,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   readonly #usesGzip: boolean;
   /** Undefined if delta transfers are off. */
   readonly #deltas: FileDeltas | undefined;
+  readonly #downloads: FileDownloads;
 
   /** Throws `invalid_argument` for an invalid address. */
   constructor(
@@ -153,6 +111,8 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     const cachedCountMax = Math.min(Math.floor(cacheSize), Number.MAX_SAFE_INTEGER);
     this.#cache = enableCache && cachedCountMax > 0 ? boundedMap(cachedCountMax) : undefined;
     this.#deltas = delta ? new FileDeltas({ addresses, options, calls: caller, files: this }) : undefined;
+    const idOf = this.idOf.bind(this);
+    this.#downloads = new FileDownloads({ caller, usesGzip, deltas: this.#deltas, files: this, idOf });
   }
 
   /** Stores bytes, a string (as UTF-8), a `Blob` or a stream under a name. Sends only what the latest version lacks. */
@@ -259,7 +219,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     while (task.status !== 'completed') {
       await this.#caller.pending.run(signal, (linked) => sleep(this.#clock, limits.recoveryPollMilliseconds, linked));
       throwIfCanceled(signal);
-      task = await this.#caller.data(json(`/api/v1/recovery/${encodeURIComponent(task.task_id)}`, signal));
+      task = await this.#caller.data(getCall(`/api/v1/recovery/${encodeURIComponent(task.task_id)}`, signal));
     }
     return task;
   }
@@ -283,90 +243,15 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   }
 
   rebalanceStatus(signal?: AbortSignal): Promise<RebalanceStatus> {
-    return this.#caller.data(json('/api/v1/rebalance/status', signal));
+    return this.#caller.data(getCall('/api/v1/rebalance/status', signal));
   }
 
   /**
    * Streams a file or a range. A whole file is verified against its manifest, and the stream fails with `corrupt` on a
    * mismatch. A range is not verified. The caller must consume or destroy the stream.
    */
-  async downloadStream(file: string, options: DownloadFileOptions = {}): Promise<Readable> {
-    checkRangeOptions(options);
-    const { version, start = 0, length, signal } = options;
-    if (length === 0) return Readable.from([]);
-    const fileId = await this.idOf(file, signal);
-    if (start !== 0 || length !== undefined) return (await this.#request(fileId, options, undefined)).body;
-    const { body, manifest } = await this.#open(fileId, options, undefined);
-    if (manifest === undefined) {
-      // A proxy dropped the ETag, so the response does not identify its version.
-      body.destroy();
-      return Readable.from(this.downloadAll(await this.info(fileId, { version }), { signal }), { objectMode: false });
-    }
-    try {
-      const check = await openFileCheck(manifest, this.#checkDeps(signal));
-      return streamOf(check(piecesOf(body, signal)), body);
-    } catch (error) {
-      body.destroy();
-      throw error;
-    }
-  }
-
-  /** Like `#request`, but a whole file follows the link's decision to compress. Pass its `size` if that is known. */
-  async #open(
-    fileId: string,
-    options: DownloadFileOptions,
-    tag: string | undefined,
-    size?: number,
-  ): Promise<OpenedFile> {
-    const first = await this.#request(fileId, options, tag);
-    const { link } = this.#caller;
-    // Without an ETag, a second request could get another version.
-    if (link.mode !== 'auto' || options.start || first.tag === undefined) return first;
-    const open = (start: number) => this.#request(fileId, { ...options, start }, first.tag);
-    return { ...first, body: new AdaptiveBody(first, { link, size: size ?? first.size, open }) };
-  }
-
-  /** Throws `conflict` if the content's ETag differs from `tag`. */
-  async #request(
-    fileId: string,
-    { version, start = 0, length, signal }: DownloadFileOptions,
-    tag: string | undefined,
-  ): Promise<FileResponse> {
-    const part = { start, length };
-    const isWhole = start === 0 && length === undefined;
-    // Only whole files are compressed, because ranges refer to uncompressed offsets.
-    const askedForZstd = isWhole && this.#caller.link.compressesResponses;
-    const headers = {
-      ...(askedForZstd ? prefers('zstd') : isWhole && this.#usesGzip && prefers('gzip')),
-      ...(isWhole && wantsManifest),
-      ...(tag !== undefined && { 'if-range': tag }),
-      ...rangeHeader(part),
-    };
-    const path = `${filePath(fileId)}${query({ version })}`;
-    const response = await this.#caller.call({ ...json(path, signal), headers });
-    // A weak ETag means the same content, compressed in transit.
-    const found = response.headers.etag?.replace(/^W\//, '');
-    const header = (name: string) => response.headers[name] as string | undefined;
-    try {
-      refuseForeignContent(header);
-      if (tag !== undefined && found !== tag) throw new CairnError('conflict', 'the file changed during the download');
-    } catch (error) {
-      response.body.destroy();
-      throw error;
-    }
-    const [encoding, bodyBytes] = [header('content-encoding'), header('content-length')];
-    return {
-      body: rangeOfResponse(response, part),
-      tag: found,
-      manifest: manifestNamedBy(header),
-      size: encoding === undefined && bodyBytes !== undefined ? Number(bodyBytes) : undefined,
-      askedForZstd,
-      isZstd: encoding === 'zstd',
-    };
-  }
-
-  #checkDeps(signal: AbortSignal | undefined): CheckDeps {
-    return { engine: hashEngine, signal, call: (call) => this.#caller.call({ ...call, servesDownload: true }) };
+  downloadStream(file: string, options: DownloadFileOptions = {}): Promise<Readable> {
+    return this.#downloads.stream(file, options);
   }
 
   /** Like `downloadStream`, but returns the content in one buffer. */
@@ -381,61 +266,8 @@ export class FileClient extends BasicFileClient<ResumableSession> {
    * Streams a file's latest version, or the one that `info` or `list` returned, verified against its manifest (`corrupt` on a mismatch).
    * Resumes if the connection breaks. Leaving the loop closes the connection.
    */
-  async *downloadAll(
-    given: string | (FileEntry & Pick<FileDetails, 'manifest'>),
-    { like, ...options }: DownloadAllOptions = {},
-  ): AsyncGenerator<Uint8Array> {
-    const file = typeof given === 'string' ? await this.info(given) : given;
-    if (typeof file?.file_size !== 'number') throw wrongType('file', 'a name, an id or the result of info()', file);
-    const { file_id: fileId, version, file_size: size } = file;
-    if (size === 0) return;
-    const base = like === undefined || this.#deltas === undefined ? undefined : await openLocalBase(like, size);
-    if (base !== undefined) return yield* this.#downloadDelta(file, base, options);
-    const { signal } = options;
-    const open = (start: number, tag: string | undefined) => this.#open(fileId, { version, start, signal }, tag, size);
-    const first = await open(0, undefined);
-    try {
-      const root = file.manifest ?? first.manifest?.root ?? (await this.#manifestOf(file, signal));
-      const manifest =
-        root === undefined ? undefined : { root: hashArgument(root, 'file.manifest'), inline: first.manifest?.inline };
-      const check = await openFileCheck(manifest, this.#checkDeps(signal));
-      const unread = [first];
-      yield* check(resumedDownload({ size, signal, open: async (start, tag) => unread.pop() ?? open(start, tag) }));
-    } finally {
-      first.body.destroy();
-    }
-  }
-
-  /** Closes `base`. */
-  async *#downloadDelta(
-    file: FileEntry & Pick<FileDetails, 'manifest'>,
-    base: LocalBase,
-    { onReused, signal: callerSignal }: DownloadAllOptions,
-  ): AsyncGenerator<Uint8Array> {
-    const { file_id: fileId, version, file_size: size } = file;
-    const { signal, release } = this.#caller.pending.link(callerSignal);
-    try {
-      const manifest = file.manifest ?? (await this.#manifestOf(file, signal));
-      if (manifest === undefined) return yield* this.downloadAll(file, { signal });
-      const hash = hashArgument(manifest, 'file.manifest');
-      const check = await openFileCheck({ root: hash }, this.#checkDeps(signal));
-      const rest = (from: number) =>
-        resumedDownload({
-          size: size - from,
-          signal,
-          open: (start, tag) => this.#open(fileId, { version, start: from + start, signal }, tag),
-        });
-      const client = await this.#deltas!.client();
-      yield* check(client.download({ content: { kind: 'manifest', hash }, size, base, rest, onReused, signal }));
-    } finally {
-      release();
-      await base.close();
-    }
-  }
-
-  async #manifestOf({ file_id, version }: FileEntry, signal: AbortSignal | undefined): Promise<string | undefined> {
-    const path = `${filePath(file_id)}/info${query({ version })}`;
-    return (await this.#caller.data<FileDetails>({ ...json(path, signal), servesDownload: true })).manifest;
+  downloadAll(given: string | KnownFile, options: DownloadAllOptions = {}): AsyncGenerator<Uint8Array> {
+    return this.#downloads.all(given, options);
   }
 
   /**
@@ -447,25 +279,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     { signal }: { readonly signal?: AbortSignal | undefined } = {},
   ): AsyncGenerator<BatchDownloaded, void, undefined> {
     checkBatch(arrayArgument(fileIds, 'fileIds', stringArgument).length);
-    if (fileIds.length === 0) return;
-    const uncheckable = yield* downloadParts(this.#caller, fileIds, this.#checkDeps(signal));
-    for (const fileId of uncheckable) yield* this.#downloadAlone(fileId, signal);
-  }
-
-  /** Downloads one item of a batch with separate requests. */
-  async *#downloadAlone(fileId: string, signal: AbortSignal | undefined): AsyncGenerator<BatchDownloaded> {
-    throwIfCanceled(signal);
-    const info = await this.info(fileId).catch((error: unknown) => {
-      if (error instanceof CairnError && ['not_found', 'invalid_argument'].includes(error.code)) return error;
-      throw error;
-    });
-    if (info instanceof CairnError) return yield { fileId, error: info };
-    const content = this.downloadAll(info, { signal });
-    try {
-      yield { fileId, fileName: posix.basename(info.file_name), fileSize: info.file_size, content };
-    } finally {
-      await content.return(undefined);
-    }
+    if (fileIds.length > 0) yield* this.#downloads.batch(fileIds, signal);
   }
 
   /** Returns a file's details. Throws `not_found` if the file or version does not exist. */
@@ -473,7 +287,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     const fileId = await this.idOf(file);
     const path = `${filePath(fileId)}/info${query({ version })}`;
     const known = version === undefined ? this.#cache?.get(fileId) : undefined;
-    const response = await this.#caller.call({ ...json(path), headers: known && { 'if-none-match': known.etag } });
+    const response = await this.#caller.call({ ...getCall(path), headers: known && { 'if-none-match': known.etag } });
     if (response.status === 304 && known !== undefined) {
       response.body.resume();
       return known.info;

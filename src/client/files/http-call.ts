@@ -59,3 +59,7 @@ export function query(fields: Readonly<Record<string, string | number | undefine
   for (const [name, value] of Object.entries(fields)) if (value !== undefined) given.set(name, `${value}`);
   return given.size === 0 ? '' : `?${given}`;
 }
+
+export function getCall(path: string, signal?: AbortSignal): HttpCall {
+  return { method: 'GET', path, isIdempotent: true, signal };
+}
