@@ -18,7 +18,8 @@ delete process.env.NODE_EXTRA_CA_CERTS;
 process.env.NODE_COMPILE_CACHE = compileCache;
 
 // Every returned buffer is overwritten, also in child processes. See src/base/node/buffers.ts.
-process.env.CAIRN_CHECK_BUFFERS = '1';
+// A run that measures memory sets this to the empty string.
+process.env.CAIRN_CHECK_BUFFERS ??= '1';
 
 // No test may use the developer's AWS account, or query a real instance metadata service. Child processes inherit this.
 for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) delete process.env[name];

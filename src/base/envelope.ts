@@ -77,11 +77,9 @@ export class EnvelopeWriter {
   /** The write offset. */
   at = envelopeHeadBytes;
 
-  /** Allocates for a message of at most `bytesMax` bytes, or uses the `reusable` buffer if it is large enough. */
-  constructor(bytesMax: number, reusable?: ArrayBuffer) {
-    const length = envelopeHeadBytes + bytesMax + flag2.length;
-    this.envelope =
-      reusable !== undefined && reusable.byteLength >= length ? new Uint8Array(reusable) : new Uint8Array(length);
+  /** Allocates for a message of at most `bytesMax` bytes. `allocate` may return more than it is asked for. */
+  constructor(bytesMax: number, allocate: (length: number) => Uint8Array = (length) => new Uint8Array(length)) {
+    this.envelope = allocate(envelopeHeadBytes + bytesMax + flag2.length);
   }
 
   /** Writes the header and returns the envelope, trimmed to its length. */

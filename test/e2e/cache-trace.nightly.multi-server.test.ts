@@ -1,7 +1,7 @@
 // The benchmark's trace of builds against a full cache, while an operator works on it and servers fail. The cache grows
 // with the duration, up to 1 GiB.
 
-import { readdir, rm } from 'node:fs/promises';
+import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect } from 'vitest';
@@ -9,7 +9,7 @@ import { BuildTrace } from '../../bench/build-trace.js';
 import { GrpcConnection, GrpcFailure } from '../../bench/grpc-load.js';
 import { cacheDefaults } from '../../bench/servers.js';
 import { type Caller, TraceClient, WrongBytes } from '../../bench/trace-client.js';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { type Chaos, itChaos } from '../support/it-random.js';
 import { withDirectory } from '../support/local-store.js';
 import { projectRoot } from '../support/project-root.js';
@@ -117,6 +117,11 @@ async function deleteBlobFiles(data: string, { cacheBytes }: Builds): Promise<vo
   for (const { parentPath, name } of doomed) await rm(join(parentPath, name), { force: true });
 }
 
+async function logMemory(when: string, { child }: CairnServerProcess): Promise<void> {
+  const status = await readFile(`/proc/${child.pid}/status`, 'utf8').catch(() => '');
+  console.log(`peak memory ${when}: ${/^VmHWM:\s*(.*)/m.exec(status)?.[1]}`);
+}
+
 async function expectFull(urls: readonly string[], { cacheBytes, client }: Builds): Promise<void> {
   for (const bytes of await metric(urls, 'cairn_store_stored_bytes')) {
     expect(bytes).toBeLessThan(cacheBytes);
@@ -136,10 +141,12 @@ itChaos('one server refuses nothing, and serves no wrong byte', 10, (chaos) =>
     let server = await startCairnServer(flags, installed);
     try {
       await builds.runUntilEviction([server.url], 0.5);
+      await logMemory('in the first half', server);
       await builds.run([server.url], 0.35, async () => {
         await deleteBlobFiles(join(directory, 'data'), builds);
         await backUpAndScrub(server.url, directory);
       });
+      await logMemory('with the backup and the scrub', server);
       await builds.run([server.url], 0, async () => {
         await delay(500);
         builds.isServerDown = true;

@@ -171,8 +171,8 @@ export class Http2Response extends Writable {
 
   override _write(bytes: Uint8Array, _encoding: string, callback: Callback): void {
     this.flushHeaders();
-    if (bytes.length <= limits.copiedPayloadBytesMax && !this.#isAhead) {
-      // Acknowledge early, so that a small response and its end are sent together.
+    if (bytes.length < limits.freedBufferBytesMin && !this.#isAhead) {
+      // Acknowledge early, so that a small response and its end are sent together. The writer may free a longer piece then.
       this.#isAhead = true;
       this.http2.write(bytes, () => {
         this.#isAhead = false;

@@ -28,7 +28,9 @@ export class BlobPacker {
 
   /** Allocates space for `count` blobs totalling `bytes`. `reusable` is the buffer of an earlier packer. */
   constructor(count: number, bytes: number, reusable?: ArrayBuffer) {
-    this.#writer = new EnvelopeWriter(count * headBytesMax + bytes + 1, reusable);
+    this.#writer = new EnvelopeWriter(count * headBytesMax + bytes + 1, (length) =>
+      reusable !== undefined && reusable.byteLength >= length ? new Uint8Array(reusable) : new Uint8Array(length),
+    );
   }
 
   /** Returns space for a blob plus one byte, to detect overlong content. Undefined if the envelope is full. */

@@ -88,7 +88,7 @@ export class Forwarder {
         if ((flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0) response.end();
         else {
           response.flushHeaders();
-          upstream.pipe(response, { end: false });
+          forwardBody(upstream, response, { ends: false });
         }
       }),
     );
@@ -194,15 +194,15 @@ export class Forwarder {
   }
 }
 
-/** Like `pipe`, but frees each piece when it has been sent. Returns a function that stops, and pauses the request. */
-function forwardBody(from: Readable, to: Writable): () => void {
+/** Like `pipe`, but frees each piece when it has been sent. Returns a function that stops, and pauses the source. */
+function forwardBody(from: Readable, to: Writable, { ends = true } = {}): () => void {
   const forward = (piece: Buffer) => {
     const hasSpace = to.write(piece, (error) => {
       if (!error && !to.destroyed) freeBuffer(piece);
     });
     if (!hasSpace) from.pause();
   };
-  const [end, resume] = [() => to.end(), () => from.resume()];
+  const [end, resume] = [() => ends && to.end(), () => from.resume()];
   from.on('data', forward).on('end', end).resume();
   to.on('drain', resume);
   return () => {
@@ -229,7 +229,7 @@ function forwardResponse(reply: IncomingMessage, response: ServerResponse): void
   // The client's connection has its own transfer encoding: HTTP/1.0 does not support chunked.
   const headers = endToEnd(reply.rawHeaders, 'transfer-encoding');
   response.writeHead(reply.statusCode!, reply.statusMessage, headers);
-  reply.pipe(response);
+  forwardBody(reply, response);
   // The main thread's timeout does not cover bytes that it has already sent to the worker.
   response.setTimeout(limits.stalledBodyMillisecondsMax, () => {
     if (response.writableLength > 0) response.destroy();

@@ -3,6 +3,7 @@
 import { concurrently } from '../../base/async/concurrently.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import { limits } from '../../base/limits.js';
+import type { BufferScope } from '../../base/node/buffer-scope.js';
 import { splitFrames } from '../../lib/zstd/frame-format.js';
 import type { EncodableStore } from '../cas/encoding/encodable-store.js';
 import { lossIn } from './copy-source.js';
@@ -27,17 +28,18 @@ export function localForms(store: Pick<BlobStore, 'stat'>, records: FormRecords)
         return { isCompressed: blob.encoding === 'compressed', isChunk: blob.isChunk, manifest };
       });
     },
-    readFrames: (pieces) =>
-      concurrently(pieces, limits.batchConcurrencyMax, undefined, (piece) => readPiece(records, piece).catch(lossIn)),
+    readFrames: (pieces, buffers) =>
+      concurrently(pieces, limits.batchConcurrencyMax, undefined, (piece) => readPiece(records, piece, buffers).catch(lossIn)),
   };
 }
 
-async function readPiece(records: FormRecords, piece: BlobPiece): Promise<PieceFrames> {
+async function readPiece(records: FormRecords, piece: BlobPiece, buffers?: BufferScope): Promise<PieceFrames> {
   const { hash, size } = piece.digest;
   const handle = await records.openStored(hash);
   try {
     if (handle?.digest.size !== size || records.findStored(hash)?.encoding !== 'compressed') return undefined;
-    const frames = await handle.readCompressed?.({ start: piece.start, end: pieceEnd(piece) });
+    const range = { start: piece.start, end: pieceEnd(piece) };
+    const frames = await handle.readCompressed?.(range, buffers?.take(range.end - range.start));
     return frames && Array.from(splitFrames(frames), ({ bytes }) => bytes);
   } finally {
     await handle?.close();

@@ -7,6 +7,7 @@ import type { BlobHash, Digest } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
 import { errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import type { BufferScope } from '../../base/node/buffer-scope.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 
 export interface StoredForm {
@@ -29,8 +30,8 @@ export type PieceFrames = readonly Uint8Array[] | CairnError | undefined;
 export interface StoredForms {
   /** Returns a form for each blob, in order; undefined for a missing one. Takes at most `batchItemsCountMax` blobs. */
   describe(digests: readonly Digest[]): Promise<(StoredForm | undefined)[]>;
-  /** The pieces must total at most `batchReadBytesMax`. */
-  readFrames(pieces: readonly BlobPiece[]): Promise<PieceFrames[]>;
+  /** The pieces must total at most `batchReadBytesMax`. The frames may be in memory from `buffers`. */
+  readFrames(pieces: readonly BlobPiece[], buffers?: BufferScope): Promise<PieceFrames[]>;
 }
 
 export function pieceEnd({ digest, start }: BlobPiece): number {

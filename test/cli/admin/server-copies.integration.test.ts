@@ -1,11 +1,13 @@
 import { expect, it } from 'vitest';
+import { formatHash } from '../../../src/base/digest.js';
 import { limits } from '../../../src/base/limits.js';
 import { sourceAt, targetAt } from '../../../src/cli/admin/server-copies.js';
 import type { CairnClient } from '../../../src/client/cairn-client.js';
-import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import { digestBlob, hashBytes } from '../../../src/lib/blake3/hasher.js';
 import type { ServerConfig } from '../../../src/server/config/config.js';
 import { copyBlobs } from '../../../src/store/copy/copy-blobs.js';
 import { compressibleBytes } from '../../support/converted-blobs.js';
+import { blobFileOf, flipByte } from '../../support/damage-blobs.js';
 import { MemoryObjectStore } from '../../support/memory-object-store.js';
 import { seededRandom } from '../../support/random.js';
 import { startTestServer } from '../../support/tiers.js';
@@ -55,6 +57,23 @@ it('writes plain blobs to a server that neither compresses nor shares, which ref
   expect(await target.usage()).toEqual({ blobs: 4, bytes: digests.reduce((sum, { size }) => sum + size, 0) });
   const writing = (await target.copies()).writeBatch([{ digest: digests[2]!, frames: [new Uint8Array(9)] }], undefined);
   await expect(writing).rejects.toMatchObject({ code: 'failed_precondition' });
+});
+
+it('sends the same frames with and without the fast path', async () => {
+  const read = async (settings: Partial<ServerConfig>) => {
+    const server = await startTestServer({ chunkSharing: false, ...settings });
+    const client = server.client();
+    for (const bytes of contents) await client.put(bytes);
+    await collect(client, true);
+    await flipByte((await blobFileOf(server.data, contents[1]!))!, 9);
+    const absent = digestBlob(Buffer.from('absent'));
+    const pieces = [absent, digests[1]!, digests[2]!, digests[3]!].map((digest) => ({ digest, start: 0 }));
+    const found = await (await client.copies()).readFrames([...pieces, { digest: digests[0]!, start: limits.readBytesMax }]);
+    return found.map((piece) => (piece instanceof Error ? piece.code : piece?.map((frame) => formatHash(hashBytes(frame)))));
+  };
+  const general = await read({ fastPath: false });
+  expect(general.map((piece) => (Array.isArray(piece) ? piece.length : piece))).toEqual([undefined, 'corrupt', 1, 4, 16]);
+  expect(await read({ workers: 1 })).toEqual(general);
 });
 
 it('refuses requests that do not fit their blobs or the limits', async () => {

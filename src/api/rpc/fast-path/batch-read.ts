@@ -44,7 +44,7 @@ async function readBlobs(deps: BatchReadDeps, list: DigestList, call: FastPathCa
   const requested = Array.from({ length: list.count }, (_, index) => list.at(index));
   const plan = await planBatch(deps, requested, call.batch);
   const areAllThere = plan.every((item) => !(item instanceof CairnError));
-  const laidOut = areAllThere ? layOutBatchRead(requested) : undefined;
+  const laidOut = areAllThere ? layOutBatchRead(requested, call) : undefined;
   const outcomes = await readPlanned(deps, plan, call.batch, laidOut?.targets);
   if (laidOut !== undefined && outcomes.every((outcome) => outcome instanceof Uint8Array)) return laidOut.envelope;
   const digests = requested.map((digest) => create(DigestSchema, toDigestMessage(digest)));
@@ -62,10 +62,10 @@ interface BatchReadEnvelope {
   readonly targets: readonly Uint8Array[];
 }
 
-function layOutBatchRead(digests: readonly Digest[]): BatchReadEnvelope {
+function layOutBatchRead(digests: readonly Digest[], { buffers }: FastPathCall): BatchReadEnvelope {
   let bytes = 0;
   for (const digest of digests) bytes += fieldLength(itemLength(digest));
-  const writer = new EnvelopeWriter(bytes);
+  const writer = new EnvelopeWriter(bytes, (length) => buffers.take(length));
   const targets = digests.map((digest) => {
     writer.tag(tags.bytes1, itemLength(digest));
     writer.digest(digest);

@@ -1,12 +1,14 @@
 // Cairn's own fast-path methods. The server combines them with those of the gateways.
 
 import { BlobService } from '../../../gen/cairn/v1/blob_service_pb.js';
+import { CopyService } from '../../../gen/cairn/v1/copy_service_pb.js';
 import { MetaService } from '../../../gen/cairn/v1/meta_service_pb.js';
 import { ContentAddressableStorage } from '../../../gen/zako/v1/cas/cas_pb.js';
 import { Transport } from '../../../gen/zako/v1/transport/transport_pb.js';
 import type { KvStore } from '../../../meta/kv.js';
 import { forReading } from '../../auth/blob-protection.js';
 import type { BlobDeps } from '../blobs/blob-deps.js';
+import type { CopyCalls } from '../services/copy-service.js';
 import { metaCalls } from '../services/meta-service.js';
 import { serveBatchRead } from './batch-read.js';
 import { serveBatchWrite } from './batch-write.js';
@@ -14,10 +16,16 @@ import { serveDownload, serveReadSlice } from './download.js';
 import type { FastPathMethod } from './method.js';
 import { contentMethod, fastPathMethod, unaryMethod } from './method.js';
 import { serveFindMissing, serveNegotiate } from './negotiate.js';
+import { serveReadFrames } from './read-frames.js';
 import { serveUpload } from './upload.js';
 
-/** Only the main thread passes `kv`. */
-export function ownMethods(deps: BlobDeps & { readonly kv?: KvStore | undefined }): FastPathMethod[] {
+/** Only the main thread has these. */
+interface MainThreadDeps {
+  readonly kv?: KvStore | undefined;
+  readonly copies?: CopyCalls | undefined;
+}
+
+export function ownMethods(deps: BlobDeps & MainThreadDeps): FastPathMethod[] {
   const { getKey, rangeKeys, commitTxn } = MetaService.method;
   const { findMissing, batchRead, batchWrite, readSlice } = BlobService.method;
   const blobMethods = [
@@ -33,6 +41,10 @@ export function ownMethods(deps: BlobDeps & { readonly kv?: KvStore | undefined 
     contentMethod(batchWrite, (call, messages) => serveBatchWrite(deps, call, messages)),
     contentMethod(readSlice, (call, messages) => serveReadSlice(forReading(deps, call.protection), call, messages)),
   ];
+  const forms = deps.copies?.forms;
+  if (forms !== undefined) {
+    blobMethods.push(fastPathMethod(CopyService.method.readFrames, (call, messages) => serveReadFrames(forms, call, messages)));
+  }
   if (deps.kv === undefined) return blobMethods;
   const calls = metaCalls(deps.kv);
   const metaMethods = [

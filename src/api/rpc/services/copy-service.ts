@@ -7,11 +7,12 @@ import { toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { loadManifestNode } from '../../../format/chunk/manifest-reader.js';
-import { CopyRetention, type CopyService } from '../../../gen/cairn/v1/copy_service_pb.js';
+import { CopyRetention, type CopyService, type ReadFramesRequest } from '../../../gen/cairn/v1/copy_service_pb.js';
 import type { StoreChunked } from '../../../store/copy/copy-target.js';
 import { storeAll, writeFramed } from '../../../store/copy/copy-target.js';
-import type { StoredForms } from '../../../store/copy/stored-forms.js';
+import type { BlobPiece, StoredForms } from '../../../store/copy/stored-forms.js';
 import { pieceEnd } from '../../../store/copy/stored-forms.js';
+import type { HeldBytes } from '../../flow/held-bytes.js';
 import { fromDigestMessage } from '../blobs/digest-message.js';
 import { refuseTooMany } from '../blobs/missing-digests.js';
 import { refuseOversized } from '../blobs/upload.js';
@@ -47,19 +48,7 @@ export function copyService(deps: CopyServiceDeps): ServiceImpl<typeof CopyServi
     },
 
     async readFrames(request, { values }) {
-      const pieces = request.pieces.map(({ digest, start }) => ({
-        digest: fromDigestMessage(digest),
-        start: Number(start),
-      }));
-      if (pieces.some(({ digest, start }) => start >= digest.size || start % limits.readBytesMax !== 0)) {
-        throw new CairnError(
-          'invalid_argument',
-          `a piece must start within its blob, at a multiple of ${limits.readBytesMax}`,
-        );
-      }
-      const bytes = checkedTotal(pieces.map((piece) => pieceEnd(piece) - piece.start));
-      values.get(callStateKey)?.held?.take(bytes);
-      const found = await forms.readFrames(pieces);
+      const found = await forms.readFrames(requestedPieces(request, values.get(callStateKey)?.held));
       return {
         pieces: found.map((read = []) => (read instanceof CairnError ? { isUnreadable: true } : { frames: [...read] })),
       };
@@ -108,6 +97,17 @@ export function copyService(deps: CopyServiceDeps): ServiceImpl<typeof CopyServi
       for await (const done of untilDone(storing, clock)) yield { done };
     },
   };
+}
+
+/** Charges the call with their bytes. */
+export function requestedPieces(request: ReadFramesRequest, held: Pick<HeldBytes, 'take'> | undefined): BlobPiece[] {
+  const pieces = request.pieces.map(({ digest, start }) => ({ digest: fromDigestMessage(digest), start: Number(start) }));
+  if (pieces.some(({ digest, start }) => start >= digest.size || start % limits.readBytesMax !== 0)) {
+    throw new CairnError('invalid_argument', `a piece must start within its blob, at a multiple of ${limits.readBytesMax}`);
+  }
+  const bytes = checkedTotal(pieces.map((piece) => pieceEnd(piece) - piece.start));
+  held?.take(bytes);
+  return pieces;
 }
 
 function checkedTotal(sizes: readonly number[]): number {

@@ -22,12 +22,12 @@ export function clusterForms(deps: ClusterFormsDeps): StoredForms {
         ({ hash }) => hash,
         (forms, some) => forms.describe(some),
       ),
-    readFrames: (pieces) =>
+    readFrames: (pieces, buffers) =>
       query(
         deps,
         pieces,
         ({ digest }) => digest.hash,
-        (forms, some) => forms.readFrames(some),
+        (forms, some) => forms.readFrames(some, buffers),
       ),
   };
 }
