@@ -15,6 +15,7 @@ import { bucketIdle } from './scenarios/bucket-idle.js';
 import { bucketReads } from './scenarios/bucket-reads.js';
 import { bucketSizing } from './scenarios/bucket-sizing.js';
 import { buckets } from './scenarios/buckets.js';
+import { cacheSizes } from './scenarios/cache-sizes.js';
 import { cachedBuild } from './scenarios/cached-build.js';
 import { coldReads } from './scenarios/cold-reads.js';
 import { collection } from './scenarios/collection.js';
@@ -133,6 +134,7 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
   'first-deletion': (directory) => firstDeletion(directory, quick ? 1500 : 1_000_000, kept),
   'remote-cache': (directory) => remoteCache(directory, quick ? 0.005 : 1, effort),
   'full-cache': (directory) => fullCache(directory, quick ? 8 : 1024),
+  'cache-sizes': (directory) => cacheSizes(directory, quick ? [4, 8] : [1024, 8192], quick ? 100 : 4096),
   distance: (directory) => distance(directory, quick ? 1 : 96, effort),
   'rpc-protocols': (directory) => rpcProtocols(directory, quick ? 0.005 : 1, effort),
   'cached-build': (directory) => cachedBuild(directory, quick ? 10 : 300, effort),

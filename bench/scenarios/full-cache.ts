@@ -1,39 +1,23 @@
 // A build cache in its normal state: full, so that it evicts for every write. Both servers get the same trace. They are
 // filled first, and then measured flat out, and at a rate that both sustain.
 
-import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { aboutTrace, BuildTrace, type TracedAction } from '../build-trace.js';
-import { GrpcConnection } from '../grpc-load.js';
-import { concurrently } from '../harness.js';
+import { aboutTrace, BuildTrace } from '../build-trace.js';
 import { bazelRemoteDurability, spawnBazelRemote } from '../peers/bazel-remote.js';
-import { closeAll, processorSeconds, type ServerProcess, spawnCairn } from '../processes.js';
+import { closeAll, type ServerProcess, spawnCairn } from '../processes.js';
 import { describeMissing } from '../programs.js';
 import { formatNumber } from '../report.js';
 import { spawnSecuredCairn } from '../secured-cairn.js';
 import { selfSigned, tlsFlags } from '../self-signed.js';
 import { cacheDefaults } from '../servers.js';
-import { TraceClient } from '../trace-client.js';
+import { type Cache, clientsCount, connectionsCount, type Figures, runTrace } from '../trace-run.js';
 
 const mib = 2 ** 20;
-const [clientsCount, connectionsCount] = [16, 4];
 /** Lookups for each MiB of the limit: to fill the cache, in each measured run, and after a restart. */
 const [fillingPerMib, measuredPerMib, warmingPerMib] = [36, 14, 4];
 /** The steady rate, as a fraction of what the slower server does flat out. */
 const steadyFraction = 0.5;
 const [peakMibMax, collectionsPerGibMax] = [300, 10];
-
-interface Cache {
-  readonly process: ServerProcess;
-  readonly directory: string;
-  readonly url: string;
-  readonly headers?: Readonly<Record<string, string>>;
-  /** The totals at the end of the previous run, so that background work between two runs counts too. */
-  before: { readonly cpuSeconds: number; readonly writtenMib: number; readonly collections: number };
-}
-
-type Figures = Awaited<ReturnType<typeof run>>;
 
 /** A label, a figure, and its bound given bazel-remote's figure. */
 const rows: readonly (readonly [string, keyof Figures, ('≤' | '≥')?, ((theirs: number) => number)?])[] = [
@@ -48,57 +32,6 @@ const rows: readonly (readonly [string, keyof Figures, ('≤' | '≥')?, ((their
   ['full garbage collections for each GiB uploaded', 'collectionsPerGib', '≤', () => collectionsPerGibMax],
   ['data directory, MiB', 'directoryMib'],
 ];
-
-interface Load {
-  readonly perSecond?: number | undefined;
-  readonly messageBytes?: number | undefined;
-}
-
-async function run(
-  cache: Cache,
-  actions: readonly TracedAction[],
-  { perSecond = Number.POSITIVE_INFINITY, messageBytes }: Load = {},
-) {
-  const opening = Array.from({ length: connectionsCount }, () => GrpcConnection.open(cache.url, cache.headers));
-  const connections = await Promise.all(opening);
-  const client = new TraceClient(messageBytes);
-  const start = performance.now();
-  await concurrently(clientsCount, actions.length, async (index) => {
-    const early = start + (1000 * index) / perSecond - performance.now();
-    if (early > 0) await sleep(early);
-    await client.lookUp(connections[index % connectionsCount]!, actions[index]!);
-  });
-  const seconds = (performance.now() - start) / 1000;
-  for (const connection of connections) connection.close();
-  const { before, process } = cache;
-  const writtenMib = (await counterOf(process, 'io', 'write_bytes')) / mib;
-  const collections = process.fullCollections?.() ?? Number.NaN;
-  cache.before = { cpuSeconds: await processorSeconds(process), writtenMib, collections };
-  const stores = client.storeMilliseconds.sort((a, b) => a - b);
-  return {
-    rate: actions.length / seconds,
-    hits: Math.round((1000 * client.hits) / client.lookups),
-    failures: client.refusals.length + client.lostHits,
-    uploadedMib: client.uploadedBytes / mib,
-    writtenMib: writtenMib - before.writtenMib,
-    cpuSeconds: cache.before.cpuSeconds - before.cpuSeconds,
-    p99: stores[Math.floor(0.99 * stores.length)] ?? Number.NaN,
-    peakMib: (await counterOf(process, 'status', 'VmHWM')) / 1024,
-    collectionsPerGib: (collections - before.collections) / (client.uploadedBytes / 2 ** 30),
-    directoryMib: (await allocatedBytes(cache.directory)) / mib,
-  };
-}
-
-async function counterOf({ pid }: ServerProcess, file: string, name: string): Promise<number> {
-  return Number(new RegExp(`^${name}:\\s+(\\d+)`, 'm').exec(await readFile(`/proc/${pid}/${file}`, 'utf8'))![1]);
-}
-
-async function allocatedBytes(directory: string): Promise<number> {
-  const paths = await readdir(directory, { recursive: true });
-  // The server may remove a file meanwhile.
-  const files = await Promise.all(paths.map((path) => stat(join(directory, path)).catch(() => undefined)));
-  return files.reduce((sum, file) => sum + 512 * (file?.blocks ?? 0), 0);
-}
 
 /** bazel-remote takes its limit in whole GiB, so a smaller run only shows that the scenario works. */
 export async function fullCache(directory: string, limitMib: number): Promise<string> {
@@ -115,22 +48,22 @@ export async function fullCache(directory: string, limitMib: number): Promise<st
   const runAll = async (perMib: number, perSecond?: number) => {
     const actions = nextActions(perMib);
     const figures: Figures[] = [];
-    for (const cache of caches) figures.push(await run(cache, actions, { perSecond }));
+    for (const cache of caches) figures.push(await runTrace(cache, actions, { perSecond }));
     return figures;
   };
   try {
     const filling = await runAll(fillingPerMib);
     const flatOut = await runAll(measuredPerMib);
     const steady = await runAll(measuredPerMib, steadyFraction * Math.min(...flatOut.map(({ rate }) => rate)));
-    const largeMessages = await run(caches[0]!, nextActions(measuredPerMib), { messageBytes: mib });
+    const largeMessages = await runTrace(caches[0]!, nextActions(measuredPerMib), { messageBytes: mib });
     await cairn.close();
     withTls = await spawnCairn(ours, [...flags, ...tlsFlags(await selfSigned(directory))], traced);
     const restarted: Cache = { ...caches[0]!, process: withTls, url: withTls.url, before };
-    await run(restarted, nextActions(warmingPerMib));
+    await runTrace(restarted, nextActions(warmingPerMib));
     const others = {
       'messages of 1 MiB': largeMessages,
-      TLS: await run(restarted, nextActions(measuredPerMib)),
-      'TLS, and messages of 1 MiB': await run(restarted, nextActions(measuredPerMib), { messageBytes: mib }),
+      TLS: await runTrace(restarted, nextActions(measuredPerMib)),
+      'TLS, and messages of 1 MiB': await runTrace(restarted, nextActions(measuredPerMib), { messageBytes: mib }),
     };
     return [
       `## Full cache of ${formatNumber(limitMib)} MiB`,

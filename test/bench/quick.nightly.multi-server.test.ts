@@ -36,6 +36,7 @@ it('runs every scenario to its end', { timeout: 30 * 60_000 }, async () => {
     'First',
     'Remote',
     'Full',
+    'Full',
     'Distance',
     'Protocols',
     'Build',
