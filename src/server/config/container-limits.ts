@@ -28,10 +28,13 @@ export function defaultsWithin(
   // The main thread of a cache needs a processor of its own, for commits, eviction and compaction.
   const others = isCache ? processors - 1 : processors;
   const fitting = Math.floor(memoryBytes / limits.memoryPerDefaultWorkerBytes);
+  const workers = Math.min(others, fitting, limits.defaultWorkersCountMax);
+  // A single worker would only move a cache's requests to another thread, for more CPU time and memory.
+  const hasWorkers = processors > 1 && canPassSockets() && (workers > 1 || !isCache);
   const messageShare = Math.floor(memoryBytes / limits.messageBudgetMemoryDivisor);
   const streamShare = Math.floor(memoryBytes / limits.streamBudgetMemoryDivisor);
   return {
-    workers: processors > 1 && canPassSockets() ? Math.min(others, fitting, limits.defaultWorkersCountMax) : 0,
+    workers: hasWorkers ? workers : 0,
     indexMemoryBytes: Math.min(limits.defaultIndexMemoryBytes, Math.floor(memoryBytes / limits.indexMemoryDivisor)),
     messageBudgetBytes: Math.min(limits.messageBudgetBytes, Math.max(messageShare, limits.messageBudgetBytesMin)),
     streamBudgetBytes: Math.min(limits.streamBudgetBytes, Math.max(streamShare, limits.streamBudgetBytesMin)),

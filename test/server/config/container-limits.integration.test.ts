@@ -84,9 +84,9 @@ it.each([
   },
 );
 
-it("leaves one processor to a cache's main thread", () => {
+it("leaves one processor to a cache's main thread, and starts no single worker", () => {
   const workersOf = (processors: number) => defaultsWithin({ processors, memoryBytes: undefined }, true).workers;
-  expect([1, 2, 4, 16].map(workersOf)).toEqual([0, 1, 3, 4]);
+  expect([1, 2, 3, 4, 16].map(workersOf)).toEqual([0, 0, 2, 3, 4]);
 });
 
 it('logs what the server has chosen, and prefers the flags', () =>
