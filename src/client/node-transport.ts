@@ -47,7 +47,9 @@ export function openNodeTransport(
   clock: Clock = systemClock,
   random: Random = systemRandom,
 ): ClientTransport {
-  const servers = [urls].flat().map((url) => new Server(withProxy(checkedAddressOf(url)), clock, options));
+  const getsCertificate = options.cert !== undefined;
+  const addresses = [urls].flat().map((url) => withProxy({ ...checkedAddressOf(url), getsCertificate }));
+  const servers = addresses.map((address) => new Server(address, clock, options));
   const { retryCount = limits.clientRetriesCount, retryIntervalMilliseconds = limits.clientRetryMilliseconds } =
     options;
   const attempts = new Attempts(servers, { retryCount, retryIntervalMilliseconds }, clock, random);

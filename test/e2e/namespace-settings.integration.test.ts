@@ -86,6 +86,7 @@ it('does not pretend to turn off what another namespace turns on', async () => {
     stderr: expect.stringContaining('oss/docs'),
   });
   expect((await run('namespace', 'set', 'releases/beta', '--no-write-once')).stderr).toContain('releases: write-once');
+  expect((await run('namespace', 'set', 'bazel/main', '--public')).stderr).toContain('their namespace is main');
 });
 
 it('warns that the default role reads every namespace', async () => {

@@ -2,7 +2,7 @@
 
 import { type Command, InvalidArgumentError } from 'commander';
 import { CairnError } from '../../base/errors.js';
-import { covers, matchedNamespace } from '../../base/namespace.js';
+import { covers, matchedNamespace, withoutGateway } from '../../base/namespace.js';
 import type { NamespaceInfo } from '../../client/services/access-client.js';
 import { parseBytes } from '../../server/config/parse-settings.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
@@ -77,6 +77,10 @@ async function set(context: CommandContext, namespace: string, flags: SetFlags):
   }
   const access = await context.client.access();
   show(context, await access.setNamespace({ namespace, ...changes }, context));
+  if (/^(bazel|http|turbo|nx)\/./.test(namespace)) {
+    const own = withoutGateway(namespace);
+    context.log(`if you mean the keys that \`cairn cache\` lists as ${namespace}: their namespace is ${own}`);
+  }
   // Listing may scan the cache keys, and only turning a setting off can have less effect than it seems to.
   if (![flags.fallback, flags.writeOnce, flags.public, flags.quota, flags.logWrites].includes(false)) return;
   for (const other of await access.namespaces(context)) {

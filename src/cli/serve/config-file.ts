@@ -62,7 +62,8 @@ export function readToml(path: string): string {
   } catch (cause) {
     if (!(cause instanceof TomlError)) throw cause;
     const [reason] = cause.message.split('\n');
-    throw new CairnError('invalid_argument', `${path}:${cause.line}: ${reason}`, { cause });
+    const advice = /\.ya?ml$/i.test(path) ? '; Cairn reads TOML, not YAML' : '';
+    throw new CairnError('invalid_argument', `${path}:${cause.line}: ${reason}${advice}`, { cause });
   }
   return text;
 }

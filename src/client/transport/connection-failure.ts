@@ -29,8 +29,12 @@ const wantsCertificate: Reason = {
   isPermanent: true,
 };
 const tlsAdvice = '; if it requires TLS, try https://';
+const certificateAdvice = '; it may refuse the client certificate: check its CA and its expiry';
 const ended: Reason = {
-  describe: ({ host, isTls }) => `${host} closed the connection without a response${isTls ? '' : tlsAdvice + host}`,
+  describe({ host, isTls, getsCertificate }) {
+    const advice = isTls ? (getsCertificate ? certificateAdvice : '') : tlsAdvice + host;
+    return `${host} closed the connection without a response${advice}`;
+  },
   isPermanent: false,
 };
 
@@ -81,7 +85,7 @@ export function connectionFailure(cause: unknown, address: Address): CairnError 
 
 /** For a server that has already accepted much of an upload, so that a closed connection says nothing about TLS. */
 export function uploadFailure(failure: CairnError): CairnError {
-  const at = failure.message.indexOf(tlsAdvice);
+  const at = Math.max(...[tlsAdvice, certificateAdvice].map((advice) => failure.message.indexOf(advice)));
   if (at < 0) return failure;
   const message = `the upload was interrupted: ${failure.message.slice(0, at)}; try again`;
   return new CairnError(failure.code, message, { cause: failure.cause });

@@ -19,7 +19,13 @@ import { accessWarnings } from '../config/access-warnings.js';
 import type { ServerConfig } from '../config/config.js';
 import { followIssuers, type ReadIssuers } from '../config/follow-issuers.js';
 import { newTaskRunner, type Runtime } from '../config/runtime.js';
-import { accessCheck, credentialsCheck, issuersReloadCheck, lockoutCheck } from '../health/access-check.js';
+import {
+  accessCheck,
+  clientAccountCheck,
+  credentialsCheck,
+  issuersReloadCheck,
+  lockoutCheck,
+} from '../health/access-check.js';
 import { HealthMonitor } from '../health/health-monitor.js';
 import { quotaCheck } from '../health/quota-check.js';
 import { newSharedNumbers } from '../threads/shared-numbers.js';
@@ -171,6 +177,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   monitor.add(accessCheck(ownAccounts.issuers, auditLog));
   monitor.add(credentialsCheck(ownAccounts));
   monitor.add(lockoutCheck(ownAccounts.failures));
+  if (config.tls?.clientAccount !== undefined) monitor.add(clientAccountCheck(ownAccounts, config.tls.clientAccount));
   const health = await composeHealth({ ...base, cache, scrub, lastWorkerDeathAt });
   const tokens = new TransportTokens({ clock, random, nodeId: Buffer.from(random.bytes(2)).readUInt16BE() });
   const metrics = createMetrics({

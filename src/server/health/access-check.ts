@@ -47,6 +47,22 @@ export function lockoutCheck(failures: Pick<FailedLogins, 'lockouts'>): HealthCh
   };
 }
 
+/** Reports that the account of `--tls-client-account` does not exist. Another check reports unavailable metadata. */
+export function clientAccountCheck({ accountStore }: Pick<Accounts, 'accountStore'>, name: string): HealthCheck {
+  const message = `the account ${JSON.stringify(name)} of --tls-client-account does not exist: certificates are refused`;
+  const advice = 'create it with `cairn user add`, or correct the flag';
+  return {
+    part: 'server',
+    async read() {
+      const isMissing = await accountStore.get(name).then(
+        (account) => account === undefined,
+        () => false,
+      );
+      return isMissing ? [{ code: 'client_account_missing', state: 'degraded', message, advice }] : [];
+    },
+  };
+}
+
 export function issuersReloadCheck(reload: Pick<Task, 'isRetrying'>): HealthCheck {
   const message = 'the file of --oidc is invalid or missing: the earlier rules stay in effect';
   const advice = "correct the file; the server's log has the cause";

@@ -9,7 +9,7 @@ import { refuseWeak } from '../../api/auth/password-check.js';
 import { passwordCost } from '../../api/auth/password-hasher.js';
 import { unrestrictedPrincipal } from '../../api/auth/principal.js';
 import { systemClock } from '../../base/clock.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorCode, withMessage } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { systemRandom } from '../../base/random.js';
 import type {
@@ -42,10 +42,13 @@ export async function withOfflineAccounts<T>(
       `the accounts of ${data} belong to a Raft group: an admin must change them through a running server`,
     );
   }
-  if (!make && !(await nodeFileSystem.list(data)).includes('meta')) {
-    throw new CairnError('not_found', `${data} is not a data directory with accounts`);
-  }
-  const directory = await openStoreFile({ fs: nodeFileSystem, directory: data, random: systemRandom });
+  const hasMetadata = (await nodeFileSystem.list(data)).includes('meta');
+  if (!make && !hasMetadata) throw new CairnError('not_found', `${data} is not a data directory with accounts`);
+  const opening = openStoreFile({ fs: nodeFileSystem, directory: data, random: systemRandom });
+  const directory = await opening.catch((error: unknown) => {
+    if (!hasMetadata || errorCode(error) !== 'failed_precondition') throw error;
+    throw withMessage(error, `${(error as Error).message}; while a server runs, log in to it and omit --data`);
+  });
   try {
     return await withAccounts(data, work);
   } finally {

@@ -29,7 +29,9 @@ export function localForms(store: Pick<BlobStore, 'stat'>, records: FormRecords)
       });
     },
     readFrames: (pieces, buffers) =>
-      concurrently(pieces, limits.batchConcurrencyMax, undefined, (piece) => readPiece(records, piece, buffers).catch(lossIn)),
+      concurrently(pieces, limits.batchConcurrencyMax, undefined, (piece) =>
+        readPiece(records, piece, buffers).catch(lossIn),
+      ),
   };
 }
 

@@ -68,11 +68,22 @@ it('sends the same frames with and without the fast path', async () => {
     await flipByte((await blobFileOf(server.data, contents[1]!))!, 9);
     const absent = digestBlob(Buffer.from('absent'));
     const pieces = [absent, digests[1]!, digests[2]!, digests[3]!].map((digest) => ({ digest, start: 0 }));
-    const found = await (await client.copies()).readFrames([...pieces, { digest: digests[0]!, start: limits.readBytesMax }]);
-    return found.map((piece) => (piece instanceof Error ? piece.code : piece?.map((frame) => formatHash(hashBytes(frame)))));
+    const found = await (await client.copies()).readFrames([
+      ...pieces,
+      { digest: digests[0]!, start: limits.readBytesMax },
+    ]);
+    return found.map((piece) =>
+      piece instanceof Error ? piece.code : piece?.map((frame) => formatHash(hashBytes(frame))),
+    );
   };
   const general = await read({ fastPath: false });
-  expect(general.map((piece) => (Array.isArray(piece) ? piece.length : piece))).toEqual([undefined, 'corrupt', 1, 4, 16]);
+  expect(general.map((piece) => (Array.isArray(piece) ? piece.length : piece))).toEqual([
+    undefined,
+    'corrupt',
+    1,
+    4,
+    16,
+  ]);
   expect(await read({ workers: 1 })).toEqual(general);
 });
 

@@ -123,6 +123,11 @@ it('accepts the example in the manual', async () => {
   expect(await settings(example!)).toMatchObject({ data: '/var/lib/cairn' });
 });
 
+it('names YAML as the cause', async () => {
+  path = join(directory, 'bazel-remote.yaml');
+  await expect(settings('dir: /var/cache\n')).rejects.toThrow('TOML, not YAML');
+});
+
 it('rejects a missing file', () => {
   expect(() => applyConfigFile(new Command(), join(directory, 'none'))).toThrow(/none cannot be read/);
 });

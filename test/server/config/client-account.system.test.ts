@@ -78,6 +78,19 @@ it('is not open to all while there are no accounts', async () => {
   expect(await callerWith(await start(await testDirectory(), 0)).status('PUT', '/cache/open/key')).toBe(401);
 });
 
+it('names what an operator has got wrong', async () => {
+  const { data, root } = await directoryWithAccounts();
+  const server = await startCairnServer(['--data', data, ...tlsFlags().with(-1, 'cj')]);
+  onTestFinished(async () => void (await server.stop()));
+  const cairn = (...args: string[]) => runCairn([...args, '--ca', authority.ca], { server: server.url });
+  expect((await cairn('status', '--token', root)).stdout).toContain('"cj" of --tls-client-account');
+  const { cert, key } = others.issue('ci');
+  expect((await cairn('ls', '--cert', cert, '--key', key)).stderr).toContain('may refuse the client certificate');
+  expect((await runCairn(['user', 'add', 'cj', '--no-password', '--data', data])).stderr).toContain('omit --data');
+  await cairn('user', 'add', 'cj', '--no-password', '--token', root);
+  expect((await cairn('status', '--token', root)).stdout).toContain('all is well');
+});
+
 it('is refused on a tier', async () => {
   const flags = ['--data', await testDirectory(), '--upstream', 'http://127.0.0.1:1', ...tlsFlags()];
   expect(await runCairn(['serve', ...flags])).toMatchObject({

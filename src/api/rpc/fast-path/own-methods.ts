@@ -43,7 +43,9 @@ export function ownMethods(deps: BlobDeps & MainThreadDeps): FastPathMethod[] {
   ];
   const forms = deps.copies?.forms;
   if (forms !== undefined) {
-    blobMethods.push(fastPathMethod(CopyService.method.readFrames, (call, messages) => serveReadFrames(forms, call, messages)));
+    blobMethods.push(
+      fastPathMethod(CopyService.method.readFrames, (call, messages) => serveReadFrames(forms, call, messages)),
+    );
   }
   if (deps.kv === undefined) return blobMethods;
   const calls = metaCalls(deps.kv);

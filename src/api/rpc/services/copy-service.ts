@@ -101,9 +101,15 @@ export function copyService(deps: CopyServiceDeps): ServiceImpl<typeof CopyServi
 
 /** Charges the call with their bytes. */
 export function requestedPieces(request: ReadFramesRequest, held: Pick<HeldBytes, 'take'> | undefined): BlobPiece[] {
-  const pieces = request.pieces.map(({ digest, start }) => ({ digest: fromDigestMessage(digest), start: Number(start) }));
+  const pieces = request.pieces.map(({ digest, start }) => ({
+    digest: fromDigestMessage(digest),
+    start: Number(start),
+  }));
   if (pieces.some(({ digest, start }) => start >= digest.size || start % limits.readBytesMax !== 0)) {
-    throw new CairnError('invalid_argument', `a piece must start within its blob, at a multiple of ${limits.readBytesMax}`);
+    throw new CairnError(
+      'invalid_argument',
+      `a piece must start within its blob, at a multiple of ${limits.readBytesMax}`,
+    );
   }
   const bytes = checkedTotal(pieces.map((piece) => pieceEnd(piece) - piece.start));
   held?.take(bytes);
