@@ -124,7 +124,7 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
   'ranges-by-name': (directory) =>
     rangesByName(
       directory,
-      quick ? { ...briefly, namesCount: 8 } : { mebibytes: 256, namesCount: 1000, seconds: 1 },
+      quick ? { ...briefly, namesCount: 8 } : { mebibytes: 256, namesCount: 1000, seconds: 2 },
       effort,
     ),
   'proven-reads': (directory) => provenReads(directory, quick ? 4 : 512, quick ? 64 : 4096, effort),

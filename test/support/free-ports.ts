@@ -3,7 +3,8 @@
 
 import { createServer } from 'node:net';
 
-const first = 10_000;
+/** `fetch` and browsers refuse to connect to certain ports, of which 10080 is the highest. */
+const first = 10_081;
 const end = 32_000;
 /** Test files run in concurrent processes, so each process starts at a different port. */
 let next = first + ((process.pid * 7919) % (end - first));
