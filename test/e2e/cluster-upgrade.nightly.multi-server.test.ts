@@ -84,17 +84,19 @@ describeWith('a group of the last release', 'the whole git history', findRelease
       const group = await RaftProcesses.start(directory, 3, { program: await compileRelease(release) });
       const { urls } = group;
       const load = new ClusterLoad({ urls, directory, seed: 1, isUp: (url) => group.urls.includes(url) });
+      const logs: string[] = [];
       try {
         group.program = undefined;
         for (const name of group.names) {
           await storeBlobs(group.urlOf(name)!, load.ledger);
-          await group.kill(name, 'SIGTERM');
+          logs.push(`${name} before its upgrade:\n${await group.kill(name, 'SIGTERM')}`);
           await group.start(name);
           await group.settled();
         }
         await load.end();
         for (const url of urls) expect(await findMissing(url, load.ledger, directory)).toEqual([]);
-        expect(load.ledger.troubles).toEqual([]);
+        logs.push(...group.names.map((name) => `${name}:\n${group.log(name)}`));
+        expect(load.ledger.troubles, logs.join('\n')).toEqual([]);
       } finally {
         await load.end();
         await group.stop();

@@ -139,11 +139,12 @@ export class RaftProcesses {
     this.#running.set(name, await startAlone([...flags, ...known, ...own], { program: this.program }));
   }
 
-  /** Ends the process, by default with SIGKILL. */
-  async kill(name: string, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
+  /** Ends the process, by default with SIGKILL, and returns its log. */
+  async kill(name: string, signal: NodeJS.Signals = 'SIGKILL'): Promise<string> {
     const process = this.#running.get(name);
     this.#running.delete(name);
     await process?.stop(signal);
+    return process?.stderr() ?? '';
   }
 
   /** SIGSTOP simulates a hang: connections stay open, but the server does not respond. */
