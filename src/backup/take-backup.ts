@@ -12,7 +12,6 @@ import { allRows } from '../meta/all-rows.js';
 import { currentRevision } from '../meta/current-revision.js';
 import { textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
-import { decodeTarget, isUnclassifiedAlias } from '../names/cache-key/target.js';
 import type { NamedTree } from '../names/tree/tree-name-rows.js';
 import type { CopyDeps, CopyProgress } from '../store/copy/copy-blobs.js';
 import { copyBlobs } from '../store/copy/copy-blobs.js';
@@ -207,7 +206,10 @@ async function findKeyed(kinds: DataKinds, keyRecords: SnapshotRows) {
   for await (const { value } of allRows(keyRecords)) {
     const blob = kinds.referenceIn(value);
     if (blob !== undefined) keyed.add(blob);
-    else if (isUnclassifiedAlias(value)) unclassified.add(decodeTarget(value).hash);
+    for (const kind of kinds.all) {
+      const kept = kind.unclassifiedIn?.(value);
+      if (kept !== undefined) unclassified.add(kept);
+    }
   }
   return { keyed, unclassified };
 }

@@ -9,7 +9,7 @@ import { blockKeys, decodeBlockVersion } from '../names/block/block-rows.js';
 import { decodeCacheKey, isCacheKey } from '../names/cache-key/cache-key.js';
 import { decodeLfsLock, lfsLockPrefix } from '../names/cache-key/lfs-locks.js';
 import { decodeLfsObject, lfsKeys, lfsPrefix, lfsRoots } from '../names/cache-key/lfs-rows.js';
-import { decodeTarget } from '../names/cache-key/target.js';
+import { decodeTarget, isUnclassifiedAlias } from '../names/cache-key/target.js';
 import { fileRoots, uploadRoots } from '../names/file/file-roots.js';
 import { decodeFileRow } from '../names/file/file-rows.js';
 import { namespacesPrefix } from '../names/namespace/namespace-catalog.js';
@@ -165,6 +165,7 @@ const alias: DataKind = {
   name: 'alias',
   evictable: true,
   prefixes: [],
+  unclassifiedIn: (value) => (isUnclassifiedAlias(value) ? decodeTarget(value).hash : undefined),
   async *list(store) {
     for await (const record of store.keyRecords())
       if (!isCacheKey(record.value.length)) yield hashHex(toHash(record.key));

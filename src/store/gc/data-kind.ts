@@ -35,6 +35,8 @@ export interface DataKind {
   roots?(deps: RootDeps): RootKind[];
   /** The blob that a key record references, if the record is of this kind. */
   referenceIn?(keyRecord: Uint8Array): BlobHash | undefined;
+  /** The blob that a key record keeps from eviction until the operator allows that, if the record is of this kind. */
+  unclassifiedIn?(keyRecord: Uint8Array): BlobHash | undefined;
   list(store: StoreView): AsyncIterable<string>;
   /** The named item's contents; undefined if it does not exist. Absent for kinds not restored by copying. */
   select?(store: StoreView, name: string): Promise<Selection | undefined>;
