@@ -115,7 +115,7 @@ async function copySnapshot(deps: TakeBackupDeps, cluster: string): Promise<Copi
   const metadata = await storePages(backedUpRows(kinds, source.kv, await currentRevision(source.kv)), ofMetadata);
   const keyRecords = await storePages(source.keyRecords(), ofKeyRecords);
   const listed = new HashSet();
-  const { gaps, unreadable: failed } = await copyListed(
+  const { gaps, failures } = await copyListed(
     deps,
     recording(source.list({ collectableOnly: false }), listed, ofBlobs),
     listed,
@@ -141,7 +141,8 @@ async function copySnapshot(deps: TakeBackupDeps, cluster: string): Promise<Copi
   const forgets = incomplete.every(({ isUnreadable }) => !isUnreadable) && (await source.isCache());
   const needed = { has: (hash: BlobHash) => !forgets || named.has(hash) || unclassified.has(hash) };
   const { carried, lost } = await findDamaged(deps, gaps, { listed, present, reachable, needed });
-  const unreadable = failed.filter(needed.has);
+  // The cache keeps a blob that its disk has merely failed to read.
+  const unreadable = failures.filter(({ hash, isDamaged }) => !isDamaged || needed.has(hash)).map(({ hash }) => hash);
   const isStandalone = (hash: BlobHash) =>
     (listed.has(hash) && !listedCollectable.has(hash)) || carried.standalone.has(hash);
   const lacking = new Set(incomplete.map(({ blob }) => blob && hashKey(blob)));
@@ -170,11 +171,11 @@ async function copyListed(
   listed: HashSet,
 ) {
   const gaps: Digest[] = [];
-  const unreadable: BlobHash[] = [];
+  const failures: { readonly hash: BlobHash; readonly isDamaged: boolean }[] = [];
   const onLost: CopyDeps['onLost'] = (blob, error) => {
     gaps.push(blob);
     // A missing blob was deleted after it was listed, unless `findDamaged` finds it.
-    if (error !== undefined) unreadable.push(blob.hash);
+    if (error !== undefined) failures.push({ hash: blob.hash, isDamaged: error.code === 'corrupt' });
   };
   const copy = { from: source, to: repository.target, collectable: true, signal, progress, onLost } as const;
   await copyBlobs(copy, blobs);
@@ -182,10 +183,10 @@ async function copyListed(
   // Both steps read older copies, and may have found them damaged.
   const findBroken = async () => (await repository.recheckDamaged(signal)).filter(({ hash }) => listed.has(hash));
   const broken = await findBroken();
-  if (broken.length === 0) return { gaps, unreadable };
+  if (broken.length === 0) return { gaps, failures };
   await copyBlobs(copy, broken);
   const known = new Set(gaps.map(({ hash }) => hashKey(hash)));
-  if ((await findBroken()).every(({ hash }) => known.has(hashKey(hash)))) return { gaps, unreadable };
+  if ((await findBroken()).every(({ hash }) => known.has(hashKey(hash)))) return { gaps, failures };
   throw new CairnError(
     'corrupt',
     'the backup keeps finding damage in the repository: run it with --check, and then again',

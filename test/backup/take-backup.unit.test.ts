@@ -6,6 +6,7 @@ import { formatHash, hashesEqual } from '../../src/base/digest.js';
 import { CairnError } from '../../src/base/errors.js';
 import { buildTree } from '../../src/format/tree/build-tree.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
+import { encodeAlias, encodeTarget } from '../../src/names/cache-key/target.js';
 import {
   backUp,
   contentsOf,
@@ -211,6 +212,27 @@ it('reports what the server has lost, and backs up everything else', async () =>
   await original.plain.delete([damaged!]);
   expect(await restored(repository)).toEqual(await contentsOf(original.plain, original.kv));
 });
+
+it.each([
+  { cause: 'is damaged', code: 'corrupt', alias: encodeAlias, lossesCount: 0 },
+  { cause: 'meets a disk error', code: 'storage', alias: encodeAlias, lossesCount: 1 },
+  { cause: 'is damaged, and may be a git-lfs object of 0.2.0', code: 'corrupt', alias: encodeTarget, lossesCount: 1 },
+] as const)(
+  'reports $lossesCount losses if an unnamed blob of a cache $cause',
+  async ({ code, alias, lossesCount }) => {
+    const original = await openOriginal();
+    const { digest } = await original.store.write(Buffer.from('an output'));
+    const adapt = (source: BackupSource): BackupSource => ({
+      ...source,
+      isCache: async () => true,
+      readSmall: () => Promise.reject(new CairnError(code, 'the read failed')),
+      async *keyRecords() {
+        yield { key: digest.hash, value: alias(digest) };
+      },
+    });
+    expect((await backUp(original, await openRepositoryIn(), { adapt })).losses).toHaveLength(lossesCount);
+  },
+);
 
 it('rejects a repository that holds other data', async () => {
   const [original, other] = [await openOriginal(), await openOriginal()];
