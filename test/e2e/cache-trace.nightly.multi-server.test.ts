@@ -136,7 +136,9 @@ async function expectFull(urls: readonly string[], { cacheBytes, client }: Build
 itChaos('one server refuses nothing, and serves no wrong byte', 10, (chaos) =>
   withDirectory(async (directory) => {
     const builds = new Builds(chaos, 60);
-    const flags = ['--data', join(directory, 'data'), '--cache', `${builds.cacheBytes}`, cacheDefaults.flag];
+    // A run without the checks of buffers measures memory, and so needs the default workers.
+    const workers = process.env.CAIRN_CHECK_BUFFERS ? '--workers=2' : cacheDefaults.flag;
+    const flags = ['--data', join(directory, 'data'), '--cache', `${builds.cacheBytes}`, workers];
     const installed = { ownProcess: true, program: join(projectRoot, 'bin/cairn'), node: process.execPath };
     let server = await startCairnServer(flags, installed);
     try {
