@@ -43,7 +43,7 @@ export function parseHash(text: string): BlobHash {
   throw new CairnError('invalid_argument', `invalid digest ${JSON.stringify(text)}: expected blake3:<64 hex digits>`);
 }
 
-/** Undefined unless the text is 64 hex digits. A regular expression would take longer to check them than this takes in all. */
+/** Undefined unless the text is 64 hex digits. It checks them as it decodes them, which is faster than a regular expression. */
 export function hashOfHex(hex: string): BlobHash | undefined {
   if (hex.length !== 2 * hashLength) return undefined;
   const hash = new Uint8Array(hashLength);

@@ -47,8 +47,8 @@ export function openNodeTransport(
   clock: Clock = systemClock,
   random: Random = systemRandom,
 ): ClientTransport {
-  const getsCertificate = options.cert !== undefined;
-  const addresses = [urls].flat().map((url) => withProxy({ ...checkedAddressOf(url), getsCertificate }));
+  const hasClientCertificate = options.cert !== undefined;
+  const addresses = [urls].flat().map((url) => withProxy({ ...checkedAddressOf(url), hasClientCertificate }));
   const servers = addresses.map((address) => new Server(address, clock, options));
   const { retryCount = limits.clientRetriesCount, retryIntervalMilliseconds = limits.clientRetryMilliseconds } =
     options;

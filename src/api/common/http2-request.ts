@@ -172,7 +172,8 @@ export class Http2Response extends Writable {
   override _write(bytes: Uint8Array, _encoding: string, callback: Callback): void {
     this.flushHeaders();
     if (bytes.length < limits.freedBufferBytesMin && !this.#isAhead) {
-      // Acknowledge early, so that a small response and its end are sent together. The writer may free a longer piece then.
+      // Acknowledge early, so that a small response and its end are sent together. A longer piece must wait until it is
+      // sent, because its writer may free it when it is acknowledged.
       this.#isAhead = true;
       this.http2.write(bytes, () => {
         this.#isAhead = false;

@@ -69,8 +69,8 @@ export class HttpCaller implements FileCalls {
   constructor(options: HttpCallerOptions, clock: Clock, random: Random) {
     this.#options = options;
     this.link = new Link(options.compression);
-    const getsCertificate = options.cert !== undefined;
-    const addresses = options.addresses.map((url) => withProxy({ ...addressOf(url), getsCertificate }));
+    const hasClientCertificate = options.cert !== undefined;
+    const addresses = options.addresses.map((url) => withProxy({ ...addressOf(url), hasClientCertificate }));
     this.#attempts = new Attempts(addresses, options, clock, random);
     this.#authorization = authorizationOf(options);
     this.#pool = createPool(addresses, options);

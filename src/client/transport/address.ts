@@ -12,7 +12,7 @@ export interface Address {
   /** The forward proxy through which Node reaches the server. Messages name only its host: the URL may have a password. */
   readonly proxy?: { readonly url: URL; readonly host: string };
   /** Whether the client presents a certificate to it. */
-  readonly getsCertificate?: boolean;
+  readonly hasClientCertificate?: boolean;
 }
 
 /** Parses `HOST:PORT` or a URL. Throws `invalid_argument` for anything else. */

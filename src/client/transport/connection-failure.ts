@@ -31,8 +31,8 @@ const wantsCertificate: Reason = {
 const tlsAdvice = '; if it requires TLS, try https://';
 const certificateAdvice = '; it may refuse the client certificate: check its CA and its expiry';
 const ended: Reason = {
-  describe({ host, isTls, getsCertificate }) {
-    const advice = isTls ? (getsCertificate ? certificateAdvice : '') : tlsAdvice + host;
+  describe({ host, isTls, hasClientCertificate }) {
+    const advice = isTls ? (hasClientCertificate ? certificateAdvice : '') : tlsAdvice + host;
     return `${host} closed the connection without a response${advice}`;
   },
   isPermanent: false,
