@@ -9,8 +9,8 @@ import { cacheDefaults } from '../servers.js';
 import { type Cache, type Figures, runTrace } from '../trace-run.js';
 
 const roundsCount = 4;
-/** About 25 lookups for each MiB fill a cache. */
-const fillingPerMibMax = 100;
+/** About 25 lookups for each MiB fill a cache. A tiny one takes more, because its outputs are smaller. */
+const fillingLookupsMax = (limitMib: number) => 10_000 + 100 * limitMib;
 /** Allows for the noise between runs. */
 const growthMax = 1.1;
 
@@ -31,6 +31,8 @@ export async function cacheSizes(
   try {
     for (const limitMib of limitsMib) caches.push(await start(join(directory, `${limitMib}`), limitMib, lookupsCount));
     for (const cache of caches) await fill(cache, lookupsCount);
+    // A round counts all CPU time since the last, so this one takes what a cache has spent while the others filled.
+    for (const cache of caches) await cache.run();
     for (let round = 0; round < roundsCount; round++) {
       for (const cache of caches) cache.rounds.push(await cache.run());
     }
@@ -52,7 +54,7 @@ async function start(directory: string, limitMib: number, lookupsCount: number):
 /** Runs the trace until the cache evicts, and one round more. */
 async function fill({ limitMib, server, run }: Sized, lookupsCount: number): Promise<void> {
   for (let [done, hasEvicted] = [0, false]; !hasEvicted; done += lookupsCount) {
-    if (done > fillingPerMibMax * limitMib) throw new Error(`the cache of ${limitMib} MiB evicts nothing`);
+    if (done > fillingLookupsMax(limitMib)) throw new Error(`the cache of ${limitMib} MiB evicts nothing`);
     const metrics = await (await fetch(`${server.url}/metrics`, { headers: server.headers })).text();
     hasEvicted = /^cairn_cache_evicted_blobs_total [1-9]/m.test(metrics);
     await run();
