@@ -38,6 +38,7 @@ export interface BackupSource extends CopySource, FingerprintedSource {
   list(options: { readonly collectableOnly: boolean }): AsyncIterable<Digest>;
   /** Suspends GC until the returned function is called. Calls `onLost` if the hold ends before that. */
   holdAll(onLost: () => void): Promise<() => void>;
+  /** False if in doubt: the backup then reports every damaged blob as a loss. */
   isCache(): Promise<boolean>;
 }
 

@@ -260,8 +260,12 @@ async function sourceOf(client: CairnClient, signal: AbortSignal) {
     changeToken: () => retention.changeToken({ signal }),
     fingerprints: () => retention.fingerprints({ signal }),
     holdAll: (onLost: () => void) => retention.holdParts({ all: true, signal, onLost }),
-    // Only a cache has leases.
-    isCache: async () => (await retention.extendLease([emptyDigest], { signal })).keptUntil !== undefined,
+    // Only a cache grants leases. A server that refuses writes grants none, and its backup must still succeed.
+    isCache: () =>
+      retention.extendLease([emptyDigest], { signal }).then(
+        ({ keptUntil }) => keptUntil !== undefined,
+        () => false,
+      ),
   };
 }
 
