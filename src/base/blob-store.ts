@@ -163,7 +163,7 @@ export interface BlobHandle {
    * Present only if the blob is stored compressed. Like `read`, but returns zstd frames that decompress to the range.
    * Stored frames are returned unchanged, so a range that starts and ends at multiples of 64 KiB costs no compression.
    */
-  readCompressed?(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array>;
+  readCompressed?: ((range: ByteRange, scratch?: Uint8Array) => Promise<Uint8Array>) | undefined;
   /** A hint that the next reads cover this range in order, so that a store with slow reads can prefetch it. */
   readonly willRead?: ((range: ByteRange) => void) | undefined;
   /** Set if the bytes arrive over a slow link: a longer read would keep a client waiting in silence. */

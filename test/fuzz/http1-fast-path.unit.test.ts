@@ -43,7 +43,7 @@ function fuzzedRequest(random: SeededRandom): Uint8Array {
 
 async function feed(serve: (socket: Socket) => void, bytes: Uint8Array): Promise<void> {
   const socket = new Duplex({ read() {}, write: (_piece, _encoding, done) => done() });
-  serve(Object.assign(socket, { setTimeout() {}, destroySoon() {} }) as unknown as Socket);
+  serve(Object.assign(socket, { destroySoon() {} }) as unknown as Socket);
   socket.push(bytes);
   await nextTurn();
   socket.destroy();

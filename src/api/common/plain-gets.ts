@@ -31,7 +31,7 @@ interface AdmittedHeaders extends Pick<PlainGet, 'headers'> {
 }
 
 /** A path of the characters that RFC 3986 allows in one, so without a query. */
-const requestLine = new RegExp(`^GET (/[\\w%/.~!$&'()*+,;=:@-]{0,${limits.plainPathBytesMax}}) HTTP/1\\.1\r\n`);
+const requestLine = /^GET (\/[\w%/.~!$&'()*+,;=:@-]*) HTTP\/1\.1\r\n/;
 /** Matches a whole header line before the final blank line, with the line break before it. 15 digits always fit a JavaScript number exactly. */
 const rangeLine = /\r\nrange: ?bytes=(\d{1,15})-(\d{1,15})(?=\r\n(?!$))/i;
 /** Header lines that all servers and proxies parse alike, with no bytes after them. This prevents request smuggling. */
@@ -39,10 +39,12 @@ const headerLines = /^(?:[!#$%&'*+.^_`|~0-9A-Za-z-]+:[\t\x20-\x7e]*\r\n)+\r\n$/;
 /** Headers that announce a body or change how the response begins. */
 const otherFraming = ['content-length', 'transfer-encoding', 'expect', 'upgrade', 'trailer', 'te'];
 
+/** How often a connection is checked within the time for which it may be idle. */
+const idleChecksMax = 8;
+
 export class PlainGets {
-  readonly #sockets = new Set<Socket>();
-  /** Sockets with a request in flight. */
-  readonly #busy = new Set<Socket>();
+  /** Each socket, with a function that closes it unless it has a request in flight. */
+  readonly #sockets = new Map<Socket, () => void>();
   #isDraining = false;
 
   /** `handOver` gets sockets with their unserved bytes. A listener's exception closes the socket. */
@@ -54,10 +56,10 @@ export class PlainGets {
 
   serve(socket: Socket): void {
     let admitted: AdmittedHeaders | undefined;
-    let isFirst = true;
+    let [isFirst, isBusy, idleChecks] = [true, false, 0];
     const fail = (error: unknown) => {
       this.onException(error);
-      this.#busy.delete(socket);
+      isBusy = false;
       socket.destroy();
     };
     const onData = (piece: Buffer) => {
@@ -68,10 +70,11 @@ export class PlainGets {
       }
     };
     const take = (piece: Buffer) => {
-      if (this.#busy.has(socket)) return;
+      idleChecks = 0;
+      if (isBusy) return;
       const text = piece.toString('latin1');
       const line = requestLine.exec(text);
-      const path = line?.[1];
+      const path = line === null || line[1]!.length > limits.plainPathBytesMax ? undefined : line[1];
       const { range, lines } = withoutRange(text, line?.[0].length ?? 0);
       if (path !== undefined && lines !== admitted?.lines) admitted = this.#admit(lines);
       // Backpressure from a client that reads slowly is left to Node's server.
@@ -93,11 +96,11 @@ export class PlainGets {
       socket.unshift(piece);
     };
     const awaitServed = async (piece: Buffer, serving: Promise<boolean>) => {
-      this.#busy.add(socket);
+      isBusy = true;
       // The request stays in the socket's buffer meanwhile, so a half-close by the client does not end the socket.
       const isServed = await serving;
       if (isServed) socket.read(piece.length);
-      this.#busy.delete(socket);
+      [isBusy, idleChecks] = [false, 0];
       if (!isServed) leave();
       else if (this.#isDraining) socket.destroySoon();
       else socket.resume();
@@ -114,17 +117,20 @@ export class PlainGets {
       });
     };
     const onOver = () => {
-      if (!this.#busy.has(socket)) socket.destroySoon();
+      if (!isBusy) socket.destroySoon();
     };
     const onError = () => {};
     const release = () => {
       this.#sockets.delete(socket);
-      socket.off('data', onData).off('end', onOver).off('timeout', onOver).off('error', onError).off('close', release);
-      socket.setTimeout(0);
+      socket.off('data', onData).off('end', onOver).off('error', onError).off('close', release);
+      clearInterval(idleTimer);
     };
-    this.#sockets.add(socket);
-    socket.on('data', onData).on('end', onOver).on('timeout', onOver).on('error', onError).on('close', release);
-    socket.setTimeout(limits.idleConnectionMillisecondsMax);
+    this.#sockets.set(socket, onOver);
+    socket.on('data', onData).on('end', onOver).on('error', onError).on('close', release);
+    // The socket's own timeout would be restarted at every read and write.
+    const idleTimer = setInterval(() => {
+      if (++idleChecks > idleChecksMax) onOver();
+    }, limits.idleConnectionMillisecondsMax / idleChecksMax).unref();
   }
 
   #admit(lines: string): AdmittedHeaders | undefined {
@@ -136,7 +142,7 @@ export class PlainGets {
   /** Closes each connection after its current response. */
   drain(): void {
     this.#isDraining = true;
-    for (const socket of this.#sockets) if (!this.#busy.has(socket)) socket.destroySoon();
+    for (const closeIfIdle of this.#sockets.values()) closeIfIdle();
   }
 }
 

@@ -42,32 +42,18 @@ export function contentResponse(exchange: Exchange, random: Random, content: Con
   const ranges = isHead ? undefined : requestedRanges(exchange, tag, size);
   if (ranges === undefined) {
     const parts = isHead ? [] : [{ start: 0, end: size }];
-    return { status: 200, headers: wholeHeaders(content), parts };
+    return { status: 200, headers: { 'content-type': contentType, 'content-length': size, ...headers }, parts };
   }
   if (ranges.length === 1) {
     const [range] = ranges as [ByteRange];
-    return { status: 206, headers: rangeHeaders(content, range), parts: [range] };
+    const framing = { 'content-length': partBytes(range), 'content-range': contentRange(range, size) };
+    return { status: 206, headers: { 'content-type': contentType, ...framing, ...headers }, parts: [range] };
   }
   const boundary = uniqueName(random);
   const parts = multipart(ranges, size, contentType, boundary);
   const length = parts.reduce((sum, part) => sum + partBytes(part), 0);
   const type = `multipart/byteranges; boundary=${boundary}`;
   return { status: 206, headers: { ...headers, 'content-type': type, 'content-length': length }, parts };
-}
-
-/** The headers of a 200 response. */
-export function wholeHeaders({ size, contentType, headers }: Content): ResponseHeaders {
-  return { 'content-type': contentType, 'content-length': size, ...headers };
-}
-
-/** The headers of a 206 response with one range. */
-export function rangeHeaders({ size, contentType, headers }: Content, range: ByteRange): ResponseHeaders {
-  return {
-    'content-type': contentType,
-    'content-length': partBytes(range),
-    'content-range': contentRange(range, size),
-    ...headers,
-  };
 }
 
 function partBytes(part: Part): number {

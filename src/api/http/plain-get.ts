@@ -15,9 +15,9 @@ import { clientOf, type ProxyDeps } from '../auth/connection.js';
 import { anonymousPrincipal, type Permission, type Principal } from '../auth/principal.js';
 import type { CallObserver, OtherCall } from '../common/call-log.js';
 import type { PlainGet } from '../common/plain-gets.js';
-import { rangeHeaders, wholeHeaders } from './content-response.js';
+import { contentRange } from './byte-ranges.js';
+import type { Content } from './content-response.js';
 import { blobContent, plainView } from './read-blob.js';
-import type { ResponseHeaders } from './response.js';
 import type { FoundRange, Router } from './router.js';
 import { isShort, type RangeRequest, readShortRange, shortScratchBytes } from './short-range.js';
 
@@ -111,31 +111,28 @@ function serveNow(deps: PlainGetDeps, request: PlainRequest): boolean {
     returnBuffer(memory);
     return false;
   }
-  const headers = wholeHeaders(blobContent(request, toDigest(hash, size), plainView));
-  send(deps, request, { status: '200 OK', headers, memory, body: { start: headBytesMax, end: headBytesMax + size } });
+  const content = blobContent(request, toDigest(hash, size), plainView);
+  send(deps, request, { content, memory, body: { start: headBytesMax, end: headBytesMax + size } });
   return true;
 }
 
 /** Serves a short range, or a whole blob that is no longer. Returns false on any error. */
 async function serveOpened(deps: PlainGetDeps, request: PlainRequest): Promise<boolean> {
   const { route } = request;
-  const isWhole = request.range === fullRange;
   let memory: Uint8Array | undefined;
   let response: PlainResponse;
   try {
     const opened = await route.openRange(request, ...route.parts);
     if (opened === undefined) return false;
     const { content, source } = opened;
-    const range = isWhole ? { start: 0, end: content.size } : request.range;
+    const range = request.range === fullRange ? { start: 0, end: content.size } : request.range;
     if (range.end > content.size || !isShort(range)) {
       await source.close?.();
       return false;
     }
     memory = takeBuffer(headBytesMax + shortScratchBytes(content.size));
     const body = placeIn(memory, await readShortRange(source, range, memory.subarray(headBytesMax)));
-    response = isWhole
-      ? { status: '200 OK', headers: wholeHeaders(content), memory, body }
-      : { status: '206 Partial Content', headers: rangeHeaders(content, range), memory, body };
+    response = { content, memory, body };
   } catch {
     if (memory !== undefined) returnBuffer(memory);
     return false;
@@ -153,35 +150,32 @@ function placeIn(memory: Uint8Array, bytes: Uint8Array): ByteRange {
 }
 
 interface PlainResponse {
-  readonly status: string;
-  /** Their values are printable ASCII, and no lists. */
-  readonly headers: ResponseHeaders;
+  /** The values of its headers are printable ASCII, and no lists. */
+  readonly content: Content;
   /** Returns to the pool when the socket has finished with it. */
   readonly memory: Uint8Array;
   /** The position of the body in `memory`; at least `headBytesMax` from its start. */
   readonly body: ByteRange;
 }
 
-function send(deps: PlainGetDeps, request: PlainRequest, { status, headers, memory, body }: PlainResponse): void {
+function send(deps: PlainGetDeps, request: PlainRequest, { content, memory, body }: PlainResponse): void {
   const { clock, authorizer } = deps;
   const { socket, principal, started } = request;
   const bytesOut = body.end - body.start;
   // The id is taken here, not in the callback, because it names the current trace.
   const id = deps.nextCallId();
-  let head = `HTTP/1.1 ${status}\r\n`;
-  for (const name in headers) head += `${name}: ${headers[name]}\r\n`;
-  head += `Date: ${dateOf(clock.now())}\r\n${keepAlive}`;
+  const head = headOf(content, request.range, clock.now());
   const start = body.start - head.length;
   assert(start >= 0, 'the head fits in front of the body');
   const response = Buffer.from(memory.buffer, memory.byteOffset + start, body.end - start);
   response.write(head, 'latin1');
   let failure: OtherCall['code'] = 'canceled';
   let stopWatching: (() => void) | undefined;
-  socket.write(response, (error) => {
+  const isSent = write(socket, response, (hasFailed) => {
     returnBuffer(memory);
     stopWatching?.();
     const { peer } = clientOf(deps, request);
-    const code = error ? failure : 'ok';
+    const code = hasFailed ? failure : 'ok';
     const milliseconds = clock.monotonic() - started;
     deps.onCall({
       id,
@@ -196,7 +190,7 @@ function send(deps: PlainGetDeps, request: PlainRequest, { status, headers, memo
       milliseconds,
     });
   });
-  if (socket.writableLength === 0) return;
+  if (isSent) return;
   const abortWith = (code: typeof failure) => () => {
     failure = code;
     socket.destroy();
@@ -209,11 +203,35 @@ function send(deps: PlainGetDeps, request: PlainRequest, { status, headers, memo
   };
 }
 
-let [dateSecond, date] = [-1, ''];
+/**
+ * Calls `onEnd` when the socket has finished with the bytes, and returns whether that was at once. It usually is without
+ * TLS, and a callback would then cost the socket a tick.
+ */
+function write(socket: Socket, bytes: Uint8Array, onEnd: (hasFailed: boolean) => void): boolean {
+  const isPlain = !('encrypted' in socket);
+  if (isPlain) socket.write(bytes);
+  const hasEnded = isPlain && socket.writableLength === 0;
+  if (hasEnded) onEnd(!socket.writable);
+  else socket.write(isPlain ? '' : bytes, (error) => onEnd(Boolean(error)));
+  return hasEnded;
+}
+
+function headOf({ size, contentType, headers }: Content, range: ByteRange, now: number): string {
+  let head =
+    range === fullRange
+      ? `HTTP/1.1 200 OK\r\ncontent-type: ${contentType}\r\ncontent-length: ${size}`
+      : `HTTP/1.1 206 Partial Content\r\ncontent-type: ${contentType}\r\ncontent-length: ${range.end - range.start}\r\ncontent-range: ${contentRange(range, size)}`;
+  for (const name in headers) head += `\r\n${name}: ${headers[name]}`;
+  return head + lastLinesAt(now);
+}
+
+let [lastLinesSecond, lastLines] = [-1, ''];
 
 /** Formats the date at most once a second. */
-function dateOf(now: number): string {
+function lastLinesAt(now: number): string {
   const second = Math.floor(now / 1000);
-  if (second !== dateSecond) [dateSecond, date] = [second, dateAt(now).toUTCString()];
-  return date;
+  if (second !== lastLinesSecond) {
+    [lastLinesSecond, lastLines] = [second, ['', `Date: ${dateAt(now).toUTCString()}`, keepAlive].join('\r\n')];
+  }
+  return lastLines;
 }

@@ -126,7 +126,9 @@ function isExpected({ size }: Digest, view: BlobView): boolean {
 
 export function blobContent(request: Pick<Exchange, 'account'>, { hash, size }: Digest, view: BlobView): Content {
   const tag = blobTag(hash);
-  const headers = { 'accept-ranges': 'bytes', ...immutableHeaders(request, tag), ...view.headers };
+  const headers = immutableHeaders(request, tag);
+  headers['accept-ranges'] = 'bytes';
+  for (const name in view.headers) headers[name] = view.headers[name]!;
   return { size, tag, contentType: view.contentType, headers };
 }
 
@@ -143,7 +145,11 @@ function blobResponse(exchange: Exchange, random: Random, digest: Digest, view: 
   return { status: 200, headers: encoded, parts: [{ start: 0, end: size }] };
 }
 
-export function immutableHeaders({ account }: Pick<Exchange, 'account'>, tag: string): ResponseHeaders {
+/** Returns a new object. */
+export function immutableHeaders(
+  { account }: Pick<Exchange, 'account'>,
+  tag: string,
+): Record<string, ResponseHeaders[string]> {
   return {
     etag: tag,
     // A response to an account must stay out of shared caches.

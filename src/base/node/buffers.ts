@@ -33,7 +33,7 @@ export function takeBuffer(length: number): Uint8Array {
 
 /** Capacities are powers of two and the values halfway between them, so that buffers of similar lengths match. */
 function memoryFor(length: number): ArrayBuffer {
-  const step = 2 ** (30 - Math.clz32(length));
+  const step = 1 << (30 - Math.clz32(length));
   const capacity = Math.ceil(length / step) * step;
   let index = idle.length - 1;
   while (index >= 0 && idle[index]!.byteLength !== capacity) index--;

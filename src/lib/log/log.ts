@@ -139,9 +139,9 @@ export class Log {
   }
 
   /** A synchronous `openRecord` for small records in the page cache. Undefined, also on error, if it cannot be used. */
-  openRecordNow(at: LogPosition, lengthHint: number): RecordReader | undefined {
+  openRecordNow(at: LogPosition, lengthHint: number, scratch?: Uint8Array): RecordReader | undefined {
     const segment = this.#segments.get(at.segment);
-    return segment && RecordReader.openNow(segment, at.offset, lengthHint);
+    return segment && RecordReader.openNow(segment, at.offset, lengthHint, scratch);
   }
 
   /** Visits all records of a sealed segment in order. Damaged stretches are skipped to the next valid record. */

@@ -71,22 +71,28 @@ export class RecordReader {
 
   /**
    * A synchronous `open` that takes its own reference to the segment. Undefined unless one synchronous read yields the
-   * record's head; the caller must then use `open`.
+   * record's head; the caller must then use `open`. A record that is read into `scratch` allows only `copyNow`.
    */
-  static openNow(segment: RecordSource, offset: number, lengthHint: number): RecordReader | undefined {
+  static openNow(
+    segment: RecordSource,
+    offset: number,
+    lengthHint: number,
+    scratch?: Uint8Array,
+  ): RecordReader | undefined {
     const { saltChecksum, file } = segment;
     const length = firstReadBytes(segment, offset, lengthHint);
     if (file.readNow === undefined || saltChecksum === undefined || length > limits.promptReadBytesMax)
       return undefined;
-    const bytes = takeBuffer(length);
+    const bytes = scratch?.subarray(0, length) ?? takeBuffer(length);
+    const lent = scratch === undefined ? bytes : undefined;
     const header = file.readNow(bytes, offset) === length ? validHead(bytes, segment, offset) : undefined;
     if (header === undefined) {
-      returnBuffer(bytes);
+      if (lent !== undefined) returnBuffer(lent);
       return undefined;
     }
     segment.acquire();
     const reader = new RecordReader(segment, offset, header, bytes);
-    reader.#lent = bytes;
+    reader.#lent = lent;
     return reader;
   }
 

@@ -35,9 +35,9 @@ export class SegmentFiles {
   }
 
   /** As `Log.openRecordNow`. */
-  openRecordNow(at: LogPosition, lengthHint: number): RecordReader | undefined {
+  openRecordNow(at: LogPosition, lengthHint: number, scratch?: Uint8Array): RecordReader | undefined {
     const segment = this.#opened.get(at.segment);
-    return segment && RecordReader.openNow(segment, at.offset, lengthHint);
+    return segment && RecordReader.openNow(segment, at.offset, lengthHint, scratch);
   }
 
   async #pin(id: number): Promise<Segment> {

@@ -98,7 +98,7 @@ export class LocalStore implements BlobStore {
     this.#locator = {
       find: (hash) => this.#findBlob(hash),
       openRecord: (at, lengthHint) => log.openRecord(at, lengthHint),
-      openRecordNow: (at, lengthHint) => log.openRecordNow(at, lengthHint),
+      openRecordNow: (at, lengthHint, scratch) => log.openRecordNow(at, lengthHint, scratch),
       openLarge: (name, expected) => files.acquire(name, expected),
       closeLarge: (file) => files.release(file),
       openFiles,

@@ -66,7 +66,8 @@ export class MeteredStore extends ForwardingStore {
       throw error;
     }
     const milliseconds = clock.monotonic() - start;
-    observe({ name, milliseconds, ...outcomeOf(result) });
+    const { outcome, bytes, found, missing } = outcomeOf(result);
+    observe({ name, milliseconds, outcome, bytes, found, missing });
     return result;
   }
 
@@ -77,7 +78,7 @@ export class MeteredStore extends ForwardingStore {
       (stats) => {
         let missing = 0;
         for (const stat of stats) if (stat === undefined) missing++;
-        return { ...nothing, found: stats.length - missing, missing };
+        return { outcome: 'ok', bytes: 0, found: stats.length - missing, missing };
       },
     );
   }
@@ -90,7 +91,7 @@ export class MeteredStore extends ForwardingStore {
     );
     if (handle === undefined) return undefined;
     const metered = (range: ByteRange, read: () => Promise<Uint8Array>) =>
-      this.#metered('read', read, () => ({ ...nothing, bytes: range.end - range.start }));
+      this.#metered('read', read, () => moved(range.end - range.start));
     const readCompressed = handle.readCompressed?.bind(handle);
     return {
       digest: handle.digest,
@@ -99,9 +100,7 @@ export class MeteredStore extends ForwardingStore {
       pieceBytesMax: handle.pieceBytesMax,
       readSlice: handle.readSlice,
       read: (range, scratch) => metered(range, () => handle.read(range, scratch)),
-      ...(readCompressed && {
-        readCompressed: (range, scratch) => metered(range, () => readCompressed(range, scratch)),
-      }),
+      readCompressed: readCompressed && ((range, scratch) => metered(range, () => readCompressed(range, scratch))),
       close: () => handle.close(),
     };
   }
@@ -121,7 +120,7 @@ export class MeteredStore extends ForwardingStore {
     return this.#metered(
       'write',
       () => super.write(source, options),
-      (result) => ({ ...nothing, bytes: result.digest.size }),
+      (result) => moved(result.digest.size),
     );
   }
 
@@ -150,5 +149,6 @@ export class MeteredStore extends ForwardingStore {
   }
 }
 
+const moved = (bytes: number): Outcome => ({ outcome: 'ok', bytes, found: 0, missing: 0 });
 const oneFound: Outcome = { ...nothing, found: 1 };
 const oneMissing: Outcome = { ...nothing, missing: 1 };

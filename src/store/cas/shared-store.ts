@@ -61,7 +61,7 @@ export class SharedStore extends WorkerStore<SharedStoreDeps> {
         return row instanceof Promise ? row.then(unlessKeyRecord) : unlessKeyRecord(row);
       },
       openRecord: (at, lengthHint) => this.#segments.openRecord(at, lengthHint),
-      openRecordNow: (at, lengthHint) => this.#segments.openRecordNow(at, lengthHint),
+      openRecordNow: (at, lengthHint, scratch) => this.#segments.openRecordNow(at, lengthHint, scratch),
       openLarge: (name, expected) => openSharedLargeFile(fs, shared.directory, name, expected),
       closeLarge: (file) => file.close(),
       openFiles: this.#openFiles,

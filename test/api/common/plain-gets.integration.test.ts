@@ -1,5 +1,6 @@
 // Differential test: a client gets the same responses with and without the fast path for blob GETs.
 
+import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
@@ -330,4 +331,21 @@ describe('a range that takes a while to read', () => {
     await expect.poll(() => ports[0]!.connections()).toBe(0);
     expect([openCount, calls.length]).toEqual([0, 1]);
   });
+});
+
+it('closes a connection that has been idle for the time that its responses announce, and no sooner', async ({
+  onTestFinished,
+}) => {
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const { socket } = dial(numbers[0]!);
+  const closed = once(socket, 'close');
+  for (const _ of [1, 2, 3]) {
+    socket.write(get);
+    await Promise.race([once(socket, 'data'), closed]);
+    vi.advanceTimersByTime(limits.idleConnectionMillisecondsMax - 1);
+  }
+  expect(fastPathCount).toBe(3);
+  vi.advanceTimersByTime(limits.idleConnectionMillisecondsMax / 4);
+  await closed;
 });

@@ -29,7 +29,7 @@ export interface BlobLocator {
   /** Loads the rows into the processor's cache together, which is faster than waiting for each in `find`. */
   prefetch?(hashes: readonly BlobHash[]): void;
   /** Opens a small record synchronously. Undefined if the caller must use `openRecord`. */
-  openRecordNow(at: LogPosition, lengthHint: number): RecordReader | undefined;
+  openRecordNow(at: LogPosition, lengthHint: number, scratch?: Uint8Array): RecordReader | undefined;
   openRecord(at: LogPosition, lengthHint: number): Promise<RecordReader>;
   /** Throws `corrupt` if the file is gone or has another size. */
   openLarge(name: LargeFileName, expected: FileSize): Promise<OpenFile>;
@@ -79,6 +79,9 @@ export async function openBlob(
   }
 }
 
+/** Shared by all calls of `readBlobNow`, which is synchronous. */
+const recordScratch = new Uint8Array(limits.promptReadBytesMax);
+
 /** Implements `BlobStore.readNow`. `find` returns the blob's row if it is available synchronously. */
 export function readBlobNow(
   { openRecordNow }: Pick<BlobLocator, 'openRecordNow'>,
@@ -91,7 +94,7 @@ export function readBlobNow(
     const row = find();
     if (row === undefined || row.large || row.encoding === 'chunked') return undefined;
     if (row.size > Math.min(target.length, limits.packedBlobBytesMax)) return undefined;
-    record = openRecordNow(row, blobRecordBytes(row));
+    record = openRecordNow(row, blobRecordBytes(row), recordScratch);
     const blob = record && decodeBlobRecord(record);
     if (blob?.kind !== 'packed' || !hashesEqual(blob.digest.hash, hash)) return undefined;
     const length = record?.copyNow(target);
