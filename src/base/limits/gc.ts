@@ -1,5 +1,6 @@
 // Limits of garbage collection, eviction and other background work.
 
+const kib = 1024;
 const second = 1000;
 const minute = 60 * second;
 const hour = 60 * minute;
@@ -75,6 +76,9 @@ export const gcLimits = {
   /** Approximate LRU: the evictor lists this many blobs, and evicts the oldest fraction before it lists the next ones. */
   evictionRunBlobsCount: 16_000,
   evictionRunFraction: 1 / 8,
+  /** A blob above this size is evicted as if it had been unused for so many times longer. */
+  evictionLargeBlobBytes: 256 * kib,
+  evictionLargeAgeFactor: 1.5,
   /** Blobs that it deletes together. Waiting writes are admitted between batches. */
   evictionBatchCountMax: 256,
   /** Blobs from which it estimates what fills a cache. */

@@ -63,7 +63,7 @@ export class EvictionScan {
   #cursor: BlobHash;
   #protected: Pick<HashSet, 'has'> | undefined;
   #reserved: Pick<HashSet, 'has'> | undefined;
-  /** The blobs of the current run that have not been tried, oldest first. */
+  /** The blobs of the current run that have not been tried, in the order of their eviction. */
   #queue: SurveyedBlob[] = [];
   /** How many more of them to evict. The others are too recent, compared with those of the next run. */
   #allowance = 0;
@@ -142,8 +142,7 @@ export class EvictionScan {
       if (wantedCount === 0) break;
       // Batches grow with the vetoes, so that a run of vetoed blobs takes few two-phase deletes.
       const count = Math.min(Math.max(wantedCount, vetoed.length >> 2), limits.evictionBatchCountMax);
-      const newest = queue[Math.max(count, this.#allowance) - 1] ?? queue.at(-1)!;
-      this.#cutoff = Math.max(this.#cutoff, newest.rank);
+      for (const { rank } of queue.slice(0, Math.max(count, this.#allowance))) this.#cutoff = Math.max(this.#cutoff, rank);
       const batch = queue.splice(0, count).filter((blob) => this.#isCandidate(blob));
       // Another node may have evicted some.
       const stats = await this.deps.store.stat(batch.map(({ key }) => hashOfKey(key)));
