@@ -19,14 +19,8 @@ const [blobBytes, bytesMax] = [1000, 1_000_000];
 class ModelCache implements EvictableStore {
   readonly #random = seededRandom(1);
   readonly #clock = new ManualClock();
-  readonly leases = new Leases(shareLeases(60, undefined, { breaksLeases: true }));
-  readonly evictor = new Evictor({
-    leases: this.leases,
-    bytesMax,
-    random: this.#random,
-    onEvicted() {},
-    tasks: tasksOn(this.#clock),
-  });
+  readonly leases: Leases;
+  readonly evictor: Evictor;
   /** By hex hash, oldest first. */
   readonly blobs = new Map<string, Digest>();
   readonly named = new Set<string>();
@@ -34,11 +28,16 @@ class ModelCache implements EvictableStore {
   /** The rank that another server has for every blob. */
   remoteRank = 0;
   listedCount = 0;
+  /** The size of the next blob. Each is stored in `blobBytes`. */
+  size = blobBytes;
   dead = 0;
   diskHeadroomBytes = async () => Number.POSITIVE_INFINITY;
   compact = async () => this.reclaim(this.dead);
 
-  constructor() {
+  constructor(keepSeconds = 60) {
+    this.leases = new Leases(shareLeases(keepSeconds, undefined, { breaksLeases: true }));
+    const tasks = tasksOn(this.#clock);
+    this.evictor = new Evictor({ leases: this.leases, bytesMax, random: this.#random, onEvicted() {}, tasks });
     const findEvictable = async (hashes: readonly BlobHash[]) =>
       hashes.filter((hash) => !this.named.has(hashHex(hash)));
     const sweep = async (hashes: readonly BlobHash[], { cause }: SweepOptions = {}) => {
@@ -91,7 +90,7 @@ class ModelCache implements EvictableStore {
     while (written.length < count) {
       const hash = toHash(this.#random.bytes(32));
       this.evictor.take(blobBytes);
-      this.blobs.set(hashHex(hash), toDigest(hash, blobBytes));
+      this.blobs.set(hashHex(hash), toDigest(hash, this.size));
       kind?.add(hashHex(hash));
       this.leases.grant([hash]);
       this.evictor.settle(blobBytes);
@@ -110,6 +109,20 @@ it('evicts in LRU order ahead of the writers, and stays nearly full', async () =
     expect(cache.liveBytes).toBeGreaterThan(0.95 * bytesMax);
   }
   expect([...cache.blobs.keys()]).toEqual(written.slice(-cache.blobs.size));
+});
+
+it.for([
+  { name: 'keeps small blobs one and a half times as long as large ones', keepSeconds: 60, ratio: 1.5 },
+  { name: 'evicts no large blob that is leased before a small one that is not', keepSeconds: 950, ratio: 1 },
+])('$name', async ({ keepSeconds, ratio }) => {
+  lowerLimits({ evictionLargeBlobBytes: blobBytes });
+  const cache = new ModelCache(keepSeconds);
+  for (let count = 0; count < 2000; count++) {
+    cache.size = blobBytes + (count % 2);
+    await cache.write(1);
+  }
+  const smallCount = [...cache.blobs.values()].filter(({ size }) => size === blobBytes).length;
+  expect(smallCount / (cache.blobs.size - smallCount)).toBeCloseTo(ratio, 1);
 });
 
 it('keeps a blob that is used after its survey', async () => {
