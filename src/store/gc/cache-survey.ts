@@ -10,7 +10,7 @@ import type { Leases } from './leases.js';
 
 export interface CacheSurveyDeps {
   readonly store: PagedStore & { readonly liveBytes: number };
-  readonly leases: Pick<Leases, 'rankOf' | 'expiryOf' | 'now' | 'latestExpiry'>;
+  readonly leases: Pick<Leases, 'rankOf' | 'expiryOf'>;
   /** Returns those of the blobs that nothing but a lease protects. */
   findEvictable(blobs: readonly BlobHash[]): Promise<readonly BlobHash[]>;
   /** Blobs that stay although `findEvictable` returns them. */
@@ -25,18 +25,8 @@ export interface SurveyedBlob {
   readonly expiry: number;
 }
 
-/**
- * Least recently used first, but a large blob ages faster, because its space could hold many hits. That never puts a blob
- * that was used within the lease period before one that was not.
- */
-function evictionOrder({ now, latestExpiry }: CacheSurveyDeps['leases']) {
-  const ageOf = ({ size, rank }: SurveyedBlob) =>
-    (latestExpiry - rank) * (size > limits.evictionLargeBlobBytes ? limits.evictionLargeAgeFactor : 1);
-  return (a: SurveyedBlob, b: SurveyedBlob) => Number(a.rank > now) - Number(b.rank > now) || ageOf(b) - ageOf(a);
-}
-
 export class CacheSurvey {
-  /** The blobs that nothing but a lease protects, in the order of their eviction. */
+  /** The blobs that nothing but a lease protects. */
   readonly evictable: SurveyedBlob[] = [];
   /** The position after which the next survey continues. Undefined if this one covers every blob. */
   next: BlobHash | undefined;
@@ -64,7 +54,6 @@ export class CacheSurvey {
       if (survey.hasWrapped) break;
       survey.hasWrapped = true;
     }
-    survey.evictable.sort(evictionOrder(deps.leases));
     return survey;
   }
 

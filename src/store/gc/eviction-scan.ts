@@ -63,7 +63,7 @@ export class EvictionScan {
   #cursor: BlobHash;
   #protected: Pick<HashSet, 'has'> | undefined;
   #reserved: Pick<HashSet, 'has'> | undefined;
-  /** The blobs of the current run that have not been tried, in the order of their eviction. */
+  /** The blobs of the current run that have not been tried. */
   #queue: SurveyedBlob[] = [];
   /** How many more of them to evict. The others are too recent, compared with those of the next run. */
   #allowance = 0;
@@ -135,14 +135,16 @@ export class EvictionScan {
 
   /** Returns the blobs that it has tried in vain. */
   async #evictQueued(excessBytes: () => number): Promise<SurveyedBlob[]> {
-    const queue = this.#queue;
+    // The order changes with time.
+    const queue = this.#queue.sort(evictionOrder(this.deps.leases));
     const vetoed: SurveyedBlob[] = [];
     while (queue.length > 0 && this.#allowance > 0) {
       const wantedCount = countThatFrees(queue, excessBytes());
       if (wantedCount === 0) break;
       // Batches grow with the vetoes, so that a run of vetoed blobs takes few two-phase deletes.
       const count = Math.min(Math.max(wantedCount, vetoed.length >> 2), limits.evictionBatchCountMax);
-      for (const { rank } of queue.slice(0, Math.max(count, this.#allowance))) this.#cutoff = Math.max(this.#cutoff, rank);
+      for (const { rank } of queue.slice(0, Math.max(count, this.#allowance)))
+        this.#cutoff = Math.max(this.#cutoff, rank);
       const batch = queue.splice(0, count).filter((blob) => this.#isCandidate(blob));
       // Another node may have evicted some.
       const stats = await this.deps.store.stat(batch.map(({ key }) => hashOfKey(key)));
@@ -186,6 +188,16 @@ export class EvictionScan {
     await (withChunks?.(digests, evict) ?? evict(digests));
     return [...left.values()];
   }
+}
+
+/**
+ * Least recently used first, but a large blob ages faster, because its space could hold many hits. That never puts a blob
+ * that was used within the lease period before one that was not.
+ */
+function evictionOrder({ now, latestExpiry }: Leases) {
+  const ageOf = ({ size, rank }: SurveyedBlob) =>
+    (latestExpiry - rank) * (size > limits.evictionLargeBlobBytes ? limits.evictionLargeAgeFactor : 1);
+  return (a: SurveyedBlob, b: SurveyedBlob) => Number(a.rank > now) - Number(b.rank > now) || ageOf(b) - ageOf(a);
 }
 
 /** The number of leading blobs whose sizes reach `bytes`, or of all blobs. */
