@@ -63,10 +63,11 @@ export function fileContent(
   contentType: string,
   more: ResponseHeaders,
 ): Content {
-  const { tag, disposition } = described(info);
+  const { tag, disposition, modified } = described(info);
+  const now = clock.now();
   const headers = {
     etag: tag,
-    'last-modified': lastModified(info.modifiedAt, clock.now()),
+    'last-modified': now > info.modifiedAt + 1000 ? modified : lastModified(info.modifiedAt, now),
     'accept-ranges': 'bytes',
     // A new version can appear at any time.
     'cache-control': 'no-cache',
@@ -79,12 +80,14 @@ export function fileContent(
 }
 
 /** A worker's cached version is the same object for all its requests. */
-const descriptions = new WeakMap<FileInfo, { readonly tag: string; readonly disposition: string }>();
+const descriptions = new WeakMap<FileInfo, Readonly<Record<'tag' | 'disposition' | 'modified', string>>>();
 
 function described(info: FileInfo) {
   let description = descriptions.get(info);
   if (description === undefined) {
-    description = { tag: blobTag(info.manifest), disposition: dispositionOf(info) };
+    // The date is final a second after the write.
+    const modified = lastModified(info.modifiedAt, Number.POSITIVE_INFINITY);
+    description = { tag: blobTag(info.manifest), disposition: dispositionOf(info), modified };
     descriptions.set(info, description);
   }
   return description;
