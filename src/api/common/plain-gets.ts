@@ -4,6 +4,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
+import { systemClock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 import type { ByteRange } from '../../base/range.js';
 
@@ -123,14 +124,17 @@ export class PlainGets {
     const release = () => {
       this.#sockets.delete(socket);
       socket.off('data', onData).off('end', onOver).off('error', onError).off('close', release);
-      clearInterval(idleTimer);
+      cancelCheck();
     };
     this.#sockets.set(socket, onOver);
     socket.on('data', onData).on('end', onOver).on('error', onError).on('close', release);
     // The socket's own timeout would be restarted at every read and write.
-    const idleTimer = setInterval(() => {
-      if (++idleChecks > idleChecksMax) onOver();
-    }, limits.idleConnectionMillisecondsMax / idleChecksMax).unref();
+    const checkLater = (): (() => void) =>
+      systemClock.after(limits.idleConnectionMillisecondsMax / idleChecksMax, () => {
+        cancelCheck = checkLater();
+        if (++idleChecks > idleChecksMax) onOver();
+      });
+    let cancelCheck = checkLater();
   }
 
   #admit(lines: string): AdmittedHeaders | undefined {

@@ -204,7 +204,7 @@ function send(deps: PlainGetDeps, request: PlainRequest, { content, memory, body
 }
 
 /**
- * Calls `onEnd` when the socket has finished with the bytes, and returns whether that was at once. It usually is without
+ * Calls `onEnd` when the socket has finished with the bytes, and returns whether it did so immediately. That is usual without
  * TLS, and a callback would then cost the socket a tick.
  */
 function write(socket: Socket, bytes: Uint8Array, onEnd: (hasFailed: boolean) => void): boolean {

@@ -76,9 +76,9 @@ export const gcLimits = {
   /** Approximate LRU: the evictor lists this many blobs, and evicts the oldest fraction before it lists the next ones. */
   evictionRunBlobsCount: 16_000,
   evictionRunFraction: 1 / 8,
-  /** A blob above this size is evicted as if it had been unused for so many times longer. */
+  /** A blob above this size is evicted as if it had been unused for longer, by this fraction. */
   evictionLargeBlobBytes: 256 * kib,
-  evictionLargeAgeFactor: 1.5,
+  evictionLargeAgingFraction: 0.5,
   /** Blobs that it deletes together. Waiting writes are admitted between batches. */
   evictionBatchCountMax: 256,
   /** Blobs from which it estimates what fills a cache. */

@@ -196,7 +196,7 @@ export class EvictionScan {
  */
 function evictionOrder({ now, latestExpiry }: Leases) {
   const ageOf = ({ size, rank }: SurveyedBlob) =>
-    (latestExpiry - rank) * (size > limits.evictionLargeBlobBytes ? limits.evictionLargeAgeFactor : 1);
+    (latestExpiry - rank) * (size > limits.evictionLargeBlobBytes ? 1 + limits.evictionLargeAgingFraction : 1);
   return (a: SurveyedBlob, b: SurveyedBlob) => Number(a.rank > now) - Number(b.rank > now) || ageOf(b) - ageOf(a);
 }
 

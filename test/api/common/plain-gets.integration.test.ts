@@ -336,7 +336,7 @@ describe('a range that takes a while to read', () => {
 it('closes a connection that has been idle for the time that its responses announce, and no sooner', async ({
   onTestFinished,
 }) => {
-  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   onTestFinished(() => void vi.useRealTimers());
   const { socket } = dial(numbers[0]!);
   const closed = once(socket, 'close');
