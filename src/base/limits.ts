@@ -37,7 +37,7 @@ import { tierLimits } from './limits/tier.js';
 import { tracesLimits } from './limits/traces.js';
 import { treesLimits } from './limits/trees.js';
 
-export const limits = {
+const firstHalf = {
   ...accountsLimits,
   ...backupLimits,
   ...blocksLimits,
@@ -56,6 +56,9 @@ export const limits = {
   ...historyLimits,
   ...httpLimits,
   ...http2Limits,
+} as const;
+
+const secondHalf = {
   ...lmofLimits,
   ...memoryLimits,
   ...metadataLimits,
@@ -74,3 +77,9 @@ export const limits = {
   ...tracesLimits,
   ...treesLimits,
 } as const;
+
+/**
+ * One half inherits from the other, because V8 makes an object with more than 1,020 properties a hash table. Each use of a limit
+ * would then be a lookup instead of a constant, which costs a small request several percent.
+ */
+export const limits: typeof firstHalf & typeof secondHalf = Object.setPrototypeOf(secondHalf, firstHalf);

@@ -14,6 +14,7 @@ import {
 } from '../../src/gen/cairn/v1/blob_service_pb.js';
 import { NegotiateBlobsResponseSchema } from '../../src/gen/zako/v1/cas/cas_pb.js';
 import { UploadRequestSchema } from '../../src/gen/zako/v1/transport/transport_pb.js';
+import { allLimits } from '../support/all-limits.js';
 
 /** The digest with the longest encoding, since the size is a varint. */
 const digest = { sizeBytes: BigInt(limits.blobBytesMax), blake3: new Uint8Array(32).fill(0xff) };
@@ -37,10 +38,15 @@ describe('every limit', () => {
     typeof value === 'number'
       ? [[name, value] as const]
       : Object.entries(value).map(([of, part]) => [`${name}.${of}`, part]);
-  it.each(Object.entries(limits).flatMap(parts))('%s is a positive integer, or a fraction', (name, value) => {
+  it.each(Object.entries(allLimits()).flatMap(parts))('%s is a positive integer, or a fraction', (name, value) => {
     expect(name.includes('Fraction') ? value < 1 : Number.isSafeInteger(value)).toBe(true);
     expect(value).toBeGreaterThan(0);
   });
+});
+
+it('keeps each half small enough for V8 to treat its limits as constants', () => {
+  for (const half of [limits, Object.getPrototypeOf(limits)])
+    expect(Object.keys(half).length).toBeLessThanOrEqual(1020);
 });
 
 describe('responses of the maximum size', () => {

@@ -5,20 +5,20 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll } from 'vitest';
-import { limits } from '../../src/base/limits.js';
 import { RaftKv } from '../../src/meta/raft/raft-kv.js';
 import type { RaftNode } from '../../src/meta/raft/raft-node.js';
+import { changeLimits } from '../support/lower-limits.js';
 import { bootstrapGroup, type StartedNode } from '../support/raft-nodes.js';
 import { kvSuite } from './kv.js';
 
 let directory: string;
 let group: readonly StartedNode[];
 let asked = 0;
-const usualLimits = { ...limits };
+let restoreLimits: () => void;
 
 beforeAll(async () => {
   // No node fails here, but the three share a thread, which a slow machine can block for seconds.
-  Object.assign(limits, {
+  restoreLimits = changeLimits({
     raftSilenceMilliseconds: 600_000,
     raftCallMillisecondsMax: 600_000,
     raftRequestTicks: 12_000,
@@ -28,7 +28,7 @@ beforeAll(async () => {
 });
 
 afterAll(async () => {
-  Object.assign(limits, usualLimits);
+  restoreLimits();
   await Promise.all(group.map(({ kv }) => kv.close()));
   await rm(directory, { recursive: true, force: true });
 });
