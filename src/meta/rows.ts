@@ -3,7 +3,7 @@
 // value ends with a CRC-32 of the row's key and value, because LevelDB does not verify reads by default.
 
 import { type CairnError, damagedContent } from '../base/errors.js';
-import { crc32OfStart } from '../base/node/crc32.js';
+import { crc32OfRange } from '../base/node/crc32.js';
 import { readUint64, writeUint64 } from '../base/node/uint64.js';
 import type { KeySpan } from './keys.js';
 
@@ -217,7 +217,7 @@ function decode(rowKey: Uint8Array, row: Uint8Array): Required<Fields> {
 }
 
 function checksum(rowKey: Uint8Array, row: Uint8Array, end: number): number {
-  return crc32OfStart(row, end, crc32OfStart(rowKey, rowKey.length));
+  return crc32OfRange(row, 0, end, crc32OfRange(rowKey, 0, rowKey.length));
 }
 
 /** Escapes each zero byte as 0x00 0xff. This preserves the order, and lets two zeros terminate the key. */

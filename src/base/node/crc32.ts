@@ -29,10 +29,10 @@ const tinyBytes = 96;
 
 const table = Int32Array.from({ length: 256 }, (_, byte) => ~nodeCrc32(Uint8Array.of(byte), 0xffffffff));
 
-/** Like `crc32`, of the first `length` bytes. */
-export function crc32OfStart(bytes: Uint8Array, length: number, before = 0): number {
-  if (length > tinyBytes) return crc32(bytes.subarray(0, length), before);
+/** Like `crc32`, of the bytes from `start` up to `end`. */
+export function crc32OfRange(bytes: Uint8Array, start: number, end: number, before = 0): number {
+  if (end - start > tinyBytes) return crc32(bytes.subarray(start, end), before);
   let state = ~before;
-  for (let i = 0; i < length; i++) state = table[(state ^ bytes[i]!) & 0xff]! ^ (state >>> 8);
+  for (let i = start; i < end; i++) state = table[(state ^ bytes[i]!) & 0xff]! ^ (state >>> 8);
   return ~state >>> 0;
 }

@@ -69,7 +69,8 @@ export function verifyBlocks(bytes: Uint8Array, table: Uint8Array, what: string,
   const blocks = blockCount(bytes.length);
   assert(table.length >= 4 * blocks, 'every block has a checksum');
   for (let block = 0; block < blocks; block++) {
-    if (!blockMatches(bytes.subarray(block * blockBytes, (block + 1) * blockBytes), table, block)) {
+    const run = blocks === 1 ? bytes : bytes.subarray(block * blockBytes, (block + 1) * blockBytes);
+    if (!blockMatches(run, table, block)) {
       throw new CairnError('corrupt', `${what} is damaged: block ${block} of the ${blocks} read has a wrong checksum`);
     }
   }

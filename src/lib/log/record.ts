@@ -5,7 +5,7 @@
 
 import { assert, CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { crc32 } from '../../base/node/crc32.js';
+import { crc32, crc32OfRange } from '../../base/node/crc32.js';
 import { blockCount, writeChecksums } from './block-checksums.js';
 
 export interface LogPosition {
@@ -124,21 +124,14 @@ export function checksumOfSalt(salt: Uint8Array): number {
   return crc32(salt);
 }
 
-/** Scratch space for checksumming: the offset, followed by the rest of a small head. */
-const scratch = new Uint8Array(128);
-const scratchView = new DataView(scratch.buffer);
-const offsetBytes = scratch.subarray(0, 8);
-/** The view of `scratch` that the last small head used. Most heads have the same length, so it is usually reused. */
-let checked = offsetBytes;
+const offsetBytes = new Uint8Array(8);
+const offsetView = new DataView(offsetBytes.buffer);
 
+/** Covers the offset, and then the head after its checksum field. */
 function headChecksum(head: Uint8Array, saltChecksum: number, offset: number): number {
-  scratchView.setUint32(0, offset % 2 ** 32, true);
-  scratchView.setUint32(4, Math.floor(offset / 2 ** 32), true);
-  const length = offsetBytes.length + head.length - 4;
-  if (length > scratch.length) return crc32(head.subarray(4), crc32(offsetBytes, saltChecksum));
-  for (let i = 4; i < head.length; i++) scratch[offsetBytes.length + i - 4] = head[i]!;
-  if (checked.length !== length) checked = scratch.subarray(0, length);
-  return crc32(checked, saltChecksum);
+  offsetView.setUint32(0, offset % 2 ** 32, true);
+  offsetView.setUint32(4, Math.floor(offset / 2 ** 32), true);
+  return crc32OfRange(head, 4, head.length, crc32OfRange(offsetBytes, 0, offsetBytes.length, saltChecksum));
 }
 
 function readUint32(bytes: Uint8Array, at: number): number {

@@ -1,6 +1,6 @@
 import { crc32 as nodeCrc32 } from 'node:zlib';
 import { expect, it } from 'vitest';
-import { type Crc32, crc32, crc32OfStart, nativeCrc32 } from '../../../src/base/node/crc32.js';
+import { type Crc32, crc32, crc32OfRange, nativeCrc32 } from '../../../src/base/node/crc32.js';
 import { seededRandom } from '../../support/random.js';
 import { describeWith } from '../../support/shared.js';
 
@@ -36,9 +36,10 @@ function suite(checksum: Crc32): void {
 
 describeWith('crc32', 'zlib', crc32, suite);
 describeWith<Crc32>(
-  'crc32OfStart',
+  'crc32OfRange',
   'zlib',
-  (bytes, before) => crc32OfStart(Buffer.concat([bytes, Buffer.from('rest')]), bytes.length, before),
+  (bytes, before) =>
+    crc32OfRange(Buffer.concat([Buffer.from('head'), bytes, Buffer.from('rest')]), 4, 4 + bytes.length, before),
   suite,
 );
 describeWith('native crc32', '@node-rs/crc32', nativeCrc32, suite);
