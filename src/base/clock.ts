@@ -47,6 +47,15 @@ export function formatTime(milliseconds: number): string {
   return written.text;
 }
 
+let httpDate = { second: Number.NaN, text: '' };
+
+/** Formats a time for HTTP's `Date` header, at most once a second: `Mon, 05 Jan 2026 10:00:00 GMT`. */
+export function formatHttpDate(milliseconds: number): string {
+  const second = Math.floor(milliseconds / 1000);
+  if (second !== httpDate.second) httpDate = { second, text: new Date(milliseconds).toUTCString() };
+  return httpDate.text;
+}
+
 /** Runs the callback in the next event loop turn. Browsers have no `setImmediate`. */
 export const nextTurn: (callback: () => void) => void =
   typeof setImmediate === 'function' ? setImmediate : (callback) => setTimeout(callback, 0);

@@ -66,13 +66,16 @@ export function isHashText(text: string): boolean {
   return text.startsWith(textPrefix) || hashOfHex(text) !== undefined;
 }
 
+/** Scratch space for `toHex`. */
+const hexCodes = Array.from({ length: 2 * hashLength }, () => 0);
+
 /** Encodes bytes as hex. Builds 32 bytes' worth per call, since concatenating byte by byte would create a rope. */
 export function toHex(bytes: Uint8Array): string {
   let hex = '';
   for (let start = 0; start < bytes.length; start += hashLength) {
-    const codes = new Array<number>(2 * Math.min(hashLength, bytes.length - start));
+    const codes = bytes.length - start < hashLength ? hexCodes.slice(0, 2 * (bytes.length - start)) : hexCodes;
     for (let i = 0; i < codes.length; i += 2) {
-      const byte = bytes[start + i / 2]!;
+      const byte = bytes[start + (i >> 1)]!;
       codes[i] = codeOfDigit[byte >> 4]!;
       codes[i + 1] = codeOfDigit[byte & 15]!;
     }

@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { type Clock, formatTime, sleep, systemClock } from '../../src/base/clock.js';
+import { type Clock, formatHttpDate, formatTime, sleep, systemClock } from '../../src/base/clock.js';
 
 describe('systemClock', () => {
   it('returns the wall-clock time', () => {
@@ -109,4 +109,9 @@ describe('sleep', () => {
     expect(timers).toBe(0);
     expect(getEventListeners(stopping.signal, 'abort')).toEqual([]);
   });
+});
+
+it('formats the HTTP date of each second, also after the clock has jumped back', () => {
+  const dates = [0, 999, 1000, 0].map((milliseconds) => formatHttpDate(Date.UTC(2026, 0, 5, 10) + milliseconds));
+  expect(dates).toEqual([0, 0, 1, 0].map((second) => `Mon, 05 Jan 2026 10:00:0${second} GMT`));
 });

@@ -4,7 +4,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
 import { Readable, Writable } from 'node:stream';
-import { dateAt, systemClock } from '../../base/clock.js';
+import { formatHttpDate, systemClock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 import { HeaderBlock, type HeaderFields } from '../../lib/http2/header-block.js';
 import { errorCodes } from '../../lib/http2/protocol.js';
@@ -165,7 +165,7 @@ export class Http2Response extends Writable {
   #begin(isEnd: boolean): void {
     this.#hasBegun = true;
     this.headersSent = true;
-    const date = dateAt(systemClock.now()).toUTCString();
+    const date = formatHttpDate(systemClock.now());
     this.http2.respond(new HeaderBlock({ ':status': this.statusCode, date, ...this.#headers }), isEnd);
   }
 

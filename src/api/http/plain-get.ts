@@ -4,7 +4,7 @@
 
 import type { Socket } from 'node:net';
 import type { BlobStore } from '../../base/blob-store.js';
-import { type Clock, dateAt } from '../../base/clock.js';
+import { type Clock, formatHttpDate } from '../../base/clock.js';
 import { hashOfHex, toDigest } from '../../base/digest.js';
 import { assert } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -33,7 +33,7 @@ const wholeBlobRoute = 'GET /blobs/{hash}';
 const bearer = /^bearer /i;
 /** Space reserved in front of the body. The longest head has a file's name twice, once percent-encoded. */
 const headBytesMax = 8192;
-const keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${limits.idleConnectionMillisecondsMax / 1000}\r\n\r\n`;
+const lastLines = `\r\nConnection: keep-alive\r\nKeep-Alive: timeout=${limits.idleConnectionMillisecondsMax / 1000}\r\n\r\n`;
 /** Finding content is bounded work, so it continues if the client disconnects. */
 const neverAborted = new AbortController().signal;
 
@@ -222,16 +222,5 @@ function headOf({ size, contentType, headers }: Content, range: ByteRange, now: 
       ? `HTTP/1.1 200 OK\r\ncontent-type: ${contentType}\r\ncontent-length: ${size}`
       : `HTTP/1.1 206 Partial Content\r\ncontent-type: ${contentType}\r\ncontent-length: ${range.end - range.start}\r\ncontent-range: ${contentRange(range, size)}`;
   for (const name in headers) head += `\r\n${name}: ${headers[name]}`;
-  return head + lastLinesAt(now);
-}
-
-let [lastLinesSecond, lastLines] = [-1, ''];
-
-/** Formats the date at most once a second. */
-function lastLinesAt(now: number): string {
-  const second = Math.floor(now / 1000);
-  if (second !== lastLinesSecond) {
-    [lastLinesSecond, lastLines] = [second, ['', `Date: ${dateAt(now).toUTCString()}`, keepAlive].join('\r\n')];
-  }
-  return lastLines;
+  return `${head}\r\nDate: ${formatHttpDate(now)}${lastLines}`;
 }

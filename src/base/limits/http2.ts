@@ -20,9 +20,10 @@ export const http2Limits = {
   frameBufferBytes: 64 * kib,
   /** Largest payload that is copied into a frame buffer. */
   copiedPayloadBytesMax: 8 * kib,
-  /** Largest frame sent, if the peer allows it, and bytes per socket write. */
+  /** Largest frame sent, if the peer allows it. */
   sentFrameBytesMax: 256 * kib,
-  socketWriteBytesMax: mib,
+  /** A socket write takes no more frames once it has this many bytes. The largest read of a blob fits, with the heads of its messages. */
+  socketWriteBytesMax: mib + kib,
   /** Backpressure: the session stops reading from a peer that has left this many bytes unread. */
   unsentSessionBytesMax: 4 * mib,
   /** Interval of the check for an idle session. */

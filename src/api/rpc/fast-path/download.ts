@@ -169,7 +169,8 @@ export function messagesOf(block: Uint8Array, tag = dataTag): Uint8Array[] {
 /** The envelope head and field head for this much data. */
 export function messageHead(dataBytes: number, tag = dataTag): Uint8Array {
   const head = new Uint8Array(messageHeadBytesMax);
-  return head.subarray(0, writeHead(head, dataBytes, tag));
+  // A view would move the array out of V8's heap, which costs more than a copy.
+  return head.slice(0, writeHead(head, dataBytes, tag));
 }
 
 /** Writes both heads to the start of `target`, and returns the offset of the data. */
