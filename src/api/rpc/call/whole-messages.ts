@@ -6,6 +6,7 @@ import type { DescMessage, DescMethod } from '@bufbuild/protobuf';
 import { compressedFlag } from '@connectrpc/connect/protocol';
 import { concatBytes } from '../../../base/bytes.js';
 import { envelopeHeadBytes, envelopeOf, writeEnvelopeHead } from '../../../base/envelope.js';
+import { freeBuffer } from '../../../base/node/buffers.js';
 import { RunList } from '../../flow/run-list.js';
 import { EnvelopeReader, incompleteEnvelope } from './envelope-reader.js';
 import { type MessageEncoding, messageEncoding } from './message-compression.js';
@@ -13,6 +14,7 @@ import { type MessageCost, refuseLongBody } from './message-limits.js';
 import { streamingProtocol } from './protocols.js';
 
 export interface MessageSource {
+  /** The source gives up these buffers, which are freed once they are copied. */
   readonly pieces: AsyncIterable<Uint8Array>;
   readonly method: Pick<DescMethod, 'input' | 'methodKind'>;
   /** The request headers. Length and encoding headers are removed if Connect gets different bytes. */
@@ -22,7 +24,7 @@ export interface MessageSource {
   readonly onRead?: (isInsideMessage: boolean) => void;
 }
 
-/** Yields one message per piece, in its envelope if the protocol has one. Throws ConnectErrors. */
+/** Yields one message per piece, in its envelope if the protocol has one. An envelope is valid until the next read. Throws ConnectErrors. */
 export function wholeMessages(source: MessageSource): AsyncIterable<Uint8Array> {
   const { header, method } = source;
   const contentType = header.get('content-type') ?? '';
@@ -65,7 +67,7 @@ async function* bareMessage(
     cost.add(piece.length);
     runs.push(piece);
   }
-  const sent = concatBytes(runs.runs);
+  const sent = joinAndFree(runs);
   const message = encoding === undefined ? sent : await cost.decompress(sent, encoding);
   cost.addFields(message, schema);
   yield message;
@@ -89,9 +91,11 @@ async function* envelopes(
         runs.push(run);
       }
       if (reader.remaining > 0) break;
-      const envelope = concatBytes(runs.runs);
+      const envelope = joinAndFree(runs);
       runs = undefined;
       yield await checked(envelope, format, endFlag, cost);
+      // Connect has copied the message out of its envelope.
+      freeBuffer(envelope);
       // A method with a single request message keeps it until the call ends.
       if (methodKind === 'client_streaming' || methodKind === 'bidi_streaming') cost.release();
     }
@@ -114,6 +118,12 @@ async function checked(
   const message = isCompressed ? await cost.decompress(sent, encoding!) : sent;
   if ((flags & endFlag) === 0) cost.addFields(message, schema);
   return isCompressed ? envelopeOf(message, flags & ~compressedFlag) : envelope;
+}
+
+function joinAndFree({ runs }: RunList): Uint8Array {
+  const whole = concatBytes(runs);
+  for (const run of runs) if (run !== whole) freeBuffer(run);
+  return whole;
 }
 
 function take(reader: EnvelopeReader): Uint8Array | undefined {

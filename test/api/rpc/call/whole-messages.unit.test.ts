@@ -47,6 +47,16 @@ describe('a body of envelopes', () => {
     }
   });
 
+  it('frees the pieces that it has copied', async () => {
+    const envelope = envelopeOf(text(60_000));
+    const pieces = [0, 20_005, 40_005].map(
+      (start, index) => new Uint8Array(envelope.subarray(start, 20_005 + 20_000 * index)),
+    );
+    expect((await read(pieces, stream)).messages).toEqual([Buffer.from(envelope)]);
+    // The first piece also has the head, so only a view of it belongs to the message.
+    expect(pieces.map(({ length }) => length)).toEqual([20_005, 0, 0]);
+  });
+
   it.each([1, 4, 5, 100])('is refused if it is truncated after %i bytes', async (bytes) => {
     const pieces = [envelopeOf(text(1)), envelopeOf(text(200)).subarray(0, bytes)];
     await expect(read(pieces, stream)).rejects.toMatchObject({ code: Code.InvalidArgument });
