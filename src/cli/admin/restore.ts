@@ -74,9 +74,10 @@ export function addRestoreCommand(program: Command): void {
           if (names.length > 0) await restoreNames(context, opened, snapshot, names);
           else if (missing)
             await intoServer(context, (to) => restoreEverything(context, opened, snapshot, to, 'blobs'));
-          else if (data !== undefined)
+          else if (data !== undefined) {
             await intoDirectory(data, (to) => restoreEverything(context, opened, snapshot, to));
-          else {
+            await showAccounts(context, snapshot);
+          } else {
             await intoServer(context, (to) => restoreEverything(context, opened, snapshot, to));
             if (!withoutAccounts) await reportLeftOut(context, snapshot);
           }
@@ -99,6 +100,15 @@ async function restoreEverything(
   const restoring = only ? restoreBlobs(deps).then(({ losses }) => losses) : restoreAll(deps);
   const losses = await restoring.finally(() => progress.stop());
   for (const loss of losses) fail(loss);
+}
+
+/** An account that was removed after the backup can log in again, which the operator must see. */
+async function showAccounts({ output, json }: CommandContext, { view }: BackupSnapshot): Promise<void> {
+  const { dataKinds } = await import('../../server/data-kinds.js');
+  const accounts: string[] = [];
+  for await (const name of dataKinds.all.find(({ name }) => name === 'account')!.list(view)) accounts.push(name);
+  if (accounts.length === 0) return;
+  output.line(json ? JSON.stringify({ accounts }) : `restored accounts, without their tokens: ${accounts.join(', ')}`);
 }
 
 async function reportLeftOut({ client, signal, fail }: CommandContext, snapshot: BackupSnapshot): Promise<void> {

@@ -82,7 +82,11 @@ it('restores everything into an empty data directory', async () => {
   const fresh = join(work, 'fresh');
   // A newly installed server is often started once before the restore.
   await (await startCairnServer(['--data', fresh])).stop();
-  expect(await runCairn(['restore', place!, '--data', fresh])).toMatchObject({ code: exitCodes.ok, stderr: '' });
+  expect(await runCairn(['restore', place!, '--data', fresh])).toMatchObject({
+    code: exitCodes.ok,
+    stdout: expect.stringContaining('ann, root'),
+    stderr: '',
+  });
   const second = await startCairnServer(['--data', fresh, '--gateway', 'http']);
   expect(await (await fetch(`${second.url}${cached}`, { headers })).text()).toBe('built');
   const queries = [
