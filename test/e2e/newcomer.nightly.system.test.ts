@@ -70,7 +70,7 @@ describeWith('a new user', 'script of util-linux, and Node 20', terminalProgram 
   it('learns that a port is in use, and chooses another', async () => {
     const refused = await server.type(`npm start -- --listen 127.0.0.1:${taken}`);
     expect(refused).toContain(
-      `cairn: port ${taken} on 127.0.0.1 is already in use: choose another, for example --listen 127.0.0.1:${taken + 1}`,
+      `cairn: port ${taken} on 127.0.0.1 is already in use: stop the other server, or choose another port, for example --listen 127.0.0.1:${taken + 1}`,
     );
     const listening = await server.type(`npm start -- --listen 127.0.0.1:${free}`, '/blobs');
     expect(listening).toMatch(

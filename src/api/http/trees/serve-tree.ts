@@ -11,6 +11,7 @@ import {
   hashHex,
   hashKey,
   hashLength,
+  isHashText,
   parseHash,
   toDigest,
   toHash,
@@ -74,6 +75,12 @@ async function findTree(
   link: TreeLink | undefined,
 ): Promise<ServedTree> {
   if (!/^(@|%40)/.test(segment) || treeNames === undefined) {
+    if (treeNames !== undefined && !isHashText(segment)) {
+      throw new CairnError(
+        'invalid_argument',
+        `${JSON.stringify(segment)} is not a digest: a tree's name follows an @, as in /trees/@${segment}/`,
+      );
+    }
     const root = parseHash(segment);
     const name = link?.name;
     const hex = segment.slice(-2 * hashLength).toLowerCase();

@@ -239,6 +239,11 @@ describe('a tree by its name', () => {
   ])('%s is %i', async (path, status) => {
     expect((await named(path)).status).toBe(status);
   });
+
+  it('suggests the @ that a name lacks', async () => {
+    const { status, body } = await named('docs@1/a.txt');
+    expect([status, body.toString()]).toEqual([400, expect.stringContaining('/trees/@docs@1/')]);
+  });
 });
 
 describe('trees that cannot be served', () => {
