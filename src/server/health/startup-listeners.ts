@@ -33,7 +33,9 @@ export class StartupListeners {
   openLater(): void {
     this.#cancel = this.deps.clock.after(limits.startingListenMilliseconds, () => {
       // The server reports a busy address or a bad certificate when it opens its real listeners.
-      this.#opening = this.#open().catch((err) => this.deps.logger.warn({ err }, 'cannot listen while starting'));
+      this.#opening = this.#open().catch((error: Error) =>
+        this.deps.logger.warn({ reason: error.message }, 'cannot listen while starting'),
+      );
     });
   }
 
