@@ -5,17 +5,18 @@
 import type { Socket } from 'node:net';
 import type { BlobStore } from '../../base/blob-store.js';
 import { type Clock, formatHttpDate } from '../../base/clock.js';
-import { hashOfHex, toDigest } from '../../base/digest.js';
+import { emptyDigest, hashOfHex } from '../../base/digest.js';
 import { assert } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
 import { type ByteRange, fullRange } from '../../base/range.js';
 import type { Authorizer } from '../auth/authorizer.js';
-import { clientOf, type ProxyDeps } from '../auth/connection.js';
+import { type Connection, clientOf, type ProxyDeps } from '../auth/connection.js';
 import { anonymousPrincipal, type Permission, type Principal } from '../auth/principal.js';
 import type { CallObserver, OtherCall } from '../common/call-log.js';
 import type { PlainGet } from '../common/plain-gets.js';
 import { contentRange } from './byte-ranges.js';
+import { blobTag } from './conditions.js';
 import type { Content } from './content-response.js';
 import { blobContent, plainView } from './read-blob.js';
 import type { FoundRange, Router } from './router.js';
@@ -48,7 +49,7 @@ class PlainRequest implements RangeRequest {
   constructor(
     readonly clock: Clock,
     readonly socket: Socket,
-    readonly headers: PlainGet['headers'],
+    readonly client: Connection,
     readonly range: ByteRange,
     readonly route: FoundRange,
   ) {
@@ -72,7 +73,7 @@ export function servePlainGet(
   const route = router.findRange(path);
   if (route === undefined) return false;
   if (range === undefined ? route.name !== wholeBlobRoute : range.start >= range.end || !isShort(range)) return false;
-  const request = new PlainRequest(deps.clock, socket, headers, range ?? fullRange, route);
+  const request = new PlainRequest(deps.clock, socket, clientOf(deps, { socket, headers }), range ?? fullRange, route);
   const serve = (principal: Principal | undefined) => {
     if (principal === undefined) return false;
     request.admitted(deps.authorizer, principal, route.need);
@@ -81,7 +82,7 @@ export function servePlainGet(
     // one, and for a large blob, which the general handler would open again.
     return serveNow(deps, request) || (!isFirst && serveOpened(deps, request));
   };
-  const admitted = admit(deps, request);
+  const admitted = admit(deps, request, headers.authorization);
   return admitted instanceof Promise ? admitted.then(serve, () => false) : serve(admitted);
 }
 
@@ -89,17 +90,23 @@ export function servePlainGet(
  * Calls the authorizer for every request, as the general handler does; nothing is cached per connection. Passwords are not
  * tried: the general handler checks a declined request again, so a wrong one would be audited as two failed logins.
  */
-function admit(deps: PlainGetDeps, request: PlainRequest) {
-  const { authorizer } = deps;
-  const { authorization } = request.headers;
+function admit({ authorizer }: PlainGetDeps, request: PlainRequest, authorization: string | undefined) {
   if (authorization !== undefined && !bearer.test(authorization) && !authorizer.isOpen()) return undefined;
-  const { address, certificateName } = clientOf(deps, request);
+  const { address, certificateName } = request.client;
   try {
     return authorizer.admit({ authorization, address, certificateName }, request.route.need);
   } catch {
     return undefined;
   }
 }
+
+/** The header lines that all blobs share, for a caller without and with an account. */
+const [publicBlobLines, privateBlobLines] = ['', 'any'].map((account) => {
+  const { contentType, headers } = blobContent({ account }, emptyDigest, plainView);
+  const { etag: _, ...shared } = headers;
+  // V8 would keep the lines as a tree of their parts, and walk it for every response.
+  return Buffer.from(linesOf({ contentType, headers: shared })).toString();
+});
 
 /** Serves a blob that the store can read synchronously. */
 function serveNow(deps: PlainGetDeps, request: PlainRequest): boolean {
@@ -111,8 +118,8 @@ function serveNow(deps: PlainGetDeps, request: PlainRequest): boolean {
     returnBuffer(memory);
     return false;
   }
-  const content = blobContent(request, toDigest(hash, size), plainView);
-  send(deps, request, { content, memory, body: { start: headBytesMax, end: headBytesMax + size } });
+  const lines = `\r\netag: ${blobTag(hash)}${request.account === '' ? publicBlobLines : privateBlobLines}`;
+  send(deps, request, { size, lines, memory, body: { start: headBytesMax, end: headBytesMax + size } });
   return true;
 }
 
@@ -132,7 +139,7 @@ async function serveOpened(deps: PlainGetDeps, request: PlainRequest): Promise<b
     }
     memory = takeBuffer(headBytesMax + shortScratchBytes(content.size));
     const body = placeIn(memory, await readShortRange(source, range, memory.subarray(headBytesMax)));
-    response = { content, memory, body };
+    response = { size: content.size, lines: linesOf(content), memory, body };
   } catch {
     if (memory !== undefined) returnBuffer(memory);
     return false;
@@ -150,21 +157,23 @@ function placeIn(memory: Uint8Array, bytes: Uint8Array): ByteRange {
 }
 
 interface PlainResponse {
-  /** The values of its headers are printable ASCII, and no lists. */
-  readonly content: Content;
+  /** The size of the whole content. */
+  readonly size: number;
+  /** The content's header lines, each after a line break. */
+  readonly lines: string;
   /** Returns to the pool when the socket has finished with it. */
   readonly memory: Uint8Array;
   /** The position of the body in `memory`; at least `headBytesMax` from its start. */
   readonly body: ByteRange;
 }
 
-function send(deps: PlainGetDeps, request: PlainRequest, { content, memory, body }: PlainResponse): void {
+function send(deps: PlainGetDeps, request: PlainRequest, { size, lines, memory, body }: PlainResponse): void {
   const { clock, authorizer } = deps;
   const { socket, principal, started } = request;
   const bytesOut = body.end - body.start;
   // The id is taken here, not in the callback, because it names the current trace.
   const id = deps.nextCallId();
-  const head = headOf(content, request.range, clock.now());
+  const head = `${firstLinesOf(size, request.range)}${lines}\r\nDate: ${formatHttpDate(clock.now())}${lastLines}`;
   const start = body.start - head.length;
   assert(start >= 0, 'the head fits in front of the body');
   const response = Buffer.from(memory.buffer, memory.byteOffset + start, body.end - start);
@@ -174,7 +183,7 @@ function send(deps: PlainGetDeps, request: PlainRequest, { content, memory, body
   const isSent = write(socket, response, (hasFailed) => {
     returnBuffer(memory);
     stopWatching?.();
-    const { peer } = clientOf(deps, request);
+    const { peer } = request.client;
     const code = hasFailed ? failure : 'ok';
     const milliseconds = clock.monotonic() - started;
     deps.onCall({
@@ -216,11 +225,15 @@ function write(socket: Socket, bytes: Uint8Array, onEnd: (hasFailed: boolean) =>
   return hasEnded;
 }
 
-function headOf({ size, contentType, headers }: Content, range: ByteRange, now: number): string {
-  let head =
-    range === fullRange
-      ? `HTTP/1.1 200 OK\r\ncontent-type: ${contentType}\r\ncontent-length: ${size}`
-      : `HTTP/1.1 206 Partial Content\r\ncontent-type: ${contentType}\r\ncontent-length: ${range.end - range.start}\r\ncontent-range: ${contentRange(range, size)}`;
-  for (const name in headers) head += `\r\n${name}: ${headers[name]}`;
-  return `${head}\r\nDate: ${formatHttpDate(now)}${lastLines}`;
+function firstLinesOf(size: number, range: ByteRange): string {
+  return range === fullRange
+    ? `HTTP/1.1 200 OK\r\ncontent-length: ${size}`
+    : `HTTP/1.1 206 Partial Content\r\ncontent-length: ${range.end - range.start}\r\ncontent-range: ${contentRange(range, size)}`;
+}
+
+/** The values of the headers must be printable ASCII, and no lists. */
+function linesOf({ contentType, headers }: Pick<Content, 'contentType' | 'headers'>): string {
+  let lines = `\r\ncontent-type: ${contentType}`;
+  for (const name in headers) lines += `\r\n${name}: ${headers[name]}`;
+  return lines;
 }
