@@ -6,7 +6,7 @@ import { systemRandom } from '../../src/base/random.js';
 import { Outboards } from '../../src/store/cas/outboards/outboards.js';
 import { FaultFileSystem } from './fault-file-system.js';
 
-export function memoryOutboards(store: BlobStore): Outboards {
+export function memoryOutboards(store: Pick<BlobStore, 'open'>): Outboards {
   const fs = new FaultFileSystem();
   // This takes effect before it returns.
   void fs.makeDirectory('/data/temp');

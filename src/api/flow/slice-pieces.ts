@@ -2,6 +2,7 @@
 
 import type { BlobHandle } from '../../base/blob-store.js';
 import { limits } from '../../base/limits.js';
+import { scratchBytes } from '../../base/node/buffer-pair.js';
 import { BufferScope } from '../../base/node/buffer-scope.js';
 import type { ByteRange } from '../../base/range.js';
 import { SliceEncoder } from '../../lib/blake3/slice/slice-encoder.js';
@@ -33,8 +34,9 @@ export class SlicePieces {
     private readonly blocks: Blocks,
     /** For the blob's bytes, which only the encoder reads. */
     private readonly blockBuffers: BufferScope,
-    /** Whether the caller has finished with a piece when it requests the next. */
-    private readonly recycles: boolean,
+    /** Set if the caller has finished with a piece when it requests the next, unless the signal has aborted. */
+    private readonly pieceBuffers: BufferScope | undefined,
+    private readonly signal: AbortSignal,
   ) {}
 
   /** Takes ownership of the handle, and closes it in `close` or on failure. */
@@ -59,9 +61,9 @@ export class SlicePieces {
       const blockBuffers = new BufferScope();
       const blocks =
         covered.end - covered.start <= onePieceBytesMax
-          ? readInOnePiece(handle, covered)
+          ? readInOnePiece(handle, covered, blockBuffers)
           : new ReadAhead(handle, [covered], signal, { budget, clock, buffers: blockBuffers });
-      return new SlicePieces(handle, parents, encoder, blocks, blockBuffers, buffers !== undefined);
+      return new SlicePieces(handle, parents, encoder, blocks, blockBuffers, buffers, signal);
     } catch (error) {
       await handle.close();
       throw error;
@@ -75,6 +77,8 @@ export class SlicePieces {
   }
 
   async #make(): Promise<Uint8Array | undefined> {
+    // After an abort, the socket may still be sending the last piece, whose memory the next would overwrite.
+    if (this.signal.aborted) return undefined;
     const block = await this.blocks.next();
     return block && this.encoder.encode(block, (length) => this.#memoryFor(length));
   }
@@ -84,9 +88,13 @@ export class SlicePieces {
    * about their length, so the buffer shrinks again after a stall.
    */
   #memoryFor(length: number): Uint8Array {
-    if (!this.recycles || length <= limits.firstReadBytes) return new Uint8Array(length);
+    const buffers = this.pieceBuffers;
+    if (buffers === undefined || length <= limits.firstReadBytes) return new Uint8Array(length);
     const isFitting = this.#memory.length >= length && this.#memory.length <= 2 * length;
-    if (!isFitting) this.#memory = new Uint8Array(length);
+    if (!isFitting) {
+      buffers.release(this.#memory, false);
+      this.#memory = buffers.take(length);
+    }
     return this.#memory;
   }
 
@@ -100,13 +108,14 @@ export class SlicePieces {
 }
 
 /** Reads a short range as one piece. The empty blob also yields a piece, because its slice has a header. */
-function readInOnePiece(handle: BlobHandle, range: ByteRange): Blocks {
+function readInOnePiece(handle: BlobHandle, range: ByteRange, buffers: BufferScope): Blocks {
   let isRead = false;
   return {
     async next() {
       if (isRead) return undefined;
       isRead = true;
-      return range.end === 0 ? new Uint8Array(0) : handle.read(range);
+      if (range.end === 0) return new Uint8Array(0);
+      return handle.read(range, buffers.take(scratchBytes(range, handle.digest.size)));
     },
     // Nothing is prefetched.
     settle: async () => {},
