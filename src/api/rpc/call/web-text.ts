@@ -2,6 +2,7 @@
 // be padded, so padding can appear anywhere in a body.
 
 import { Code, ConnectError } from '@connectrpc/connect';
+import { base64Length, writeBase64 } from './base64.js';
 
 const textType = /^application\/grpc-web-text(\+proto)?$/i;
 
@@ -55,7 +56,9 @@ export async function* encodeText(body: AsyncIterable<Uint8Array>): AsyncGenerat
 }
 
 export function encodePiece(piece: Uint8Array): Uint8Array {
-  return Buffer.from(Buffer.from(piece.buffer, piece.byteOffset, piece.length).toString('base64'), 'latin1');
+  const text = Buffer.allocUnsafe(base64Length(piece));
+  writeBase64(piece, text, 0);
+  return text;
 }
 
 function notText(): ConnectError {

@@ -8,6 +8,7 @@ import { type ReflectMessage, reflect } from '@bufbuild/protobuf/reflect';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { envelopeHeadBytes, writeEnvelopeHead } from '../../../base/envelope.js';
 import { limits } from '../../../base/limits.js';
+import { base64Length, writeBase64 } from '../call/base64.js';
 
 /** A placeholder is this prefix, which no client ever sees, and an index. Each is whole groups of base64. */
 const prefix = randomBytes(18);
@@ -29,16 +30,16 @@ export function jsonEnvelope(schema: DescMessage, envelope: Uint8Array): Uint8Ar
   );
   const [first, ...rest] = toJsonString(schema, message).split(prefixText);
   const parts = rest.map((part) => ({
-    value: values[Buffer.from(part.slice(0, indexCharacters), 'base64').readUIntBE(0, indexBytes)]!.toString('base64'),
+    value: values[Buffer.from(part.slice(0, indexCharacters), 'base64').readUIntBE(0, indexBytes)]!,
     after: part.slice(indexCharacters),
   }));
   let length = Buffer.byteLength(first!);
-  for (const { value, after } of parts) length += value.length + Buffer.byteLength(after);
+  for (const { value, after } of parts) length += base64Length(value) + Buffer.byteLength(after);
   const json = Buffer.allocUnsafe(envelopeHeadBytes + length);
   writeEnvelopeHead(json, length);
   let at = envelopeHeadBytes + json.write(first!, envelopeHeadBytes);
   for (const { value, after } of parts) {
-    at += json.write(value, at, 'latin1');
+    at += writeBase64(value, json, at);
     at += json.write(after, at);
   }
   return json;

@@ -4,6 +4,7 @@
 import type { DescMessage } from '@bufbuild/protobuf';
 import type { ConnectError } from '@connectrpc/connect';
 import { trailerMux } from '@connectrpc/connect/protocol-connect';
+import { freeBuffer } from '../../../base/node/buffers.js';
 import { isTrailersOnly } from '../../common/trailers-only.js';
 import type { RpcProtocol } from '../call/protocols.js';
 import { splitEnvelopes } from '../call/split-envelopes.js';
@@ -36,13 +37,14 @@ export class ResponseWriter {
     const pieces = this.#formatted(binary);
     this.#begin();
     this.#count(pieces);
-    this.exchange.write(pieces, sent);
+    this.exchange.write(pieces, pieces === binary ? sent : freeing(pieces, sent));
   }
 
-  /** Sends the last pieces or an error, and the status. `sent` is called when everything has been sent. */
-  end(binary: readonly Uint8Array[], error: ConnectError | undefined, sent: () => void): void {
+  /** Sends the last pieces or an error, and the status. `onSent` is called when everything has been sent. */
+  end(binary: readonly Uint8Array[], error: ConnectError | undefined, onSent: () => void): void {
     const { exchange, protocol, metadata } = this;
     const pieces = this.#formatted(binary);
+    const sent = pieces === binary ? onSent : freeing(pieces, onSent);
     if (!protocol.hasEnvelopes) {
       const response = error ? unaryFailure(error, exchange.headers) : unarySuccess(protocol.contentType, pieces);
       this.#count(response.body);
@@ -83,6 +85,14 @@ export class ResponseWriter {
   #count(pieces: readonly Uint8Array[]): void {
     for (const piece of pieces) this.sentBytes += piece.length;
   }
+}
+
+/** Extends `sent` to free the text that the writer has made of a method's pieces. */
+function freeing(pieces: readonly Uint8Array[], sent: () => void): () => void {
+  return () => {
+    for (const piece of pieces) freeBuffer(piece);
+    sent();
+  };
 }
 
 function withMetadata(response: WholeResponse, { header, trailer }: ResponseMetadata): WholeResponse {

@@ -13,7 +13,7 @@ const long = bytes.toString('base64');
 const hex = (message: Uint8Array) => Buffer.from(message).toString('hex');
 
 it('writes the same JSON as the library', () => {
-  const items = [0, 1, 999, 1000, 1001].map((size) => ({
+  const items = [0, 1, 999, 1000, 1001, 49_152, 100_001].map((size) => ({
     data: random.bytes(size),
     status: { message: 'größe "😀"' },
   }));
