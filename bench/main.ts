@@ -52,6 +52,8 @@ import { closeSharedServers, shareServers } from './servers.js';
 
 // No process that starts from here may query a real instance metadata service.
 process.env.AWS_EC2_METADATA_DISABLED = 'true';
+// Every start of Node would load those certificates, which flatters the command beside an empty Node.
+delete process.env.NODE_EXTRA_CA_CERTS;
 
 const text = { type: 'string' } as const;
 const { values: flags } = parseArgs({

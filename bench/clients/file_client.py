@@ -3,9 +3,12 @@
 import os
 import sys
 
-from lumeofs import Client
+try:
+    import cairn
+except ModuleNotFoundError:
+    sys.exit()  # The client's dependencies are not installed, so it gets no row.
 
-with Client([sys.argv[1]], token=os.environ["CAIRN_TOKEN"]) as client:
+with cairn.connect(sys.argv[1], token=os.environ["CAIRN_TOKEN"]) as client:
     print("ready", flush=True)
     for line in sys.stdin:
         verb, what = line.split()

@@ -61,7 +61,7 @@ export async function fileClients(directory: string, mebibytes: number, effort: 
       return mebibytes;
     },
   });
-  const about = `The server runs ${withToken}. The Go client needs Go, the Python client Python with httpx; a client that cannot run has no row.`;
+  const about = `The server runs ${withToken}. The Go client needs Go, and the Python client its dependencies; without them, a client has no row.`;
   const common = { about, unit: 'MiB', baselineCount: 1, close: async () => {} };
   const down: Scenario = {
     ...common,
@@ -109,7 +109,7 @@ function startPython(server: SecuredCairn): Promise<FileClient | undefined> {
   return start('Python', 'python3', [join(root, 'bench/clients/file_client.py')], server);
 }
 
-/** Returns undefined if the program is missing or fails to start. */
+/** Returns undefined if the program is missing, or exits with success before it is ready. Throws if it fails. */
 async function start(
   name: string,
   program: string,
@@ -122,14 +122,19 @@ async function start(
     PYTHONPATH: join(root, 'sdk/python/src'),
     PYTHONDONTWRITEBYTECODE: '1',
   };
-  const child = spawn(program, [...args, url], { env, stdio: ['pipe', 'pipe', 'ignore'] });
+  const child = spawn(program, [...args, url], { env, stdio: ['pipe', 'pipe', 'inherit'] });
   if (child.pid === undefined) {
     await once(child, 'error');
     return undefined;
   }
   killOnExit(child);
+  const exit = once(child, 'exit');
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
-  if ((await lines.next()).value !== 'ready') return undefined;
+  if ((await lines.next()).value !== 'ready') {
+    const [code] = await exit;
+    if (code !== 0) throw new Error(`the ${name} client failed to start`);
+    return undefined;
+  }
   return {
     name,
     async ask(line) {

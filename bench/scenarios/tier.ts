@@ -14,7 +14,7 @@ import { Link } from '../less-data/link.js';
 import { spawnCairn } from '../processes.js';
 import { describeMissing, findProgram } from '../programs.js';
 import { compare } from '../report.js';
-import { spawnSecuredCairn } from '../secured-cairn.js';
+import { largeCache, spawnSecuredCairn } from '../secured-cairn.js';
 
 const [roundTripMilliseconds, megabitsPerSecond] = [60, 100];
 const about =
@@ -45,7 +45,7 @@ export async function tier(directory: string, scale: number, effort: Effort): Pr
     return resource;
   };
   try {
-    const central = closedLater(await spawnSecuredCairn(join(directory, 'central'), ['--cache=100GiB']));
+    const central = closedLater(await spawnSecuredCairn(join(directory, 'central'), largeCache.flags));
     const link = closedLater(await Link.open(megabitsPerSecond));
     link.target = Number(new URL(central.url).port);
     const far = closedLater(await startLatencyProxy(`http://${link.address}`, roundTripMilliseconds));
