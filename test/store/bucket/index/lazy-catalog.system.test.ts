@@ -300,7 +300,14 @@ it('does not block on the index when the rows exceed their memory', () =>
     await nodes.plant('log/old/1-0', blobs.map(blobItem));
     const index = new MemoryIndex();
     const home = { open: async () => index, destroy: async () => {} };
-    const store = await nodes.start({ index: home, indexMemoryBytes: 2 ** 17, maintenanceIntervalMilliseconds: 200 });
+    // A shard holds only one or two rows, so rows that are preloaded together evict each other if they share one.
+    // `random` seeds the table's secret, which assigns the shards.
+    const store = await nodes.start({
+      random,
+      index: home,
+      indexMemoryBytes: 2 ** 17,
+      maintenanceIntervalMilliseconds: 200,
+    });
     await sleep(clock, 2000);
     const [blocking, background] = [vi.spyOn(index, 'rowNow'), vi.spyOn(index, 'rows')];
     for (const bytes of blobs.slice(0, 100)) {
