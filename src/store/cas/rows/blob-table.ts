@@ -53,6 +53,8 @@ const growthFactor = 1.125;
 const reservationFactor = 16;
 const loadMin = 0.4;
 const loadAfterShrink = 0.8;
+/** Steps of the golden ratio spread evenly: any 2n of them in a row visit each of n slots. */
+const evictionStep = (Math.sqrt(5) - 1) / 2;
 
 /** The control words that readers in other threads check for each shard. */
 export const controlWordsPerShard = 3;
@@ -88,8 +90,8 @@ export class BlobTable {
   readonly #used = new Uint32Array(shardCount);
   readonly #control = new Int32Array(new SharedArrayBuffer(4 * (partialWord + 1)));
   readonly #onMoves = new Set<(shard: number, moved: ShardBuffer) => void>();
-  /** For each shard, the slot where the next eviction scan starts. */
-  readonly #hands = new Uint32Array(shardCount);
+  /** The slot that eviction tried last, as a fraction of its shard. */
+  #evictionPoint = 0;
   #scratch = new Uint32Array(0);
   #touched = 0;
   #count = 0;
@@ -254,19 +256,20 @@ export class BlobTable {
     Atomics.store(this.#control, partialWord, 1);
   }
 
-  /** Evicts the next row of a shard that `isEvictable` allows. Returns false if there is none. */
+  /**
+   * Evicts some row of a shard that `isEvictable` allows. Returns false if it finds none. Evictions must spread over the
+   * shard as inserts do: a scan in slot order would empty one part, while the rest fills up into one long run.
+   */
   dropOne(shard: number, isEvictable: (hash: BlobHash) => boolean): boolean {
     const words = this.#shards[shard]!;
     const slotCount = words.length / wordsPerSlot;
-    for (let tried = 0; tried < slotCount; tried++) {
-      const slot = this.#hands[shard]! % slotCount;
-      const at = slot * wordsPerSlot;
+    for (let tried = 0; tried < 2 * slotCount; tried++) {
+      this.#evictionPoint = (this.#evictionPoint + evictionStep) % 1;
+      const at = Math.floor(this.#evictionPoint * slotCount) * wordsPerSlot;
       if (isUsed(words, at) && isEvictable(readHash(words, at))) {
-        // The hand stays: another row may have moved into the slot.
         this.#deleteAt(shard, at);
         return true;
       }
-      this.#hands[shard] = slot + 1;
     }
     return false;
   }

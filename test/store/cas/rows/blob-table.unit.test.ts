@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { type BlobHash, hashHex, toHash } from '../../../../src/base/digest.js';
 import { type BlobRow, BlobTable } from '../../../../src/store/cas/rows/blob-table.js';
-import { decodeSlots, shardCount, slotBytes } from '../../../../src/store/cas/rows/table-slot.js';
+import { decodeSlots, isUsed, shardCount, slotBytes, wordsPerSlot } from '../../../../src/store/cas/rows/table-slot.js';
 import { itRandom } from '../../../support/it-random.js';
 import { type SeededRandom, seededRandom } from '../../../support/random.js';
 
@@ -176,6 +176,27 @@ describe('BlobTable', () => {
     expect(dropped).toBe(66);
     expect(hashes.every((hash, size) => table.sizeOf(hash) === (size % 3 === 0 ? size : -1))).toBe(true);
     expect(table.dropOne((shard + 1) % shardCount, () => true)).toBe(false);
+  });
+
+  test('keeps its runs of used slots short while new rows replace evicted ones', () => {
+    const random = seededRandom(1);
+    const table = BlobTable.create(random);
+    const rowsMax = 3000;
+    const hashes = hashesOfOneShard(random, table, 4 * rowsMax, 'spread');
+    const shard = table.shardOf(hashes[0]!);
+    for (const hash of hashes) {
+      if (table.count === rowsMax) table.dropOne(shard, () => true);
+      table.set(hash, row(1));
+    }
+    const words = table.shardWords(shard);
+    let run = 0;
+    let longest = 0;
+    for (let at = 0; at < words.length; at += wordsPerSlot) {
+      run = isUsed(words, at) ? run + 1 : 0;
+      longest = Math.max(longest, run);
+    }
+    expect(table.count).toBe(rowsMax);
+    expect(longest).toBeLessThan(rowsMax / 10);
   });
 
   test('lists the rows that point into a segment, and exports its slots', () => {
