@@ -64,6 +64,7 @@ export class ReadAhead {
   /** Returns the next piece and prefetches the one after it. Undefined at the end or after an abort. */
   async next(): Promise<Uint8Array | undefined> {
     this.#cancelWatch?.();
+    if (this.#signal.aborted) return undefined;
     if (this.#dropped) {
       this.#dropped = false;
       await this.#ahead?.catch(() => {});

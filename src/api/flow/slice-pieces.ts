@@ -36,7 +36,6 @@ export class SlicePieces {
     private readonly blockBuffers: BufferScope,
     /** Set if the caller has finished with a piece when it requests the next, unless the signal has aborted. */
     private readonly pieceBuffers: BufferScope | undefined,
-    private readonly signal: AbortSignal,
   ) {}
 
   /** Takes ownership of the handle, and closes it in `close` or on failure. */
@@ -63,22 +62,20 @@ export class SlicePieces {
         covered.end - covered.start <= onePieceBytesMax
           ? readInOnePiece(handle, covered, blockBuffers)
           : new ReadAhead(handle, [covered], signal, { budget, clock, buffers: blockBuffers });
-      return new SlicePieces(handle, parents, encoder, blocks, blockBuffers, buffers, signal);
+      return new SlicePieces(handle, parents, encoder, blocks, blockBuffers, buffers);
     } catch (error) {
       await handle.close();
       throw error;
     }
   }
 
-  /** Undefined after the last piece, or when the signal has aborted. */
+  /** Undefined after the last piece. An abort ends the pieces early, and leaves the previous one intact. */
   next(): Promise<Uint8Array | undefined> {
     this.#making = this.#make();
     return this.#making;
   }
 
   async #make(): Promise<Uint8Array | undefined> {
-    // After an abort, the socket may still be sending the last piece, whose memory the next would overwrite.
-    if (this.signal.aborted) return undefined;
     const block = await this.blocks.next();
     return block && this.encoder.encode(block, (length) => this.#memoryFor(length));
   }

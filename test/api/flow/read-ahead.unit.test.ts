@@ -125,4 +125,15 @@ describe('ReadAhead', () => {
     await blocks.settle();
     expect(budget.takenBytes).toBe(0);
   });
+
+  it('does not return its prefetched piece after an abort', async () => {
+    const { handle, ranges } = watchedHandle();
+    const signal = { aborted: false };
+    const blocks = new ReadAhead(handle, [{ start: 0, end: blob.bytes.length }], signal, streamMemory());
+    await blocks.next();
+    signal.aborted = true;
+    expect((await blocks.next())?.length).toBeUndefined();
+    await blocks.settle();
+    expect(ranges).toHaveLength(2);
+  });
 });
