@@ -9,6 +9,7 @@ import { limits } from '../../../base/limits.js';
 import type { TurnBudget } from '../../../base/node/turn-budget.js';
 import type { BatchReadRequest, ItemStatus } from '../../../gen/cairn/v1/blob_service_pb.js';
 import type { Digest as DigestMessage } from '../../../gen/zako/v1/digest/digest_pb.js';
+import { base64Length } from '../call/base64.js';
 import { readInto } from '../call/read-into.js';
 import type { BatchCall } from './batch-call.js';
 import { fromDigestMessage } from './digest-message.js';
@@ -125,7 +126,7 @@ function parse(message: DigestMessage): Planned {
 /** Selects items in order, and reserves space for every other item to carry the longest error message. */
 function fitIntoResponse(items: readonly Planned[], json: boolean): Planned[] {
   const itemBytes = json ? jsonItemBytes : binaryItemBytes;
-  const encodedBytes = (length: number) => (json ? 4 * Math.ceil(length / 3) : length);
+  const encodedBytes = (length: number) => (json ? base64Length(length) : length);
   let freeBytes = limits.responseBytesMax - items.length * (itemBytes + limits.itemMessageCharactersMax);
   return items.map((item) => {
     if (item instanceof CairnError) return item;

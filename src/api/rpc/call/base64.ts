@@ -4,8 +4,8 @@
 /** A multiple of three, so that only the last step has padding. */
 const stepBytes = 24 * 1024;
 
-export function base64Length({ length }: Uint8Array): number {
-  return 4 * Math.ceil(length / 3);
+export function base64Length(byteCount: number): number {
+  return 4 * Math.ceil(byteCount / 3);
 }
 
 /** Returns the number of bytes written. */

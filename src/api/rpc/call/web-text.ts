@@ -56,7 +56,7 @@ export async function* encodeText(body: AsyncIterable<Uint8Array>): AsyncGenerat
 }
 
 export function encodePiece(piece: Uint8Array): Uint8Array {
-  const text = Buffer.allocUnsafe(base64Length(piece));
+  const text = Buffer.allocUnsafe(base64Length(piece.length));
   writeBase64(piece, text, 0);
   return text;
 }

@@ -34,7 +34,7 @@ export function jsonEnvelope(schema: DescMessage, envelope: Uint8Array): Uint8Ar
     after: part.slice(indexCharacters),
   }));
   let length = Buffer.byteLength(first!);
-  for (const { value, after } of parts) length += base64Length(value) + Buffer.byteLength(after);
+  for (const { value, after } of parts) length += base64Length(value.length) + Buffer.byteLength(after);
   const json = Buffer.allocUnsafe(envelopeHeadBytes + length);
   writeEnvelopeHead(json, length);
   let at = envelopeHeadBytes + json.write(first!, envelopeHeadBytes);

@@ -28,6 +28,7 @@ import type {
   Page,
 } from '../../../meta/kv.js';
 import { accountPrefix } from '../../auth/account-records.js';
+import { base64Length } from '../call/base64.js';
 
 const accounts = prefixRange(accountPrefix);
 
@@ -157,5 +158,5 @@ function itemBytes({ key, value }: KeyValue, json: boolean): number {
 }
 
 function bytesIn(bytes: Uint8Array, json: boolean): number {
-  return json ? Math.ceil(bytes.length / 3) * 4 + jsonItemBytes : bytes.length + binaryItemBytes;
+  return json ? base64Length(bytes.length) + jsonItemBytes : bytes.length + binaryItemBytes;
 }
