@@ -10,6 +10,7 @@ export type Program =
   | 'casync'
   | 'curl'
   | 'etcd'
+  | 'go'
   | 'h2load'
   | 'minio'
   | 'nginx'

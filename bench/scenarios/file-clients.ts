@@ -97,12 +97,11 @@ function startOwn(server: SecuredCairn): Promise<FileClient | undefined> {
 }
 
 async function startGo(directory: string, server: SecuredCairn): Promise<FileClient | undefined> {
+  const go = findProgram('go');
+  if (go === undefined) return undefined;
   const program = join(directory, 'file-client');
-  const built = promisify(execFile)('go', ['build', '-C', join(root, 'bench/clients'), '-o', program, '.']);
-  return built.then(
-    () => start('Go', program, [], server),
-    () => undefined,
-  );
+  await promisify(execFile)(go, ['build', '-C', join(root, 'bench/clients'), '-o', program, '.']);
+  return start('Go', program, [], server);
 }
 
 function startPython(server: SecuredCairn): Promise<FileClient | undefined> {
