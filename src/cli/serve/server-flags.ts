@@ -334,7 +334,7 @@ export function addServerFlags(command: Command): void {
   option('--recommended-concurrency <count>', 'concurrent transfers recommended to clients (default: 32)', positive);
   addRenamedOption(
     command,
-    new Option('--no-fast-path', 'disable the RPC fast path; the slower generic handler serves uploads and downloads'),
+    new Option('--no-fast-path', 'disable the RPC fast path; the slower general handler serves uploads and downloads'),
     '--no-lane',
   );
   choice('--http2 <kind>', "HTTP/2 implementation: Cairn's own, or Node's, which is slower (default: own)", [
