@@ -6,7 +6,13 @@ import { mkdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { projectRoot } from './project-root.js';
 
-const commits = { '0.1.0': '76b99b4', '0.2.0': 'b8ae4d9', '0.3.0': '40e76ac', '0.4.0': '91dedee8' } as const;
+const commits = {
+  '0.1.0': '76b99b4',
+  '0.2.0': 'b8ae4d9',
+  '0.3.0': '40e76ac',
+  '0.4.0': '91dedee8',
+  '0.5.0': '505b990a',
+} as const;
 
 type Release = keyof typeof commits;
 
@@ -33,15 +39,19 @@ export async function compileRelease(release: Release): Promise<string> {
 }
 
 function compileIn(cwd: string, release: Release): void {
-  const paths = ['src', 'bin', 'package.json', 'tsconfig.json', 'tsconfig.build.json'];
+  const hasTools = !['0.1.0', '0.2.0', '0.3.0', '0.4.0'].includes(release);
+  const paths = ['src', 'bin', 'package.json', 'tsconfig.json', 'tsconfig.build.json', ...(hasTools ? ['tools'] : [])];
   const archive = join(cwd, 'release.tar');
   execFileSync('git', ['archive', '--output', archive, commits[release], ...paths], { cwd: projectRoot });
   execFileSync('tar', ['-xf', archive], { cwd });
   // Its types were checked when it was released.
   const flags = ['-p', 'tsconfig.build.json', '--noCheck', '--declaration', 'false', '--sourceMap', 'false'];
-  execFileSync(join(projectRoot, 'node_modules/.bin/tsc'), flags, { cwd, stdio: 'inherit' });
+  const tsc = join(projectRoot, 'node_modules/.bin/tsc');
+  execFileSync(tsc, flags, { cwd, stdio: 'inherit' });
+  if (hasTools) execFileSync(tsc, ['-p', 'tools'], { cwd, stdio: 'inherit' });
   if (release === '0.1.0') return;
   // From 0.2.0 on the command runs from a bundle. The release's whole build step would also bundle its library.
-  const bundle = "import('./dist/cli/bundle.js').then(({ bundleCommand }) => bundleCommand('dist/bundle'))";
+  const bundler = hasTools ? './dist-tools/build/command.js' : './dist/cli/bundle.js';
+  const bundle = `import('${bundler}').then(({ bundleCommand }) => bundleCommand('dist/bundle'))`;
   execFileSync(process.execPath, ['--eval', bundle], { cwd, stdio: 'inherit' });
 }
