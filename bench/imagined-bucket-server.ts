@@ -3,7 +3,7 @@
 
 import { Command } from 'commander';
 import { systemClock as clock } from '../src/base/clock.js';
-import { limits } from '../src/base/limits.js';
+import { bucketLimits } from '../src/base/limits/bucket.js';
 import { systemRandom as random } from '../src/base/random.js';
 import type { ByteRange } from '../src/base/range.js';
 import { addServerFlags, configOf } from '../src/cli/serve/server-flags.js';
@@ -21,7 +21,7 @@ const built = new URL('../../dist/server/server.js', import.meta.url);
 const { startServer }: typeof import('../src/server/server.js') = await import(built.href);
 
 const session = '0123456789abcdef';
-const [size, listPageCount, rowsPerTransaction] = [0.75 * limits.bucketPackBytesMax, 1000, 100];
+const [size, listPageCount, rowsPerTransaction] = [0.75 * bucketLimits.bucketPackBytesMax, 1000, 100];
 const nameOf = (number: number) => logName(session, `${number}`, number);
 let count = 0;
 
@@ -68,7 +68,7 @@ async function prepare(): Promise<void> {
   while (count < Number(process.env.CAIRN_BENCH_OBJECTS))
     await kv.txn({ success: Array.from({ length: rowsPerTransaction }, put) });
   await kv.close();
-  if (count < limits.sortedRuns.uncoveredObjectsMax) return;
+  if (count < bucketLimits.sortedRuns.uncoveredObjectsMax) return;
   const server = await start();
   await untilTaskRests(server.listeners[0]!.url, 'bucket-runs');
   await server.close();

@@ -2,9 +2,10 @@
 
 import { join } from 'node:path';
 import { systemClock } from '../src/base/clock.js';
-import { limits } from '../src/base/limits.js';
+import { storeLimits } from '../src/base/limits/store.js';
 import { systemRandom } from '../src/base/random.js';
 import { nodeFileSystem } from '../src/lib/log/node-file-system.js';
+import { segmentBytesTarget } from '../src/server/backend/data-directory.js';
 import type { LocalStore } from '../src/store/cas/local-store.js';
 import { openLocalStore } from '../src/store/cas/open-local-store.js';
 import { levelIndexHome } from '../src/store/cas/rows/level-index.js';
@@ -16,8 +17,8 @@ export function openBenchStore(directory: string): Promise<LocalStore> {
     index: levelIndexHome(join(directory, 'index')),
     durability: 'disk',
     indexMemoryBytes: 2 ** 30,
-    tableSaveChangesMin: limits.tableSaveChangesMin,
-    segmentBytesTarget: limits.segmentBytesTarget,
+    tableSaveChangesMin: storeLimits.tableSaveChangesMin,
+    segmentBytesTarget,
     maintenanceIntervalMilliseconds: 5000,
     clock: systemClock,
     random: systemRandom,

@@ -7,7 +7,6 @@ import { cp, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { systemClock } from '../src/base/clock.js';
 import { type BlobHash, toDigest, toHash } from '../src/base/digest.js';
-import { limits } from '../src/base/limits.js';
 import { systemRandom } from '../src/base/random.js';
 import type { Chunk } from '../src/format/chunk/chunk.js';
 import { encodeLeaf } from '../src/format/chunk/manifest-node.js';
@@ -17,6 +16,7 @@ import { nodeFileSystem } from '../src/lib/log/node-file-system.js';
 import type { Operation } from '../src/meta/kv.js';
 import { LevelKv } from '../src/meta/level-kv.js';
 import { encodeCounts, encodeFileRow, encodeVersionRow, type FileRow, fileKeys } from '../src/names/file/file-rows.js';
+import { segmentBytesTarget } from '../src/server/backend/data-directory.js';
 import { packedBlobRecord } from '../src/store/cas/rows/blob-records.js';
 import { concurrently } from './harness.js';
 import { openBenchStore } from './local-store.js';
@@ -68,7 +68,7 @@ async function fill(data: string, count: number, filesPerComplete: number): Prom
       durability: 'disk',
       random: systemRandom,
       clock: systemClock,
-      segmentBytesTarget: limits.segmentBytesTarget,
+      segmentBytesTarget,
     },
     undefined,
     () => {},

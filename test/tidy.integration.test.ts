@@ -45,6 +45,7 @@ const themedTestFolders = [
 const moduleWideTests = [
   'test/api/rpc/buf-curl.system.test.ts',
   'test/api/rpc/grpc-web.integration.test.ts',
+  'test/base/limits.unit.test.ts',
   'test/lib/blake3/vectors.system.test.ts',
   'test/lib/blake3/vectors.unit.test.ts',
   'test/lib/raft/traps.unit.test.ts',

@@ -5,7 +5,7 @@ import { randomBytes } from 'node:crypto';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { limits } from '../../src/base/limits.js';
+import { firstFullGcMilliseconds } from '../../src/store/gc/collector.js';
 import { blobCount, deleteFile, pathOf, secondsFor } from '../deletions.js';
 import { concurrently, median } from '../harness.js';
 import { countGets, put } from '../load.js';
@@ -126,7 +126,7 @@ async function collect(
       return samples;
     };
     const until = async (milliseconds: number) => {
-      if (waitsForScan) await sleep(start + limits.firstFullGcMilliseconds + milliseconds - performance.now());
+      if (waitsForScan) await sleep(start + firstFullGcMilliseconds + milliseconds - performance.now());
     };
     await takeSamples();
     await until(-1000 * (2 * samplesCount + 1) * seconds);

@@ -1,9 +1,9 @@
 // Measures write unavailability when the leader of a three-node Raft group is killed under continuous writes: from
 // SIGKILL until either survivor acknowledges a write sent after it.
 
-import { limits } from '../../src/base/limits.js';
 import { textKey } from '../../src/meta/keys.js';
 import type { KvStore } from '../../src/meta/kv.js';
+import { raftElectionTicks, raftTickMilliseconds } from '../../src/meta/raft/raft-node.js';
 import { leaderOf, type MetadataServer, startGroup } from '../metadata-servers.js';
 
 const writersPerServer = 2;
@@ -55,7 +55,7 @@ async function interruption(leader: MetadataServer, others: readonly MetadataSer
 }
 
 function section(times: readonly number[]): string {
-  const timeout = limits.raftTickMilliseconds * limits.raftElectionTicks;
+  const timeout = raftTickMilliseconds * raftElectionTicks;
   const sorted = [...times].sort((a, b) => a - b);
   const row = (name: string, milliseconds: number, verdict = '') =>
     `| ${name} | ${milliseconds.toFixed(0)} | ${(milliseconds / timeout).toFixed(2)} | ${verdict} |`;

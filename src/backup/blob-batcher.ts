@@ -2,7 +2,8 @@
 
 import type { BlobStore, NamedBlob } from '../base/blob-store.js';
 import type { Digest } from '../base/digest.js';
-import { limits } from '../base/limits.js';
+import { clientLimits } from '../base/limits/client.js';
+import { taskLimits } from '../base/limits/task.js';
 import { digestBlob } from '../lib/blake3/hasher.js';
 import { storeAll } from '../store/copy/copy-target.js';
 
@@ -16,7 +17,7 @@ export class BlobBatcher {
   async add(bytes: Uint8Array, digest: Digest = digestBlob(bytes)): Promise<Digest> {
     this.#blobs.push({ digest, bytes });
     this.#bytes += bytes.length;
-    if (this.#blobs.length === limits.backupBatchCountMax || this.#bytes > limits.batchReadBytesMax)
+    if (this.#blobs.length === taskLimits.backupBatchCountMax || this.#bytes > clientLimits.batchReadBytesMax)
       await this.finish();
     return digest;
   }

@@ -3,7 +3,7 @@
 // restart nor a restore of the data directory. A different token proves nothing. Calls may overlap.
 
 import type { Clock } from '../base/clock.js';
-import { limits } from '../base/limits.js';
+import { metadataLimits } from '../base/limits/metadata.js';
 import { type Random, uniqueName } from '../base/random.js';
 import { changesBetween } from '../meta/changes-between.js';
 import { currentRevision } from '../meta/current-revision.js';
@@ -58,7 +58,7 @@ export class ChangeToken {
   #scheduleCheck(issued: Issued): void {
     if (this.#isClosed || this.#issued !== issued) return;
     this.#cancelCheck();
-    this.#cancelCheck = this.deps.clock.after(limits.kvHistoryMilliseconds / 2, () => {
+    this.#cancelCheck = this.deps.clock.after(metadataLimits.kvHistoryMilliseconds / 2, () => {
       void this.#isValid(issued).then((isValid) => isValid && this.#scheduleCheck(issued));
     });
   }

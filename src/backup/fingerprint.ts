@@ -7,7 +7,7 @@ import { throwIfCanceled } from '../base/async/interruptible.js';
 import type { BlobStore } from '../base/blob-store.js';
 import type { BlobHash, Digest } from '../base/digest.js';
 import type { ListedKeyRecord } from '../base/key-record-store.js';
-import { limits } from '../base/limits.js';
+import { protocolLimits } from '../base/limits/protocol.js';
 import { currentRevision } from '../meta/current-revision.js';
 import { textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
@@ -62,7 +62,7 @@ export async function* fingerprintsOf(deps: FingerprintDeps, signal: AbortSignal
 
 async function ofBlobs({ store }: FingerprintDeps, collectableOnly: true | undefined, signal: AbortSignal) {
   const fingerprint = new Fingerprint();
-  const limit = limits.listPageCountMax;
+  const limit = protocolLimits.listPageCountMax;
   for (let after: BlobHash | undefined; ; ) {
     throwIfCanceled(signal);
     const page = await store.list({ after, limit, collectableOnly });
@@ -76,7 +76,7 @@ async function ofKeyRecords({ listKeyRecords }: FingerprintDeps, signal: AbortSi
   const fingerprint = new Fingerprint();
   for (let after: BlobHash | undefined; ; ) {
     throwIfCanceled(signal);
-    const page = await listKeyRecords(after, limits.keyRecordsInResponseCountMax);
+    const page = await listKeyRecords(after, protocolLimits.keyRecordsInResponseCountMax);
     if (page.length === 0) return fingerprint.finish();
     // A backup skips damaged records too.
     for (const { key, bytes } of page) if (bytes !== undefined) fingerprint.addRow({ key, value: bytes });

@@ -1,8 +1,10 @@
 // Reports the items that a restore or a move could not transfer to a running server.
 
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
 import type { DataKinds, StoreView } from '../store/gc/data-kind.js';
+
+/** Names listed in one message about damaged or skipped items. */
+const backupNamedCountMax = 10;
 
 /** Returns one error for each `staysWithServer` kind of which `from` has items that `to` lacks. */
 export async function findLeftOut(kinds: DataKinds, from: StoreView, to: StoreView): Promise<CairnError[]> {
@@ -21,6 +23,6 @@ export async function findLeftOut(kinds: DataKinds, from: StoreView, to: StoreVi
 
 /** Joins the first `backupNamedCountMax` names, and counts the rest. */
 export function summarizeNames(names: readonly string[]): string {
-  const more = names.length - limits.backupNamedCountMax;
-  return names.slice(0, limits.backupNamedCountMax).join(', ') + (more > 0 ? ` and ${more} more` : '');
+  const more = names.length - backupNamedCountMax;
+  return names.slice(0, backupNamedCountMax).join(', ') + (more > 0 ? ` and ${more} more` : '');
 }

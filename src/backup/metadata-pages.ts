@@ -2,8 +2,12 @@
 // chunking, so changing a row rewrites only its page. Format: docs/reference/formats.md, "Backups".
 
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
 import { crc32 } from '../base/node/crc32.js';
+import { mib } from '../base/units.js';
+
+/** A page of metadata rows, stored as one blob: average row count, and maximum size unless it is a single row. */
+const backupPageRowsCount = 128;
+const backupPageBytesMax = mib;
 
 export interface MetadataRow {
   readonly key: Uint8Array;
@@ -18,8 +22,8 @@ export async function* pagesOf(rows: AsyncIterable<MetadataRow>): AsyncGenerator
   let bytes = 0;
   for await (const row of rows) {
     const rowBytes = lengthsBytes + row.key.length + row.value.length;
-    const begins = crc32(row.key) % limits.backupPageRowsCount === 0;
-    if (page.length > 0 && (begins || bytes + rowBytes > limits.backupPageBytesMax)) {
+    const begins = crc32(row.key) % backupPageRowsCount === 0;
+    if (page.length > 0 && (begins || bytes + rowBytes > backupPageBytesMax)) {
       yield page;
       page = [];
       bytes = 0;

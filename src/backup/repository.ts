@@ -7,7 +7,9 @@ import type { Clock } from '../base/clock.js';
 import { type BlobHash, type Digest, emptyDigest, formatHash } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
 import type { KeepRule } from '../base/keep-rule.js';
-import { limits } from '../base/limits.js';
+import { fileLimits } from '../base/limits/file.js';
+import { gcLimits } from '../base/limits/gc.js';
+import { storeLimits } from '../base/limits/store.js';
 import { noWriteRules } from '../base/namespace.js';
 import type { Random } from '../base/random.js';
 import { nodesOf } from '../format/tree/node-source.js';
@@ -206,7 +208,7 @@ export class BackupRepository {
       }
       const blobs = node.items.filter((item) => item.kind === 'file').map(({ digest }) => digest);
       if ((await this.store.stat(blobs.map(({ hash }) => hash))).includes(undefined)) return false;
-      const large = checksAllFiles ? [] : blobs.filter(({ size }) => size > limits.packedBlobBytesMax);
+      const large = checksAllFiles ? [] : blobs.filter(({ size }) => size > storeLimits.packedBlobBytesMax);
       if (large.length > 0 && (await this.#withoutFile(large, signal)).length > 0) return false;
     }
     return true;
@@ -266,17 +268,21 @@ export class BackupRepository {
     if ((await this.deps.kv.get(treeNameKeys.name(backupName))) === undefined) return;
     let before: number | undefined;
     for (let more = true; more; ) {
-      const page = await this.#names.versions(backupName, { before, limit: limits.filesPageCountMax });
+      const page = await this.#names.versions(backupName, { before, limit: fileLimits.filesPageCountMax });
       yield* page;
       before = page.at(-1)?.version;
-      more = page.length === limits.filesPageCountMax;
+      more = page.length === fileLimits.filesPageCountMax;
     }
   }
 
   /** Prunes the snapshots that the rule does not keep, and deletes unreachable blobs. Returns the number pruned. */
   async prune(rule: KeepRule, options?: PruneOptions): Promise<number> {
     let count = 0;
-    for (let pruned: number = limits.prunedPerTxnCountMax; pruned === limits.prunedPerTxnCountMax; count += pruned) {
+    for (
+      let pruned: number = gcLimits.prunedPerTxnCountMax;
+      pruned === gcLimits.prunedPerTxnCountMax;
+      count += pruned
+    ) {
       pruned = (await this.#names.prune(backupName, rule, options)).length;
     }
     if (count > 0) await this.#collect();
@@ -322,7 +328,7 @@ export class BackupRepository {
     };
     for await (const { hash } of allBlobs(store)) {
       if (!needed.has(hash)) unreachable.push(hash);
-      if (unreachable.length >= limits.gcBatchCountMax) await deleteBatch();
+      if (unreachable.length >= gcLimits.gcBatchCountMax) await deleteBatch();
     }
     await deleteBatch();
     await compact();

@@ -2,7 +2,6 @@
 
 import { type BlobHash, type Digest, emptyDigest, formatHash, hashesEqual, hashKey } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
 import { absent, compareKeys, keyName, keyText } from '../meta/keys.js';
 import type { KeyRange, KeyValue, KvStore } from '../meta/kv.js';
 import { copyBlobs } from '../store/copy/copy-blobs.js';
@@ -10,6 +9,9 @@ import type { Selection } from '../store/gc/data-kind.js';
 import { CallbackMarks } from '../store/gc/marks.js';
 import { summarizeNames } from './left-out.js';
 import type { RestoreDeps } from './restore-all.js';
+
+/** Rows in one transaction that restores a single item. */
+const restoredRowsCountMax = 16;
 
 export interface RestoreItemDeps extends RestoreDeps {
   /** Whether the blob is reachable from a GC root on the server. */
@@ -47,8 +49,8 @@ export async function restoreItem(deps: RestoreItemDeps, selection: Selection): 
 
   if (keyRecords.length > 0) await to.keyRecords.write(keyRecords);
   const added = [...missing.values()];
-  for (let at = 0; at < added.length; at += limits.restoredRowsCountMax) {
-    const batch = added.slice(at, at + limits.restoredRowsCountMax);
+  for (let at = 0; at < added.length; at += restoredRowsCountMax) {
+    const batch = added.slice(at, at + restoredRowsCountMax);
     const { succeeded } = await to.kv.txn({
       compares: isSet ? [] : batch.map(({ key }) => absent(key)),
       success: batch.map(({ key, value }) => ({ kind: 'put', key, value })),

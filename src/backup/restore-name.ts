@@ -5,7 +5,7 @@ import type { BlobStore } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import type { BlobHash, Digest } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { storeLimits } from '../base/limits/store.js';
 import type { TreeOmissions } from '../base/tree-omissions.js';
 import { nodesOf } from '../format/tree/node-source.js';
 import { treeBlobs } from '../format/tree/tree-blobs.js';
@@ -93,7 +93,7 @@ function backedUpFile(
   clock: Clock,
 ): BackedUpFile {
   const range = { start: 0, end: manifest.bytes };
-  const budget = new ByteBudget(limits.readBytesMax);
+  const budget = new ByteBudget(storeLimits.readBytesMax);
   return { name, size: manifest.bytes, contentType, pieces: () => readFile({ store, manifest, range, budget, clock }) };
 }
 

@@ -5,7 +5,8 @@ import { join } from 'node:path';
 import { Semaphore } from '../base/async/semaphore.js';
 import { hashHex, parseHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { bucketLimits } from '../base/limits/bucket.js';
+import { storeLimits } from '../base/limits/store.js';
 import type { OpenFile } from '../lib/log/file-system.js';
 import { privateFileSystem as fs } from '../lib/log/node-file-system.js';
 import type { ObjectStore } from '../lib/object-store/object-store.js';
@@ -50,7 +51,7 @@ export class SavedMetadata {
       deleteUnfinished: (...call) => objects.deleteUnfinished(...call),
       delete: async (names) => {
         // Objects beyond the limit are later found as orphans of their sessions.
-        const capacity = limits.bucketGarbageCountMax - this.#released.length;
+        const capacity = bucketLimits.bucketGarbageCountMax - this.#released.length;
         this.#released = this.#released.concat(names.slice(0, Math.max(0, capacity)));
       },
       close: async () => {},
@@ -71,8 +72,11 @@ export class SavedMetadata {
     const path = join(directory, 'loading');
     const file = await fs.create(path);
     try {
-      for (let start = 0; start < sizeBytes; start += limits.objectReadBytesMax) {
-        const bytes = await objects.get(name, { start, end: Math.min(start + limits.objectReadBytesMax, sizeBytes) });
+      for (let start = 0; start < sizeBytes; start += bucketLimits.objectReadBytesMax) {
+        const bytes = await objects.get(name, {
+          start,
+          end: Math.min(start + bucketLimits.objectReadBytesMax, sizeBytes),
+        });
         if (bytes === undefined) throw new CairnError('conflict', 'another backup is being written: try again');
         await file.write([bytes], start);
       }
@@ -120,8 +124,8 @@ export class SavedMetadata {
 }
 
 async function* piecesOf(file: OpenFile, start: number, end: number): AsyncGenerator<Uint8Array> {
-  for (let at = start; at < end; at += limits.readBytesMax) {
-    const piece = new Uint8Array(Math.min(limits.readBytesMax, end - at));
+  for (let at = start; at < end; at += storeLimits.readBytesMax) {
+    const piece = new Uint8Array(Math.min(storeLimits.readBytesMax, end - at));
     yield piece.subarray(0, await file.read(piece, at));
   }
 }

@@ -5,7 +5,7 @@ import type { BlobStore } from '../base/blob-store.js';
 import { concatBytes } from '../base/bytes.js';
 import { type Digest, formatHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { metadataLimits } from '../base/limits/metadata.js';
 import { compareKeys, spanOf } from '../meta/keys.js';
 import type { KeyRange, KeyValue, KvStore, RangeOptions, RangePage } from '../meta/kv.js';
 import { decodePage, type MetadataRow } from './metadata-pages.js';
@@ -25,7 +25,10 @@ export class SnapshotRows implements Pick<KvStore, 'get' | 'range'> {
   }
 
   /** Like `KvStore.range`, but without reads at earlier revisions. */
-  async range(range: KeyRange, { after, limit = limits.kvPageCountMax }: RangeOptions = {}): Promise<RangePage> {
+  async range(
+    range: KeyRange,
+    { after, limit = metadataLimits.kvPageCountMax }: RangeOptions = {},
+  ): Promise<RangePage> {
     const { start, end } = spanOf(range, after);
     const items: KeyValue[] = [];
     let bytes = 0;
@@ -33,7 +36,7 @@ export class SnapshotRows implements Pick<KvStore, 'get' | 'range'> {
       for (const { key, value } of await this.#read(index)) {
         if (compareKeys(key, start) < 0) continue;
         if (end !== undefined && compareKeys(key, end) >= 0) return { items, more: false, revision: 1 };
-        if (items.length === limit || bytes >= limits.kvPageBytesMax) return { items, more: true, revision: 1 };
+        if (items.length === limit || bytes >= metadataLimits.kvPageBytesMax) return { items, more: true, revision: 1 };
         items.push({ key, value, createRevision: 1, revision: 1, version: 1 });
         bytes += key.length + value.length;
       }

@@ -5,7 +5,7 @@
 import type { BlobStore, ListOptions } from '../base/blob-store.js';
 import { type Digest, hashHex } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { protocolLimits } from '../base/limits/protocol.js';
 import { nodesOf } from '../format/tree/node-source.js';
 import type { FileItem } from '../format/tree/tree-item.js';
 import { TreeReader } from '../format/tree/tree-reader.js';
@@ -95,7 +95,7 @@ async function* digestsIn(tree: TreeReader, folder: keyof typeof folders): Async
 /** Yields all blobs of a store, sorted by hash. */
 export async function* allBlobs(
   store: Pick<BlobStore, 'list'>,
-  { after, limit }: ListOptions = { limit: limits.listPageCountMax },
+  { after, limit }: ListOptions = { limit: protocolLimits.listPageCountMax },
 ): AsyncGenerator<Digest> {
   let page = await store.list({ limit, after });
   yield* page;

@@ -6,7 +6,6 @@
 import type { Clock } from '../base/clock.js';
 import { type BlobHash, type Digest, formatHash, hashKey, toDigest } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
-import { limits } from '../base/limits.js';
 import { buildTree } from '../format/tree/build-tree.js';
 import { allRows } from '../meta/all-rows.js';
 import { currentRevision } from '../meta/current-revision.js';
@@ -28,6 +27,9 @@ import type { BackupRepository } from './repository.js';
 import { type FingerprintedSource, reuseSnapshot, type SnapshotTree } from './reuse-snapshot.js';
 import { allBlobs, BackupSnapshot, encodeAbout, itemOf } from './snapshot.js';
 import { SnapshotRows } from './snapshot-rows.js';
+
+/** Attempts at a backup that has to start over because the server restarted. */
+const backupRoundsCountMax = 5;
 
 /** The admin interface of a running server. */
 export interface BackupSource extends CopySource, FingerprintedSource {
@@ -86,7 +88,7 @@ export async function takeBackup(deps: TakeBackupDeps): Promise<NamedTree> {
     } finally {
       release();
     }
-    if (round === limits.backupRoundsCountMax) {
+    if (round === backupRoundsCountMax) {
       throw new CairnError('unavailable', 'the server kept restarting during the backup: try again later');
     }
   }

@@ -6,7 +6,7 @@ import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobStore } from '../base/blob-store.js';
 import { type Digest, hashesEqual } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { storeLimits } from '../base/limits/store.js';
 import { createHasher, hashBytes } from '../lib/blake3/hasher.js';
 import type { CopyProgress } from '../store/copy/copy-blobs.js';
 
@@ -26,10 +26,10 @@ export async function verifyBlobs(
   const { store, signal, progress, skipsContent } = deps;
   const isRead = !skipsContent;
   const damaged: Digest[] = [];
-  const scratch = new Uint8Array(limits.packedBlobBytesMax);
+  const scratch = new Uint8Array(storeLimits.packedBlobBytesMax);
   for await (const blob of blobs) {
     throwIfCanceled(signal);
-    if (!isRead && blob.size <= limits.packedBlobBytesMax) continue;
+    if (!isRead && blob.size <= storeLimits.packedBlobBytesMax) continue;
     try {
       const size = isRead ? store.readNow?.(blob.hash, scratch) : undefined;
       const isVerified = size !== undefined && hashesEqual(hashBytes(scratch.subarray(0, size)), blob.hash);

@@ -4,7 +4,8 @@
 import { type BlobResult, onlyResult } from './blob-result.js';
 import type { NamedBlob, WriteResult } from './blob-store.js';
 import { nextTurn } from './clock.js';
-import { limits } from './limits.js';
+import { clientLimits } from './limits/client.js';
+import { protocolLimits } from './limits/protocol.js';
 
 /** Returns one result per blob, in order. */
 type WriteBatch = (blobs: readonly NamedBlob[], signal: AbortSignal | undefined) => Promise<readonly BlobResult[]>;
@@ -64,8 +65,8 @@ export class BatchedWrites {
     const open = this.#open;
     const hasSpace =
       open !== undefined &&
-      open.blobs.length + count <= limits.batchItemsCountMax &&
-      open.bytes + bytes <= limits.batchWriteBytesMax;
+      open.blobs.length + count <= protocolLimits.batchItemsCountMax &&
+      open.bytes + bytes <= clientLimits.batchWriteBytesMax;
     if (hasSpace) return open;
     const batch: Batch = { blobs: [], writers: [], bytes: 0, waitingCount: 0, canceled: undefined };
     this.#open = batch;

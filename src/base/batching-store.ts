@@ -5,7 +5,7 @@ import { BatchedWrites } from './batched-writes.js';
 import type { BlobSource, BlobStore, WriteOptions, WriteResult } from './blob-store.js';
 import { toDigest } from './digest.js';
 import { ForwardingStore } from './forwarding-store.js';
-import { limits } from './limits.js';
+import { storeLimits } from './limits/store.js';
 
 export class BatchingStore extends ForwardingStore {
   readonly #smallWrites: BatchedWrites;
@@ -21,7 +21,7 @@ export class BatchingStore extends ForwardingStore {
 
   override write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
     const { collectable, expect, copiesMin, signal } = options;
-    const isSmall = source instanceof Uint8Array && source.length <= limits.packedBlobBytesMax;
+    const isSmall = source instanceof Uint8Array && source.length <= storeLimits.packedBlobBytesMax;
     const isKnown = isSmall && expect !== undefined && (expect.size ?? source.length) === source.length;
     if (!isKnown || collectable !== true || copiesMin !== undefined || signal !== undefined)
       return super.write(source, options);

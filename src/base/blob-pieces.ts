@@ -1,7 +1,7 @@
 // Streams the bytes of an open blob.
 
 import type { BlobHandle } from './blob-store.js';
-import { limits } from './limits.js';
+import { storeLimits } from './limits/store.js';
 import type { ByteRange } from './range.js';
 
 /** Each piece is a new buffer. The caller must close the handle. */
@@ -10,7 +10,7 @@ export async function* blobPieces(
   range: ByteRange = { start: 0, end: handle.digest.size },
 ): AsyncGenerator<Uint8Array> {
   handle.willRead?.(range);
-  for (let start = range.start; start < range.end; start += limits.readBytesMax) {
-    yield await handle.read({ start, end: Math.min(start + limits.readBytesMax, range.end) });
+  for (let start = range.start; start < range.end; start += storeLimits.readBytesMax) {
+    yield await handle.read({ start, end: Math.min(start + storeLimits.readBytesMax, range.end) });
   }
 }

@@ -1,11 +1,11 @@
 // Byte helpers that also run in browsers.
 
-import { limits } from './limits.js';
+import { clientLimits } from './limits/client.js';
 
 /** Reads a browser `File` or `Blob` slice by slice. */
 export async function* slicesOf(file: Blob): AsyncGenerator<Uint8Array> {
-  for (let start = 0; start < file.size; start += limits.uploadChunkBytes) {
-    yield new Uint8Array(await file.slice(start, start + limits.uploadChunkBytes).arrayBuffer());
+  for (let start = 0; start < file.size; start += clientLimits.uploadChunkBytes) {
+    yield new Uint8Array(await file.slice(start, start + clientLimits.uploadChunkBytes).arrayBuffer());
   }
 }
 

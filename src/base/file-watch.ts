@@ -5,7 +5,9 @@
 import { Listeners } from './async/listeners.js';
 import type { Clock } from './clock.js';
 import { CairnError } from './errors.js';
-import { limits } from './limits.js';
+
+/** How often a server checks that its open files are still at their paths. */
+const fileWatchMilliseconds = 3000;
 
 /** Returns the path of a displaced file, and never that of one which its owner is removing. A rejection counts as no finding. */
 export type FindDisplaced = () => Promise<string | undefined>;
@@ -50,7 +52,7 @@ export class FileWatch {
 
   #schedule(): void {
     if (this.#cancel !== undefined || this.#isDisplaced || this.#checks.size === 0) return;
-    this.#cancel = this.clock.after(limits.fileWatchMilliseconds, () => void this.#checkAll());
+    this.#cancel = this.clock.after(fileWatchMilliseconds, () => void this.#checkAll());
   }
 
   async #checkAll(): Promise<void> {

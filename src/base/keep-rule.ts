@@ -4,7 +4,8 @@
 
 import { dateAt } from './clock.js';
 import { CairnError } from './errors.js';
-import { limits } from './limits.js';
+import { gcLimits } from './limits/gc.js';
+import { healthLimits } from './limits/health.js';
 
 /** How many versions to keep; 0 means the same as undefined. Days, weeks and months without a version do not count. */
 export interface KeepRule {
@@ -38,7 +39,7 @@ export interface DatedVersion {
  * A larger skew means that one clock is wrong, and its error must not propagate to later versions.
  */
 export function nextVersionTime(now: number, previous = 0): number {
-  return previous - now <= limits.clockSkewMillisecondsMax ? Math.max(now, previous) : now;
+  return previous - now <= healthLimits.clockSkewMillisecondsMax ? Math.max(now, previous) : now;
 }
 
 const dayMilliseconds = 24 * 3600 * 1000;
@@ -89,7 +90,7 @@ export async function versionsToPrune<Version extends DatedVersion>(
   const found: Version[] = [];
   for await (const version of newestFirst) {
     if (!keeps(version.storedAt) && version.version < before) found.push(version);
-    if (found.length === limits.prunedPerTxnCountMax) break;
+    if (found.length === gcLimits.prunedPerTxnCountMax) break;
   }
   return found;
 }

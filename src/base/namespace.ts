@@ -3,7 +3,10 @@
 // so `team/../other` is a name of `team` like any other.
 
 import { CairnError } from './errors.js';
-import { limits } from './limits.js';
+
+const namespaceCharactersMax = 128;
+/** The least that a version, an upload, a pin, a stream, or an object or lock of git-lfs counts in a quota. */
+const quotaRowBytesMin = 1024;
 
 /** The settings of a namespace. They also apply below it. */
 export interface NamespaceSettings {
@@ -46,7 +49,7 @@ export interface QuotaReservation {
 
 /** What metadata rows with this much content count in a quota. The minimum bounds the number of rows. */
 export function rowCost(bytes: number, rowsCount = 1): number {
-  return Math.max(bytes, rowsCount * limits.quotaRowBytesMin);
+  return Math.max(bytes, rowsCount * quotaRowBytesMin);
 }
 
 /** What the settings demand of a write to a name, whichever protocol it comes from. */
@@ -121,13 +124,13 @@ export function quotasOf(all: readonly NamespaceSettings[], name: string): Names
 /** Only ASCII that needs no encoding in a URL, so that a namespace has one spelling in all protocols. */
 export function isNamespace(text: string): boolean {
   const isSegment = (segment: string) => /^[\w.-]+$/.test(segment) && segment !== '.' && segment !== '..';
-  return text.length <= limits.namespaceCharactersMax && text.split('/').every(isSegment);
+  return text.length <= namespaceCharactersMax && text.split('/').every(isSegment);
 }
 
 /** Throws `invalid_argument`. */
 export function checkNamespace(text: string): void {
   if (isNamespace(text)) return;
-  const expected = `up to ${limits.namespaceCharactersMax} letters, digits and . _ - with single slashes between segments`;
+  const expected = `up to ${namespaceCharactersMax} letters, digits and . _ - with single slashes between segments`;
   throw new CairnError('invalid_argument', `invalid namespace ${JSON.stringify(text)}: expected ${expected}`);
 }
 

@@ -1,6 +1,6 @@
 // What a sync left out of a tree. It is stored beside the tree, so that it does not change the digest.
 
-import { limits } from './limits.js';
+import { protocolLimits } from './limits/protocol.js';
 
 export interface TreeOmissions {
   /** Exclude patterns, as in a .gitignore file at the root of the tree. */
@@ -29,7 +29,7 @@ export function truncateOmissions({ patterns, paths, incomplete }: TreeOmissions
   let bytes = 0;
   const fits = (text: string) => {
     bytes += encoder.encode(text).length + overheadBytes;
-    return bytes <= limits.treeOmissionsBytesMax;
+    return bytes <= protocolLimits.treeOmissionsBytesMax;
   };
   return { patterns: patterns.filter(fits), paths: paths.filter(fits), incomplete };
 }

@@ -4,7 +4,14 @@
 // within one round trip: the bandwidth-delay product. A slow link or a slow consumer therefore earns no large window.
 
 import type { Clock } from './clock.js';
-import { limits } from './limits.js';
+import { kib, mib } from './units.js';
+
+/** A stream's window grows to its base size over this many bytes. */
+export const windowGrowthBytes = 128 * kib;
+/** Beyond its base size, a window covers the bytes of this many round trips, up to a maximum. */
+const windowRoundTripsCount = 4;
+export const roundTripMillisecondsMax = 1000;
+const streamWindowBytesMax = 16 * mib;
 
 export class WindowEstimate {
   bytes = 0;
@@ -20,14 +27,14 @@ export class WindowEstimate {
   /** `roundTripMilliseconds` is zero while it is unknown. */
   consumed(bytes: number, roundTripMilliseconds: number): void {
     const now = this.clock.monotonic();
-    if (now - this.#sampleStart >= Math.min(roundTripMilliseconds, limits.roundTripMillisecondsMax)) {
+    if (now - this.#sampleStart >= Math.min(roundTripMilliseconds, roundTripMillisecondsMax)) {
       this.#sampleStart = now;
       this.#sampleBytes = 0;
     }
     this.#sampleBytes += bytes;
     this.#totalBytes += bytes;
-    const base = this.baseBytes * Math.min(1, this.#totalBytes / limits.windowGrowthBytes);
-    const wanted = Math.max(this.bytes, base, limits.windowRoundTripsCount * this.#sampleBytes);
-    this.bytes = Math.min(wanted, limits.streamWindowBytesMax);
+    const base = this.baseBytes * Math.min(1, this.#totalBytes / windowGrowthBytes);
+    const wanted = Math.max(this.bytes, base, windowRoundTripsCount * this.#sampleBytes);
+    this.bytes = Math.min(wanted, streamWindowBytesMax);
   }
 }

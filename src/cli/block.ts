@@ -3,7 +3,7 @@
 import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { callLimits } from '../base/limits/call.js';
 import type { BlockClient, BlockVersion } from '../client/services/block-client.js';
 import { parseBytes } from '../server/config/parse-settings.js';
 import { addClientCommand, type CommandContext } from './command/command-context.js';
@@ -104,11 +104,11 @@ async function write(
   path: string | undefined,
   { at, size: sizeText }: WriteFlags,
 ): Promise<void> {
-  const size = at === undefined ? parseBytes(sizeText) : limits.numberedBlockBytesMax;
-  if (size < 1 || size > limits.numberedBlockBytesMax) {
+  const size = at === undefined ? parseBytes(sizeText) : callLimits.numberedBlockBytesMax;
+  if (size < 1 || size > callLimits.numberedBlockBytesMax) {
     throw new CairnError(
       'invalid_argument',
-      `the block size must be between 1 and ${limits.numberedBlockBytesMax} bytes`,
+      `the block size must be between 1 and ${callLimits.numberedBlockBytesMax} bytes`,
     );
   }
   const cut = inBlocks(await openInput(path), size);

@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 import { CairnError, rethrowAsLost } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { commandLimits } from '../base/limits/command.js';
 import type { FileItem } from '../format/tree/tree-item.js';
 import type { TreeReader } from '../format/tree/tree-reader.js';
 import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
@@ -51,7 +51,7 @@ async function findFile(reader: TreeReader, path: string): Promise<FileItem> {
     const item = await reader.find(resolved.join('/'));
     if (item === undefined) continue;
     if (item.kind === 'symlink') {
-      if (++links > limits.followedLinksCountMax) {
+      if (++links > commandLimits.followedLinksCountMax) {
         throw new CairnError('failed_precondition', `${formatPath(path)} leads through too many symbolic links`);
       }
       resolved.pop();

@@ -5,7 +5,7 @@ import { posix } from 'node:path';
 import { type Command, Option } from 'commander';
 import { hashHex, parseHash } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { fileLimits } from '../base/limits/file.js';
 import { commandName } from '../base/node/command-name.js';
 import { ordinaryFile } from '../base/node/ordinary-file.js';
 import { resolveRange } from '../base/range.js';
@@ -181,7 +181,7 @@ export function addFileCommand(program: Command): void {
       run(command, async (client, context) => {
         const fileId = await idOf(client, id);
         for (let page = 1; ; page++) {
-          const found = await client.versions(fileId, { page, pageSize: limits.filesPageCountMax });
+          const found = await client.versions(fileId, { page, pageSize: fileLimits.filesPageCountMax });
           for (const each of found.versions) {
             const columns = [each.version, each.file_size, each.modified_at, ...writerColumn(flags, each.writer)];
             show(context, each, columns.join('\t'));

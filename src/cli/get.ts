@@ -4,7 +4,6 @@
 import type { Command } from 'commander';
 import type { Digest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
 import { resolveRange } from '../base/range.js';
 import { freedAfterUse } from '../client/local/freed-after-use.js';
 import { canBeBase, rememberBase } from '../client/local/remembered-bases.js';
@@ -16,6 +15,9 @@ import { TransferMeter } from './delta/transfer-meter.js';
 import { downloadToFile } from './files/download-file.js';
 import { writePieces } from './files/write-pieces.js';
 import { digestJson, formatPath, parseCount } from './terminal/format.js';
+
+/** Ranges of one download fetched concurrently. */
+const downloadJobsCountMax = 32;
 
 interface GetFlags {
   readonly range?: string;
@@ -47,8 +49,8 @@ async function get(context: CommandContext, text: string, flags: GetFlags): Prom
   const { verify } = flags;
   const wanted = parseRange(flags.range ?? '0');
   const jobs = flags.jobs === undefined ? 1 : parseCount(flags.jobs, 'the number of jobs');
-  if (jobs < 1 || jobs > limits.downloadJobsCountMax) {
-    throw new CairnError('invalid_argument', `--jobs must be between 1 and ${limits.downloadJobsCountMax}`);
+  if (jobs < 1 || jobs > downloadJobsCountMax) {
+    throw new CairnError('invalid_argument', `--jobs must be between 1 and ${downloadJobsCountMax}`);
   }
   if (jobs > 1 && flags.output === undefined) {
     throw new CairnError('invalid_argument', '--jobs above 1 requires -o FILE');

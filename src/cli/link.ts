@@ -4,7 +4,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { formatTime } from '../base/clock.js';
 import { isHashText, parseHash, toDigest } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { protocolLimits } from '../base/limits/protocol.js';
 import type { LinkTarget } from '../client/services/access-client.js';
 import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { blobOf, mayBeDigest } from './command/digest-argument.js';
@@ -35,7 +35,7 @@ export function addLinkCommand(program: Command): void {
     .addOption(
       new Option('--expires <time>', 'lifetime, such as 30m, 12h or at most 30d')
         .argParser(parseDuration)
-        .default(limits.linkSeconds, '1h'),
+        .default(protocolLimits.linkSeconds, '1h'),
     )
     .addOption(new Option('--file', 'the target is a file').conflicts(['tree', 'upload']))
     .addOption(new Option('--tree', 'the target is the name or the digest of a tree').conflicts('upload'))

@@ -5,7 +5,7 @@ import { hostname } from 'node:os';
 import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { accessLimits } from '../base/limits/access.js';
 import { commandName } from '../base/node/command-name.js';
 import { connect } from '../client/connect.js';
 import type { AccountClient } from '../client/services/account-client.js';
@@ -13,6 +13,9 @@ import { addClientCommand, type CommandContext, runCommand } from './command/com
 import { anonymousConnection, type Connection, type ConnectionFlags } from './command/connection.js';
 import { type SavedLogin, savedLogin, saveLogin } from './command/saved-logins.js';
 import { readAccountName, readLoginPassword } from './terminal/secret-input.js';
+
+/** Lifetime of a command-line login. */
+const commandLoginSeconds = 90 * 24 * 3600;
 
 export function addLoginCommand(program: Command): void {
   addClientCommand(program, 'login', {
@@ -45,8 +48,8 @@ async function login(context: CommandContext, { token, user }: ConnectionFlags):
   const name = user ?? (await readAccountName());
   const made = await withAccounts(connection, { user: name, password: await readLoginPassword(name) }, (accounts) =>
     accounts.createToken({
-      label: `login on ${hostname()}`.slice(0, limits.tokenLabelCharactersMax),
-      seconds: limits.commandLoginSeconds,
+      label: `login on ${hostname()}`.slice(0, accessLimits.tokenLabelCharactersMax),
+      seconds: commandLoginSeconds,
     }),
   );
   await saveLogin(url, { user: name, token: made.token, id: made.id });

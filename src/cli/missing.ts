@@ -4,10 +4,12 @@
 import type { Command } from 'commander';
 import { type BlobHash, type Digest, digestKey, formatHash, hashKey, toDigest } from '../base/digest.js';
 import type { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
 import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { parseCount, parseDigest } from './terminal/format.js';
 import { readLines, standardInput, wrongLine } from './terminal/read-lines.js';
+
+/** Lines per lookup batch of `cairn missing`. */
+const missingLinesCountMax = 8192;
 
 interface Item {
   readonly line: string;
@@ -32,7 +34,7 @@ async function missing(context: CommandContext): Promise<void> {
   for await (const { text, number } of readLines(standardInput)) {
     if (text.trim() === '') continue;
     items.push(parseItem(text, number));
-    if (items.length < limits.missingLinesCountMax) continue;
+    if (items.length < missingLinesCountMax) continue;
     await printMissing(context, items);
     items = [];
   }

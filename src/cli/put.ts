@@ -5,7 +5,7 @@ import type { Command } from 'commander';
 import type { BlobSource } from '../base/blob-store.js';
 import type { BlobHash, Digest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { clientLimits } from '../base/limits/client.js';
 import type { PutOutcome, PutSummary } from '../client/blobs/put-many.js';
 import { copyFile, type TemporaryFile } from '../client/local/copy-file.js';
 import { fileChunks, unreadable } from '../client/local/file-chunks.js';
@@ -206,7 +206,7 @@ class PutCommand {
 }
 
 function openFile(file: Argument, digest: Digest): BlobSource {
-  if (digest.size > limits.batchedBlobBytesMax) return fileChunks(file.path, digest.size);
+  if (digest.size > clientLimits.batchedBlobBytesMax) return fileChunks(file.path, digest.size);
   try {
     return readSmallFile(file.path, digest.size);
   } catch (error) {

@@ -3,7 +3,7 @@
 import type { Command } from 'commander';
 import { type BlobHash, formatHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { protocolLimits } from '../base/limits/protocol.js';
 import { inRunsOf } from '../client/transport/wire.js';
 import { absent } from './command/absent.js';
 import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
@@ -34,7 +34,7 @@ async function rm(context: CommandContext, texts: readonly string[], flags: RmFl
   const { force = false } = flags;
   const deletion = deletionBy(context, flags);
   const named = await blobsOf(context, texts, force ? () => {} : fail);
-  for (const hashes of inRunsOf(named, limits.batchItemsCountMax)) {
+  for (const hashes of inRunsOf(named, protocolLimits.batchItemsCountMax)) {
     const outcomes = await deleteEach(deletion, hashes);
     for (const [i, hash] of hashes.entries()) {
       const digest = formatHash(hash);

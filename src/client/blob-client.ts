@@ -7,7 +7,7 @@ import type { Bytes } from '../base/bytes.js';
 import { type Digest, digestKey, isHashText, toDigest } from '../base/digest.js';
 import { withFlag2 } from '../base/envelope.js';
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { clientLimits } from '../base/limits/client.js';
 import { type ByteRange, resolveRange } from '../base/range.js';
 import type { HashEngine } from '../lib/blake3/hash-engine.js';
 import {
@@ -218,12 +218,12 @@ export class BlobClient {
     const digests = await this.#withSizes(blobs, signal);
     const small = digests
       .filter((digest) => digest !== undefined)
-      .filter(({ size }) => size <= limits.batchReadBytesMax);
+      .filter(({ size }) => size <= clientLimits.batchReadBytesMax);
     const read = (await batchRead(await this.#blobs(), this.#hashEngine, small, signal)).values();
     const all: (Bytes | undefined)[] = [];
     for (const digest of digests) {
       if (digest === undefined) all.push(undefined);
-      else if (digest.size <= limits.batchReadBytesMax) all.push(read.next().value as Bytes | undefined);
+      else if (digest.size <= clientLimits.batchReadBytesMax) all.push(read.next().value as Bytes | undefined);
       else all.push(await this.#readLarge(digest, signal));
     }
     return all;

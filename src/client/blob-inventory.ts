@@ -3,7 +3,7 @@
 import type { BlobStat } from '../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { protocolLimits } from '../base/limits/protocol.js';
 import { arrayArgument, type HashInput, hashArgument } from './arguments.js';
 import type { Services } from './services/services.js';
 import type { BlobConnection } from './transport/blob-connection.js';
@@ -80,7 +80,7 @@ export class BlobInventory {
     options: StatOptions,
   ): Promise<(LocatedStat | undefined)[]> {
     const all: (LocatedStat | undefined)[] = [];
-    for (const run of inRunsOf(arrayArgument(hashes, 'hashes', hashArgument), limits.batchItemsCountMax)) {
+    for (const run of inRunsOf(arrayArgument(hashes, 'hashes', hashArgument), protocolLimits.batchItemsCountMax)) {
       all.push(...(await this.#statOnce(run, withLocalPath, options)));
     }
     return all;
@@ -103,7 +103,7 @@ export class BlobInventory {
     const after = last === undefined ? undefined : hashArgument(last, 'after');
     const blobs = await this.service();
     let pageToken = '';
-    let pageSize = Math.min(firstCount ?? limits.listPageCountMax, limits.listPageCountMax);
+    let pageSize = Math.min(firstCount ?? protocolLimits.listPageCountMax, protocolLimits.listPageCountMax);
     do {
       const request = { pageSize, pageToken, partsOnly, ...(after && { after }) };
       const { digests, nextPageToken } = await called(blobs.list(request, signal && { signal }), signal);
@@ -112,7 +112,7 @@ export class BlobInventory {
         if (after === undefined || isAfter(digest.blake3, after)) yield decodeDigest(digest);
       }
       pageToken = nextPageToken;
-      pageSize = limits.listPageCountMax;
+      pageSize = protocolLimits.listPageCountMax;
     } while (pageToken !== '');
   }
 
@@ -135,7 +135,7 @@ export class BlobInventory {
   ): Promise<boolean[]> {
     const blobs = await this.service();
     const all: boolean[] = [];
-    for (const run of inRunsOf(arrayArgument(hashes, 'hashes', hashArgument), limits.batchItemsCountMax)) {
+    for (const run of inRunsOf(arrayArgument(hashes, 'hashes', hashArgument), protocolLimits.batchItemsCountMax)) {
       all.push(
         ...(await called(blobs.delete({ hashes: [...run], force, partsOnly }, signal && { signal }), signal)).deleted,
       );
@@ -146,7 +146,7 @@ export class BlobInventory {
   async checkDelete(hashes: readonly HashInput[], { signal }: CallOptions): Promise<boolean[]> {
     const blobs = await this.service();
     const all: boolean[] = [];
-    for (const run of inRunsOf(arrayArgument(hashes, 'hashes', hashArgument), limits.batchItemsCountMax)) {
+    for (const run of inRunsOf(arrayArgument(hashes, 'hashes', hashArgument), protocolLimits.batchItemsCountMax)) {
       all.push(...(await called(blobs.checkDelete({ hashes: [...run] }, signal && { signal }), signal)).present);
     }
     return all;

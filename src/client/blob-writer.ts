@@ -7,7 +7,9 @@ import { slicesOf } from '../base/bytes.js';
 import { type Digest, toDigest } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
 import { checkExpected, type ExpectedBlob } from '../base/expected-blob.js';
-import { limits } from '../base/limits.js';
+import { clientLimits } from '../base/limits/client.js';
+import { protocolLimits } from '../base/limits/protocol.js';
+import { mib } from '../base/units.js';
 import type { HashEngine } from '../lib/blake3/hash-engine.js';
 import { arrayArgument, blobArgument, type HashInput, isExactDigest } from './arguments.js';
 import { batchWrite } from './blobs/batch.js';
@@ -29,6 +31,9 @@ import type { BlobConnection } from './transport/blob-connection.js';
 import { type BaseInput, baseArgument, type DeltaUpload, type ReuseOptions } from './transport/delta-calls.js';
 import { isBrokenConnection, sourceError, toCairnError } from './transport/error-codes.js';
 import type { CallOptions } from './transport/read-options.js';
+
+/** From this size, `put` checks whether the server has a collectable copy before it uploads. */
+const promotedPutBytesMin = mib;
 
 export interface PutOptions extends CallOptions, ReuseOptions {
   /** Stored content that resembles this one. Node then sends only the differences, except of an unbuffered stream. */
@@ -65,7 +70,7 @@ export class BlobWriter {
     const content = source instanceof Blob ? source : sourceArgument(source, 'source');
     const expected = expect === undefined ? undefined : blobArgument(expect, 'expect');
     // Small in-memory bytes wait only on the connection, which cancels its own calls when it is closed.
-    const isSmall = content instanceof Uint8Array && content.length <= limits.batchedBlobBytesMax;
+    const isSmall = content instanceof Uint8Array && content.length <= clientLimits.batchedBlobBytesMax;
     if (isSmall) return this.#hashAndPut(content, expected, options);
     return this.pending.run(options.signal, (signal) => this.#hashAndPut(content, expected, { ...options, signal }));
   }
@@ -83,13 +88,15 @@ export class BlobWriter {
     expect: ExpectedBlob | undefined,
     options: Omit<PutOptions, 'expect'>,
   ): Promise<PutResult> {
-    if (source instanceof Blob && source.size <= limits.batchedBlobBytesMax) {
+    if (source instanceof Blob && source.size <= clientLimits.batchedBlobBytesMax) {
       return this.#hashAndPut(new Uint8Array(await source.arrayBuffer()), expect, options);
     }
     if (expect?.size !== undefined) return this.#put(source, toDigest(expect.hash, expect.size), options);
     const { signal } = options;
     const isRereadable = source instanceof Blob || source instanceof Uint8Array;
-    const whole = isRereadable ? source : await collect(interruptible(source, signal), limits.unnamedSourceBytesMax);
+    const whole = isRereadable
+      ? source
+      : await collect(interruptible(source, signal), clientLimits.unnamedSourceBytesMax);
     const digest =
       whole instanceof Blob
         ? await this.#digestOf(slicesOf(whole), signal)
@@ -114,7 +121,7 @@ export class BlobWriter {
 
   async #put(source: BlobSource | Blob, digest: Digest, options: SendOptions): Promise<PutResult> {
     const { asPart, like, onReused, ...how } = options;
-    if (!(source instanceof Uint8Array) || source.length > limits.batchedBlobBytesMax) {
+    if (!(source instanceof Uint8Array) || source.length > clientLimits.batchedBlobBytesMax) {
       const existed = await this.#putWithoutUpload(source, digest, options);
       return {
         digest,
@@ -141,7 +148,7 @@ export class BlobWriter {
     if (deltas === undefined) return undefined;
     const isStream = reopen === undefined && !(source instanceof Uint8Array || source instanceof Blob);
     const hasBase = bases.length > 0 && deltas.isEnabled && !isStream;
-    if (!asPart && (hasBase || digest.size >= limits.promotedPutBytesMin)) {
+    if (!asPart && (hasBase || digest.size >= promotedPutBytesMin)) {
       // An upload needs no permission to read.
       const missing = await makeStandalone(this.connection, [digest], { copiesMin, signal }).catch((error: unknown) => {
         if (errorCode(error) !== 'permission_denied') throw error;
@@ -168,9 +175,9 @@ export class BlobWriter {
     const outcomes: (boolean | CairnError)[] = [];
     for (let start = 0; start < blobs.length; ) {
       let end = start;
-      for (let bytes = 0; end < blobs.length && end - start < limits.batchItemsCountMax; end++) {
+      for (let bytes = 0; end < blobs.length && end - start < protocolLimits.batchItemsCountMax; end++) {
         bytes += blobs[end]!.bytes.length;
-        if (bytes > limits.batchWriteBytesMax) break;
+        if (bytes > clientLimits.batchWriteBytesMax) break;
       }
       const batch = blobs.slice(start, end);
       const pack = asParts ? asCollectable(packBlobs(batch)) : packBlobs(batch);

@@ -4,7 +4,7 @@
 import { type Clock, systemClock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import { failedToConnect } from '../base/failed-to-connect.js';
-import { limits } from '../base/limits.js';
+import { clientLimits } from '../base/limits/client.js';
 import { type Random, systemRandom } from '../base/random.js';
 import type { Failover } from './blobs/resume-upload.js';
 import { upload } from './blobs/upload.js';
@@ -50,8 +50,10 @@ export function openNodeTransport(
   const hasClientCertificate = options.cert !== undefined;
   const addresses = [urls].flat().map((url) => withProxy({ ...checkedAddressOf(url), hasClientCertificate }));
   const servers = addresses.map((address) => new Server(address, clock, options));
-  const { retryCount = limits.clientRetriesCount, retryIntervalMilliseconds = limits.clientRetryMilliseconds } =
-    options;
+  const {
+    retryCount = clientLimits.clientRetriesCount,
+    retryIntervalMilliseconds = clientLimits.clientRetryMilliseconds,
+  } = options;
   const attempts = new Attempts(servers, { retryCount, retryIntervalMilliseconds }, clock, random);
   const mayRetry = (method: string, failure: CairnError) =>
     failedToConnect(failure) || needsOtherServer(failure) || (isIdempotent(method) && isBrokenConnection(failure));

@@ -2,13 +2,17 @@
 
 import type { Clock } from '../base/clock.js';
 import { CairnError, errorCode } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { clientLimits } from '../base/limits/client.js';
 import type { Span, Tracer } from '../base/tracer.js';
 import { GrpcConnection, type KnownServer, type ResponseStream, type StreamedCall } from './grpc/grpc-connection.js';
 import type { SessionOptions } from './grpc/http2-session.js';
 import { type ClientTransport, transfersOver } from './node-transport.js';
 import { addressOf } from './transport/address.js';
 import { Link, totalTraffic } from './transport/link.js';
+
+/** Timeouts between nodes: connecting, and inactivity during a call. */
+const peerConnectMilliseconds = 3000;
+const peerSilenceMilliseconds = 10_000;
 
 export interface PeerTransportOptions extends Pick<SessionOptions, 'currentTls'> {
   /** Returns this node's current token. */
@@ -26,9 +30,9 @@ export function openPeerTransport(
   const address = addressOf(url);
   const options: SessionOptions = {
     currentTls,
-    connectTimeoutMilliseconds: limits.peerConnectMilliseconds,
-    timeoutMilliseconds: limits.peerSilenceMilliseconds,
-    streamTimeoutMilliseconds: limits.peerSilenceMilliseconds,
+    connectTimeoutMilliseconds: peerConnectMilliseconds,
+    timeoutMilliseconds: peerSilenceMilliseconds,
+    streamTimeoutMilliseconds: peerSilenceMilliseconds,
   };
   const known: KnownServer = { protocol: 'grpc', link: new Link('never') };
   const calls = new GrpcConnection(address, clock, options, known);
@@ -54,7 +58,7 @@ export function openPeerTransport(
   return {
     call: async (method, envelopes, signal) => (await openOn(calls, { method, envelopes, signal })).only(),
     ...transfersOver((call) => openOn(transfers, call)),
-    concurrency: async () => limits.clientTransfersCountMax,
+    concurrency: async () => clientLimits.clientTransfersCountMax,
     traffic: () => totalTraffic([known.link]),
     close() {
       calls.close();

@@ -20,7 +20,8 @@ import { storeUsage } from '../base/blob-store.js';
 import { targetFor } from '../base/bytes.js';
 import { type BlobHash, type Digest, toDigest } from '../base/digest.js';
 import { assert, CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { clientLimits } from '../base/limits/client.js';
+import { storeLimits } from '../base/limits/store.js';
 import type { ReplicaStatOptions } from '../base/replica-store.js';
 import { writeEach } from '../base/write-each.js';
 import type { CairnClient } from './cairn-client.js';
@@ -73,7 +74,7 @@ export class RemoteStore implements BlobStore {
           open && start >= 0 && start <= end && end <= digest.size,
           'reads use an open handle and stay inside the blob',
         );
-        assert(end - start <= limits.readBytesMax, 'reads are at most readBytesMax long');
+        assert(end - start <= storeLimits.readBytesMax, 'reads are at most readBytesMax long');
         this.#refuseWhenClosed();
         const bytes = targetFor(end - start, scratch);
         let filled = 0;
@@ -103,7 +104,7 @@ export class RemoteStore implements BlobStore {
 
   async writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
     this.#refuseWhenClosed();
-    const isSmall = ({ bytes }: NamedBlob) => bytes.length <= limits.batchedBlobBytesMax;
+    const isSmall = ({ bytes }: NamedBlob) => bytes.length <= clientLimits.batchedBlobBytesMax;
     const small = blobs.filter(isSmall);
     const [written, outcomes] = await Promise.all([
       writeEach(

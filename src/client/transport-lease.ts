@@ -3,13 +3,15 @@
 // are replaced. The address in the response is ignored: the configured one is known to work through any proxy.
 
 import type { Clock } from '../base/clock.js';
-import { limits } from '../base/limits.js';
+import { clientLimits } from '../base/limits/client.js';
 import type { Call } from './transport/blob-connection.js';
 import { toCairnError } from './transport/error-codes.js';
 import { decodeTransportDetails, encodeBytes } from './transport/message.js';
 
 /** Only gRPC, by its number in `zako.v1.net.Protocol`. */
 const supportedProtocols = Uint8Array.of(0);
+/** The client discards an unused transport token at this age, because the server will soon expire it. */
+const clientTokenMillisecondsMax = 30_000;
 
 interface Lease {
   readonly token: string;
@@ -38,7 +40,7 @@ export class TransportLease {
       const pending = this.#get();
       const lease = await pending;
       const age = this.clock.monotonic() - lease.grantedAt;
-      if (lease.session === session || (lease.session === undefined && age <= limits.clientTokenMillisecondsMax)) {
+      if (lease.session === session || (lease.session === undefined && age <= clientTokenMillisecondsMax)) {
         lease.session = session;
         return { 'x-cairn-transport-token': lease.token };
       }
@@ -60,7 +62,7 @@ export class TransportLease {
     const details = decodeTransportDetails(await this.call(method, encodeBytes(supportedProtocols)));
     return {
       token: details.authToken,
-      concurrency: Math.min(Math.max(1, details.recommendedConcurrency), limits.clientTransfersCountMax),
+      concurrency: Math.min(Math.max(1, details.recommendedConcurrency), clientLimits.clientTransfersCountMax),
       grantedAt: this.clock.monotonic(),
       session: undefined,
     };

@@ -4,12 +4,19 @@
 
 import { type Clock, sleep } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { clusterLimits } from '../base/limits/cluster.js';
 import type { CoordinatorCalls } from './coordinator-calls.js';
 import { CoordinatorElection, type CoordinatorElectionDeps } from './coordinator-election.js';
 import { type Heartbeat, Heartbeats, type NodeReport, type NodeStats } from './heartbeats.js';
 import type { ClusterNode, NodeDescription } from './node-rows.js';
 import { type Nodes, noNode } from './nodes.js';
+
+/** Time that a stopping node spends announcing its shutdown. */
+const leaveMillisecondsMax = 3000;
+/** How long a node caches the coordinator's report on all nodes. */
+const nodeReportsMilliseconds = 1000;
+/** A node republishes its capacity when it has changed by more than this percentage. */
+const capacityChangePercentMin = 10;
 
 export interface ClusterMemberDeps extends CoordinatorElectionDeps {
   readonly nodes: Nodes;
@@ -94,7 +101,7 @@ export class ClusterMember implements CoordinatorCalls {
     this.#stopping.abort();
     const gone = new AbortController();
     void this.#leave().then(() => gone.abort());
-    await sleep(this.deps.clock, limits.leaveMillisecondsMax, gone.signal);
+    await sleep(this.deps.clock, leaveMillisecondsMax, gone.signal);
   }
 
   /** Never rejects. */
@@ -176,7 +183,7 @@ export class ClusterMember implements CoordinatorCalls {
   /** Caches the reports for `nodeReportsMilliseconds`. Never rejects: on failure it returns the previous reports. */
   async #cachedReports(): Promise<ReadonlyMap<string, NodeReport>> {
     const now = this.deps.clock.monotonic();
-    const isFresh = this.#reportsRequest && now - this.#reportsRequest.sentAt < limits.nodeReportsMilliseconds;
+    const isFresh = this.#reportsRequest && now - this.#reportsRequest.sentAt < nodeReportsMilliseconds;
     if (!isFresh) this.#reportsRequest = { sentAt: now, settled: this.#fetchReports().catch(() => {}) };
     await this.#reportsRequest?.settled;
     return this.#reports;
@@ -192,7 +199,7 @@ export class ClusterMember implements CoordinatorCalls {
     const { clock, onTrouble } = this.deps;
     const { signal } = this.#stopping;
     while (!signal.aborted) {
-      let pause: number = limits.heartbeatMilliseconds;
+      let pause: number = clusterLimits.heartbeatMilliseconds;
       try {
         pause = await this.#sendHeartbeat(self);
         if (this.#trouble !== undefined) onTrouble(undefined);
@@ -228,7 +235,7 @@ export class ClusterMember implements CoordinatorCalls {
   /** Whether this node has just resigned, and is giving the other nodes time to take over. */
   #isYielding(): boolean {
     const since = this.#resigned?.at ?? Number.NEGATIVE_INFINITY;
-    return this.deps.clock.monotonic() - since < limits.coordinatorSilenceMillisecondsMax;
+    return this.deps.clock.monotonic() - since < clusterLimits.coordinatorSilenceMillisecondsMax;
   }
 
   /** Runs the failure detector, and records offline nodes and changed capacities in the metadata. */
@@ -245,7 +252,7 @@ export class ClusterMember implements CoordinatorCalls {
         continue;
       }
       const capacity = heartbeats.report(nodeId)?.heartbeat?.stats.capacityBytes ?? capacityBytes;
-      const hasChanged = Math.abs(capacity - capacityBytes) > (limits.capacityChangePercentMin * capacityBytes) / 100;
+      const hasChanged = Math.abs(capacity - capacityBytes) > (capacityChangePercentMin * capacityBytes) / 100;
       if (hasChanged) await nodes.setCapacity(nodeId, capacity, [this.compare()]);
     }
   }

@@ -7,7 +7,7 @@
 
 import type { Clock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { clusterLimits } from '../base/limits/cluster.js';
 import type { FollowedRows } from '../meta/followed-rows.js';
 import { decodeJsonRow, encodeJsonRow } from '../meta/json-row.js';
 import { textKey, unchanged } from '../meta/keys.js';
@@ -51,7 +51,8 @@ export class CoordinatorElection {
   /** Undefined unless this node is the coordinator. */
   get term(): number | undefined {
     const held = this.#held;
-    const isFresh = held && this.deps.clock.monotonic() - held.renewedAt < limits.coordinatorSilenceMillisecondsMax;
+    const isFresh =
+      held && this.deps.clock.monotonic() - held.renewedAt < clusterLimits.coordinatorSilenceMillisecondsMax;
     return isFresh ? held.term : undefined;
   }
 
@@ -84,7 +85,7 @@ export class CoordinatorElection {
     // A coordinator with this node's id is this node before its restart.
     const isRegistered = last !== undefined && rows.get(nodesPrefix + last.nodeId) !== undefined;
     const isVacant = isAlone || !isRegistered || last.nodeId === nodeId;
-    if (!isVacant && now - this.#seen.at < limits.coordinatorSilenceMillisecondsMax) return;
+    if (!isVacant && now - this.#seen.at < clusterLimits.coordinatorSilenceMillisecondsMax) return;
     const term = (last?.term ?? 0) + 1;
     const value = encodeCoordinator({ nodeId, term });
     const { succeeded } = await kv.txn({ compares: [unchanged(key, row)], success: [{ kind: 'put', key, value }] });

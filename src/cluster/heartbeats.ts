@@ -1,7 +1,13 @@
 // The coordinator's failure detector. It is in memory only: a new coordinator assumes that all nodes were just heard.
 
 import type { Clock } from '../base/clock.js';
-import { limits } from '../base/limits.js';
+import { clusterLimits } from '../base/limits/cluster.js';
+
+/** In a large cluster, the heartbeat interval grows to this much per node. */
+const heartbeatMillisecondsPerNode = 2;
+/** Missed heartbeats after which a node is suspect, and after which it is offline. */
+const suspectHeartbeatsCount = 3;
+const offlineHeartbeatsCount = 10;
 
 export interface NodeStats {
   readonly activeStreams: number;
@@ -45,7 +51,7 @@ export class Heartbeats {
 
   /** The heartbeat interval, which grows with the number of nodes. */
   get intervalMilliseconds(): number {
-    return Math.max(limits.heartbeatMilliseconds, this.#latest.size * limits.heartbeatMillisecondsPerNode);
+    return Math.max(clusterLimits.heartbeatMilliseconds, this.#latest.size * heartbeatMillisecondsPerNode);
   }
 
   /** Sets the monitored nodes; call this once per interval. A new node counts as having just sent a heartbeat. */
@@ -69,13 +75,13 @@ export class Heartbeats {
   }
 
   isSilent(nodeId: string): boolean {
-    return this.#missed(nodeId) >= limits.offlineHeartbeatsCount;
+    return this.#missed(nodeId) >= offlineHeartbeatsCount;
   }
 
   report(nodeId: string): NodeReport | undefined {
     const latest = this.#latest.get(nodeId);
     if (latest === undefined) return undefined;
-    const isSuspect = this.#missed(nodeId) >= limits.suspectHeartbeatsCount;
+    const isSuspect = this.#missed(nodeId) >= suspectHeartbeatsCount;
     return { nodeId, isSuspect, heartbeat: latest.heartbeat };
   }
 

@@ -5,7 +5,7 @@ import { Listeners } from '../base/async/listeners.js';
 import { untilTrue } from '../base/async/until-true.js';
 import type { Clock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { clusterLimits } from '../base/limits/cluster.js';
 import type { Random } from '../base/random.js';
 import { untilCommitted } from '../meta/commit-retry.js';
 import type { FollowedRows } from '../meta/followed-rows.js';
@@ -22,6 +22,8 @@ import {
   nodesPrefix,
   stateOf,
 } from './node-rows.js';
+
+const nodeCapabilitiesCountMax = 64;
 
 export interface NodesDeps {
   readonly kv: Pick<KvStore, 'txn'>;
@@ -184,7 +186,7 @@ export class Nodes {
   /** Waits until the mirrored rows show a committed change. A timeout is harmless, and is ignored. */
   async #until(isSeen: () => boolean): Promise<void> {
     const { rows, clock } = this.deps;
-    await untilTrue(isSeen, (listener) => rows.onChange(listener), clock, limits.ownChangeMillisecondsMax);
+    await untilTrue(isSeen, (listener) => rows.onChange(listener), clock, clusterLimits.ownChangeMillisecondsMax);
   }
 
   #follow(): void {
@@ -219,10 +221,12 @@ function checkDescription({ nodeId, url, roles, zone, capabilities }: NodeDescri
     refuse(`invalid node URL ${JSON.stringify(url)}: expected http://HOST:PORT`);
   }
   if (roles.length === 0) refuse('a node must have the role master, datanode, or both');
-  if (capabilities.length > limits.nodeCapabilitiesCountMax) refuse('the node has too many capabilities');
-  const tooLong = [nodeId, url, zone, ...capabilities].some((text) => text.length > limits.nodeTextCharactersMax);
+  if (capabilities.length > nodeCapabilitiesCountMax) refuse('the node has too many capabilities');
+  const tooLong = [nodeId, url, zone, ...capabilities].some(
+    (text) => text.length > clusterLimits.nodeTextCharactersMax,
+  );
   if (tooLong)
-    refuse(`a node's id, URL, zone and capabilities must not exceed ${limits.nodeTextCharactersMax} characters`);
+    refuse(`a node's id, URL, zone and capabilities must not exceed ${clusterLimits.nodeTextCharactersMax} characters`);
 }
 
 export function noNode(nodeId: string): CairnError {

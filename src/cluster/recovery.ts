@@ -8,9 +8,11 @@ import type { BlobStore } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import { type BlobHash, hashHex } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { clusterLimits } from '../base/limits/cluster.js';
 import { type Random, uniqueName } from '../base/random.js';
 import { type RecoveryPriority, type RecoveryTask, recoveryPriorities } from './cluster.js';
+
+export const recoveryTasksWaitingCountMax = 16;
 
 export interface ChunkCondition {
   readonly isIntact: boolean;
@@ -47,7 +49,7 @@ export class Recovery {
     const stats = await store.stat(chunks);
     const missing = chunks[stats.indexOf(undefined)];
     if (missing !== undefined) throw noSuchChunk(missing);
-    if (this.#waiting().length >= limits.recoveryTasksWaitingCountMax) {
+    if (this.#waiting().length >= recoveryTasksWaitingCountMax) {
       throw new CairnError('overloaded', 'too many recovery tasks are waiting');
     }
     const task: Task = {
@@ -86,7 +88,7 @@ export class Recovery {
 
   #pruneCompleted(): void {
     for (const [taskId, { state }] of this.#tasks) {
-      if (this.#tasks.size <= limits.recoveryTasksCountMax) return;
+      if (this.#tasks.size <= clusterLimits.recoveryTasksCountMax) return;
       if (state === 'completed') this.#tasks.delete(taskId);
     }
   }

@@ -2,7 +2,7 @@
 // nothing until an operator sets a replication factor.
 
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { clusterLimits } from '../base/limits/cluster.js';
 import type { FollowedRows } from '../meta/followed-rows.js';
 import { decodeJsonRow, encodeJsonRow } from '../meta/json-row.js';
 
@@ -17,10 +17,10 @@ export const newClusterSettings: ClusterSettings = { replicas: 3 };
 
 /** Throws `invalid_argument` for invalid settings. */
 export function encodeSettings({ replicas }: ClusterSettings): Uint8Array {
-  if (!Number.isInteger(replicas) || replicas < 1 || replicas > limits.replicasCountMax) {
+  if (!Number.isInteger(replicas) || replicas < 1 || replicas > clusterLimits.replicasCountMax) {
     throw new CairnError(
       'invalid_argument',
-      `the number of replicas must be between 1 and ${limits.replicasCountMax}, not ${replicas}`,
+      `the number of replicas must be between 1 and ${clusterLimits.replicasCountMax}, not ${replicas}`,
     );
   }
   return encodeJsonRow({ version: 1, replicas });

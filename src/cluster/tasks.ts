@@ -3,12 +3,16 @@
 
 import { type Clock, sleep } from '../base/clock.js';
 import { type BlobHash, hashLength, toHash } from '../base/digest.js';
-import { limits } from '../base/limits.js';
+import { callLimits } from '../base/limits/call.js';
+import { clusterLimits } from '../base/limits/cluster.js';
 import type { FollowedRows } from '../meta/followed-rows.js';
 import { decodeJsonRow, encodeJsonRow } from '../meta/json-row.js';
 import { textKey } from '../meta/keys.js';
 import type { KvStore, Operation } from '../meta/kv.js';
 import type { RecoveryTask } from './cluster.js';
+
+/** Recovery tasks that one transaction updates, and old ones that it deletes. */
+const tasksPerTxnCountMax = 32;
 
 export interface ClusterTask {
   readonly taskId: string;
@@ -52,7 +56,7 @@ export class Tasks {
       const task = decodeTask(value);
       return task.nodeId === nodeId && task.phase !== 'completed';
     });
-    if (left.length > 0) await kv.txn({ success: left.slice(0, limits.tasksPerTxnCountMax).map(deletion) });
+    if (left.length > 0) await kv.txn({ success: left.slice(0, tasksPerTxnCountMax).map(deletion) });
   }
 
   find(taskId: string): ClusterTask | undefined {
@@ -90,10 +94,10 @@ export class Tasks {
   async #write(): Promise<void> {
     const { kv, clock, onFailed } = this.deps;
     while (this.#changed.size > 0) {
-      const tasks = [...this.#changed.values()].slice(0, limits.tasksPerTxnCountMax);
+      const tasks = [...this.#changed.values()].slice(0, tasksPerTxnCountMax);
       for (const { taskId } of tasks) this.#changed.delete(taskId);
       await kv.txn({ success: [...tasks.map(put), ...this.#pruned(tasks)] }).catch(onFailed);
-      await sleep(clock, limits.progressReportMilliseconds, this.#stopping.signal);
+      await sleep(clock, callLimits.progressReportMilliseconds, this.#stopping.signal);
     }
     this.#writing = undefined;
   }
@@ -105,7 +109,7 @@ export class Tasks {
       .map(({ key, value }) => ({ key, task: decodeTask(value) }))
       .filter(({ task }) => task.phase === 'completed' && !written.some(({ taskId }) => taskId === task.taskId))
       .sort((a, b) => a.task.changedAt - b.task.changedAt);
-    const excess = Math.min(rows.length - limits.recoveryTasksCountMax, limits.tasksPerTxnCountMax);
+    const excess = Math.min(rows.length - clusterLimits.recoveryTasksCountMax, tasksPerTxnCountMax);
     return ended.slice(0, Math.max(0, excess)).map(deletion);
   }
 }

@@ -3,7 +3,7 @@
 // unflushed changes flushes first. Batch boundaries never affect results.
 
 import { assert, CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { metadataLimits } from '../base/limits/metadata.js';
 import { compareKeys, isInRange, keyName, spanOf } from './keys.js';
 import type { Compare, KeyRange, Operation, Page, Txn, TxnResult } from './kv.js';
 import { holdsAll, type KvChange, type KvView, type PresentKey, performOperations } from './perform-txn.js';
@@ -114,8 +114,8 @@ export class EntryApplier {
       if (operation.kind === 'range') pages.set(operation, await this.#readRange(operation));
       if (operation.kind !== 'delete') continue;
       const keys = await this.#readDoomed(operation.range);
-      if (keys.length > limits.kvDeletedCountMax) {
-        return new CairnError('too_large', `a delete may remove at most ${limits.kvDeletedCountMax} keys`);
+      if (keys.length > metadataLimits.kvDeletedCountMax) {
+        return new CairnError('too_large', `a delete may remove at most ${metadataLimits.kvDeletedCountMax} keys`);
       }
       doomed.set(operation.range, keys);
     }
@@ -138,7 +138,7 @@ export class EntryApplier {
   async #readDoomed(range: KeyRange): Promise<readonly PresentKey[]> {
     return range.end === undefined
       ? this.#single(range)
-      : presentKeys(this.db, spanOf(range), limits.kvDeletedCountMax + 1);
+      : presentKeys(this.db, spanOf(range), metadataLimits.kvDeletedCountMax + 1);
   }
 
   #single({ start: key }: KeyRange): PresentKey[] {

@@ -2,12 +2,13 @@
 
 import type { Clock } from '../base/clock.js';
 import { CairnError, errorCode } from '../base/errors.js';
-import { limits } from '../base/limits.js';
 import { everyKey, textKey } from './keys.js';
 import type { KvStore, WatchBatch } from './kv.js';
 
 /** Written only to make a change that watches can see. */
 const seenKey = textKey('retain/seen');
+/** A revision that a watch has not reached after this long is attributed to another user of a shared etcd. */
+const foreignRevisionMilliseconds = 500;
 
 /**
  * Yields all changes from revision `from` to `to`, inclusive, and possibly a few later ones. The store must already
@@ -26,7 +27,7 @@ export async function* changesBetween(
   const onFailed = (error: unknown) => errorCode(error) === 'unavailable' && outage.abort(error);
   // In a shared etcd, `to` may be another application's revision, which a watch of Cairn's keys never reports.
   const makeChange = () => {
-    cancel = clock.after(limits.foreignRevisionMilliseconds, () => {
+    cancel = clock.after(foreignRevisionMilliseconds, () => {
       kv.txn({ success: [{ kind: 'put', key: seenKey, value: new Uint8Array(0) }] }).catch(onFailed);
       makeChange();
     });

@@ -1,7 +1,7 @@
 // Verifies the checksum of every metadata row, and that every key's current version exists.
 
 import { errorCode } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { storeLimits } from '../base/limits/store.js';
 import type { Row, RowReader } from './row-db.js';
 import { decodeHead, decodeVersion, headBounds, keyOfHead, type RowBounds, versionBounds, versionKey } from './rows.js';
 
@@ -35,9 +35,9 @@ function isIntact(decode: () => unknown): boolean {
 async function eachStep(db: RowReader, bounds: RowBounds, visit: (rows: readonly Row[]) => Promise<void>) {
   const cursor = db.cursor(bounds);
   try {
-    for (let rows = await cursor.next(limits.indexStepRowsMax); rows.length > 0; ) {
+    for (let rows = await cursor.next(storeLimits.indexStepRowsMax); rows.length > 0; ) {
       await visit(rows);
-      rows = await cursor.next(limits.indexStepRowsMax);
+      rows = await cursor.next(storeLimits.indexStepRowsMax);
     }
   } finally {
     await cursor.close();

@@ -3,13 +3,13 @@
 // branches, plus `kvOperationBytes` per compare and operation.
 
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { metadataLimits } from '../base/limits/metadata.js';
 import { compareKeys, isInRange } from './keys.js';
 import type { Compare, KeyRange, Operation, PageOptions, RangeOptions, ReadOptions, Txn, WatchOptions } from './kv.js';
 
 export function checkKey(key: Uint8Array): void {
   if (key.length === 0) throw new CairnError('invalid_argument', 'a key must not be empty');
-  checkLength(key, limits.kvKeyBytesMax);
+  checkLength(key, metadataLimits.kvKeyBytesMax);
 }
 
 export function checkRange({ start, end }: KeyRange): void {
@@ -18,8 +18,8 @@ export function checkRange({ start, end }: KeyRange): void {
     return;
   }
   // A bound may be the key that follows the longest possible one.
-  checkLength(start, limits.kvKeyBytesMax + 1);
-  checkLength(end, limits.kvKeyBytesMax + 1);
+  checkLength(start, metadataLimits.kvKeyBytesMax + 1);
+  checkLength(end, metadataLimits.kvKeyBytesMax + 1);
   if (end.length > 0 && compareKeys(start, end) >= 0) {
     throw new CairnError('invalid_argument', 'the end of a range must be after its start');
   }
@@ -30,8 +30,11 @@ export function checkRead({ revision }: ReadOptions): void {
 }
 
 function checkPage({ limit, after }: PageOptions): void {
-  if (limit !== undefined && !(Number.isInteger(limit) && limit >= 1 && limit <= limits.kvPageCountMax)) {
-    throw new CairnError('invalid_argument', `the page limit must be from 1 to ${limits.kvPageCountMax}, not ${limit}`);
+  if (limit !== undefined && !(Number.isInteger(limit) && limit >= 1 && limit <= metadataLimits.kvPageCountMax)) {
+    throw new CairnError(
+      'invalid_argument',
+      `the page limit must be from 1 to ${metadataLimits.kvPageCountMax}, not ${limit}`,
+    );
   }
   if (after !== undefined) checkKey(after);
 }
@@ -56,10 +59,10 @@ export function checkRevision(revision: number): void {
 export function checkTxn(txn: Txn): void {
   const { compares = [], success, failure = [] } = txn;
   for (const [what, list] of Object.entries({ compares, success, failure })) {
-    if (list.length > limits.kvOperationsCountMax) {
+    if (list.length > metadataLimits.kvOperationsCountMax) {
       throw new CairnError(
         'too_large',
-        `${what} has ${list.length} items; the limit is ${limits.kvOperationsCountMax}`,
+        `${what} has ${list.length} items; the limit is ${metadataLimits.kvOperationsCountMax}`,
       );
     }
   }
@@ -69,14 +72,17 @@ export function checkTxn(txn: Txn): void {
     checkWrites(branch);
   }
   const bytes = txnBytes(txn);
-  if (bytes > limits.kvTxnBytesMax) {
-    throw new CairnError('too_large', `the transaction has ${bytes} bytes; the limit is ${limits.kvTxnBytesMax}`);
+  if (bytes > metadataLimits.kvTxnBytesMax) {
+    throw new CairnError(
+      'too_large',
+      `the transaction has ${bytes} bytes; the limit is ${metadataLimits.kvTxnBytesMax}`,
+    );
   }
 }
 
 /** The bytes that the transaction counts against `kvTxnBytesMax`. */
 export function txnBytes({ compares = [], success, failure = [] }: Txn): number {
-  let bytes = (compares.length + success.length + failure.length) * limits.kvOperationBytes;
+  let bytes = (compares.length + success.length + failure.length) * metadataLimits.kvOperationBytes;
   for (const compare of compares) bytes += compare.key.length + (compare.target === 'value' ? compare.value.length : 8);
   for (const operation of [...success, ...failure]) {
     if (operation.kind === 'put') bytes += operation.key.length + operation.value.length;
@@ -116,6 +122,6 @@ function checkWrites(operations: readonly Operation[]): void {
 
 function checkLength(key: Uint8Array, bytesMax: number): void {
   if (key.length > bytesMax) {
-    throw new CairnError('too_large', `a key has ${key.length} bytes; the limit is ${limits.kvKeyBytesMax}`);
+    throw new CairnError('too_large', `a key has ${key.length} bytes; the limit is ${metadataLimits.kvKeyBytesMax}`);
   }
 }

@@ -3,8 +3,14 @@
 import { backoff } from '../base/async/backoff.js';
 import { type Clock, sleep } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
 import type { Random } from '../base/random.js';
+
+/**
+ * Attempts and backoff for an update of a file or tree name that conflicts with concurrent ones. The total is several
+ * seconds, since other servers do not yield to a writer that keeps losing.
+ */
+const commitAttemptsCountMax = 200;
+const commitRetryMilliseconds = { first: 1, most: 32 } as const;
 
 export interface RetryDeps {
   readonly clock: Clock;
@@ -19,10 +25,10 @@ export async function untilCommitted<T>(
   { clock, random }: RetryDeps,
   attempt: () => Promise<T | undefined>,
 ): Promise<T> {
-  for (let tries = 0; tries < limits.commitAttemptsCountMax; tries++) {
+  for (let tries = 0; tries < commitAttemptsCountMax; tries++) {
     const outcome = await attempt();
     if (outcome !== undefined) return outcome;
-    await sleep(clock, backoff(tries, limits.commitRetryMilliseconds, random));
+    await sleep(clock, backoff(tries, commitRetryMilliseconds, random));
   }
   throw new CairnError('conflict', 'too many concurrent updates; try again');
 }

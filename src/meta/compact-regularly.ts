@@ -1,7 +1,7 @@
 // Periodic compaction of the metadata's history. At the end of each interval, the revision that was current at its
 // start becomes the oldest readable one.
 
-import { limits } from '../base/limits.js';
+import { metadataLimits } from '../base/limits/metadata.js';
 import type { Task } from '../base/tasks/task.js';
 import type { TaskRunner } from '../base/tasks/task-runner.js';
 import type { KvStore } from './kv.js';
@@ -14,5 +14,7 @@ export function compactRegularly(kv: Pick<KvStore, 'status' | 'compact'>, tasks:
     if (previous !== undefined && previous <= revision && !task.isClosed) await kv.compact(previous);
     previous = revision;
   };
-  return tasks.add({ name: 'metadata-compaction', intervalMilliseconds: limits.kvHistoryMilliseconds, run }).start();
+  return tasks
+    .add({ name: 'metadata-compaction', intervalMilliseconds: metadataLimits.kvHistoryMilliseconds, run })
+    .start();
 }

@@ -3,7 +3,7 @@
 
 import { Listeners } from '../base/async/listeners.js';
 import { type Clock, sleep } from '../base/clock.js';
-import { limits } from '../base/limits.js';
+import { metadataLimits } from '../base/limits/metadata.js';
 import { keyName, prefixRange, textKey } from './keys.js';
 import type { KeyValue, KvStore } from './kv.js';
 
@@ -104,7 +104,7 @@ export class FollowedRows {
         if (!signal.aborted) onFailed(error);
       }
       this.#changed(false);
-      await sleep(clock, limits.followRetryMilliseconds, signal);
+      await sleep(clock, metadataLimits.followRetryMilliseconds, signal);
     }
   }
 

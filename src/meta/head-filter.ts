@@ -6,11 +6,15 @@
 // write adds its rows first, and the scan begins after earlier writes have ended. It never forgets a deleted row, so it
 // is rebuilt when too many lookups miss in spite of it.
 
-import { limits } from '../base/limits.js';
+import { mib } from '../base/units.js';
 import { everyKey, spanOf } from './keys.js';
 import { rowsIn } from './read-rows.js';
 import type { RowChange, RowDb } from './row-db.js';
 import { headBounds, isHeadKey } from './rows.js';
+
+/** The Bloom filter of keys, which is effective up to about ten million, and the misses after which it is built. */
+const kvFilterBytes = 16 * mib;
+const kvFilterMissesMin = 8192;
 
 export class HeadFilteredDb implements RowDb {
   #filter: KeyFilter | undefined;
@@ -24,7 +28,7 @@ export class HeadFilteredDb implements RowDb {
 
   constructor(
     private readonly db: RowDb,
-    private readonly missesMin: number = limits.kvFilterMissesMin,
+    private readonly missesMin: number = kvFilterMissesMin,
   ) {
     this.#missesLeft = missesMin;
   }
@@ -85,7 +89,7 @@ export class HeadFilteredDb implements RowDb {
 
 /** A blocked Bloom filter: each key sets up to four bits of one word. */
 class KeyFilter {
-  readonly #words = new Int32Array(limits.kvFilterBytes / Int32Array.BYTES_PER_ELEMENT);
+  readonly #words = new Int32Array(kvFilterBytes / Int32Array.BYTES_PER_ELEMENT);
 
   add(key: Uint8Array): void {
     const hash = fnv1a(key);

@@ -8,7 +8,6 @@
 
 import { Listeners } from '../base/async/listeners.js';
 import { assert, CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
 import { EntryApplier, type KvEntry, type KvOutcome } from './apply-entries.js';
 import { compareKeys, type KeySpan } from './keys.js';
 import type { KeyRange, KeyValue, RangeOptions, RangePage, ReadOptions } from './kv.js';
@@ -29,6 +28,8 @@ import { Sweeper } from './sweeper.js';
 
 /** The state before the first transaction; as in etcd, it has revision 1. */
 const firstState: StateRow = { revision: 1, compacted: 0, appliedIndex: 0 };
+/** Raft entries that change nothing and are applied before the applied index is persisted. */
+const kvUnwrittenEntriesMax = 1024;
 
 export class KvState {
   readonly #db: RowDb;
@@ -169,7 +170,7 @@ export class KvState {
   async #commit(rows: readonly RowChange[], state: StateRow, more: readonly RowChange[]): Promise<void> {
     const { revision, compacted } = this.#state;
     const isChanged = state.revision !== revision || state.compacted !== compacted;
-    const isFar = state.appliedIndex - this.#durableIndex >= limits.kvUnwrittenEntriesMax;
+    const isFar = state.appliedIndex - this.#durableIndex >= kvUnwrittenEntriesMax;
     // Entries that changed nothing are safe to replay, so most of them need no write.
     if (isChanged || isFar) {
       await this.#db.write([...rows, ...more, { key: stateKey, value: encodeState(state) }]);

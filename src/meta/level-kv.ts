@@ -2,7 +2,8 @@
 // arrive during a sync share the next one. Reads never wait, and see every acknowledged write.
 
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { metadataLimits } from '../base/limits/metadata.js';
+import { mib } from '../base/units.js';
 import type { LevelDbOptions } from '../lib/leveldb/level-db.js';
 import type { KvCommand, KvEntry } from './apply-entries.js';
 import {
@@ -33,6 +34,9 @@ import { openLevelRowDb } from './level-row-db.js';
 import { watchState } from './watch-state.js';
 import { type QueuedWrite, WriteQueue } from './write-queue.js';
 
+/** Bytes that end a group commit. */
+const kvBatchBytesMax = 8 * mib;
+
 export interface LevelKvOptions {
   /** The database directory, created if it is missing. */
   readonly directory: string;
@@ -44,7 +48,7 @@ export interface LevelKvOptions {
 type Pending = QueuedWrite<KvCommand, TxnResult | undefined>;
 
 export class LevelKv implements KvStore {
-  readonly #writes = new WriteQueue(limits.kvBatchBytesMax, (batch: readonly Pending[]) => this.#apply(batch));
+  readonly #writes = new WriteQueue(kvBatchBytesMax, (batch: readonly Pending[]) => this.#apply(batch));
 
   constructor(
     private readonly state: KvState,
@@ -86,7 +90,7 @@ export class LevelKv implements KvStore {
 
   async compact(revision: number): Promise<void> {
     checkRevision(revision);
-    await this.#writes.add({ kind: 'compact', revision }, limits.kvOperationBytes);
+    await this.#writes.add({ kind: 'compact', revision }, metadataLimits.kvOperationBytes);
   }
 
   async status(): Promise<KvStatus> {

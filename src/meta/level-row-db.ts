@@ -3,19 +3,26 @@
 
 import { chmod } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { limits } from '../base/limits.js';
+import { storeLimits } from '../base/limits/store.js';
 import { diskSpaceOf } from '../base/node/disk-space.js';
+import { mib } from '../base/units.js';
 import { LevelDb, type LevelDbOptions, type LevelReader } from '../lib/leveldb/level-db.js';
 import { nodeFileSystem, privateFileSystem, promptReads } from '../lib/log/node-file-system.js';
 import { HeadFilteredDb } from './head-filter.js';
 import type { RowDb, RowReader } from './row-db.js';
 
+/** Rows read synchronously instead of on the thread pool, if the disk is fast enough. */
+const promptRowsCountMax = 16;
+/** LevelDB's write buffer. The disk reserve must hold the logs of two, besides those of the index. */
+const kvWriteBufferBytes = 8 * mib;
+
 /** Opens or creates the database. Throws `unavailable` if another process has it open, `corrupt` if it is damaged. */
 export async function openLevelRowDb(directory: string, options?: LevelDbOptions): Promise<RowDb> {
   await nodeFileSystem.makeDirectory(dirname(directory));
   await privateFileSystem.makeDirectory(directory);
-  const hasFullReserve = (await diskSpaceOf(directory)).totalBytes >= limits.reserveBytes * limits.reserveDiskDivisor;
-  const writeBufferBytes = hasFullReserve ? limits.kvWriteBufferBytes : undefined;
+  const hasFullReserve =
+    (await diskSpaceOf(directory)).totalBytes >= storeLimits.reserveBytes * storeLimits.reserveDiskDivisor;
+  const writeBufferBytes = hasFullReserve ? kvWriteBufferBytes : undefined;
   const db = await LevelDb.open(directory, 'the metadata', { writeBufferBytes, ...options });
   await restrictFiles(directory);
   return new HeadFilteredDb({
@@ -52,7 +59,7 @@ async function restrictFiles(directory: string): Promise<void> {
  * undefined if there are too many rows, or the read has to go to the thread pool.
  */
 function readNow(db: LevelDb, keys: readonly Uint8Array[]): (Uint8Array | undefined)[] | undefined {
-  if (keys.length > limits.promptRowsCountMax) return undefined;
+  if (keys.length > promptRowsCountMax) return undefined;
   const rows: (Uint8Array | undefined)[] = [];
   try {
     const read = promptReads.attempt(0, () => {

@@ -1,6 +1,6 @@
 // Builds one page of a range read, up to a limit of keys or bytes.
 
-import { limits } from '../base/limits.js';
+import { metadataLimits } from '../base/limits/metadata.js';
 import type { KeyValue, Page } from './kv.js';
 
 export class PageBuilder {
@@ -14,7 +14,7 @@ export class PageBuilder {
   ) {}
 
   get isFull(): boolean {
-    return this.#items.length === this.limit || this.#bytes >= limits.kvPageBytesMax;
+    return this.#items.length === this.limit || this.#bytes >= metadataLimits.kvPageBytesMax;
   }
 
   /** If the page is full, drops the item and records that there are more. */

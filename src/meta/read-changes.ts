@@ -1,7 +1,8 @@
 // Reads the changes in a key span from the per-revision change rows.
 
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { metadataLimits } from '../base/limits/metadata.js';
+import { storeLimits } from '../base/limits/store.js';
 import { isInSpan, type KeySpan } from './keys.js';
 import type { KvEvent, WatchBatch } from './kv.js';
 import { rowsIn } from './read-rows.js';
@@ -56,7 +57,7 @@ async function findChanges(
   for await (const rows of rowsIn(reader, changeBounds(from, to + 1), false)) {
     for (const [rowKey, row] of rows) {
       const revision = revisionOfChange(rowKey);
-      const isEnough = found.length >= limits.kvValuesReadCountMax || seen >= limits.indexStepRowsMax;
+      const isEnough = found.length >= metadataLimits.kvValuesReadCountMax || seen >= storeLimits.indexStepRowsMax;
       if (isEnough && revision !== last) return { found, through: revision - 1 };
       const { key, deleted } = decodeChange(rowKey, row);
       if (isInSpan(key, span)) found.push({ revision, key, deleted });

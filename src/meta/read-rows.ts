@@ -1,7 +1,8 @@
 // Reads keys from the rows: the current state through head rows, and earlier revisions through version rows.
 
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { metadataLimits } from '../base/limits/metadata.js';
+import { storeLimits } from '../base/limits/store.js';
 import { compareKeys, type KeySpan, spanOf } from './keys.js';
 import type { KeyRange, KeyValue, Page, PageOptions } from './kv.js';
 import { PageBuilder } from './page-builder.js';
@@ -69,11 +70,11 @@ export async function readKeyAt(reader: RowReader, key: Uint8Array, revision: nu
 
 /** The reader must be a snapshot, or nothing may be written meanwhile. */
 export async function readPage(reader: RowReader, range: KeyRange, options: PageOptions): Promise<Page> {
-  const { limit = limits.kvPageCountMax, after, keysOnly = false } = options;
+  const { limit = metadataLimits.kvPageCountMax, after, keysOnly = false } = options;
   const found = await presentKeys(reader, spanOf(range, after), limit + 1);
   const page = new PageBuilder(limit);
-  for (let i = 0; i < found.length && !page.hasMore; i += limits.kvValuesReadCountMax) {
-    const step = found.slice(i, i + limits.kvValuesReadCountMax);
+  for (let i = 0; i < found.length && !page.hasMore; i += metadataLimits.kvValuesReadCountMax) {
+    const step = found.slice(i, i + metadataLimits.kvValuesReadCountMax);
     const values = keysOnly ? [] : await readValues(reader, step);
     for (const [k, { key, head }] of step.entries()) {
       page.add({ key, value: values[k] ?? noBytes, ...head });
@@ -88,7 +89,7 @@ export async function readPageAt(
   revision: number,
   options: PageOptions,
 ): Promise<Page> {
-  const { limit = limits.kvPageCountMax, after, keysOnly = false } = options;
+  const { limit = metadataLimits.kvPageCountMax, after, keysOnly = false } = options;
   const page = new PageBuilder(limit);
   for await (const item of itemsAt(reader, spanOf(range, after), revision)) {
     page.add(keysOnly ? { ...item, value: noBytes } : item);
@@ -111,7 +112,7 @@ export async function countKeysAt(reader: RowReader, range: KeyRange, revision: 
 
 export async function presentKeys(reader: RowReader, span: KeySpan, countMax: number): Promise<PresentKey[]> {
   const found: PresentKey[] = [];
-  for await (const rows of rowsIn(reader, headBounds(span), false, Math.min(countMax, limits.indexStepRowsMax))) {
+  for await (const rows of rowsIn(reader, headBounds(span), false, Math.min(countMax, storeLimits.indexStepRowsMax))) {
     for (const [rowKey, row] of rows) found.push({ key: keyOfHead(rowKey), head: decodeHead(rowKey, row) });
     if (found.length >= countMax) break;
   }
@@ -123,7 +124,7 @@ export async function* rowsIn(
   reader: RowReader,
   bounds: RowBounds,
   keysOnly: boolean,
-  stepCount: number = limits.indexStepRowsMax,
+  stepCount: number = storeLimits.indexStepRowsMax,
 ): AsyncGenerator<Row[]> {
   if (compareKeys(bounds.gte, bounds.lt) >= 0) return;
   const cursor = reader.cursor(bounds, { keysOnly });

@@ -2,7 +2,7 @@
 // is obsolete: the version that each change replaced and, for a delete, its tombstone. A row records the progress.
 // Steps must become durable in order, or removing a tombstone could resurrect older versions of its key.
 
-import { limits } from '../base/limits.js';
+import { storeLimits } from '../base/limits/store.js';
 import { rowsIn } from './read-rows.js';
 import type { Row, RowChange, RowDb } from './row-db.js';
 import {
@@ -53,9 +53,9 @@ export class Sweeper {
     const rows: Row[] = [];
     for await (const batch of rowsIn(this.db, changeBounds(swept + 1, target + 1), false)) {
       rows.push(...batch);
-      if (rows.length >= limits.indexStepRowsMax) break;
+      if (rows.length >= storeLimits.indexStepRowsMax) break;
     }
-    const isLast = rows.length < limits.indexStepRowsMax;
+    const isLast = rows.length < storeLimits.indexStepRowsMax;
     // The last revision of the step may have more changes.
     const reached = isLast ? target : revisionOfChange(rows.at(-1)![0]) - 1;
     const doomed = rows.flatMap(obsoleteRows).map((key): RowChange => ({ key, value: undefined }));

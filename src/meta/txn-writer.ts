@@ -1,6 +1,6 @@
 // Writes a sequence of operations in order, batched into as few transactions as possible.
 
-import { limits } from '../base/limits.js';
+import { metadataLimits } from '../base/limits/metadata.js';
 import type { KvStore, Operation } from './kv.js';
 
 export class TxnWriter {
@@ -10,11 +10,13 @@ export class TxnWriter {
   constructor(private readonly kv: Pick<KvStore, 'txn'>) {}
 
   async add(operation: Operation): Promise<void> {
-    const bytes = operation.kind === 'put' ? operation.key.length + operation.value.length : limits.kvKeyBytesMax;
-    const isFull = this.#operations.length === limits.kvOperationsCountMax;
-    if (isFull || this.#bytes + bytes + limits.kvOperationBytes > limits.kvTxnBytesMax) await this.end();
+    const bytes =
+      operation.kind === 'put' ? operation.key.length + operation.value.length : metadataLimits.kvKeyBytesMax;
+    const isFull = this.#operations.length === metadataLimits.kvOperationsCountMax;
+    if (isFull || this.#bytes + bytes + metadataLimits.kvOperationBytes > metadataLimits.kvTxnBytesMax)
+      await this.end();
     this.#operations.push(operation);
-    this.#bytes += bytes + limits.kvOperationBytes;
+    this.#bytes += bytes + metadataLimits.kvOperationBytes;
   }
 
   async end(): Promise<void> {

@@ -1,7 +1,7 @@
 // A view of the metadata that has only the keys in some ranges. A listing that reads through it pages and counts as if
 // the other keys did not exist, and costs no more for their number.
 
-import { limits } from '../base/limits.js';
+import { metadataLimits } from '../base/limits/metadata.js';
 import { compareKeys, nextKey, prefixRange } from './keys.js';
 import type { KeyRange, KeyValue, KvStore } from './kv.js';
 
@@ -24,7 +24,7 @@ export function withinRanges(kv: ListedRows, visible: readonly KeyRange[] | unde
       }))
       .filter((range) => compareKeys(range.start, range.end) < 0);
   return {
-    async range(range, { after, limit = limits.kvPageCountMax, ...options } = {}) {
+    async range(range, { after, limit = metadataLimits.kvPageCountMax, ...options } = {}) {
       const start = after !== undefined && compareKeys(after, range.start) >= 0 ? nextKey(after) : range.start;
       const items: KeyValue[] = [];
       let revision = 0;

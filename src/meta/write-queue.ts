@@ -2,7 +2,11 @@
 
 import { Batcher, type Queued } from '../base/async/batcher.js';
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { metadataLimits } from '../base/limits/metadata.js';
+import { mib } from '../base/units.js';
+
+/** Bytes of transactions queued for commit. Further ones are refused. */
+const kvQueueBytesMax = 64 * mib;
 
 export type QueuedWrite<Command, Result> = Queued<{ readonly command: Command; readonly bytes: number }, Result>;
 
@@ -22,7 +26,7 @@ export class WriteQueue<Command, Result> {
   /** Throws `overloaded` if the queue is full, and `unavailable` if it is closed. */
   async add(command: Command, bytes: number): Promise<Result> {
     if (this.#isClosed) throw new CairnError('unavailable', 'the metadata store is closed');
-    if (this.#queuedBytes + bytes > limits.kvQueueBytesMax) {
+    if (this.#queuedBytes + bytes > kvQueueBytesMax) {
       throw new CairnError('overloaded', `the metadata write queue is full (${this.#queuedBytes} bytes)`);
     }
     this.#queuedBytes += bytes;
@@ -38,7 +42,7 @@ export class WriteQueue<Command, Result> {
   #select(queue: readonly QueuedWrite<Command, Result>[]): QueuedWrite<Command, Result>[] {
     let bytes = 0;
     let count = 0;
-    while (count < queue.length && count < limits.kvBatchCountMax && bytes < this.batchBytesMax) {
+    while (count < queue.length && count < metadataLimits.kvBatchCountMax && bytes < this.batchBytesMax) {
       bytes += queue[count++]!.request.bytes;
     }
     this.#queuedBytes -= bytes;

@@ -6,7 +6,7 @@ import type { BlobStore } from '../base/blob-store.js';
 import type { Digest } from '../base/digest.js';
 import { formatHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { storeLimits } from '../base/limits/store.js';
 import type { Manifest } from '../format/chunk/manifest-builder.js';
 import { refuseMissingChunks } from '../names/file/missing-chunks.js';
 import type { ChunkedWrite } from '../store/cas/encoding/encodable-store.js';
@@ -33,7 +33,7 @@ export async function adoptChunks(
   { signal, ...options }: AdoptOptions,
 ): Promise<void> {
   const { hash, size } = digest;
-  if (manifest.bytes !== size || manifest.chunkCount < 2 || size <= limits.packedBlobBytesMax) {
+  if (manifest.bytes !== size || manifest.chunkCount < 2 || size <= storeLimits.packedBlobBytesMax) {
     throw new CairnError('corrupt', `the manifest of ${formatHash(hash)} does not fit it`);
   }
   await claims.whileLocked(hash, async () => {

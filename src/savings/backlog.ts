@@ -3,7 +3,10 @@
 
 import type { Clock } from '../base/clock.js';
 import type { BlobHash } from '../base/digest.js';
-import { limits } from '../base/limits.js';
+import { savingsLimits } from '../base/limits/savings.js';
+
+/** After this time, a pass over a cache lists the store again. */
+const cacheListingMilliseconds = 24 * 60 * 60_000;
 
 export class Backlog {
   /** Undefined stands for all blobs. */
@@ -17,8 +20,8 @@ export class Backlog {
   }
 
   add(hash: BlobHash): void {
-    const isOld = this.clock.monotonic() - this.#listedAt >= limits.cacheListingMilliseconds;
-    if (isOld || this.#hashes?.length === limits.conversionBacklogCountMax) this.#hashes = undefined;
+    const isOld = this.clock.monotonic() - this.#listedAt >= cacheListingMilliseconds;
+    if (isOld || this.#hashes?.length === savingsLimits.conversionBacklogCountMax) this.#hashes = undefined;
     this.#hashes?.push(hash);
   }
 

@@ -12,7 +12,7 @@ import { NameLocks } from '../base/async/name-locks.js';
 import type { BlobStore } from '../base/blob-store.js';
 import { type BlobHash, hashesEqual, hashKey } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { savingsLimits } from '../base/limits/savings.js';
 import type { Manifest } from '../format/chunk/manifest-builder.js';
 import { unchanged } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
@@ -114,7 +114,7 @@ export class ChunkClaims {
 
   /** Only a replica that gives up its own record calls this: one that never had the blob has seen no delete. */
   async #watchIfDeleted(blob: BlobHash, claims: readonly StoredClaim[]): Promise<void> {
-    if (this.#deleted.size >= limits.pendingClaimsCountMax) return;
+    if (this.#deleted.size >= savingsLimits.pendingClaimsCountMax) return;
     const isClaimed = this.#withStatus(claims, 'replica', 'offline').length > 0;
     if (isClaimed && (await this.#isGone(blob))) this.#deleted.add(hashKey(blob));
   }

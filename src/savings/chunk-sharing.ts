@@ -10,7 +10,8 @@ import type { BlobStore, Collectable, NamedBlob, WriteOptions } from '../base/bl
 import type { BlobHash, Digest } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
 import { checkExpected } from '../base/expected-blob.js';
-import { limits } from '../base/limits.js';
+import { storeLimits } from '../base/limits/store.js';
+import { kib, mib } from '../base/units.js';
 import { type Chunking, createCutter, defaultChunking } from '../format/chunk/chunking.js';
 import { type Cutter, wholeChunks } from '../format/chunk/cutter.js';
 import { fastCdcSizes } from '../format/chunk/fastcdc.js';
@@ -24,6 +25,14 @@ import type { Retention } from '../store/gc/retaining-store.js';
 import { verifyChunks } from './check-chunked.js';
 import type { ChunkClaims } from './chunk-claims.js';
 import type { SavingsBackend } from './savings-backend.js';
+
+/** Smallest average chunk size for sharing. Smaller chunks cost too much index memory. */
+const sharedChunkAverageBytesMin = 128 * kib;
+/** Smallest chunk, other than the last, in a client's splice. With smaller ones the server cuts the blob itself. */
+const splicedChunkBytesMin = 16 * kib;
+/** The chunks that a conversion looks up and stores together, and how many such batches are in flight. */
+const sharedChunkBatchBytesMax = 4 * mib;
+const sharedChunkBatchesConcurrencyMax = 2;
 
 export interface ChunkSharingDeps {
   readonly backend: SavingsBackend;
@@ -49,7 +58,7 @@ export class ChunkSharing {
 
   constructor(private readonly deps: ChunkSharingDeps) {
     const { chunking } = deps;
-    const isUsable = chunking.kind === 'fastcdc' && chunking.averageBytes >= limits.sharedChunkAverageBytesMin;
+    const isUsable = chunking.kind === 'fastcdc' && chunking.averageBytes >= sharedChunkAverageBytesMin;
     this.averageBytes = (isUsable ? chunking : defaultChunking).averageBytes;
   }
 
@@ -65,8 +74,8 @@ export class ChunkSharing {
   /** Whether a blob can be stored as chunks of these sizes, which a client has chosen. */
   accepts(lengths: readonly number[]): boolean {
     const isFit = (length: number, index: number) =>
-      length <= this.chunkBytesMax && length >= (index < lengths.length - 1 ? limits.splicedChunkBytesMin : 1);
-    return lengths.length > 1 && lengths[0]! + lengths[1]! > limits.packedBlobBytesMax && lengths.every(isFit);
+      length <= this.chunkBytesMax && length >= (index < lengths.length - 1 ? splicedChunkBytesMin : 1);
+    return lengths.length > 1 && lengths[0]! + lengths[1]! > storeLimits.packedBlobBytesMax && lengths.every(isFit);
   }
 
   /** Converts a blob of this node's store. `lengths`, if given, must be accepted. Does nothing if the blob is gone. */
@@ -157,7 +166,7 @@ export class ChunkSharing {
     const cutter = lengths
       ? new ListedCutter(lengths)
       : createCutter({ kind: 'fastcdc', averageBytes: this.averageBytes });
-    const writes = new TaskGroup(limits.sharedChunkBatchesConcurrencyMax);
+    const writes = new TaskGroup(sharedChunkBatchesConcurrencyMax);
     let batch: NamedBlob[] = [];
     const flush = () => {
       const full = batch;
@@ -172,7 +181,7 @@ export class ChunkSharing {
         // The builder holds the chunk from here on, before the store is asked for it.
         await builder.add({ digest, sha256: new Uint8Array(createHash('sha256').update(bytes).digest()) });
         const batchBytes = batch.reduce((sum, chunk) => sum + chunk.digest.size, digest.size);
-        if (batch.length > 0 && batchBytes > limits.sharedChunkBatchBytesMax) await flush();
+        if (batch.length > 0 && batchBytes > sharedChunkBatchBytesMax) await flush();
         batch.push({ digest, bytes });
         await pause();
       }

@@ -6,13 +6,19 @@
 import { Semaphore } from '../base/async/semaphore.js';
 import type { Clock } from '../base/clock.js';
 import { type BlobHash, hashesEqual, hashKey, hashOfKey } from '../base/digest.js';
-import { limits } from '../base/limits.js';
+import { savingsLimits } from '../base/limits/savings.js';
 import type { Task } from '../base/tasks/task.js';
 import type { TaskRunner } from '../base/tasks/task-runner.js';
 import type { KvStore } from '../meta/kv.js';
 import type { Pause } from '../store/cas/encoding/encodable-store.js';
 import { type CheckChunkedDeps, checkChunked, confirmClaim, restoreChunked } from './check-chunked.js';
 import { allClaims } from './claim-rows.js';
+
+/** The delay before a claim that a reader still needs is checked again. */
+export const claimRetryMilliseconds = 2000;
+/** The delay before the first full check of the claims, and the interval between checks. */
+const firstClaimCheckMilliseconds = 2000;
+const claimCheckMilliseconds = 24 * 60 * 60_000;
 
 export interface ClaimTrackerDeps extends CheckChunkedDeps {
   readonly kv: Pick<KvStore, 'range'>;
@@ -34,7 +40,7 @@ export class ClaimTracker {
 
   constructor(private readonly deps: ClaimTrackerDeps) {
     const { clock, tasks } = deps;
-    const retryMilliseconds = limits.claimCheckRetryMilliseconds;
+    const retryMilliseconds = savingsLimits.claimCheckRetryMilliseconds;
     this.#releaseTask = tasks.add({
       name: 'claim-release',
       retryMilliseconds,
@@ -78,7 +84,7 @@ export class ClaimTracker {
   start(): void {
     this.#releaseTask.start();
     const { backend } = this.deps;
-    const checkSoon = () => this.#scheduleFullCheck(limits.firstClaimCheckMilliseconds);
+    const checkSoon = () => this.#scheduleFullCheck(firstClaimCheckMilliseconds);
     // Other nodes may have released claims of this one while it was offline.
     const unfollow = backend.onCaughtUp?.(() => backend.store.chunkedCount > 0 && checkSoon());
     backend.confirmClaimsWith?.((hash) => confirmClaim(this.deps, hash));
@@ -96,8 +102,8 @@ export class ClaimTracker {
 
   /** Call this when a blob's claim may no longer be needed. */
   scheduleRelease(hash: BlobHash, delayMilliseconds = 0): void {
-    if (this.#unchunked.size < limits.pendingClaimsCountMax) this.#unchunked.add(hashKey(hash));
-    else this.#scheduleFullCheck(limits.claimCheckRetryMilliseconds);
+    if (this.#unchunked.size < savingsLimits.pendingClaimsCountMax) this.#unchunked.add(hashKey(hash));
+    else this.#scheduleFullCheck(savingsLimits.claimCheckRetryMilliseconds);
     this.#releaseTask.wake(delayMilliseconds);
   }
 
@@ -123,7 +129,7 @@ export class ClaimTracker {
     try {
       isSettled = await this.deps.claims.release(hash);
     } finally {
-      if (!isSettled) this.scheduleRelease(hash, limits.claimRetryMilliseconds);
+      if (!isSettled) this.scheduleRelease(hash, claimRetryMilliseconds);
     }
   }
 
@@ -137,7 +143,7 @@ export class ClaimTracker {
         await pause();
       };
       const { store } = this.deps.backend;
-      this.#scheduleFullCheck(limits.claimCheckMilliseconds);
+      this.#scheduleFullCheck(claimCheckMilliseconds);
       for (let after: BlobHash | undefined; store.chunkedCount > 0; ) {
         const { blobs, next } = await store.listStored({ after, chunkedOnly: true });
         for (const { hash } of blobs) await attempt(this.#check(hash, pause));
@@ -166,8 +172,8 @@ export class ClaimTracker {
       return;
     }
     // The daily check covers the blobs beyond the limit.
-    if (this.#damaged.size < limits.pendingClaimsCountMax) this.#damaged.add(hashKey(hash));
-    this.#checkTask.wake(limits.claimCheckRetryMilliseconds);
+    if (this.#damaged.size < savingsLimits.pendingClaimsCountMax) this.#damaged.add(hashKey(hash));
+    this.#checkTask.wake(savingsLimits.claimCheckRetryMilliseconds);
   }
 
   /** Checks whether the damaged blobs have their chunks again. */

@@ -6,12 +6,19 @@ import { inBatches } from '../base/async/in-batches.js';
 import { type Clock, sleep } from '../base/clock.js';
 import { type BlobHash, type Digest, hashKey } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { gcLimits } from '../base/limits/gc.js';
+import { storeLimits } from '../base/limits/store.js';
 import { manifestNodes } from '../format/chunk/manifest-nodes.js';
 import type { RetainingStore } from '../store/gc/retaining-store.js';
 import type { ChunkClaims } from './chunk-claims.js';
 import type { ClaimTracker } from './claim-tracker.js';
 import type { SavingsBackend } from './savings-backend.js';
+
+/** For how long at most the evictor skips chunked blobs, after evicting some has freed nothing. */
+const unfreedChunksMilliseconds = 600_000;
+/** How long the evictor waits for other nodes to release the claims of the blobs that it has evicted. */
+const claimReleaseMillisecondsMax = 3000;
+const claimReleasePollMilliseconds = 50;
 
 export interface EvictChunkedDeps {
   readonly backend: Pick<SavingsBackend, 'store' | 'chunks'>;
@@ -50,12 +57,12 @@ export class ChunkEviction {
     const { backend, clock } = this.deps;
     const chunked = new Map<string, ChunkedBlob>();
     for (const { hash, size } of backend.store.chunkedCount === 0 ? [] : candidates) {
-      const manifest = size > limits.packedBlobBytesMax ? await backend.store.manifestOf(hash) : undefined;
+      const manifest = size > storeLimits.packedBlobBytesMax ? await backend.store.manifestOf(hash) : undefined;
       if (manifest !== undefined) chunked.set(hashKey(hash), { hash, root: manifest.root });
     }
     if (this.obstacle !== undefined && clock.monotonic() >= this.#retryAt) {
       if (clock.monotonic() >= this.#forgetAt || (await this.#free(this.#unfreed.flat()))) this.#unfreed = [];
-      this.#retryAt = clock.monotonic() + limits.evictionCheckMilliseconds;
+      this.#retryAt = clock.monotonic() + gcLimits.evictionCheckMilliseconds;
     }
     const evicted = await evict(
       this.obstacle ? candidates.filter(({ hash }) => !chunked.has(hashKey(hash))) : candidates,
@@ -67,7 +74,7 @@ export class ChunkEviction {
       blobs.map(({ hash }) => hash),
     );
     this.#unfreed = (await this.#free(blobs)) ? [] : [...this.#unfreed, blobs];
-    this.#forgetAt = clock.monotonic() + limits.unfreedChunksMilliseconds;
+    this.#forgetAt = clock.monotonic() + unfreedChunksMilliseconds;
   }
 
   /** Returns whether any of the blobs has left nothing behind but what other content references. */
@@ -78,7 +85,7 @@ export class ChunkEviction {
         this.deps,
         blobs.map(({ root }) => root),
       );
-      for await (const batch of inBatches(chunks, limits.gcBatchCountMax)) await retaining.sweep(batch);
+      for await (const batch of inBatches(chunks, gcLimits.gcBatchCountMax)) await retaining.sweep(batch);
     } catch (error) {
       // A node that has just failed cannot vote.
       if (errorCode(error) !== 'unavailable') throw error;
@@ -94,11 +101,11 @@ export class ChunkEviction {
 
 /** Waits for a short time, since other nodes release their own claims. The collector frees what is released later. */
 async function untilReleased({ claims, tracker, clock }: EvictChunkedDeps, blobs: readonly BlobHash[]): Promise<void> {
-  const deadline = clock.monotonic() + limits.claimReleaseMillisecondsMax;
+  const deadline = clock.monotonic() + claimReleaseMillisecondsMax;
   for (const blob of blobs) {
     await tracker.releasePending();
     while (clock.monotonic() < deadline && (await claims.of(blob)).length > 0) {
-      await sleep(clock, limits.claimReleasePollMilliseconds);
+      await sleep(clock, claimReleasePollMilliseconds);
       await tracker.releasePending();
     }
   }

@@ -7,7 +7,9 @@ import { yieldTurn } from '../base/async/interruptible.js';
 import type { BlobStore } from '../base/blob-store.js';
 import type { BlobHash, Digest } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { savingsLimits } from '../base/limits/savings.js';
+import { storeLimits } from '../base/limits/store.js';
+import { taskLimits } from '../base/limits/task.js';
 import type { Manifest } from '../format/chunk/manifest-builder.js';
 import type { KvStore } from '../meta/kv.js';
 import { manifestsReferrer } from '../names/file/file-roots.js';
@@ -89,7 +91,7 @@ export class OfflineSavings {
     const { backend, store } = this.deps;
     const deps = { backend, blobs: store, claims: this.#claims, trust: { state: 'trusted' } } as const;
     for await (const blobs of this.#pages(true)) {
-      await concurrently(blobs, limits.backupLookupsCountMax, signal, (blob) =>
+      await concurrently(blobs, taskLimits.backupLookupsCountMax, signal, (blob) =>
         checkChunked(deps, blob.hash, () => yieldTurn(signal)).catch(reporting(blob, onDiskError)),
       );
     }
@@ -107,7 +109,7 @@ export class OfflineSavings {
     for await (const page of this.#pages()) {
       const blobs = page.filter((blob) => isConvertible(blob) && wanted.has(blob.hash));
       const forms = blobs.length === 0 ? [] : await source.describe(blobs);
-      await concurrently(blobs, limits.smallCompressionsConcurrencyMax, signal, (blob, at) =>
+      await concurrently(blobs, savingsLimits.smallCompressionsConcurrencyMax, signal, (blob, at) =>
         this.#convert(blob, forms[at], signal).catch(reporting(blob, onDiskError)),
       );
     }
@@ -136,7 +138,7 @@ export class OfflineSavings {
       if (backend.store.findStored(blob)?.isDamaged !== false) chunked.push({ blob, manifest });
     }
     for await (const blobs of this.#pages(true)) {
-      await concurrently(blobs, limits.backupLookupsCountMax, undefined, async ({ hash: blob }) => {
+      await concurrently(blobs, taskLimits.backupLookupsCountMax, undefined, async ({ hash: blob }) => {
         const manifest = await backend.store.manifestOf(blob);
         chunked.push(...(manifest === undefined ? await this.#claims.of(blob) : [{ blob, manifest }]));
       });
@@ -184,5 +186,5 @@ function reporting(blob: Digest, onDiskError: OnDiskError | undefined) {
 
 function isConvertible({ size, encoding, isChunk }: StoredBlob): boolean {
   if (encoding === undefined && isCompressibleSize(size)) return true;
-  return encoding !== 'chunked' && !isChunk && size > limits.packedBlobBytesMax;
+  return encoding !== 'chunked' && !isChunk && size > storeLimits.packedBlobBytesMax;
 }

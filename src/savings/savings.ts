@@ -7,7 +7,6 @@ import type { BlobStore, Durability, WriteOptions, WriteResult } from '../base/b
 import type { Clock } from '../base/clock.js';
 import type { BlobHash, Digest } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
-import { limits } from '../base/limits.js';
 import type { TaskRunner } from '../base/tasks/task-runner.js';
 import type { Chunking } from '../format/chunk/chunking.js';
 import type { Manifest } from '../format/chunk/manifest-builder.js';
@@ -24,6 +23,11 @@ import { ClaimTracker } from './claim-tracker.js';
 import type { NodeSavings, SavingStep, SavingsBackend, StepOptions, StepResult } from './savings-backend.js';
 import { type Conversion, SpaceSaver, type SpaceSaverDeps } from './space-saver.js';
 import { Splits } from './splits.js';
+
+/** A running server stores a copied blob with more chunks whole. This bounds the list of their sizes, at 32 MiB. */
+const copiedChunksCountMax = 2 ** 22;
+/** Chunk claims in the metadata. Beyond this number, large blobs are only compressed. */
+const chunkClaimsCountMax = 1_000_000;
 
 export interface SavingsSettings {
   readonly compressionAtRest: boolean;
@@ -125,8 +129,8 @@ export class Savings implements NodeSavings {
     if (replicas !== undefined && config.durability === 'memory' && replicas.others.length >= replicas.required!) {
       return 'with `--durability memory`, chunk sharing needs every node to be a replica of every blob';
     }
-    const isFull = this.claims.count >= limits.chunkClaimsCountMax;
-    return isFull ? `the metadata has its limit of ${limits.chunkClaimsCountMax} chunk claims` : undefined;
+    const isFull = this.claims.count >= chunkClaimsCountMax;
+    return isFull ? `the metadata has its limit of ${chunkClaimsCountMax} chunk claims` : undefined;
   }
 
   async #mayShare(): Promise<boolean> {
@@ -219,7 +223,7 @@ export class Savings implements NodeSavings {
     const { backend } = this.deps;
     const { chunks } = backend;
     const lengths: number[] = [];
-    if (manifest.chunkCount <= limits.copiedChunksCountMax) {
+    if (manifest.chunkCount <= copiedChunksCountMax) {
       for await (const chunk of new ManifestReader(chunks, manifest).chunksFrom(0)) lengths.push(chunk.digest.size);
     }
     // A replica that got the blob after the others would miss the conversion.

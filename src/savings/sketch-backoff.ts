@@ -1,7 +1,7 @@
 // Decides which new blobs of a cache get a sketch. A sketch reads and hashes its blob again, which is wasted in a cache
 // whose blobs share no chunks. So the sample shrinks while no sketch finds a relative, and is complete again after a find.
 
-import { limits } from '../base/limits.js';
+import { savingsLimits } from '../base/limits/savings.js';
 
 export class SketchBackoff {
   /** Since the last find. */
@@ -10,8 +10,8 @@ export class SketchBackoff {
 
   /** Whether to sketch the next blob. */
   admits(): boolean {
-    const halvings = Math.floor(this.#sketchedCount / limits.sketchesPerHalvingCount);
-    if (++this.#skippedCount < Math.min(2 ** halvings, limits.sketchStrideMax)) return false;
+    const halvings = Math.floor(this.#sketchedCount / savingsLimits.sketchesPerHalvingCount);
+    if (++this.#skippedCount < Math.min(2 ** halvings, savingsLimits.sketchStrideMax)) return false;
     this.#skippedCount = 0;
     this.#sketchedCount++;
     return true;

@@ -10,7 +10,9 @@
 import type { BlobHandle, BlobStore } from '../base/blob-store.js';
 import { concatBytes } from '../base/bytes.js';
 import { type BlobHash, hashHex, hashKey, hashLength, hashOfKey, parseHash, toHash } from '../base/digest.js';
-import { limits } from '../base/limits.js';
+import { fileLimits } from '../base/limits/file.js';
+import { savingsLimits } from '../base/limits/savings.js';
+import { storeLimits } from '../base/limits/store.js';
 import { withBuffer } from '../base/node/buffers.js';
 import { GrowingBuffer } from '../base/node/growing-buffer.js';
 import { createCutter } from '../format/chunk/chunking.js';
@@ -26,6 +28,15 @@ import type { SavingsBackend } from './savings-backend.js';
 import type { SketchBackoff } from './sketch-backoff.js';
 
 const prefix = 'retain/sketch/';
+/** Chunks in a sketch. One that is shared suggests that this part of the blob is. */
+const sketchChunksCount = 8;
+/** Blobs that are remembered for each sampled chunk. */
+const sketchHoldersCountMax = 4;
+/** A cache cuts a blob only if this fraction of its sketch is shared. */
+const cacheSharedFractionMin = 1 / 4;
+/** A cache loads its sketches again after new blobs of this fraction of their number, and at least this many. */
+const sketchesReloadFraction = 1 / 4;
+const sketchesReloadCountMin = 256;
 
 export interface SketchesDeps {
   readonly backend: Pick<SavingsBackend, 'store'>;
@@ -49,7 +60,6 @@ export class Sketches {
 
   /** Whether so many blobs have arrived that loading the sketches again costs little for each. */
   get isOutdated(): boolean {
-    const { sketchesReloadCountMin, sketchesReloadFraction } = limits;
     return this.#newBlobsCount >= Math.max(sketchesReloadCountMin, sketchesReloadFraction * this.#sketches.size);
   }
 
@@ -69,7 +79,7 @@ export class Sketches {
   /** Returns false if the blob is to be cut in any case. Otherwise `related` decides, unless `backoff` skips the blob. */
   async defers({ hash, size }: StoredBlob, pause: Pause, backoff?: SketchBackoff): Promise<boolean> {
     const { isCache } = this.deps;
-    if (!isCache && size < limits.sketchedBlobBytesMin) return false;
+    if (!isCache && size < savingsLimits.sketchedBlobBytesMin) return false;
     const isKnown = this.#sketches.has(hashKey(hash));
     if (!isKnown && (backoff?.admits() === false || !(await this.#create(hash, pause)))) return isCache;
     this.#deferred.add(hashKey(hash));
@@ -86,7 +96,7 @@ export class Sketches {
     const queue = [...seen];
     this.#deferred.clear();
     while (queue.length > 0) {
-      const keys = queue.splice(0, limits.rootsPerTurnCountMax);
+      const keys = queue.splice(0, fileLimits.rootsPerTurnCountMax);
       const samples = keys.map((key) => chunksOf(this.#sketches.get(key)!));
       const holders = await this.#existing(samples.flat().flatMap((chunk) => this.#sharersOf(chunk)));
       const stored = await this.#existing(samples.flat().map(hashKey));
@@ -94,7 +104,7 @@ export class Sketches {
         stored.has(hashKey(chunk)) || this.#sharersOf(chunk).filter((key) => holders.has(key)).length > 1;
       for (const [index, chunks] of samples.entries()) {
         const shared = chunks.filter(isShared);
-        if (shared.length < (isCache ? limits.cacheSharedFractionMin * chunks.length : 1)) continue;
+        if (shared.length < (isCache ? cacheSharedFractionMin * chunks.length : 1)) continue;
         const relatives = new Set(isCache ? shared.flatMap((chunk) => this.#sharersOf(chunk)) : []);
         queue.push(...[...relatives].filter((key) => !seen.has(key)));
         for (const key of relatives) seen.add(key);
@@ -124,7 +134,7 @@ export class Sketches {
 
   async #create(blob: BlobHash, pause: Pause): Promise<boolean> {
     this.#newBlobsCount++;
-    if (this.#sketches.size >= limits.sketchesCountMax) return false;
+    if (this.#sketches.size >= savingsLimits.sketchesCountMax) return false;
     const handle = await this.deps.backend.store.openStored(blob);
     try {
       if (handle === undefined || (!this.deps.isCache && (await samplesShrink(handle)))) return false;
@@ -144,11 +154,11 @@ export class Sketches {
     const chunk = new GrowingBuffer();
     let smallest: BlobHash[] = [];
     const endChunk = () => {
-      smallest = [...smallest, hashBytes(chunk.bytes)].sort(Buffer.compare).slice(0, limits.sketchChunksCount);
+      smallest = [...smallest, hashBytes(chunk.bytes)].sort(Buffer.compare).slice(0, sketchChunksCount);
       chunk.release();
     };
     handle.willRead?.({ start: 0, end: size });
-    await withBuffer(limits.readBytesMax, async (scratch) => {
+    await withBuffer(storeLimits.readBytesMax, async (scratch) => {
       for (let start = 0; start < size; start += scratch.length) {
         const piece = await handle.read({ start, end: Math.min(start + scratch.length, size) }, scratch);
         for (const { bytes, ends } of cutter.push(piece)) {
@@ -168,7 +178,7 @@ export class Sketches {
     const key = hashKey(blob);
     this.#sketches.set(key, sketch);
     for (const chunk of chunksOf(sketch).map(fingerprint)) {
-      this.#holders.set(chunk, [...(this.#holders.get(chunk) ?? []), key].slice(-limits.sketchHoldersCountMax));
+      this.#holders.set(chunk, [...(this.#holders.get(chunk) ?? []), key].slice(-sketchHoldersCountMax));
     }
   }
 }

@@ -10,7 +10,8 @@ import { TaskGroup } from '../base/async/task-group.js';
 import type { Clock } from '../base/clock.js';
 import type { BlobHash } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { savingsLimits } from '../base/limits/savings.js';
+import { storeLimits } from '../base/limits/store.js';
 import type { Task } from '../base/tasks/task.js';
 import type { TaskRunner } from '../base/tasks/task-runner.js';
 import { isCompressibleSize } from '../store/cas/encoding/compress-blob.js';
@@ -23,6 +24,13 @@ import { SketchBackoff } from './sketch-backoff.js';
 import { Sketches, type SketchesDeps } from './sketches.js';
 
 const conversions = ['share', 'compress'] as const;
+const compressionsConcurrencyMax = 4;
+/** Background passes per `--cold-after` period. */
+const savingsPassesPerColdPeriod = 6;
+/** The rest after a pass is at least this multiple of the time that it spent listing blobs. */
+const savingsListRestFactor = 10;
+/** While space is short, a blob is cold after this time, and a cache on a disk examines its new blobs this often. */
+const shortSpaceColdMilliseconds = 10_000;
 export type Conversion = (typeof conversions)[number];
 
 export interface SpaceSaverDeps extends Pick<SketchesDeps, 'blobs' | 'kv' | 'isCache'> {
@@ -91,7 +99,7 @@ export class SpaceSaver {
     this.task = tasks.add({
       name: 'conversion',
       intervalMilliseconds: 1000,
-      retryMilliseconds: limits.claimCheckRetryMilliseconds,
+      retryMilliseconds: savingsLimits.claimCheckRetryMilliseconds,
       isDue: () => hasWork() && this.#rested >= this.#last.restMin && backend.worksInBackground(),
       run: () => this.#convertCold(),
     });
@@ -129,8 +137,8 @@ export class SpaceSaver {
     const before = backend.store.space;
     const contents = this.#contents;
     const { isShort } = await space();
-    const coldMilliseconds = Math.min(1000 * coldAfterSeconds, isShort ? limits.shortSpaceColdMilliseconds : Infinity);
-    const passesCount = this.#backlogs ? 1 : limits.savingsPassesPerColdPeriod;
+    const coldMilliseconds = Math.min(1000 * coldAfterSeconds, isShort ? shortSpaceColdMilliseconds : Infinity);
+    const passesCount = this.#backlogs ? 1 : savingsPassesPerColdPeriod;
     if (this.#rested < coldMilliseconds / passesCount) return this.task.markEmpty();
     const options = { idleSecondsMin: coldMilliseconds / 1000, pause: this.task.pacer(isShort ? 'urgent' : 'idle') };
     const passes = this.#backlogs
@@ -142,7 +150,7 @@ export class SpaceSaver {
     else if (passes.some(({ obstacle }) => obstacle !== undefined)) this.task.markEmpty();
     this.#last = {
       endedAt: clock.monotonic(),
-      restMin: limits.savingsListRestFactor * passes.reduce((sum, pass) => sum + pass.listingMilliseconds, 0),
+      restMin: savingsListRestFactor * passes.reduce((sum, pass) => sum + pass.listingMilliseconds, 0),
       finishedAt: passes.some(({ isUnfinished }) => isUnfinished) ? undefined : contents,
     };
   }
@@ -212,9 +220,9 @@ export class SpaceSaver {
 
   async #convertAll(conversion: Conversion, blobs: readonly StoredBlob[], options: ConvertOptions, tally: Tally) {
     const { backend } = this.deps;
-    const large = new TaskGroup(conversion === 'share' ? 1 : limits.compressionsConcurrencyMax);
+    const large = new TaskGroup(conversion === 'share' ? 1 : compressionsConcurrencyMax);
     const batch = conversion === 'compress' ? backend.compressionBatch : undefined;
-    const small = new TaskGroup(batch?.countMax ?? limits.smallCompressionsConcurrencyMax);
+    const small = new TaskGroup(batch?.countMax ?? savingsLimits.smallCompressionsConcurrencyMax);
     try {
       for (const blob of blobs.filter((blob) => this.#isCandidate(conversion, blob))) {
         if (blob.isPathKnown && !options.forgetPaths) tally.keptPathBytes += blob.size;
@@ -222,7 +230,7 @@ export class SpaceSaver {
         else if (!blob.isChunk && backend.store.uses.idleSeconds(blob.hash) < options.idleSecondsMin) {
           tally.isUnfinished = true;
         } else {
-          const group = blob.size > (batch?.blobBytesMax ?? limits.packedBlobBytesMax) ? large : small;
+          const group = blob.size > (batch?.blobBytesMax ?? storeLimits.packedBlobBytesMax) ? large : small;
           await group.start(() => this.#convert(conversion, blob, options, tally));
         }
       }
@@ -242,7 +250,7 @@ export class SpaceSaver {
     const skip = (obstacle: string) => Object.assign(tally, { obstacle, isUnfinished: true });
     try {
       if (await sketches?.defers(blob, pause, backoff)) return;
-      if (size > limits.packedBlobBytesMax && size > (await space()).workingBytes) {
+      if (size > storeLimits.packedBlobBytesMax && size > (await space()).workingBytes) {
         skip('there is too little free space to convert the largest blobs');
         return;
       }

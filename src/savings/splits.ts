@@ -4,8 +4,15 @@
 import { Semaphore } from '../base/async/semaphore.js';
 import type { Clock } from '../base/clock.js';
 import { type BlobHash, type Digest, hashKey } from '../base/digest.js';
-import { limits } from '../base/limits.js';
+import { mib } from '../base/units.js';
 import type { Manifest } from '../format/chunk/manifest-builder.js';
+
+/** How long a split waits for a blob's chunks, and the largest blob whose conversion it waits for. */
+export const splitMillisecondsMax = 20_000;
+export const awaitedSplitBytesMax = 8 * mib;
+/** Conversions that splits have requested, of small and of large blobs each, and the small ones that run concurrently. */
+export const pendingSplitsCountMax = 64;
+const awaitedSplitsConcurrencyMax = 4;
 
 export interface SplitsDeps {
   readonly clock: Clock;
@@ -16,7 +23,7 @@ export interface SplitsDeps {
 
 export class Splits {
   readonly #small = {
-    slots: new Semaphore(limits.awaitedSplitsConcurrencyMax),
+    slots: new Semaphore(awaitedSplitsConcurrencyMax),
     pending: new Map<string, Promise<void>>(),
   };
   readonly #large = { slots: new Semaphore(1), pending: new Map<string, Promise<void>>() };
@@ -26,7 +33,7 @@ export class Splits {
   /** Returns a manifest of the blob whose chunks exist, or undefined if there is none in time. */
   split(digest: Digest): Promise<Manifest | undefined> {
     return new Promise((resolve, reject) => {
-      const cancel = this.deps.clock.after(limits.splitMillisecondsMax, () => resolve(undefined));
+      const cancel = this.deps.clock.after(splitMillisecondsMax, () => resolve(undefined));
       this.#findOrConvert(digest).finally(cancel).then(resolve, reject);
     });
   }
@@ -35,11 +42,11 @@ export class Splits {
     const { find, convert, onFailed } = this.deps;
     const known = await find(hash);
     if (known !== undefined) return known;
-    const isSmall = size <= limits.awaitedSplitBytesMax;
+    const isSmall = size <= awaitedSplitBytesMax;
     const { slots, pending } = isSmall ? this.#small : this.#large;
     const key = hashKey(hash);
     if (!pending.has(key)) {
-      if (pending.size >= limits.pendingSplitsCountMax) return undefined;
+      if (pending.size >= pendingSplitsCountMax) return undefined;
       const converting = slots.run(() => convert(hash)).catch(onFailed);
       pending.set(
         key,

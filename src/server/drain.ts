@@ -5,7 +5,7 @@ import type { ProtocolListener } from '../api/listener/protocol-listener.js';
 import { resultWithin } from '../base/async/result-within.js';
 import type { Clock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { connectionLimits } from '../base/limits/connection.js';
 
 /** The interval at which idle connections are closed. */
 const stepMilliseconds = 20;
@@ -33,7 +33,7 @@ export async function drainListeners(
   };
   await drainUntil(clock.monotonic() + milliseconds);
   shutdown.abort(new CairnError('unavailable', 'the server is stopping'));
-  await drainUntil(clock.monotonic() + Math.min(milliseconds, limits.abortGraceMillisecondsMax));
+  await drainUntil(clock.monotonic() + Math.min(milliseconds, connectionLimits.abortGraceMillisecondsMax));
   for (const listener of listeners) listener.destroy();
   await closed;
 }

@@ -8,7 +8,7 @@ import { join, resolve } from 'node:path';
 import { Type } from '@sinclair/typebox';
 import { Value } from '@sinclair/typebox/value';
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { gcLimits } from '../base/limits/gc.js';
 import { defaultKeepSeconds, type ServerConfig, serverConfig } from './config/config.js';
 import { parseGateways, parseOrigin } from './config/parse-settings.js';
 import { startServer as startConfiguredServer } from './server.js';
@@ -37,7 +37,7 @@ const optionsSchema = Type.Partial(
   Type.Object({
     data: Type.String({ minLength: 1 }),
     port: Type.Integer({ minimum: 0, maximum: 65_535 }),
-    cacheBytes: Type.Integer({ minimum: limits.plausibleCacheBytesMin }),
+    cacheBytes: Type.Integer({ minimum: gcLimits.plausibleCacheBytesMin }),
     corsOrigins: Type.Array(Type.String()),
     logLevel: Type.String({ pattern: '^(silent|error|warn|info|debug)$' }),
   }),

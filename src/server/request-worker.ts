@@ -5,7 +5,7 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { createProtocolListener, type ProtocolListener } from '../api/listener/protocol-listener.js';
 import { sleep, systemClock } from '../base/clock.js';
 import { assert, CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { metadataLimits } from '../base/limits/metadata.js';
 import { systemRandom } from '../base/random.js';
 import { nodeFileSystem } from '../lib/log/node-file-system.js';
 import type { SharedBucket } from '../store/bucket/workers/bucket-calls.js';
@@ -156,7 +156,7 @@ async function run(start: WorkerStart): Promise<void> {
       });
     } catch (err) {
       logger.warn({ err }, 'a worker cannot reach the other nodes; retrying');
-      await sleep(clock, limits.followRetryMilliseconds);
+      await sleep(clock, metadataLimits.followRetryMilliseconds);
     }
   }
   composition.useReplication(replication);

@@ -11,7 +11,8 @@ import { backoff } from '../base/async/backoff.js';
 import { deferred } from '../base/async/deferred.js';
 import { type Clock, sleep } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { connectionLimits } from '../base/limits/connection.js';
+import { memoryLimits } from '../base/limits/memory.js';
 import type { Logger } from '../base/logger.js';
 import type { WorkerConfig } from './compose/worker.js';
 import type { ServerConfig } from './config/config.js';
@@ -24,6 +25,10 @@ import {
   shareWithWorker,
   type WorkerServices,
 } from './threads/worker-services.js';
+
+/** Consecutive failed worker starts after which a server without workers gives up, and their backoff. */
+export const workerStartsCountMax = 5;
+const workerStartPauseMilliseconds = { first: 100, most: 30_000 } as const;
 
 export interface RequestWorkersDeps {
   readonly config: ServerConfig;
@@ -121,7 +126,7 @@ export class RequestWorkers {
     };
     // V8 counts two semi-spaces, and a third for large objects.
     const resourceLimits = workerData.config.cache
-      ? { maxYoungGenerationSizeMb: 3 * limits.cacheSemiSpaceMebibytes }
+      ? { maxYoungGenerationSizeMb: 3 * memoryLimits.cacheSemiSpaceMebibytes }
       : {};
     const thread = new Worker(script, { workerData, resourceLimits, name: `request worker ${index + 1}` });
     const channel: MainThreadChannel = new Channel(thread);
@@ -175,12 +180,12 @@ export class RequestWorkers {
         return;
       } catch (err) {
         // While another worker is running, the server keeps serving and keeps retrying.
-        if (failures + 1 >= limits.workerStartsCountMax && this.#running().length === 0) {
+        if (failures + 1 >= workerStartsCountMax && this.#running().length === 0) {
           onFailure(err as Error);
           return;
         }
         logger.error({ err, worker: index + 1 }, 'a worker failed to start; retrying');
-        await sleep(clock, backoff(failures, limits.workerStartPauseMilliseconds));
+        await sleep(clock, backoff(failures, workerStartPauseMilliseconds));
       }
     }
   }
@@ -203,7 +208,7 @@ export class RequestWorkers {
       fewest = count;
       chosen = index;
     }
-    if (all >= limits.connectionsCountMax) socket.destroy();
+    if (all >= connectionLimits.connectionsCountMax) socket.destroy();
     else if (chosen === undefined) this.#waiting.push({ socket: socket.on('error', () => {}), address });
     else {
       this.#last = chosen;

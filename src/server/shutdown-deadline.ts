@@ -3,7 +3,9 @@
 // which loses nothing that was acknowledged.
 
 import type { Clock } from '../base/clock.js';
-import { limits } from '../base/limits.js';
+
+/** After the drain, all closing steps together wait this long for the metadata engine and the upstream. */
+export const shutdownMillisecondsMax = 4000;
 
 export class ShutdownDeadline {
   readonly #expired = new AbortController();
@@ -18,9 +20,7 @@ export class ShutdownDeadline {
 
   /** The closing steps begin in at most `delayMilliseconds`. The earliest deadline counts. */
   start(delayMilliseconds: number): void {
-    this.#timers.push(
-      this.clock.after(delayMilliseconds + limits.shutdownMillisecondsMax, () => this.#expired.abort()),
-    );
+    this.#timers.push(this.clock.after(delayMilliseconds + shutdownMillisecondsMax, () => this.#expired.abort()));
   }
 
   cancel(): void {

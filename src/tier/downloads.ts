@@ -3,11 +3,14 @@
 
 import type { BlobStore } from '../base/blob-store.js';
 import { type BlobHash, type Digest, hashKey } from '../base/digest.js';
-import { limits } from '../base/limits.js';
+import { tierLimits } from '../base/limits/tier.js';
 import { freeBuffer } from '../base/node/buffers.js';
 import type { TemporaryFiles } from '../store/cas/files/temporary-files.js';
 import { GrowingBlob } from './growing-blob.js';
 import { Transfer, type TransferDeps } from './transfer.js';
+
+/** Concurrent downloads that become copies. Further blobs are only passed on. */
+const upstreamFetchesCountMax = 512;
 
 export interface CopyDeps {
   readonly local: BlobStore;
@@ -55,8 +58,8 @@ export class Downloads {
   #start(digest: Digest, begun: Transfer | undefined): Running | undefined {
     const { temporary, copyBytesMax, onLocalFailure } = this.deps;
     const { size } = digest;
-    const fits = size <= copyBytesMax && this.#reservedBytes + size <= limits.tierSizeFactorMin * copyBytesMax;
-    if (!fits || this.#running.size >= limits.upstreamFetchesCountMax) return undefined;
+    const fits = size <= copyBytesMax && this.#reservedBytes + size <= tierLimits.tierSizeFactorMin * copyBytesMax;
+    if (!fits || this.#running.size >= upstreamFetchesCountMax) return undefined;
     this.#reservedBytes += size;
     const bytes = new GrowingBlob(temporary, size);
     const transfer = begun ?? new Transfer(this.deps, digest, { start: 0, end: size }, 'plain');

@@ -6,7 +6,9 @@ import type { BlobStore } from '../base/blob-store.js';
 import { targetFor } from '../base/bytes.js';
 import type { Digest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { callLimits } from '../base/limits/call.js';
+import { protocolLimits } from '../base/limits/protocol.js';
+import { storeLimits } from '../base/limits/store.js';
 import type { ByteRange } from '../base/range.js';
 import type { TemporaryFiles } from '../store/cas/files/temporary-files.js';
 
@@ -20,9 +22,9 @@ export class GrowingBlob {
 
   constructor(
     private readonly temporary: Pick<TemporaryFiles, 'create' | 'remove'>,
-    sizeMax: number = limits.blobBytesMax,
+    sizeMax: number = protocolLimits.blobBytesMax,
   ) {
-    this.#head = new Uint8Array(Math.min(sizeMax, limits.blockBytes));
+    this.#head = new Uint8Array(Math.min(sizeMax, storeLimits.blockBytes));
   }
 
   get length(): number {
@@ -74,7 +76,7 @@ export class GrowingBlob {
   /** Yields all bytes as they arrive. Throws instead of ending unless the blob is complete. Each piece reuses `scratch`. */
   async *pieces(scratch?: Uint8Array): AsyncGenerator<Uint8Array> {
     for (let start = 0; await this.reaches(start + 1); ) {
-      const end = Math.min(this.#length, start + limits.downloadMessageBytesMax);
+      const end = Math.min(this.#length, start + callLimits.downloadMessageBytesMax);
       yield await this.read({ start, end }, scratch);
       start = end;
     }
@@ -85,7 +87,7 @@ export class GrowingBlob {
   async copyTo(local: Pick<BlobStore, 'write'>, expect: Digest): Promise<void> {
     // Not from the pool, because a write that ends early may leave a read in flight.
     const scratch =
-      expect.size > limits.downloadMessageBytesMax ? new Uint8Array(limits.downloadMessageBytesMax) : undefined;
+      expect.size > callLimits.downloadMessageBytesMax ? new Uint8Array(callLimits.downloadMessageBytesMax) : undefined;
     await local.write(this.pieces(scratch), { expect });
   }
 

@@ -3,11 +3,11 @@
 import { boundedMap } from '../base/bounded-map.js';
 import type { Clock } from '../base/clock.js';
 import { type BlobHash, hashKey } from '../base/digest.js';
-import { limits } from '../base/limits.js';
+import { tierLimits } from '../base/limits/tier.js';
 
 export class Recent<Value> {
   readonly #entries = boundedMap<string, { readonly value: Value; readonly until: number }>(
-    limits.upstreamResponsesCountMax,
+    tierLimits.upstreamResponsesCountMax,
   );
 
   constructor(

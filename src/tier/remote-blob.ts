@@ -6,7 +6,7 @@ import type { BlobHandle } from '../base/blob-store.js';
 import { concatBytes } from '../base/bytes.js';
 import type { Digest } from '../base/digest.js';
 import { assert } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { storeLimits } from '../base/limits/store.js';
 import { type ByteRange, clampRange, coversBlob, emptyRange } from '../base/range.js';
 import { SliceDecoder } from '../lib/blake3/slice/slice-decoder.js';
 import { SubtreeHasher } from '../lib/blake3/slice/subtree-hasher.js';
@@ -23,7 +23,7 @@ export interface RemoteBlobDeps extends CopyDeps, TransferDeps {
 
 export class RemoteBlob implements BlobHandle {
   readonly localPath = undefined;
-  readonly pieceBytesMax = limits.blockBytes;
+  readonly pieceBytesMax = storeLimits.blockBytes;
   readonly #check: EndCheck;
   readonly #turns = new Semaphore(1);
   #announced = emptyRange;
@@ -64,7 +64,7 @@ export class RemoteBlob implements BlobHandle {
     const { start, end } = range;
     const { size } = this.digest;
     assert(this.#isOpen && start >= 0 && start <= end && end <= size, 'reads use an open handle, inside the blob');
-    assert(end - start <= limits.readBytesMax, 'reads are at most readBytesMax long');
+    assert(end - start <= storeLimits.readBytesMax, 'reads are at most readBytesMax long');
     if (start === end) return new Uint8Array(0);
     return this.#turns.run(async () => {
       const isWhole = coversBlob(this.#announced, size) || coversBlob(range, size);

@@ -3,7 +3,9 @@
 import type { WriteResult } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+
+/** How long a tier reports that its upstream has refused a blob for lack of space. */
+const upstreamRefusalReportedMilliseconds = 60_000;
 
 export class SpaceRefusals {
   #last: { readonly message: string; readonly size: number; readonly at: number } | undefined;
@@ -13,7 +15,7 @@ export class SpaceRefusals {
   /** The upstream's message, until it stores a new blob of that size or the refusal is old. */
   get message(): string | undefined {
     const last = this.#last;
-    const isRecent = last && this.clock.monotonic() - last.at < limits.upstreamRefusalReportedMilliseconds;
+    const isRecent = last && this.clock.monotonic() - last.at < upstreamRefusalReportedMilliseconds;
     return isRecent ? last.message : undefined;
   }
 

@@ -9,7 +9,8 @@ import { nextTurn } from '../base/clock.js';
 import { type BlobHash, type Digest, emptyDigest, hashesEqual, hashKey } from '../base/digest.js';
 import type { KeyReadOptions, KeyRecord, KeyRecordStore, LocalKeyRecordStore } from '../base/key-record-store.js';
 import type { LfsAccess, LfsReaders } from '../base/lfs-access.js';
-import { limits } from '../base/limits.js';
+import { protocolLimits } from '../base/limits/protocol.js';
+import { tierLimits } from '../base/limits/tier.js';
 import type { UpstreamRecord } from '../client/services/tier-client.js';
 import { inRunsOf } from '../client/transport/wire.js';
 import { emptySha256 } from '../names/cache-key/sha256-store.js';
@@ -46,8 +47,8 @@ export class TierKeyRecords implements KeyRecordStore, LfsAccess {
   readonly #readers: Recent<Pick<UpstreamRecord, 'readers'>>;
 
   constructor(private readonly deps: TierKeyRecordsDeps) {
-    this.#aliases = new Recent(deps.clock, limits.upstreamPresenceMilliseconds);
-    this.#readers = new Recent(deps.clock, limits.upstreamPresenceMilliseconds);
+    this.#aliases = new Recent(deps.clock, tierLimits.upstreamPresenceMilliseconds);
+    this.#readers = new Recent(deps.clock, tierLimits.upstreamPresenceMilliseconds);
   }
 
   async read(keys: readonly BlobHash[], options?: KeyReadOptions): Promise<Value[]> {
@@ -138,7 +139,7 @@ export class TierKeyRecords implements KeyRecordStore, LfsAccess {
       same.push(lookup);
       byKey.set(key, same);
     }
-    for (const run of inRunsOf([...byKey.values()], limits.keyRecordsInResponseCountMax)) {
+    for (const run of inRunsOf([...byKey.values()], protocolLimits.keyRecordsInResponseCountMax)) {
       this.#settle(run);
     }
   }
@@ -195,7 +196,7 @@ export class TierKeyRecords implements KeyRecordStore, LfsAccess {
 
   async #send(keyRecords: readonly KeyRecord[], uploader?: string): Promise<void> {
     const { upstream } = this.deps;
-    for (const run of inRunsOf(keyRecords, limits.keyRecordsInResponseCountMax)) {
+    for (const run of inRunsOf(keyRecords, protocolLimits.keyRecordsInResponseCountMax)) {
       await this.learn(await upstream.call(({ tier }) => tier.writeKeys(run, uploader)));
     }
   }

@@ -8,7 +8,8 @@ import { boundedMap } from '../base/bounded-map.js';
 import type { Clock } from '../base/clock.js';
 import { type BlobHash, type Digest, formatHash, hashesEqual, hashKey, toDigest } from '../base/digest.js';
 import { damagedContent, errorCode } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { callLimits } from '../base/limits/call.js';
+import { tierLimits } from '../base/limits/tier.js';
 import { type ByteRange, coversBlob, fullRange } from '../base/range.js';
 import { isReadLookup, withReadable } from '../base/readable-blobs.js';
 import { protectionFields } from '../client/services/tier-client.js';
@@ -42,15 +43,15 @@ export class TierReads {
   /** Copies that were fetched for a batch, whose first read is no hit. */
   readonly #prefetched: Recent<true>;
   /** By blob, the bytes that have crossed the link as ranges. */
-  readonly #rangeBytes = boundedMap<string, number>(limits.upstreamResponsesCountMax);
+  readonly #rangeBytes = boundedMap<string, number>(tierLimits.upstreamResponsesCountMax);
   readonly #lookups = new SingleFlight<(BlobStat | undefined)[]>();
   readonly #downloads: Downloads;
   readonly #remote: RemoteBlobDeps;
 
   constructor(private readonly deps: TierReadsDeps) {
     const { counts } = this;
-    this.#present = new Recent(deps.clock, limits.upstreamPresenceMilliseconds);
-    this.#prefetched = new Recent(deps.clock, limits.upstreamPresenceMilliseconds);
+    this.#present = new Recent(deps.clock, tierLimits.upstreamPresenceMilliseconds);
+    this.#prefetched = new Recent(deps.clock, tierLimits.upstreamPresenceMilliseconds);
     this.#downloads = new Downloads({ ...deps, counts });
     this.#remote = { ...deps, counts, downloads: this.#downloads, onRange: (...range) => this.#countRange(...range) };
     this.values = new ValueLookups(this.#remote);
@@ -104,7 +105,7 @@ export class TierReads {
   ): Promise<Blob[]> {
     const { upstream, local, copyBytesMax, onLocalFailure } = this.deps;
     const wanted = new Map<string, Digest>();
-    let freeBytes = Math.min(limits.responseBytesMax, copyBytesMax);
+    let freeBytes = Math.min(callLimits.responseBytesMax, copyBytesMax);
     for (const digest of willRead) {
       if (digest.size > freeBytes || wanted.has(hashKey(digest.hash)) || (await hasCopy(digest.hash))) continue;
       wanted.set(hashKey(digest.hash), digest);

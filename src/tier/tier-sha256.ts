@@ -16,7 +16,7 @@ import type {
 } from '../base/blob-store.js';
 import { type BlobHash, type Digest, hashesEqual, hashKey, toDigest } from '../base/digest.js';
 import { assert, CairnError, damagedContent } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { protocolLimits } from '../base/limits/protocol.js';
 import { isReadLookup } from '../base/readable-blobs.js';
 import { storedRecord } from '../client/services/tier-client.js';
 import { inRunsOf } from '../client/transport/wire.js';
@@ -65,7 +65,9 @@ export class TierSha256 implements NamedBlobs {
         .map((bytes) => ({ digest: digestBlob(bytes), bytes })),
     );
     const stored = hashes.filter((hash) => !hashesEqual(hash, emptySha256));
-    const runs = [...inRunsOf(stored, limits.keyRecordsInResponseCountMax)].map((run) => this.#stat(run, options));
+    const runs = [...inRunsOf(stored, protocolLimits.keyRecordsInResponseCountMax)].map((run) =>
+      this.#stat(run, options),
+    );
     const [fetched, ...found] = await Promise.all([fetching, ...runs]);
     await keyRecords.keepVerified(
       fetched.map(({ digest, bytes }) => ({ sha256: sha256Digest(bytes).hash, blob: digest })),

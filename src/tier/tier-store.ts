@@ -14,7 +14,7 @@ import type {
 } from '../base/blob-store.js';
 import type { BlobHash, Digest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { protocolLimits } from '../base/limits/protocol.js';
 import { RemoteStore } from '../client/remote-store.js';
 import { inRunsOf } from '../client/transport/wire.js';
 import type { TierOpenOptions, TierReads } from './tier-reads.js';
@@ -65,7 +65,7 @@ export class TierStore implements BlobStore {
     // Only the upstream collects garbage: this server does not know its roots.
     if (options.collectableOnly) return hashes.map(() => false);
     const existed: boolean[] = [];
-    for (const run of inRunsOf(hashes, limits.batchItemsCountMax)) {
+    for (const run of inRunsOf(hashes, protocolLimits.batchItemsCountMax)) {
       existed.push(...(await this.deps.upstream.call(({ tier }) => tier.deleteBlobs(run, options))));
     }
     await this.deps.reads.forget(hashes);

@@ -3,7 +3,7 @@
 import type { BlobStore } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import type { LocalKeyRecordStore } from '../base/key-record-store.js';
-import { limits } from '../base/limits.js';
+import { tierLimits } from '../base/limits/tier.js';
 import type { WholeBlobs } from '../base/node/whole-blobs.js';
 import type { TemporaryFiles } from '../store/cas/files/temporary-files.js';
 import { SpaceRefusals } from './space-refusals.js';
@@ -36,7 +36,7 @@ export interface TierStores {
 
 export function tierStores(deps: TierStoresDeps): TierStores {
   const { local, clock } = deps;
-  const common = { ...deps, copyBytesMax: deps.bytesMax / limits.tierSizeFactorMin };
+  const common = { ...deps, copyBytesMax: deps.bytesMax / tierLimits.tierSizeFactorMin };
   const reads = new TierReads(common);
   const keyRecords = new TierKeyRecords({ ...deps, local: local.keyRecords, localBlobs: local, reads });
   const refusals = new SpaceRefusals(clock);

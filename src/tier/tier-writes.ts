@@ -7,7 +7,7 @@ import type { BlobSource, NamedBlob, WriteManyOptions, WriteOptions, WriteResult
 import { type BlobHash, type Digest, hashesEqual, toDigest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { checkExpected } from '../base/expected-blob.js';
-import { limits } from '../base/limits.js';
+import { protocolLimits } from '../base/limits/protocol.js';
 import { writerProperty } from '../base/writer.js';
 import { RemoteStore } from '../client/remote-store.js';
 import type { UpstreamRecord, ValueName } from '../client/services/tier-client.js';
@@ -96,7 +96,7 @@ export class TierWrites {
     const named = names && blobs.map((blob, index) => ({ ...blob, name: names[index]! }));
     const sending = named
       ? Promise.all(
-          [...inRunsOf(named, limits.keyRecordsInResponseCountMax)].map((run) => this.#sendNamed(run, signal)),
+          [...inRunsOf(named, protocolLimits.keyRecordsInResponseCountMax)].map((run) => this.#sendNamed(run, signal)),
         ).then((runs) => runs.flat())
       : upstream.call((link) => this.#sendMany(link, blobs, options));
     const outcomes = await sending.catch((error: unknown) => {
@@ -165,9 +165,9 @@ async function receive(source: BlobSource, bytes: GrowingBlob, options: WriteOpt
   const hasher = createHasher();
   try {
     for await (const piece of source instanceof Uint8Array ? [source] : interruptible(source, options.signal)) {
-      if (bytes.length + piece.length > (size ?? limits.blobBytesMax)) {
+      if (bytes.length + piece.length > (size ?? protocolLimits.blobBytesMax)) {
         throw size === undefined
-          ? new CairnError('too_large', `a blob must not exceed ${limits.blobBytesMax} bytes`)
+          ? new CairnError('too_large', `a blob must not exceed ${protocolLimits.blobBytesMax} bytes`)
           : new CairnError('digest_mismatch', `expected ${size} bytes, got more`);
       }
       hasher.update(piece);

@@ -2,7 +2,7 @@
 
 import { type Clock, nextTurn, sleep } from '../base/clock.js';
 import { CairnError, errorCode } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { tierLimits } from '../base/limits/tier.js';
 import { CairnClient } from '../client/cairn-client.js';
 import { transportOver } from '../client/grpc/connect-transport.js';
 import { type ClientTransport, openNodeTransport, transfersOver } from '../client/node-transport.js';
@@ -10,6 +10,9 @@ import { PendingCalls } from '../client/pending-calls.js';
 import { RemoteStorageClient } from '../client/services/remote-storage-client.js';
 import { TierClient } from '../client/services/tier-client.js';
 import type { Credentials } from '../client/transport/connect-options.js';
+
+/** Periods of `upstreamSilenceMillisecondsMax` that a probe may wait behind other data, on a saturated link. */
+const upstreamProbePeriodsCountMax = 5;
 
 export class UpstreamLink {
   readonly blobs: CairnClient;
@@ -63,9 +66,9 @@ export class UpstreamLink {
   async probe<T>(work: () => Promise<T>): Promise<T> {
     const settled = new AbortController();
     const watch = async () => {
-      for (let period = 0; period < limits.upstreamProbePeriodsCountMax; period++) {
+      for (let period = 0; period < upstreamProbePeriodsCountMax; period++) {
         const { receivedBytes } = this.blobs.traffic();
-        await sleep(this.clock, limits.upstreamSilenceMillisecondsMax, settled.signal);
+        await sleep(this.clock, tierLimits.upstreamSilenceMillisecondsMax, settled.signal);
         // If this thread was blocked, the response may be waiting in the socket.
         await new Promise<void>((resolve) => nextTurn(resolve));
         if (settled.signal.aborted || this.blobs.traffic().receivedBytes === receivedBytes) break;

@@ -6,7 +6,7 @@ import { Listeners } from '../base/async/listeners.js';
 import type { Clock } from '../base/clock.js';
 import { emptyDigest } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
-import { limits } from '../base/limits.js';
+import { tierLimits } from '../base/limits/tier.js';
 import type { UpstreamInfo } from '../client/services/tier-client.js';
 import type { Credentials } from '../client/transport/connect-options.js';
 import { isBrokenConnection, toCairnError } from '../client/transport/error-codes.js';
@@ -134,7 +134,7 @@ export class Upstream {
     this.#probing ??= this.#connect().finally(() => {
       this.#probing = undefined;
       if (this.#isClosed) return;
-      this.#cancel = this.deps.clock.after(limits.upstreamProbePauseMilliseconds, () => void this.#probe());
+      this.#cancel = this.deps.clock.after(tierLimits.upstreamProbePauseMilliseconds, () => void this.#probe());
       this.probed.emit();
     });
     return this.#probing;

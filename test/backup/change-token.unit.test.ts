@@ -4,7 +4,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { backupCountKey } from '../../src/backup/backup-count.js';
 import { ChangeToken } from '../../src/backup/change-token.js';
-import { limits } from '../../src/base/limits.js';
+import { metadataLimits } from '../../src/base/limits/metadata.js';
 import { systemRandom } from '../../src/base/random.js';
 import { textKey } from '../../src/meta/keys.js';
 import { dataKinds } from '../../src/server/data-kinds.js';
@@ -41,7 +41,7 @@ it('survives server state, later backups and regular compactions', async () => {
   const before = await token.current();
   for (const key of ['retain/epoch', backupCountKey]) {
     const { revision } = await put(key);
-    clock.advance(limits.kvHistoryMilliseconds);
+    clock.advance(metadataLimits.kvHistoryMilliseconds);
     // The check reads only memory.
     await nextTurn();
     await kv.compact(revision);

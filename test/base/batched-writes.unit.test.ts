@@ -5,7 +5,7 @@ import { BatchedWrites } from '../../src/base/batched-writes.js';
 import type { NamedBlob, WriteResult } from '../../src/base/blob-store.js';
 import { emptyDigest, toDigest } from '../../src/base/digest.js';
 import { CairnError } from '../../src/base/errors.js';
-import { limits } from '../../src/base/limits.js';
+import { clientLimits } from '../../src/base/limits/client.js';
 
 const blobOf = (size: number): NamedBlob => ({ digest: toDigest(emptyDigest.hash, size), bytes: new Uint8Array(size) });
 const resultOf = ({ digest }: NamedBlob): WriteResult => ({ digest, existed: false, durability: 'disk' });
@@ -17,7 +17,7 @@ it('gives each caller its own results, and splits batches at the message limit',
     sent.push(blobs.length);
     return blobs.map((blob) => (blob.bytes.length === 3 ? refusal : resultOf(blob)));
   });
-  const large = blobOf(limits.batchWriteBytesMax);
+  const large = blobOf(clientLimits.batchWriteBytesMax);
   const writing = [[1, 2], [3], [4]].map((sizes) => writes.writeMany(sizes.map(blobOf)));
   const alone = writes.write(large);
   const refused = writes.write(blobOf(3));

@@ -14,7 +14,7 @@ import {
   toHash,
   toHex,
 } from '../../src/base/digest.js';
-import { limits } from '../../src/base/limits.js';
+import { protocolLimits } from '../../src/base/limits/protocol.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
 import { itRandom } from '../support/it-random.js';
 
@@ -73,7 +73,7 @@ describe('toHash', () => {
 
 describe('toDigest', () => {
   const hash = parseHash(hex);
-  it.each([0, 1, limits.blobBytesMax, Number.MAX_SAFE_INTEGER, 0n, 7n, BigInt(Number.MAX_SAFE_INTEGER)])(
+  it.each([0, 1, protocolLimits.blobBytesMax, Number.MAX_SAFE_INTEGER, 0n, 7n, BigInt(Number.MAX_SAFE_INTEGER)])(
     'accepts a size of %s',
     (size) => {
       expect(toDigest(hash, size).size).toBe(Number(size));

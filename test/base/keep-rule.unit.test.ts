@@ -9,7 +9,7 @@ import {
   retentionFilter,
   versionsToPrune,
 } from '../../src/base/keep-rule.js';
-import { limits } from '../../src/base/limits.js';
+import { gcLimits } from '../../src/base/limits/gc.js';
 import { itRandom } from '../support/it-random.js';
 import type { SeededRandom } from '../support/random.js';
 
@@ -71,12 +71,12 @@ it('handles times before 1970', () => {
 });
 
 it('returns versions to prune in consecutive batches', async () => {
-  const count = limits.prunedPerTxnCountMax + 10;
+  const count = gcLimits.prunedPerTxnCountMax + 10;
   async function* versions() {
     for (let version = count; version > 0; version--) yield { version, storedAt: version };
   }
   const first = await versionsToPrune(versions(), { last: 3 });
-  expect([first.length, first[0]!.version]).toEqual([limits.prunedPerTxnCountMax, count - 3]);
+  expect([first.length, first[0]!.version]).toEqual([gcLimits.prunedPerTxnCountMax, count - 3]);
   const rest = await versionsToPrune(versions(), { last: 3 }, first.at(-1)!.version);
   expect(rest.map(({ version }) => version)).toEqual([7, 6, 5, 4, 3, 2, 1]);
 });

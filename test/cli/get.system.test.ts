@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
-import { limits } from '../../src/base/limits.js';
+import { commandLimits } from '../../src/base/limits/command.js';
 import type { TransferCounts } from '../../src/cli/delta/transfer-meter.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
@@ -213,7 +213,7 @@ describe('get', () => {
   });
 
   it('fetches only the gaps that concurrent jobs have left', async () => {
-    const left = Buffer.from(bytes.subarray(0, 8_900_000)).fill(0, 8_000_000, limits.downloadPartBytes);
+    const left = Buffer.from(bytes.subarray(0, 8_900_000)).fill(0, 8_000_000, commandLimits.downloadPartBytes);
     await writeFile(join(work, partial), left);
     expect((await complete('--jobs', '2')).receivedBytes).toBeLessThan(600_000);
   });

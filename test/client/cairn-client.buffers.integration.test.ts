@@ -3,7 +3,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { limits } from '../../src/base/limits.js';
+import { clientLimits } from '../../src/base/limits/client.js';
 import { connect } from '../../src/client/client.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import { freedAfterUse } from '../../src/client/local/freed-after-use.js';
@@ -74,7 +74,7 @@ it.each(['never', 'always'] as const)(
     const path = join(await testDirectory(), 'file');
     const long = Buffer.concat([content, content, content]);
     await writeFile(path, long);
-    proxy.cutAfterBytesToServer = limits.filePartBytes + 1_000_000;
+    proxy.cutAfterBytesToServer = clientLimits.filePartBytes + 1_000_000;
     const { file_id } = await files.uploadFile('file', path);
     expect(proxy.bytesToServer).toBeGreaterThan(proxy.cutAfterBytesToServer);
     expect((await files.download(file_id)).equals(long)).toBe(true);

@@ -3,7 +3,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Digest, emptyDigest, toDigest } from '../../src/base/digest.js';
 import { errorCode } from '../../src/base/errors.js';
-import { limits } from '../../src/base/limits.js';
+import { clientLimits } from '../../src/base/limits/client.js';
 import type { CairnClient } from '../../src/client/cairn-client.js';
 import { connect } from '../../src/client/client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
@@ -46,7 +46,7 @@ async function* inPieces(bytes: Uint8Array, pieceBytes: number): AsyncGenerator<
   for (let at = 0; at < bytes.length; at += pieceBytes) yield bytes.slice(at, at + pieceBytes);
 }
 
-const sizes = [0, 1, 1000, limits.batchedBlobBytesMax, limits.batchedBlobBytesMax + 1, 5_000_000];
+const sizes = [0, 1, 1000, clientLimits.batchedBlobBytesMax, clientLimits.batchedBlobBytesMax + 1, 5_000_000];
 
 describe('put and get', () => {
   it.each(sizes)('round-trips %i bytes', async (size) => {
@@ -152,7 +152,7 @@ describe('missing', () => {
   it('keeps the order across several requests, and counts a wrong size as missing', async () => {
     const present: Digest[] = [];
     for (let i = 1; i <= 20; i++) present.push((await client.put(blob(10, i))).digest);
-    const asked = Array.from({ length: limits.negotiateCountMax * 2 + 100 }, (_, i) =>
+    const asked = Array.from({ length: clientLimits.negotiateCountMax * 2 + 100 }, (_, i) =>
       i % 1000 === 0 ? present[i / 1000]! : toDigest(digestBlob(Buffer.from(`absent ${i}`)).hash, 10),
     );
     const missing = await client.missing(asked);
@@ -276,7 +276,7 @@ describe('transport tokens', () => {
   it('come with the concurrency the server recommends, within bounds', async () => {
     for (const [recommendedConcurrency, want] of [
       [3, 3],
-      [1000, limits.clientTransfersCountMax],
+      [1000, clientLimits.clientTransfersCountMax],
     ] as const) {
       const busy = await serve(new WatchedStore(), { recommendedConcurrency });
       const other = connect(busy.url);

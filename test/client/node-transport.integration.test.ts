@@ -6,7 +6,7 @@ import { create, toBinary } from '@bufbuild/protobuf';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import { envelopeOf } from '../../src/base/envelope.js';
-import { limits } from '../../src/base/limits.js';
+import { clientLimits } from '../../src/base/limits/client.js';
 import { batchWrite } from '../../src/client/blobs/batch.js';
 import { packBlobs } from '../../src/client/blobs/blob-pack.js';
 import { type ClientTransport, openNodeTransport } from '../../src/client/node-transport.js';
@@ -27,7 +27,7 @@ let waits: number[];
 const clock: Clock = {
   ...systemClock,
   after(milliseconds, callback) {
-    if (milliseconds >= limits.clientPingIntervalMilliseconds) return systemClock.after(milliseconds, callback);
+    if (milliseconds >= clientLimits.clientPingIntervalMilliseconds) return systemClock.after(milliseconds, callback);
     waits.push(milliseconds);
     return systemClock.after(1, callback);
   },

@@ -7,8 +7,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
-import { limits } from '../../src/base/limits.js';
+import { clientLimits } from '../../src/base/limits/client.js';
+import { transferLimits } from '../../src/base/limits/transfer.js';
 import { connect } from '../../src/client/connect.js';
+import { slowLinkSamplesCount } from '../../src/client/transport/link-meter.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { finished, spawnCairn } from '../support/cairn-process.js';
 import { type LockstepProxy, startLockstepProxy, threadStates } from '../support/lockstep-proxy.js';
@@ -22,7 +24,7 @@ const kib = 1024;
 const mib = 1024 * kib;
 const roundTripsMax = 20;
 /** The command's probe for compression has timeouts, so it is off here, and its round trips are deducted. */
-const commandRoundTripsMax = roundTripsMax - limits.slowLinkSamplesCount;
+const commandRoundTripsMax = roundTripsMax - slowLinkSamplesCount;
 
 describeWith('round trips', "Linux's /proc", threadStates, () => {
   let served: Served;
@@ -47,7 +49,8 @@ describeWith('round trips', "Linux's /proc", threadStates, () => {
   }
 
   it('of the library: 64 MiB up and down, and then 512 KiB', async () => {
-    lowerLimits({ linkProbeMillisecondsMax: 600_000, clientPingIntervalMilliseconds: 600_000 });
+    lowerLimits(transferLimits, { linkProbeMillisecondsMax: 600_000 });
+    lowerLimits(clientLimits, { clientPingIntervalMilliseconds: 600_000 });
     const client = connect(proxy.url);
     onTestFinished(() => client.close());
     const bytes = randomBytes(64 * mib);

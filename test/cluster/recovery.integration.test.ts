@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest';
 import { systemClock } from '../../src/base/clock.js';
 import { type BlobHash, emptyDigest, hashHex, toHash } from '../../src/base/digest.js';
 import { CairnError, errorCode } from '../../src/base/errors.js';
-import { limits } from '../../src/base/limits.js';
+import { storeLimits } from '../../src/base/limits/store.js';
 import { systemRandom } from '../../src/base/random.js';
-import { Recovery } from '../../src/cluster/recovery.js';
+import { Recovery, recoveryTasksWaitingCountMax } from '../../src/cluster/recovery.js';
 import { WatchedStore } from '../support/served.js';
 
 async function setUp(count = 3) {
@@ -20,7 +20,7 @@ const ended = (recovery: Recovery, taskId: string) =>
 describe('recovery', () => {
   it('reads every chunk in full', async () => {
     const { store, recovery } = await setUp();
-    const { digest } = await store.write(new Uint8Array(3 * limits.readBytesMax + 5));
+    const { digest } = await store.write(new Uint8Array(3 * storeLimits.readBytesMax + 5));
     let bytes = 0;
     store.onRead = ({ start, end }) => {
       bytes += end - start;
@@ -58,7 +58,7 @@ describe('recovery', () => {
     await recovery.start([chunks[0]!], 'low');
     const { taskId: last } = await recovery.start([chunks[1]!], 'normal');
     await recovery.start([chunks[2]!], 'high');
-    for (let i = 2; i < limits.recoveryTasksWaitingCountMax; i++) await recovery.start([chunks[0]!], 'high');
+    for (let i = 2; i < recoveryTasksWaitingCountMax; i++) await recovery.start([chunks[0]!], 'high');
     expect(await recovery.start(chunks, 'high').catch(errorCode)).toBe('overloaded');
     release();
     await ended(recovery, last);

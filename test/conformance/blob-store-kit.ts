@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import type { BlobHandle, BlobStore, Durability } from '../../src/base/blob-store.js';
 import { type BlobHash, type Digest, hashesEqual, hashHex, toHash } from '../../src/base/digest.js';
 import { CairnError, type ErrorCode, errorCode } from '../../src/base/errors.js';
-import { limits } from '../../src/base/limits.js';
+import { storeLimits } from '../../src/base/limits/store.js';
 import { compressibleBytes } from '../support/converted-blobs.js';
 import { seededRandom } from '../support/random.js';
 
@@ -124,23 +124,23 @@ export const edgeSizes = [
     1024,
     4096,
     63 * kib,
-    limits.blockBytes - 1,
-    limits.blockBytes,
-    limits.blockBytes + 1,
+    storeLimits.blockBytes - 1,
+    storeLimits.blockBytes,
+    storeLimits.blockBytes + 1,
     65 * kib,
-    limits.packedBlobBytesMax - 1,
-    limits.packedBlobBytesMax,
-    limits.packedBlobBytesMax + 1,
-    2 * limits.blockBytes - 1,
-    2 * limits.blockBytes,
-    2 * limits.blockBytes + 1,
-    limits.readBytesMax - 1,
-    limits.readBytesMax,
-    limits.readBytesMax + 1,
+    storeLimits.packedBlobBytesMax - 1,
+    storeLimits.packedBlobBytesMax,
+    storeLimits.packedBlobBytesMax + 1,
+    2 * storeLimits.blockBytes - 1,
+    2 * storeLimits.blockBytes,
+    2 * storeLimits.blockBytes + 1,
+    storeLimits.readBytesMax - 1,
+    storeLimits.readBytesMax,
+    storeLimits.readBytesMax + 1,
   ]),
 ].sort((a, b) => a - b);
 
-export const largeSize = 3 * limits.readBytesMax + 12_345;
+export const largeSize = 3 * storeLimits.readBytesMax + 12_345;
 
 /**
  * Asserts that large arrays are equal, without a huge diff. This and the helpers below compare first, since `expect` is
@@ -171,7 +171,7 @@ export async function openBlob(store: BlobStore, hash: BlobHash): Promise<BlobHa
   return (await store.open(hash)) ?? expect.fail(`blob ${hashHex(hash)} is not there`);
 }
 
-export async function readAll(handle: BlobHandle, stepBytes: number = limits.readBytesMax): Promise<Uint8Array> {
+export async function readAll(handle: BlobHandle, stepBytes: number = storeLimits.readBytesMax): Promise<Uint8Array> {
   const { size } = handle.digest;
   const whole = new Uint8Array(size);
   for (let start = 0; start < size; start += stepBytes) {

@@ -2,7 +2,8 @@
 
 import { expect } from 'vitest';
 import { emptyDigest } from '../../src/base/digest.js';
-import { limits } from '../../src/base/limits.js';
+import { protocolLimits } from '../../src/base/limits/protocol.js';
+import { storeLimits } from '../../src/base/limits/store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import {
   blobOf,
@@ -29,7 +30,7 @@ export function lifecycleTests(subject: StoreUnderTest): void {
 
 function deleteTests(subject: StoreUnderTest): void {
   itOn(subject, 'deletes immediately, with results in request order', async ({ store }) => {
-    for (const size of [10, limits.packedBlobBytesMax, limits.packedBlobBytesMax + 1, 500_000]) {
+    for (const size of [10, storeLimits.packedBlobBytesMax, storeLimits.packedBlobBytesMax + 1, 500_000]) {
       const [gone, kept] = [blobOf(size), blobOf(size, 1)];
       await store.write(gone);
       await store.write(kept);
@@ -45,7 +46,7 @@ function deleteTests(subject: StoreUnderTest): void {
   itOn(subject, 'deletes more than one request carries', async ({ store }) => {
     const digests = [];
     for (let i = 0; i < 10; i++) digests.push((await store.write(blobOf(50 + i))).digest);
-    const padding = Array(limits.batchItemsCountMax).fill(digestBlob(blobOf(9)).hash);
+    const padding = Array(protocolLimits.batchItemsCountMax).fill(digestBlob(blobOf(9)).hash);
     const asked = [...digests.slice(0, 5).map(({ hash }) => hash), ...padding, digests[7]!.hash];
     const results = await store.delete(asked);
     expect(results).toEqual(asked.map((_, i) => i < 5 || i === asked.length - 1));
@@ -58,7 +59,7 @@ function deleteTests(subject: StoreUnderTest): void {
   });
 
   itOn(subject, 'stores a deleted blob again', async ({ store }) => {
-    for (const size of [10, limits.packedBlobBytesMax + 1]) {
+    for (const size of [10, storeLimits.packedBlobBytesMax + 1]) {
       const bytes = blobOf(size);
       const digest = digestBlob(bytes);
       for (let round = 0; round < 4; round++) {
@@ -97,7 +98,7 @@ function deleteTests(subject: StoreUnderTest): void {
 
   if (!subject.readsAfterDelete) return;
   itOn(subject, 'keeps an open handle readable, even if the blob is written again', async ({ store }) => {
-    for (const size of [10, limits.packedBlobBytesMax, limits.packedBlobBytesMax + 1, largeSize]) {
+    for (const size of [10, storeLimits.packedBlobBytesMax, storeLimits.packedBlobBytesMax + 1, largeSize]) {
       const bytes = blobOf(size);
       const { digest } = await store.write(bytes);
       const handle = await openBlob(store, digest.hash);
@@ -159,7 +160,7 @@ function reopenTests(subject: StoreUnderTest): void {
     const sizes = [...edgeSizes.filter((size) => size > 0), largeSize];
     let { store } = opened;
     for (const size of sizes) await store.write(blobOf(size));
-    const deleted = [1, 4096, limits.packedBlobBytesMax + 1];
+    const deleted = [1, 4096, storeLimits.packedBlobBytesMax + 1];
     await store.delete(deleted.map((size) => digestBlob(blobOf(size)).hash));
     for (let round = 0; round < 2; round++) {
       store = await opened.reopen();

@@ -2,7 +2,7 @@
 
 import { expect } from 'vitest';
 import { type BlobHash, emptyDigest, hashHex, toHash } from '../../src/base/digest.js';
-import { limits } from '../../src/base/limits.js';
+import { protocolLimits } from '../../src/base/limits/protocol.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { blobOf, edgeSizes, itOn, listAll, type StoreUnderTest } from './blob-store-kit.js';
 
@@ -23,7 +23,7 @@ export function listTests(subject: StoreUnderTest): void {
 
   itOn(subject, 'stats more hashes than one request carries', async ({ store }) => {
     const { digest } = await store.write(blobOf(10));
-    const count = 2 * limits.batchItemsCountMax + 1;
+    const count = 2 * protocolLimits.batchItemsCountMax + 1;
     const hashes = Array.from({ length: count }, (_, i) => (i % 1000 === 0 ? digest.hash : madeUpHash(i)));
     const stats = await store.stat(hashes);
     expect(stats.length).toBe(count);
@@ -58,7 +58,16 @@ export function listTests(subject: StoreUnderTest): void {
     const list = async (limit: number, after?: BlobHash) =>
       (await store.list({ limit, after })).map(({ hash, size }) => `${hashHex(hash)}/${size}`);
 
-    for (const limit of [1, 7, 59, 60, 61, 1000, limits.listPageCountMax, limits.listPageCountMax + 1]) {
+    for (const limit of [
+      1,
+      7,
+      59,
+      60,
+      61,
+      1000,
+      protocolLimits.listPageCountMax,
+      protocolLimits.listPageCountMax + 1,
+    ]) {
       expect(await list(limit)).toEqual(want.slice(0, limit));
       expect(await list(limit, sorted[20]!.hash)).toEqual(want.slice(21, 21 + limit));
     }

@@ -3,7 +3,7 @@
 import { expect } from 'vitest';
 import type { BlobHandle, BlobStore } from '../../src/base/blob-store.js';
 import { type Digest, hashHex, toHash } from '../../src/base/digest.js';
-import { limits } from '../../src/base/limits.js';
+import { storeLimits } from '../../src/base/limits/store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { itRandom } from '../support/it-random.js';
 import { randomSplit, type SeededRandom } from '../support/random.js';
@@ -32,7 +32,7 @@ interface Held extends Sample {
 }
 
 function samplesOf(random: SeededRandom): Sample[] {
-  const edges = [1, limits.packedBlobBytesMax, limits.packedBlobBytesMax + 1, 2 * limits.blockBytes];
+  const edges = [1, storeLimits.packedBlobBytesMax, storeLimits.packedBlobBytesMax + 1, 2 * storeLimits.blockBytes];
   const sizes = [...edges, ...Array.from({ length: 26 }, () => sizeOf(random))];
   return sizes.map((size, salt) => {
     const bytes = blobOf(size, 100 + salt);
@@ -210,7 +210,7 @@ class ModelRun {
     const handle = await openBlob(this.#store, sample.digest.hash);
     for (let i = 0; i < 4; i++) {
       const start = this.random.between(0, sample.bytes.length);
-      const end = this.random.between(start, Math.min(sample.bytes.length, start + limits.readBytesMax));
+      const end = this.random.between(start, Math.min(sample.bytes.length, start + storeLimits.readBytesMax));
       expectSameBytes(await handle.read({ start, end }), sample.bytes.subarray(start, end));
     }
     await handle.close();

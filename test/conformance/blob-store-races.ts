@@ -1,7 +1,7 @@
 // Concurrent writers, mostly of the same blob: the first commit wins, and a stalled writer blocks no other.
 
 import { expect } from 'vitest';
-import { limits } from '../../src/base/limits.js';
+import { storeLimits } from '../../src/base/limits/store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import {
   blobOf,
@@ -18,7 +18,7 @@ import {
   stalledSource,
 } from './blob-store-kit.js';
 
-const sizes = [1000, limits.packedBlobBytesMax, limits.packedBlobBytesMax + 1, 700_000];
+const sizes = [1000, storeLimits.packedBlobBytesMax, storeLimits.packedBlobBytesMax + 1, 700_000];
 
 export function raceTests(subject: StoreUnderTest): void {
   itOn(subject, 'stores different blobs written concurrently', async ({ store }) => {

@@ -3,7 +3,7 @@
 import { readFile } from 'node:fs/promises';
 import { expect } from 'vitest';
 import type { BlobHandle } from '../../src/base/blob-store.js';
-import { limits } from '../../src/base/limits.js';
+import { storeLimits } from '../../src/base/limits/store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { seededRandom } from '../support/random.js';
 import {
@@ -20,13 +20,13 @@ import {
 
 /** Ranges that start and end near every boundary of a blob of this size, within the limit of one read. */
 function rangesOf(size: number): [number, number][] {
-  const block = limits.blockBytes;
+  const block = storeLimits.blockBytes;
   const edges = [0, 1, block - 1, block, block + 1, 2 * block, size >> 1, size - block, size - 1, size];
   const inside = [...new Set(edges)].filter((at) => at >= 0 && at <= size);
   const ranges = inside.flatMap((start) => inside.map((end): [number, number] => [start, end]));
-  const longest = Math.min(size, limits.readBytesMax);
+  const longest = Math.min(size, storeLimits.readBytesMax);
   ranges.push([0, longest], [size - longest, size], [(size - longest) >> 1, ((size - longest) >> 1) + longest]);
-  return ranges.filter(([start, end]) => end >= start && end - start <= limits.readBytesMax);
+  return ranges.filter(([start, end]) => end >= start && end - start <= storeLimits.readBytesMax);
 }
 
 async function expectRange(handle: BlobHandle, whole: Uint8Array, start: number, end: number): Promise<void> {
@@ -53,7 +53,7 @@ export function readTests(subject: StoreUnderTest): void {
       const whole = blobOf(size);
       const { digest } = await store.write(whole);
       const handle = await openBlob(store, digest.hash);
-      for (const step of [333, 4096, 65_537, limits.readBytesMax]) {
+      for (const step of [333, 4096, 65_537, storeLimits.readBytesMax]) {
         if (size / step <= 100) expectSameBytes(await readAll(handle, step), whole);
       }
       await handle.close();
@@ -69,7 +69,7 @@ export function readTests(subject: StoreUnderTest): void {
       for (let round = 0; round < 8; round++) {
         const reads = Array.from({ length: 8 }, () => {
           const start = random.between(0, size);
-          const end = Math.min(size, start + random.between(0, limits.readBytesMax));
+          const end = Math.min(size, start + random.between(0, storeLimits.readBytesMax));
           return expectRange(handle, whole, start, end);
         });
         await Promise.all(reads);
@@ -79,7 +79,7 @@ export function readTests(subject: StoreUnderTest): void {
   });
 
   itOn(subject, 'gives each reader its own buffer', async ({ store }) => {
-    for (const size of [100, limits.packedBlobBytesMax, limits.packedBlobBytesMax + 1]) {
+    for (const size of [100, storeLimits.packedBlobBytesMax, storeLimits.packedBlobBytesMax + 1]) {
       const whole = blobOf(size);
       const { digest } = await store.write(whole);
       const handle = await openBlob(store, digest.hash);
@@ -95,7 +95,7 @@ export function readTests(subject: StoreUnderTest): void {
   });
 
   itOn(subject, 'reads small blobs synchronously, or defers to a handle', async ({ store }) => {
-    for (const size of [0, 1, 4096, limits.packedBlobBytesMax]) {
+    for (const size of [0, 1, 4096, storeLimits.packedBlobBytesMax]) {
       const whole = blobOf(size);
       const { digest } = await store.write(whole);
       // The file that contains the blob may have to be opened first.
@@ -141,10 +141,10 @@ export function readTests(subject: StoreUnderTest): void {
   });
 
   itOn(subject, 'rejects reads that are programming errors', async ({ store }) => {
-    const size = limits.readBytesMax + 10;
+    const size = storeLimits.readBytesMax + 10;
     const { digest } = await store.write(blobOf(size));
     const handle = await openBlob(store, digest.hash);
-    await expect(handle.read({ start: 0, end: limits.readBytesMax + 1 })).rejects.toThrow();
+    await expect(handle.read({ start: 0, end: storeLimits.readBytesMax + 1 })).rejects.toThrow();
     await expect(handle.read({ start: size - 5, end: size + 1 })).rejects.toThrow();
     await expect(handle.read({ start: -1, end: 5 })).rejects.toThrow();
     await expect(handle.read({ start: 9, end: 5 })).rejects.toThrow();
@@ -153,11 +153,11 @@ export function readTests(subject: StoreUnderTest): void {
   });
 
   itOn(subject, 'exposes the path of a blob that has its own file', async ({ store }) => {
-    for (const size of [0, 10, limits.packedBlobBytesMax, limits.packedBlobBytesMax + 1, 500_000]) {
+    for (const size of [0, 10, storeLimits.packedBlobBytesMax, storeLimits.packedBlobBytesMax + 1, 500_000]) {
       const bytes = blobOf(size);
       const { digest } = await store.write(bytes);
       const handle = await openBlob(store, digest.hash);
-      if (subject.localPath && size > limits.packedBlobBytesMax) {
+      if (subject.localPath && size > storeLimits.packedBlobBytesMax) {
         expect(handle.localPath).toBeDefined();
         expectSameBytes(await readFile(handle.localPath!), bytes);
       } else {

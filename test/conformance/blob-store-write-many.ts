@@ -4,8 +4,9 @@ import { expect } from 'vitest';
 import type { BlobStore, NamedBlob } from '../../src/base/blob-store.js';
 import { emptyDigest, toDigest } from '../../src/base/digest.js';
 import { errorCode } from '../../src/base/errors.js';
-import { limits } from '../../src/base/limits.js';
+import { storeLimits } from '../../src/base/limits/store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
+import { coalescedPayloadBytesMax } from '../../src/lib/log/append-batch.js';
 import {
   blobOf,
   codeOf,
@@ -16,7 +17,7 @@ import {
   type StoreUnderTest,
 } from './blob-store-kit.js';
 
-const large = limits.packedBlobBytesMax + 1;
+const large = storeLimits.packedBlobBytesMax + 1;
 
 function named(size: number, salt = 0): NamedBlob {
   const bytes = blobOf(size, salt);
@@ -31,8 +32,8 @@ async function fates(store: BlobStore, blobs: readonly NamedBlob[], signal?: Abo
 
 export function writeManyTests(subject: StoreUnderTest): void {
   itOn(subject, 'stores blobs of all sizes, with results in order', async ({ store }) => {
-    const sizes = [1, 0, 1000, large, 1024, 2048, limits.coalescedPayloadBytesMax, limits.coalescedPayloadBytesMax + 1];
-    const blobs = [...sizes, limits.packedBlobBytesMax, 300_000, 31].map((size) => named(size));
+    const sizes = [1, 0, 1000, large, 1024, 2048, coalescedPayloadBytesMax, coalescedPayloadBytesMax + 1];
+    const blobs = [...sizes, storeLimits.packedBlobBytesMax, 300_000, 31].map((size) => named(size));
     const results = await store.writeMany(blobs);
     expect(results).toHaveLength(blobs.length);
     for (const [i, { digest, bytes }] of blobs.entries()) {
@@ -47,13 +48,13 @@ export function writeManyTests(subject: StoreUnderTest): void {
   });
 
   itOn(subject, 'stores more blobs than fit into one step', async ({ store }) => {
-    const count = 2 * limits.writeSliceCountMax + 10;
+    const count = 2 * storeLimits.writeSliceCountMax + 10;
     const blobs = Array.from({ length: count }, (_, i) => named(50 + (i % 7), i));
     expect(await fates(store, blobs)).toEqual(blobs.map(() => 'new'));
     expect(await store.stat(blobs.map(({ digest }) => digest.hash))).toEqual(
       blobs.map(({ digest: { size } }) => ({ size })),
     );
-    for (const { digest, bytes } of [blobs[0]!, blobs[limits.writeSliceCountMax]!, blobs.at(-1)!]) {
+    for (const { digest, bytes } of [blobs[0]!, blobs[storeLimits.writeSliceCountMax]!, blobs.at(-1)!]) {
       await expectBlob(store, digest, bytes);
     }
   });
@@ -130,7 +131,7 @@ export function writeManyTests(subject: StoreUnderTest): void {
   });
 
   itOn(subject, 'finishes before the store closes, and does not start afterwards', async ({ store, reopen }) => {
-    const blobs = Array.from({ length: limits.writeSliceCountMax + 20 }, (_, i) => named(64, i));
+    const blobs = Array.from({ length: storeLimits.writeSliceCountMax + 20 }, (_, i) => named(64, i));
     const writing = fates(store, blobs);
     await store.close();
     expect(await writing).toEqual(blobs.map(() => 'new'));

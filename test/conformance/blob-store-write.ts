@@ -4,7 +4,7 @@ import { expect } from 'vitest';
 import type { BlobSource, BlobStore } from '../../src/base/blob-store.js';
 import { type Digest, emptyDigest, toDigest } from '../../src/base/digest.js';
 import { CairnError } from '../../src/base/errors.js';
-import { limits } from '../../src/base/limits.js';
+import { storeLimits } from '../../src/base/limits/store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { randomSplit, seededRandom } from '../support/random.js';
 import {
@@ -57,7 +57,7 @@ function sizeTests(subject: StoreUnderTest): void {
   });
 
   itOn(subject, 'says that a blob existed when it is written again', async ({ store }) => {
-    for (const size of [5, limits.packedBlobBytesMax + 1]) {
+    for (const size of [5, storeLimits.packedBlobBytesMax + 1]) {
       const bytes = blobOf(size);
       const digest = digestBlob(bytes);
       expect((await store.write(bytes)).existed).toBe(false);
@@ -96,7 +96,7 @@ function sizeTests(subject: StoreUnderTest): void {
 }
 
 function sourceTests(subject: StoreUnderTest): void {
-  for (const size of [1000, limits.packedBlobBytesMax, 300_001]) {
+  for (const size of [1000, storeLimits.packedBlobBytesMax, 300_001]) {
     for (const announced of [true, false]) {
       const how = `${size} bytes, ${announced ? 'announced' : 'not announced'}`;
       const optionsFor = (digest: Digest) => (announced ? { expect: digest } : {});
@@ -158,7 +158,7 @@ function sourceTests(subject: StoreUnderTest): void {
 }
 
 function expectTests(subject: StoreUnderTest): void {
-  const sizes = [1, 1000, limits.packedBlobBytesMax, limits.packedBlobBytesMax + 1, largeSize];
+  const sizes = [1, 1000, storeLimits.packedBlobBytesMax, storeLimits.packedBlobBytesMax + 1, largeSize];
 
   itOn(subject, 'rejects bytes that do not match the expected digest, and stores nothing', async ({ store }) => {
     for (const size of sizes) {
@@ -226,7 +226,7 @@ function expectTests(subject: StoreUnderTest): void {
   });
 
   itOn(subject, 'stops reading a source that is longer than announced', async ({ store }) => {
-    const piece = blobOf(limits.blockBytes);
+    const piece = blobOf(storeLimits.blockBytes);
     let pieces = 0;
     async function* endless() {
       for (; pieces < 4096; pieces++) yield piece;
@@ -239,7 +239,7 @@ function expectTests(subject: StoreUnderTest): void {
 }
 
 function failureTests(subject: StoreUnderTest): void {
-  const sizes = [0, 1000, limits.packedBlobBytesMax + 1, 700_000];
+  const sizes = [0, 1000, storeLimits.packedBlobBytesMax + 1, 700_000];
 
   itOn(subject, "propagates a source's error, and stores nothing", async ({ store }) => {
     for (const size of sizes) {

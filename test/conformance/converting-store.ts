@@ -14,7 +14,7 @@ import type {
 import type { Digest } from '../../src/base/digest.js';
 import { errorCode } from '../../src/base/errors.js';
 import { ForwardingStore } from '../../src/base/forwarding-store.js';
-import { limits } from '../../src/base/limits.js';
+import { storeLimits } from '../../src/base/limits/store.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';
 import { cut, noPause, readBlob, storeAsChunks } from '../support/converted-blobs.js';
 import { MemoryStore } from '../support/memory-store.js';
@@ -50,7 +50,7 @@ export class ConvertingStore extends ForwardingStore {
   async #convert(digest: Digest): Promise<void> {
     const { local } = this;
     const { hash, size } = digest;
-    const isLarge = size > limits.packedBlobBytesMax;
+    const isLarge = size > storeLimits.packedBlobBytesMax;
     if (local.encodings.findStored(hash)?.encoding !== undefined) return;
     const bytes = isLarge && hash[0]! % 2 === 0 ? await readBlob(local, hash) : undefined;
     if (bytes === undefined) await local.encodings.compress(hash, noPause);

@@ -5,6 +5,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll } from 'vitest';
+import { metadataLimits } from '../../src/base/limits/metadata.js';
 import { RaftKv } from '../../src/meta/raft/raft-kv.js';
 import type { RaftNode } from '../../src/meta/raft/raft-node.js';
 import { changeLimits } from '../support/lower-limits.js';
@@ -18,7 +19,7 @@ let restoreLimits: () => void;
 
 beforeAll(async () => {
   // No node fails here, but the three share a thread, which a slow machine can block for seconds.
-  restoreLimits = changeLimits({
+  restoreLimits = changeLimits(metadataLimits, {
     raftSilenceMilliseconds: 600_000,
     raftCallMillisecondsMax: 600_000,
     raftRequestTicks: 12_000,

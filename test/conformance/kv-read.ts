@@ -1,7 +1,7 @@
 // Reading: keys, ranges, pages, counts, and all of it at earlier revisions.
 
 import { expect } from 'vitest';
-import { limits } from '../../src/base/limits.js';
+import { metadataLimits } from '../../src/base/limits/metadata.js';
 import { everyKey, textKey } from '../../src/meta/keys.js';
 import type { KvStore, RangeOptions, RangePage } from '../../src/meta/kv.js';
 import {
@@ -111,7 +111,7 @@ export function readTests(subject: KvUnderTest): void {
       const page = await kv.range(all(), { after });
       const bytes = page.items.reduce((sum, item) => sum + item.value.length, 0);
       expect(bytes).toBeGreaterThan(0);
-      expect(bytes).toBeLessThanOrEqual(limits.kvPageBytesMax + value.length);
+      expect(bytes).toBeLessThanOrEqual(metadataLimits.kvPageBytesMax + value.length);
       seen.push(...names(test, page));
       more = page.more;
       after = page.items.at(-1)?.key;
@@ -159,7 +159,7 @@ export function readTests(subject: KvUnderTest): void {
   });
 
   itOn(subject, 'bad arguments are refused', async ({ kv, key }) => {
-    const long = new Uint8Array(limits.kvKeyBytesMax + 1).fill(1);
+    const long = new Uint8Array(metadataLimits.kvKeyBytesMax + 1).fill(1);
     const none = new Uint8Array(0);
     const range = { start: key('a'), end: key('b') };
     const calls: [Promise<unknown>, 'invalid_argument' | 'too_large'][] = [
@@ -171,7 +171,7 @@ export function readTests(subject: KvUnderTest): void {
       [kv.range({ start: key('b'), end: key('a') }), 'invalid_argument'],
       [kv.range({ start: key('a'), end: key('a') }), 'invalid_argument'],
       [kv.range(range, { limit: 0 }), 'invalid_argument'],
-      [kv.range(range, { limit: limits.kvPageCountMax + 1 }), 'invalid_argument'],
+      [kv.range(range, { limit: metadataLimits.kvPageCountMax + 1 }), 'invalid_argument'],
       [kv.range(range, { after: none }), 'invalid_argument'],
       [kv.count({ start: textKey('b'), end: textKey('a') }), 'invalid_argument'],
       [kv.compact(0), 'invalid_argument'],

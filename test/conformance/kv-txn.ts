@@ -1,7 +1,7 @@
 // Transactions: compares, branches, revisions and limits.
 
 import { expect } from 'vitest';
-import { limits } from '../../src/base/limits.js';
+import { metadataLimits } from '../../src/base/limits/metadata.js';
 import { absent, present, textKey, unchanged } from '../../src/meta/keys.js';
 import type { Compare, Comparison, KvStore, Operation, OperationResult, Txn } from '../../src/meta/kv.js';
 import {
@@ -174,7 +174,7 @@ export function txnTests(subject: KvUnderTest): void {
 
   itOn(subject, 'enforces the limits on operations and bytes exactly', async ({ kv, key, all }) => {
     const many = (count: number) => Array.from({ length: count }, (_, i) => put(key(`${i}`)));
-    const max = limits.kvOperationsCountMax;
+    const max = metadataLimits.kvOperationsCountMax;
     const compares = Array.from({ length: max }, (_, i) => absent(key(`absent ${i}`)));
     await kv.txn({ compares, success: many(max), failure: many(max) });
     expect(await kv.count(all())).toBe(max);
@@ -182,7 +182,7 @@ export function txnTests(subject: KvUnderTest): void {
     await expectCode(kv.txn({ success: [], failure: many(max + 1) }), 'too_large');
     await expectCode(kv.txn({ compares: [...compares, absent(key('x'))], success: [] }), 'too_large');
 
-    const valueBytes = limits.kvTxnBytesMax - limits.kvOperationBytes - key('big').length;
+    const valueBytes = metadataLimits.kvTxnBytesMax - metadataLimits.kvOperationBytes - key('big').length;
     await kv.txn({ success: [{ kind: 'put', key: key('big'), value: new Uint8Array(valueBytes) }] });
     expect((await kv.get(key('big')))!.value.length).toBe(valueBytes);
     await expectCode(
@@ -195,8 +195,8 @@ export function txnTests(subject: KvUnderTest): void {
   });
 
   itOn(subject, 'a transaction at all byte limits together still fits', async ({ kv, key }) => {
-    const max = limits.kvOperationsCountMax;
-    const rest = limits.kvTxnBytesMax - 3 * max * limits.kvOperationBytes;
+    const max = metadataLimits.kvOperationsCountMax;
+    const rest = metadataLimits.kvTxnBytesMax - 3 * max * metadataLimits.kvOperationBytes;
     const each = Math.floor(rest / (3 * max));
     const long = (i: number, salt: string) => Uint8Array.from([...key(`${salt}${i}/`), ...new Uint8Array(100)]);
     const ranges = Array.from(
@@ -217,7 +217,7 @@ export function txnTests(subject: KvUnderTest): void {
 
   itOn(subject, 'bad keys, compares and operations are refused, and nothing is done', async ({ kv, key, all }) => {
     const none = new Uint8Array(0);
-    const long = new Uint8Array(limits.kvKeyBytesMax + 1).fill(1);
+    const long = new Uint8Array(metadataLimits.kvKeyBytesMax + 1).fill(1);
     const good = put(key('a'));
     const bad: [Txn, 'invalid_argument' | 'too_large'][] = [
       [{ success: [good, put(none)] }, 'invalid_argument'],
@@ -233,9 +233,9 @@ export function txnTests(subject: KvUnderTest): void {
   });
 
   itOn(subject, 'the longest key can be put, read and paged past', async ({ kv, key, all }) => {
-    const longest = Uint8Array.from([...key(''), ...new Uint8Array(limits.kvKeyBytesMax).fill(0xfe)]).subarray(
+    const longest = Uint8Array.from([...key(''), ...new Uint8Array(metadataLimits.kvKeyBytesMax).fill(0xfe)]).subarray(
       0,
-      limits.kvKeyBytesMax,
+      metadataLimits.kvKeyBytesMax,
     );
     await putOne(kv, longest);
     expect((await kv.get(longest))?.version).toBe(1);
@@ -305,8 +305,8 @@ export function txnTests(subject: KvUnderTest): void {
 
   if (subject.isLevelBehind) return;
   itOn(subject, 'a delete enforces its limit on keys', async ({ kv, key, all }) => {
-    const max = limits.kvOperationsCountMax;
-    const count = limits.kvDeletedCountMax + 1;
+    const max = metadataLimits.kvOperationsCountMax;
+    const count = metadataLimits.kvDeletedCountMax + 1;
     const name = (i: number) => key(String(i).padStart(6, '0'));
     const txns: Promise<unknown>[] = [];
     for (let i = 0; i < count; i += max) {
@@ -316,7 +316,7 @@ export function txnTests(subject: KvUnderTest): void {
     await expectCode(kv.txn({ success: [put(key('x')), del(all('0'))] }), 'too_large');
     expect(await kv.count(all())).toBe(count);
     const { results } = await kv.txn({ success: [del({ start: name(0), end: name(count - 1) })] });
-    expect(results).toEqual([{ kind: 'delete', deleted: limits.kvDeletedCountMax }]);
+    expect(results).toEqual([{ kind: 'delete', deleted: metadataLimits.kvDeletedCountMax }]);
     expect(await kv.count(all())).toBe(1);
   });
 }

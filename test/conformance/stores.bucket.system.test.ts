@@ -4,8 +4,8 @@
 import type { BlobStore, WriteResult } from '../../src/base/blob-store.js';
 import { CairnError, errorCode } from '../../src/base/errors.js';
 import { ForwardingStore } from '../../src/base/forwarding-store.js';
-import { limits } from '../../src/base/limits.js';
 import type { BucketStore } from '../../src/store/bucket/bucket-store.js';
+import { compressedBlobBytesMin } from '../../src/store/cas/encoding/compress-blob.js';
 import { convertToChunks, noPause, readBytes } from '../support/bucket-chunks.js';
 import { BucketNodes, inTurns } from '../support/bucket-nodes.js';
 import { bucketWorker } from '../support/bucket-worker.js';
@@ -32,7 +32,7 @@ class ConvertingStore extends ForwardingStore {
     const { hash, size } = result.digest;
     try {
       await encodings.compress(hash, noPause);
-      const isPlain = size >= limits.compressedBlobBytesMin && encodings.findStored(hash)?.encoding !== 'compressed';
+      const isPlain = size >= compressedBlobBytesMin && encodings.findStored(hash)?.encoding !== 'compressed';
       const bytes = isPlain ? await readBytes(encodings.chunks, hash) : undefined;
       if (bytes !== undefined) await convertToChunks(this.bucket, bytes);
     } catch (error) {

@@ -5,7 +5,7 @@ import { gzip } from 'node:zlib';
 import { create, toBinary } from '@bufbuild/protobuf';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { expect, it } from 'vitest';
-import { limits } from '../../src/base/limits.js';
+import { callLimits } from '../../src/base/limits/call.js';
 import { FindMissingResponseSchema } from '../../src/gen/cairn/v1/blob_service_pb.js';
 import { NegotiateBlobsResponseSchema } from '../../src/gen/zako/v1/cas/cas_pb.js';
 import { chunkMessage, collect, freshBlob, metadataMessage, sequence, uploadMessages } from './wire-blobs.js';
@@ -24,7 +24,7 @@ function unknownDigests(count: number): { sizeBytes: bigint; blake3: Uint8Array 
 
 export function limitsSuite(caller: () => WireCaller): void {
   it('responds to the largest request within 3 MiB', async () => {
-    const digests = unknownDigests(limits.digestsPerRequestCountMax);
+    const digests = unknownDigests(callLimits.digestsPerRequestCountMax);
     const [negotiated] = await collect(caller().cas.negotiateBlobs(sequence([{ blobDigests: digests }])));
     expect(negotiated?.missingBlobDigests.length).toBe(digests.length);
     expect(toBinary(NegotiateBlobsResponseSchema, negotiated!).length).toBeLessThanOrEqual(3 * mib);

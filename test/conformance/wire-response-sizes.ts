@@ -2,7 +2,7 @@
 
 import { Code } from '@connectrpc/connect';
 import { expect, it } from 'vitest';
-import { limits } from '../../src/base/limits.js';
+import { callLimits } from '../../src/base/limits/call.js';
 import { file, sorted } from '../support/trees.js';
 import { freshBlob } from './wire-blobs.js';
 import type { WireCaller } from './wire-caller.js';
@@ -29,7 +29,7 @@ export function responseSizesSuite(protocol: WireProtocol, caller: () => WireCal
   it('BatchRead respects the response size limit', async () => {
     const blobs = await Promise.all([1, 2, 3].map(() => caller().stored(freshBlob(1_000_000))));
     const small = await caller().stored(freshBlob(100));
-    const large = await caller().stored(freshBlob(limits.responseBytesMax));
+    const large = await caller().stored(freshBlob(callLimits.responseBytesMax));
     const { items } = await caller().blobs.batchRead({
       digests: [large, ...blobs, ...blobs, small].map(({ message }) => message),
     });

@@ -2,8 +2,9 @@
 
 import { Code } from '@connectrpc/connect';
 import { beforeAll, describe, expect, it } from 'vitest';
+import { treeMissingCountMax } from '../../src/api/rpc/services/tree-service.js';
 import type { BlobHash } from '../../src/base/digest.js';
-import { limits } from '../../src/base/limits.js';
+import { protocolLimits } from '../../src/base/limits/protocol.js';
 import type { TreeItem } from '../../src/format/tree/tree-item.js';
 import { encodeNode } from '../../src/format/tree/tree-node.js';
 import type { VirtualFsItem } from '../../src/gen/zako/v1/fs/fs_pb.js';
@@ -79,7 +80,7 @@ export function treeServiceSuite(protocol: WireProtocol, caller: () => WireCalle
     });
 
     it('ListTree returns 1,000 entries by default', async () => {
-      expect((await caller().trees.listTree({ tree })).items).toHaveLength(limits.listPageCountDefault);
+      expect((await caller().trees.listTree({ tree })).items).toHaveLength(protocolLimits.listPageCountDefault);
       expect((await caller().trees.listTree({ tree, pageSize: 1_000_000 })).items).toHaveLength(2500);
     });
 
@@ -118,7 +119,7 @@ export function treeServiceSuite(protocol: WireProtocol, caller: () => WireCalle
         31n,
       ]);
       const most = await caller().trees.checkTree({ tree });
-      expect([most.complete, most.missing.length]).toEqual([false, limits.treeMissingCountMax]);
+      expect([most.complete, most.missing.length]).toEqual([false, treeMissingCountMax]);
 
       const { root, nodes } = await builtTree(
         Array.from({ length: 500 }, (_, i) => item(`${protocol.name} ${i}`, here)),

@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { hashHex, parseHash } from '../../src/base/digest.js';
-import { limits } from '../../src/base/limits.js';
 import { connect } from '../../src/client/client.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
+import { savedMarksCountMin } from '../../src/store/gc/marks-saver.js';
 import { runCairn, startCairnServer } from '../support/cairn-process.js';
 import { etcdProgram, startEtcd } from '../support/etcd.js';
 import { freePorts } from '../support/free-ports.js';
@@ -20,7 +20,7 @@ import { uploadTree } from '../support/upload-tree.js';
 /** Each name of a tree has its own marks. */
 const namesCount = 20;
 const tree = Object.fromEntries(
-  Array.from({ length: limits.savedMarksCountMin / namesCount }, (_, i) => [`${i}`, `content ${i}`]),
+  Array.from({ length: savedMarksCountMin / namesCount }, (_, i) => [`${i}`, `content ${i}`]),
 );
 const late = Buffer.from('stored after the marks were saved');
 

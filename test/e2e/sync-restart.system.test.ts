@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { limits } from '../../src/base/limits.js';
+import { protocolLimits } from '../../src/base/limits/protocol.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
 
 const modules = fileURLToPath(new URL('../../node_modules', import.meta.url));
@@ -84,7 +84,7 @@ describe('cairn sync of part of node_modules', () => {
     expect(second.tree).not.toBe(first.tree);
     // The file, and one node of each level of the tree.
     expect(second.blobsUploaded).toBeLessThan(6);
-    expect(second.bytesUploaded).toBeLessThan(limits.treeNodeBytesMax);
+    expect(second.bytesUploaded).toBeLessThan(protocolLimits.treeNodeBytesMax);
     await restart();
     await expectCheckout(second.tree, 'second');
   });

@@ -4,7 +4,7 @@
 
 import type { BlobStore } from '../../src/base/blob-store.js';
 import { type BlobHash, type Digest, hashHex } from '../../src/base/digest.js';
-import { limits } from '../../src/base/limits.js';
+import { storeLimits } from '../../src/base/limits/store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { seededRandom } from '../support/random.js';
 
@@ -26,7 +26,7 @@ function makeBlobs(seed: number, sizes: readonly number[]): TestBlob[] {
   });
 }
 
-const { packedBlobBytesMax } = limits;
+const { packedBlobBytesMax } = storeLimits;
 
 export const blobs: readonly TestBlob[] = makeBlobs(
   1,

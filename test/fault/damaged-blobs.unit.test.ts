@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import type { BlobStore } from '../../src/base/blob-store.js';
 import { systemClock } from '../../src/base/clock.js';
 import { type BlobHash, type Digest, hashHex } from '../../src/base/digest.js';
-import { limits } from '../../src/base/limits.js';
+import { storeLimits } from '../../src/base/limits/store.js';
 import { systemRandom } from '../../src/base/random.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import type { OpenFile } from '../../src/lib/log/file-system.js';
@@ -18,7 +18,7 @@ import { seededRandom } from '../support/random.js';
 import { damage } from './damage.js';
 import { crashDisk, type Disk, emptyDisk, Machine } from './machine.js';
 
-const { blockBytes } = limits;
+const { blockBytes } = storeLimits;
 
 function open(disk: Disk, options: Partial<LocalStoreOptions> = {}): Promise<LocalStore> {
   return openStoreIn('/data', { fs: disk.fs, index: disk.index.home(), ...options });

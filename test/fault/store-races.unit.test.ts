@@ -3,7 +3,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { CairnError } from '../../src/base/errors.js';
-import { limits } from '../../src/base/limits.js';
+import { storeLimits } from '../../src/base/limits/store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import type { OpenFile } from '../../src/lib/log/file-system.js';
 import { FaultFileSystem } from '../support/fault-file-system.js';
@@ -116,7 +116,7 @@ it('compaction removes no segment that an in-flight delete may roll back to', as
 it('reports a result for each blob of a batch when the disk fills partway', async () => {
   const { fs, disk, machine } = await startGated();
   const random = seededRandom(3);
-  const many = Array.from({ length: limits.writeSliceCountMax + 30 }, () => {
+  const many = Array.from({ length: storeLimits.writeSliceCountMax + 30 }, () => {
     const bytes = random.bytes(100);
     return { digest: digestBlob(bytes), bytes };
   });
@@ -134,7 +134,7 @@ it('reports a result for each blob of a batch when the disk fills partway', asyn
   const failed = results.filter((result) => result instanceof CairnError);
   expect(new Set(failed.map(({ code }) => code))).toEqual(new Set(['no_space']));
   // Only the first commit failed.
-  expect(failed.length).toBeLessThanOrEqual(limits.writeSliceCountMax);
+  expect(failed.length).toBeLessThanOrEqual(storeLimits.writeSliceCountMax);
   expect(results.slice(failed.length).some((result) => result instanceof CairnError)).toBe(false);
   const want = many.map((_, i) => (i === 0 || i >= failed.length ? { size: 100 } : undefined));
   const hashes = many.map(({ digest }) => digest.hash);
@@ -166,7 +166,7 @@ it('keeps the blobs of a batch that races with deletes of the same blobs', async
 
 it('fails every blob of a batch after a failed sync, even one that was already stored', async () => {
   const { fs, machine } = await startGated();
-  const big = blobs.find(({ digest }) => digest.size > limits.packedBlobBytesMax)!;
+  const big = blobs.find(({ digest }) => digest.size > storeLimits.packedBlobBytesMax)!;
   await writeAll(machine, [a, big]);
   fs.inject = ({ name }) => (name === 'sync' ? 'io_error' : undefined);
   await expect(machine.store.write(b.bytes)).rejects.toMatchObject({ code: 'storage' });

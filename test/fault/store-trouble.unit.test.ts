@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { systemClock } from '../../src/base/clock.js';
 import { type BlobHash, hashHex } from '../../src/base/digest.js';
 import { CairnError } from '../../src/base/errors.js';
-import { limits } from '../../src/base/limits.js';
+import { storeLimits } from '../../src/base/limits/store.js';
 import { systemRandom } from '../../src/base/random.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import type { OpenFile } from '../../src/lib/log/file-system.js';
@@ -18,7 +18,7 @@ import { openStoreIn } from '../support/local-store.js';
 import { seededRandom } from '../support/random.js';
 import { crashDisk, type Disk, emptyDisk } from './machine.js';
 
-const large = limits.packedBlobBytesMax + 1;
+const large = storeLimits.packedBlobBytesMax + 1;
 
 /** Lets the test control the closing of a large blob's file. */
 class ClosesBadly extends FaultFileSystem {
@@ -129,7 +129,7 @@ describe('reading a large blob', () => {
       return { ...file, read };
     };
     const handle = (await store.open(digest.hash))!;
-    const scratch = new Uint8Array(2 * limits.blockBytes);
+    const scratch = new Uint8Array(2 * storeLimits.blockBytes);
     await expect(handle.read({ start: 0, end: large }, scratch)).rejects.toMatchObject({ code: 'corrupt' });
     expect(reading).toBe(0);
     await handle.close();

@@ -4,7 +4,7 @@
 import { expect } from 'vitest';
 import type { BlobSource, WriteOptions } from '../../src/base/blob-store.js';
 import { errorCode } from '../../src/base/errors.js';
-import { limits } from '../../src/base/limits.js';
+import { storeLimits } from '../../src/base/limits/store.js';
 import { noPause, storeAsChunks } from '../support/converted-blobs.js';
 import { randomSplit, type SeededRandom } from '../support/random.js';
 import { blobs, patternBytes, readWhole, type TestBlob } from './blobs.js';
@@ -56,7 +56,7 @@ async function convert(life: Life): Promise<void> {
   const chunk = () => storeAsChunks(store, blob, 2 * patternBytes);
   const keepPath = () => store.paths.keep(hash).then(ledger.beginPath(index));
   const forgetPath = () => store.paths.forget(hash).finally(ledger.beginPathRemoval(index));
-  const isChunkable = size > limits.packedBlobBytesMax && size % 2 === 0;
+  const isChunkable = size > storeLimits.packedBlobBytesMax && size % 2 === 0;
   const steps: (() => Promise<unknown>)[] = [compress, keepPath, forgetPath, ...(isChunkable ? [chunk] : [])];
   if (!store.has(hash)) await write(life, index);
   for (let count = 0; count < 3; count++) {

@@ -4,12 +4,12 @@ import { describe, expect } from 'vitest';
 import { accountRecord, decodeRecord } from '../../src/api/auth/account-records.js';
 import { parseAuthorization } from '../../src/api/auth/credentials.js';
 import { roles } from '../../src/api/auth/principal.js';
-import { parseByteRanges } from '../../src/api/http/byte-ranges.js';
+import { parseByteRanges, rangesPerRequestCountMax } from '../../src/api/http/byte-ranges.js';
 import { fromDigestMessage } from '../../src/api/rpc/blobs/digest-message.js';
 import { decodePageToken, encodePageToken } from '../../src/api/rpc/call/page-token.js';
 import { TransportTokens } from '../../src/api/rpc/call/transport-tokens.js';
 import { formatHash, hashHex, parseHash, toDigest, toHash } from '../../src/base/digest.js';
-import { limits } from '../../src/base/limits.js';
+import { protocolLimits } from '../../src/base/limits/protocol.js';
 import { decodeDigest } from '../../src/client/transport/wire.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import {
@@ -83,13 +83,13 @@ describe('texts', () => {
   });
 
   itRandom('parseByteRanges', rounds, (random) => {
-    const size = random.pick([0, 1, 10, 1000, limits.blobBytesMax]);
+    const size = random.pick([0, 1, 10, 1000, protocolLimits.blobBytesMax]);
     const samples = ['bytes=0-99', 'bytes=5-', 'bytes=-5', 'bytes=0-0,5-6,-1', 'bytes=9007199254740993-', 'items=1-2'];
     const header = mutateText(random, samples, '0123456789-,= bytes.eE+\t');
     const ranges = tryDecode(() => parseByteRanges(header, size), 'out_of_range');
     if (ranges === undefined) return;
     expect(ranges.length).toBeGreaterThan(0);
-    expect(ranges.length).toBeLessThanOrEqual(limits.rangesPerRequestCountMax);
+    expect(ranges.length).toBeLessThanOrEqual(rangesPerRequestCountMax);
     for (const { start, end } of ranges) {
       const inside =
         Number.isSafeInteger(start) && Number.isSafeInteger(end) && 0 <= start && start < end && end <= size;
@@ -205,7 +205,7 @@ describe('the log', () => {
     const decoded = tryDecode(() => decodeBlobRecord(record), 'corrupt');
     if (decoded === undefined) return;
     if ('hash' in decoded) expect(decoded.hash).toHaveLength(32);
-    else expect(decoded.digest.size).toBeLessThanOrEqual(limits.blobBytesMax);
+    else expect(decoded.digest.size).toBeLessThanOrEqual(protocolLimits.blobBytesMax);
   });
 });
 

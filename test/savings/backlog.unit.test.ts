@@ -3,6 +3,7 @@
 import { expect, it, vi } from 'vitest';
 import type { NamedBlob } from '../../src/base/blob-store.js';
 import { concatBytes } from '../../src/base/bytes.js';
+import { savingsLimits } from '../../src/base/limits/savings.js';
 import { Sketches } from '../../src/savings/sketches.js';
 import { compressibleBytes, named, readBlob } from '../support/converted-blobs.js';
 import { lowerLimits } from '../support/lower-limits.js';
@@ -45,7 +46,7 @@ it('cuts only related blobs, without listing the store, loading the sketches or 
 });
 
 it('reads fewer new blobs while none shares chunks, and all of them again after a find', async () => {
-  lowerLimits({ sketchesPerHalvingCount: 2, sketchStrideMax: 2 });
+  lowerLimits(savingsLimits, { sketchesPerHalvingCount: 2, sketchStrideMax: 2 });
   const { add, formOf, local } = await start();
   const open = vi.spyOn(local.encodings, 'openStored');
   const readCountOf = async (count: number) => {
@@ -76,7 +77,7 @@ it('compresses a file whose first block did not shrink', async () => {
 });
 
 it.each([1, 10])('loses no blob during an obstacle, with a backlog of up to %i', async (conversionBacklogCountMax) => {
-  lowerLimits({ conversionBacklogCountMax });
+  lowerLimits(savingsLimits, { conversionBacklogCountMax });
   let obstacle: string | undefined;
   const { add, formOf } = await start({ obstacle: async () => obstacle });
   obstacle = 'upgrade b';

@@ -3,6 +3,7 @@
 import { expect, it, vi } from 'vitest';
 import type { NamedBlob } from '../../src/base/blob-store.js';
 import { concatBytes } from '../../src/base/bytes.js';
+import { savingsLimits } from '../../src/base/limits/savings.js';
 import { prefixRange, textKey } from '../../src/meta/keys.js';
 import { compressibleBytes, named, readBlob } from '../support/converted-blobs.js';
 import { lowerLimits } from '../support/lower-limits.js';
@@ -16,7 +17,7 @@ const [first, unrelated] = [named(random.bytes(2 * mib)), named(random.bytes(2 *
 const second = named(concatBytes([random.bytes(300_001), first.bytes.subarray(1000, -1000), random.bytes(5000)]));
 
 async function start(sketchesCountMax = 10) {
-  lowerLimits({ sketchedBlobBytesMin: mib, sketchesCountMax });
+  lowerLimits(savingsLimits, { sketchedBlobBytesMin: mib, sketchesCountMax });
   const server = await runServer();
   return {
     ...server,

@@ -3,14 +3,13 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { deferred } from '../../src/base/async/deferred.js';
 import { toDigest } from '../../src/base/digest.js';
-import { limits } from '../../src/base/limits.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
-import { Splits } from '../../src/savings/splits.js';
+import { awaitedSplitBytesMax, pendingSplitsCountMax, Splits, splitMillisecondsMax } from '../../src/savings/splits.js';
 import { TurnClock } from '../support/turn-clock.js';
 
 const digestOf = (number: number, size: number) => toDigest(hashBytes(Uint8Array.of(number)), size);
 const manifest = { root: digestOf(0, 1).hash, bytes: 1, chunkCount: 2 };
-const largeBytes = limits.awaitedSplitBytesMax + 1;
+const largeBytes = awaitedSplitBytesMax + 1;
 
 function start() {
   const clock = new TurnClock(20);
@@ -26,14 +25,14 @@ function start() {
 }
 
 it.each([
-  { size: limits.awaitedSplitBytesMax, waits: true },
+  { size: awaitedSplitBytesMax, waits: true },
   { size: largeBytes, waits: false },
 ])('responds without a slow conversion of $size bytes, which continues once', async ({ size, waits }) => {
   const { clock, conversion, convert, splits } = start();
   const split = () => splits.split(digestOf(1, size));
   const began = clock.monotonic();
   expect(await Promise.all([split(), split()])).toEqual([undefined, undefined]);
-  expect(clock.monotonic() - began >= limits.splitMillisecondsMax).toBe(waits);
+  expect(clock.monotonic() - began >= splitMillisecondsMax).toBe(waits);
   conversion.resolve();
   await splits.settled();
   expect(await split()).toBe(manifest);
@@ -42,9 +41,8 @@ it.each([
 
 it('limits the pending conversions', async () => {
   const { conversion, convert, splits } = start();
-  for (let number = 0; number <= limits.pendingSplitsCountMax; number++)
-    await splits.split(digestOf(number, largeBytes));
+  for (let number = 0; number <= pendingSplitsCountMax; number++) await splits.split(digestOf(number, largeBytes));
   conversion.resolve();
   await splits.settled();
-  expect(convert).toHaveBeenCalledTimes(limits.pendingSplitsCountMax);
+  expect(convert).toHaveBeenCalledTimes(pendingSplitsCountMax);
 });

@@ -14,7 +14,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { ByteBudget } from '../../src/base/async/byte-budget.js';
 import { systemClock } from '../../src/base/clock.js';
 import { type BlobHash, type Digest, formatHash, hashesEqual, hashHex } from '../../src/base/digest.js';
-import { limits } from '../../src/base/limits.js';
+import { protocolLimits } from '../../src/base/limits/protocol.js';
+import { storeLimits } from '../../src/base/limits/store.js';
 import { connect } from '../../src/client/connect.js';
 import { encodeBranch, encodeLeaf } from '../../src/format/chunk/manifest-node.js';
 import { encodeNode } from '../../src/format/tree/tree-node.js';
@@ -30,7 +31,7 @@ import { refuseMissingChunks } from '../../src/names/file/missing-chunks.js';
 import { readFile } from '../../src/names/file/read-file.js';
 import { storedManifest } from '../../src/names/file/stored-manifest.js';
 import { encodeVersion, treeNameKeys } from '../../src/names/tree/tree-name-rows.js';
-import { findReferencedDamage } from '../../src/server/offline/fsck/check-metadata.js';
+import { findReferencedDamage, fsckPathsCountMax } from '../../src/server/offline/fsck/check-metadata.js';
 import { memoryKv } from '../support/accounts.js';
 import { runCairn } from '../support/cairn-process.js';
 import { withDirectory } from '../support/local-store.js';
@@ -38,7 +39,7 @@ import { MemoryStore } from '../support/memory-store.js';
 import { type Served, serve } from '../support/served.js';
 import { all, branch, file, leaf, link } from '../support/trees.js';
 
-const rows = limits.manifestRowsCountMax;
+const rows = protocolLimits.manifestRowsCountMax;
 const store = new MemoryStore();
 let data: string;
 let served: Served;
@@ -128,7 +129,7 @@ describe('a manifest that repeats its nodes', () => {
       'a download',
       async (root, signal) => {
         const manifest = { root, bytes: rows ** 3, chunkCount: rows ** 3 };
-        const memory = { budget: new ByteBudget(limits.readBytesMax), clock: systemClock };
+        const memory = { budget: new ByteBudget(storeLimits.readBytesMax), clock: systemClock };
         for await (const _ of readFile({
           store,
           manifest,
@@ -177,14 +178,14 @@ describe('a tree that repeats its nodes', () => {
 });
 
 it("lets fsck look up the paths of only some of a tree's missing blobs", async () => {
-  const items = Array.from({ length: 3 * limits.fsckPathsCountMax }, (_, i) => file(`${1000 + i}`));
+  const items = Array.from({ length: 3 * fsckPathsCountMax }, (_, i) => file(`${1000 + i}`));
   const { hash: tree } = await put(encodeNode(leaf(...items)));
   const kv = await memoryKv();
   const value = encodeVersion({ name: 'docs', version: 1, tree, storedAt: 0, host: '', itemCount: 0, fileBytes: 0 });
   await kv.txn({ success: [{ kind: 'put', key: treeNameKeys.version('docs', 1), value }] });
   const found = await findReferencedDamage({ report() {} }, kv, { store, isWhole: (hash) => hashesEqual(hash, tree) });
   const withoutPath = [...found.values()].filter(({ referrer }) => referrer === 'the tree "docs@1"');
-  expect([found.size, withoutPath.length]).toEqual([items.length, items.length - limits.fsckPathsCountMax]);
+  expect([found.size, withoutPath.length]).toEqual([items.length, items.length - fsckPathsCountMax]);
 });
 
 describe('the Remote Execution API', () => {

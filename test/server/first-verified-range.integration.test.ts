@@ -5,6 +5,7 @@ import { createGrpcTransport } from '@connectrpc/connect-node';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { sliceType } from '../../src/api/http/read-slice.js';
 import { hashHex } from '../../src/base/digest.js';
+import { storeLimits } from '../../src/base/limits/store.js';
 import { ByteStream } from '../../src/gen/google/bytestream/bytestream_pb.js';
 import { Transport } from '../../src/gen/zako/v1/transport/transport_pb.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
@@ -38,7 +39,7 @@ const uploads: Record<string, (server: TestServer) => Promise<unknown>> = {
 it.each(Object.entries(uploads))(
   'the first verified range after a large %s reads one chunk group',
   async (_, upload) => {
-    lowerLimits({ lazyOutboardBlobBytesMax: 2 ** 20 });
+    lowerLimits(storeLimits, { lazyOutboardBlobBytesMax: 2 ** 20 });
     const server = await startTestServer({ workers: 0, gateways: ['bazel'] });
     let bytesRead = 0;
     const { open } = LocalStore.prototype;

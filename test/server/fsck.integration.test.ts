@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { systemClock } from '../../src/base/clock.js';
 import { formatHash, hashHex } from '../../src/base/digest.js';
-import { limits } from '../../src/base/limits.js';
 import { systemRandom } from '../../src/base/random.js';
 import { connect } from '../../src/client/client.js';
 import { FileClient } from '../../src/client/files/file-client.js';
@@ -14,7 +13,7 @@ import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { nodeFileSystem } from '../../src/lib/log/node-file-system.js';
 import type { Finding } from '../../src/server/offline/fsck/finding.js';
 import { fsck } from '../../src/server/offline/fsck/fsck.js';
-import { Outboards } from '../../src/store/cas/outboards/outboards.js';
+import { Outboards, outboardlessBlobBytesMax } from '../../src/store/cas/outboards/outboards.js';
 import { shareLeases } from '../../src/store/gc/leases.js';
 import { saveLeases } from '../../src/store/gc/leases-file.js';
 import { fillStore, film, letter, serveDirectory } from '../support/full-store.js';
@@ -143,7 +142,7 @@ it('detects a damaged leases file', async () => {
 });
 
 it('detects a damaged outboard', async () => {
-  const long = seededRandom(3).bytes(2 * limits.outboardlessBlobBytesMax);
+  const long = seededRandom(3).bytes(2 * outboardlessBlobBytesMax);
   const { digest } = await serveDirectory(data, async (url) => {
     const client = connect(url);
     return client.put(long).finally(() => client.close());

@@ -8,14 +8,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { anonymousRequestsByAddressCountMax } from '../../src/api/auth/anonymous-requests.js';
 import { hashHex } from '../../src/base/digest.js';
-import { limits } from '../../src/base/limits.js';
 import { connect } from '../../src/client/connect.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { withOfflineAccounts } from '../../src/server/offline/offline-accounts.js';
 import { type CairnServerProcess, startCairnServer } from '../support/cairn-process.js';
 
-const count = limits.anonymousRequestsByAddressCountMax + 44;
+const count = anonymousRequestsByAddressCountMax + 44;
 const value = randomBytes(20_000);
 
 describe.each([0, 1])('a server with %i workers', (workers) => {
@@ -78,7 +78,7 @@ describe.each([0, 1])('a server with %i workers', (workers) => {
       const probe = sessions[index % 2]!.request({ ':path': '/healthz' }).on('error', () => {});
       probe.resume().on('close', () => droppedCount++);
     }
-    await expect.poll(() => droppedCount).toBeGreaterThanOrEqual(count - limits.anonymousRequestsByAddressCountMax);
+    await expect.poll(() => droppedCount).toBeGreaterThanOrEqual(count - anonymousRequestsByAddressCountMax);
     upload.end(content);
     expect((await response)[0]).toMatchObject({ ':status': 201 });
   });

@@ -9,10 +9,13 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { anonymousRequestsByAddressCountMax } from '../../src/api/auth/anonymous-requests.js';
+import { errorMessageCharactersMax } from '../../src/api/common/error-map.js';
 import { encodeHeader } from '../../src/api/lmof/header.js';
 import { messageTypes } from '../../src/api/lmof/message-types.js';
 import { envelopeOf } from '../../src/base/envelope.js';
-import { limits } from '../../src/base/limits.js';
+import { callLimits } from '../../src/base/limits/call.js';
+import { protocolLimits } from '../../src/base/limits/protocol.js';
 import { basic, password } from '../support/accounts.js';
 import { type CairnServerProcess, startCairnServer } from '../support/cairn-process.js';
 
@@ -78,7 +81,7 @@ describe.each([0, 1])('a server with %i workers', (workers) => {
   });
 
   it('accepts a login with the longest password, however JSON escapes it', async () => {
-    const body = `{"username": "root", "password": "${'\\u00e4'.repeat(limits.passwordCharactersMax)}"}`;
+    const body = `{"username": "root", "password": "${'\\u00e4'.repeat(protocolLimits.passwordCharactersMax)}"}`;
     expect(await (await post('/cairn.v1.AccountService/Login', json, body)).json()).toMatchObject({
       code: 'unauthenticated',
     });
@@ -95,7 +98,7 @@ describe.each([0, 1])('a server with %i workers', (workers) => {
     const check = '/grpc.health.v1.Health/Check';
     const body = JSON.stringify({ service: '😀'.repeat(1500) });
     const { code, message } = (await (await post(check, json, body)).json()) as Record<string, string>;
-    expect([code, message!.length]).toEqual(['not_found', limits.errorMessageCharactersMax]);
+    expect([code, message!.length]).toEqual(['not_found', errorMessageCharactersMax]);
     for (const shift of ['', 'x']) {
       const shifted = Buffer.from(JSON.stringify({ service: shift + '😀'.repeat(1500) }));
       const status = await grpcStatus(check, envelopeOf(shifted), { 'content-type': 'application/grpc+json' });
@@ -132,7 +135,7 @@ describe.each([0, 1])('a server with %i workers', (workers) => {
     },
   ])('keeps a bounded number of $name for callers without credentials, and serves all others', async ({ begin }) => {
     const excess = 44;
-    const count = limits.anonymousRequestsByAddressCountMax + excess;
+    const count = anonymousRequestsByAddressCountMax + excess;
     const both = [open(0), open(0)];
     let endedCount = 0;
     for (let index = 0; index < count; index++)
@@ -148,8 +151,8 @@ describe.each([0, 1])('a server with %i workers', (workers) => {
 
   it('refuses a long LMOF login at its header', async () => {
     const socket = connectTcp(Number(new URL(server.url).port), '127.0.0.1');
-    const length = BigInt(limits.publicMessage.bytesMax + 1);
+    const length = BigInt(callLimits.publicMessage.bytesMax + 1);
     socket.write(encodeHeader({ version: 1, type: messageTypes.AUTH_REQUEST, length, requestId: 1n }));
-    expect((await buffer(socket)).toString()).toContain(`at most ${limits.publicMessage.bytesMax} bytes`);
+    expect((await buffer(socket)).toString()).toContain(`at most ${callLimits.publicMessage.bytesMax} bytes`);
   });
 });

@@ -16,11 +16,10 @@ import { unrestrictedPrincipal } from '../../src/api/auth/principal.js';
 import { AllUploads } from '../../src/api/uploads/open-uploads.js';
 import { systemClock } from '../../src/base/clock.js';
 import { formatHash, hashHex } from '../../src/base/digest.js';
-import { limits } from '../../src/base/limits.js';
 import { connect as connectClient } from '../../src/client/connect.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { serverConfig } from '../../src/server/config/config.js';
-import { RequestWorkers, type RequestWorkersDeps } from '../../src/server/request-workers.js';
+import { RequestWorkers, type RequestWorkersDeps, workerStartsCountMax } from '../../src/server/request-workers.js';
 import { newSharedNumbers } from '../../src/server/threads/shared-numbers.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { openStoreIn, withDirectory } from '../support/local-store.js';
@@ -465,7 +464,7 @@ describe('a worker that fails', () => {
       await expect.poll(() => failures.map(({ message }) => message)).toEqual(['cannot start']);
       expect([workers.deathsCount, given.sharing.numbers.credentialGeneration[0]]).toEqual([
         1,
-        1 + limits.workerStartsCountMax,
+        1 + workerStartsCountMax,
       ]);
     });
   });

@@ -4,10 +4,11 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { type Clock, systemClock } from '../../src/base/clock.js';
-import { limits } from '../../src/base/limits.js';
+import { shutdownBucketMilliseconds } from '../../src/server/backend/open-bucket.js';
 import { openStorage } from '../../src/server/backend/open-storage.js';
 import { type ServerConfig, serverConfig } from '../../src/server/config/config.js';
 import { startServer } from '../../src/server/server.js';
+import { shutdownMillisecondsMax } from '../../src/server/shutdown-deadline.js';
 import type { LocalProcess } from '../../tools/processes/local-process.js';
 import { startCuttingProxy } from '../support/cutting-proxy.js';
 import { etcdProgram, startEtcd } from '../support/etcd.js';
@@ -58,9 +59,9 @@ async function start(settings: Partial<ServerConfig>) {
       const after = vi.spyOn(clock, 'after');
       const closing = server.close();
       // The drain of an idle server takes no time, however long it may take.
-      await expect.poll(() => after.mock.calls.map(([delay]) => delay)).toContain(limits.shutdownMillisecondsMax);
+      await expect.poll(() => after.mock.calls.map(([delay]) => delay)).toContain(shutdownMillisecondsMax);
       // The bucket's timer starts in the step that passes the deadline.
-      for (let at = 0; at <= limits.shutdownMillisecondsMax + limits.shutdownBucketMilliseconds; at += 100) {
+      for (let at = 0; at <= shutdownMillisecondsMax + shutdownBucketMilliseconds; at += 100) {
         await delay(1);
         clock.advance(100);
       }

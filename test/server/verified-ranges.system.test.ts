@@ -5,7 +5,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { sliceType } from '../../src/api/http/read-slice.js';
 import { hashHex } from '../../src/base/digest.js';
-import { limits } from '../../src/base/limits.js';
+import { storeLimits } from '../../src/base/limits/store.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
 import { serverConfig } from '../../src/server/config/config.js';
 import { outboardPath } from '../../src/store/cas/outboards/outboard-paths.js';
@@ -86,7 +86,7 @@ describeWith(
 
 it('a worker writes the outboard during the upload', async () => {
   const server = await startTestServer({ workers: 1 });
-  const huge = new Uint8Array(limits.lazyOutboardBlobBytesMax + 1);
+  const huge = new Uint8Array(storeLimits.lazyOutboardBlobBytesMax + 1);
   const hash = hashBytes(huge);
   await server.put(`/blobs/${hashHex(hash)}`, huge);
   expect(existsSync(outboardPath(server.data, hash))).toBe(true);
@@ -94,7 +94,7 @@ it('a worker writes the outboard during the upload', async () => {
 
 it.each(['PUT', 'POST'])('every replica writes the outboard of a large blob from a %s', async (method) => {
   // The lower limit does not reach workers.
-  lowerLimits({ lazyOutboardBlobBytesMax: 2 * mib });
+  lowerLimits(storeLimits, { lazyOutboardBlobBytesMax: 2 * mib });
   for (const { data } of await clusterWithBlob({ method, workers: [0, 0] })) {
     // A repair may overtake the write while the cluster forms.
     await expect.poll(() => existsSync(outboardPath(data, hashBytes(blob)))).toBe(true);

@@ -6,7 +6,8 @@ import { join } from 'node:path';
 import type { BlobStore } from '../../src/base/blob-store.js';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import type { Digest } from '../../src/base/digest.js';
-import { limits } from '../../src/base/limits.js';
+import { bucketLimits } from '../../src/base/limits/bucket.js';
+import { storeLimits } from '../../src/base/limits/store.js';
 import { systemRandom } from '../../src/base/random.js';
 import { nodeFileSystem } from '../../src/lib/log/node-file-system.js';
 import type { KvStore } from '../../src/meta/kv.js';
@@ -24,7 +25,7 @@ import { TurnClock } from './turn-clock.js';
 
 /** With these sizes, a few blobs make several sorted runs, files, blocks and partitions. */
 export const smallRunSizes: RunSizes = {
-  ...limits.sortedRuns,
+  ...bucketLimits.sortedRuns,
   uncoveredEntriesMax: 40,
   uncoveredObjectsMax: 4,
   blockEntries: 4,
@@ -127,8 +128,8 @@ export async function readWhole(store: BlobStore, { hash, size }: Digest): Promi
   const handle = await store.open(hash);
   if (handle === undefined) throw new Error('the blob is missing');
   try {
-    for (let start = 0; start < size; start += limits.readBytesMax) {
-      await handle.read({ start, end: Math.min(size, start + limits.readBytesMax) });
+    for (let start = 0; start < size; start += storeLimits.readBytesMax) {
+      await handle.read({ start, end: Math.min(size, start + storeLimits.readBytesMax) });
     }
   } finally {
     await handle.close();

@@ -4,7 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '../../src/base/clock.js';
-import { limits } from '../../src/base/limits.js';
+import { storeLimits } from '../../src/base/limits/store.js';
 import { systemRandom } from '../../src/base/random.js';
 import { nodeFileSystem } from '../../src/lib/log/node-file-system.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';
@@ -20,7 +20,7 @@ export function openStoreIn(directory: string, options: Partial<LocalStoreOption
     index: levelIndexHome(join(directory, 'index')),
     durability: 'disk',
     indexMemoryBytes: 2 ** 30,
-    tableSaveChangesMin: limits.tableSaveChangesMin,
+    tableSaveChangesMin: storeLimits.tableSaveChangesMin,
     segmentBytesTarget: 1 << 20,
     maintenanceIntervalMilliseconds: never,
     clock: systemClock,

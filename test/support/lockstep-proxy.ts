@@ -11,7 +11,8 @@ import { performance } from 'node:perf_hooks';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { vi } from 'vitest';
 import { systemClock } from '../../src/base/clock.js';
-import { limits } from '../../src/base/limits.js';
+import { roundTripMillisecondsMax } from '../../src/base/window-estimate.js';
+import { linkSampleMilliseconds } from '../../src/client/transport/link-meter.js';
 
 /** Undefined on a system where the proxy cannot work. */
 export const threadStates = existsSync('/proc/thread-self/stat') || undefined;
@@ -45,7 +46,7 @@ export async function startLockstepProxy(port: number): Promise<LockstepProxy> {
   async function staysBlocked(pids: readonly number[]): Promise<boolean> {
     const before = traffic();
     for (let check = 0; check < 4; check++) {
-      await sleep(limits.linkSampleMilliseconds / 2);
+      await sleep(linkSampleMilliseconds / 2);
       if (pids.some(isBusy)) return false;
       // This thread may have events waiting, or work that it has scheduled.
       await nextTurn();
@@ -66,7 +67,7 @@ export async function startLockstepProxy(port: number): Promise<LockstepProxy> {
         const isBlocked = await staysBlocked(pid === undefined ? [process.pid] : [process.pid, pid]);
         if (!isBlocked || isDone || held.length === 0) continue;
         count++;
-        now += limits.roundTripMillisecondsMax;
+        now += roundTripMillisecondsMax;
         for (const deliver of held.splice(0)) deliver();
       }
       await work;

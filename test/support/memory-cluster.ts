@@ -6,7 +6,7 @@ import type { BlobStore } from '../../src/base/blob-store.js';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import type { Digest } from '../../src/base/digest.js';
 import { CairnError } from '../../src/base/errors.js';
-import { limits } from '../../src/base/limits.js';
+import { clusterLimits } from '../../src/base/limits/cluster.js';
 import { prefixRange, textKey } from '../../src/meta/keys.js';
 import { KvState } from '../../src/meta/kv-state.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
@@ -108,7 +108,7 @@ export class MemoryCluster {
       nodes: new NodeStores({ of: (nodeId) => this.stores.get(nodeId)!, clock: this.#clock }),
       replicated: this.storeAt(self),
       throttle: async () => {},
-      transfers: new Semaphore(limits.copiesConcurrencyMax),
+      transfers: new Semaphore(clusterLimits.copiesConcurrencyMax),
       formsAt: () => undefined,
       acceptedForms: () => ({ takesFrames: false }),
       readMany: (nodeId, digests) => readEach(this.stores.get(nodeId)!, digests),

@@ -3,7 +3,7 @@
 import { throwIfCanceled } from '../../src/base/async/interruptible.js';
 import { concatBytes } from '../../src/base/bytes.js';
 import { assert, CairnError } from '../../src/base/errors.js';
-import { limits } from '../../src/base/limits.js';
+import { bucketLimits } from '../../src/base/limits/bucket.js';
 import type { ByteRange } from '../../src/base/range.js';
 import type {
   GetOptions,
@@ -44,7 +44,8 @@ export class MemoryObjectStore implements ObjectStore {
     assert(range === undefined || range.start < range.end, 'a range is not empty');
     const found = this.objects.get(name);
     const bytes = found && (range ? found.subarray(range.start, range.end) : found);
-    if (bytes && bytes.length > limits.objectReadBytesMax) throw new CairnError('too_large', `${name} is too large`);
+    if (bytes && bytes.length > bucketLimits.objectReadBytesMax)
+      throw new CairnError('too_large', `${name} is too large`);
     if (bytes === undefined || bytes.length !== into?.length) return bytes && new Uint8Array(bytes);
     into.set(bytes);
     return into;

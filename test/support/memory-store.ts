@@ -19,7 +19,7 @@ import { concatBytes } from '../../src/base/bytes.js';
 import { type BlobHash, type Digest, emptyDigest, hashHex } from '../../src/base/digest.js';
 import { assert, CairnError } from '../../src/base/errors.js';
 import { checkExpected, type ExpectedBlob } from '../../src/base/expected-blob.js';
-import { limits } from '../../src/base/limits.js';
+import { storeLimits } from '../../src/base/limits/store.js';
 import type { ByteRange } from '../../src/base/range.js';
 import { refuseMoreReplicas } from '../../src/base/replicas-min.js';
 import { writeEach } from '../../src/base/write-each.js';
@@ -136,7 +136,7 @@ class MemoryHandle implements BlobHandle {
   async read({ start, end }: ByteRange): Promise<Uint8Array> {
     assert(!this.#closed, 'a closed handle is not read');
     assert(start >= 0 && start <= end && end <= this.digest.size, `${start}–${end} is inside the blob`);
-    assert(end - start <= limits.readBytesMax, 'a read is at most readBytesMax long');
+    assert(end - start <= storeLimits.readBytesMax, 'a read is at most readBytesMax long');
     return this.#held.bytes.slice(start, end);
   }
 

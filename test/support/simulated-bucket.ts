@@ -7,7 +7,6 @@ import type { BlobStore } from '../../src/base/blob-store.js';
 import { type Clock, sleep } from '../../src/base/clock.js';
 import { type Digest, hashHex } from '../../src/base/digest.js';
 import { CairnError, errorCode } from '../../src/base/errors.js';
-import { limits } from '../../src/base/limits.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { keyName, prefixRange, textKey } from '../../src/meta/keys.js';
 import type { KvStore, Txn } from '../../src/meta/kv.js';
@@ -23,6 +22,7 @@ import {
   voteKey,
 } from '../../src/store/bucket/format/commit-log-rows.js';
 import { encodeLogObject } from '../../src/store/bucket/format/log-object.js';
+import { bucketContentsReadBytes } from '../../src/store/bucket/maintenance/orphans.js';
 import { openBucketStore } from '../../src/store/bucket/open-bucket-store.js';
 import type { IndexHome } from '../../src/store/cas/rows/index-db.js';
 import { Holds, shareHolds } from '../../src/store/gc/holds.js';
@@ -183,7 +183,7 @@ export class SimulatedBucket {
       const get = faulty.get.bind(faulty);
       // Every object's table of contents appears empty.
       faulty.get = async (name, range, options) =>
-        range?.end === limits.bucketContentsReadBytes
+        range?.end === bucketContentsReadBytes
           ? encodeLogObject(name, { revision: 0, replaces: [] }, []).bytes
           : get(name, range, options);
     }

@@ -6,7 +6,7 @@ import type { BlobHandle, BlobStore } from '../../src/base/blob-store.js';
 import { sleep } from '../../src/base/clock.js';
 import { type BlobHash, type Digest, hashHex } from '../../src/base/digest.js';
 import { CairnError, errorCode } from '../../src/base/errors.js';
-import { limits } from '../../src/base/limits.js';
+import { clusterLimits } from '../../src/base/limits/cluster.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { FollowedRows } from '../../src/meta/followed-rows.js';
 import { absent, prefixRange, textKey } from '../../src/meta/keys.js';
@@ -275,7 +275,7 @@ export class SimulatedCluster {
       needsComparison: generation.needsComparison,
       random: this.#random,
       throttle: async () => {},
-      transfers: new Semaphore(limits.copiesConcurrencyMax),
+      transfers: new Semaphore(clusterLimits.copiesConcurrencyMax),
       formsAt: (nodeId) => {
         const other = this.machines.get(nodeId);
         const forms = other && this.disks.formsOf?.(other.store);

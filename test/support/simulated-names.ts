@@ -2,10 +2,9 @@
 // collect garbage and attempt explicit deletes. Invariant: pinned and standalone blobs are always readable.
 
 import { type Clock, sleep } from '../../src/base/clock.js';
-import type { BlobHash, Digest } from '../../src/base/digest.js';
-import { hashHex } from '../../src/base/digest.js';
+import { type BlobHash, type Digest, hashHex } from '../../src/base/digest.js';
 import { CairnError, errorCode } from '../../src/base/errors.js';
-import { limits } from '../../src/base/limits.js';
+import { clusterLimits } from '../../src/base/limits/cluster.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import type { ClusterListOptions } from '../../src/store/replicated/read/list-partitions.js';
 import type { SeededRandom } from './random.js';
@@ -145,7 +144,7 @@ export class SimulatedNames {
   /** Checks that exactly the reachable and standalone blobs remain. */
   async check(): Promise<void> {
     // Blobs that a frozen node prepared for deletion cannot be collected until that delete expires.
-    await sleep(this.#cluster.clock, limits.pendingDeleteMilliseconds);
+    await sleep(this.#cluster.clock, clusterLimits.pendingDeleteMilliseconds);
     const node = this.#cluster.anyNode();
     await this.collect(node);
     const stored = [...this.#named.values(), ...this.#kept].map(({ digest }) => hashHex(digest.hash));

@@ -3,7 +3,8 @@
 import { AnonymousRequests } from '../../src/api/auth/anonymous-requests.js';
 import { ByteBudget } from '../../src/base/async/byte-budget.js';
 import { type Clock, systemClock } from '../../src/base/clock.js';
-import { limits } from '../../src/base/limits.js';
+import { callLimits } from '../../src/base/limits/call.js';
+import { memoryLimits } from '../../src/base/limits/memory.js';
 import type { Logger } from '../../src/base/logger.js';
 
 export interface StreamMemory {
@@ -15,8 +16,8 @@ export interface StreamMemory {
 
 export function streamMemory(given: Partial<StreamMemory> = {}): StreamMemory {
   return {
-    budget: new ByteBudget(limits.streamBudgetBytes),
-    messageBudget: new ByteBudget(limits.messageBudgetBytes),
+    budget: new ByteBudget(memoryLimits.streamBudgetBytes),
+    messageBudget: new ByteBudget(callLimits.messageBudgetBytes),
     anonymous: new AnonymousRequests(),
     clock: systemClock,
     ...given,

@@ -2,9 +2,8 @@
 
 import { describe, expect, it } from 'vitest';
 import type { BlobHandle, BlobSource, BlobStore, WriteResult } from '../../src/base/blob-store.js';
-import type { BlobHash, Digest } from '../../src/base/digest.js';
-import { toDigest } from '../../src/base/digest.js';
-import { limits } from '../../src/base/limits.js';
+import { type BlobHash, type Digest, toDigest } from '../../src/base/digest.js';
+import { storeLimits } from '../../src/base/limits/store.js';
 import type { ByteRange } from '../../src/base/range.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { MemoryStore } from './memory-store.js';
@@ -110,7 +109,7 @@ describe('VerifyingStore writes', () => {
 
 describe('VerifyingStore reads', () => {
   it.each([0, 1, 150_000, 299_999])('finds a changed byte at %d in a whole read, however it is cut', async (place) => {
-    for (const step of [999, 65_536, 65_537, 299_999, limits.readBytesMax]) {
+    for (const step of [999, 65_536, 65_537, 299_999, storeLimits.readBytesMax]) {
       const { handle } = await verifyingReader(flipAt(place));
       await expect(readInOrder(handle, step)).rejects.toMatchObject(corrupt);
       await handle.close();

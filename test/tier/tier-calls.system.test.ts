@@ -11,6 +11,8 @@ import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { deferred } from '../../src/base/async/deferred.js';
 import { hashHex } from '../../src/base/digest.js';
 import { CairnError } from '../../src/base/errors.js';
+import { connectionLimits } from '../../src/base/limits/connection.js';
+import { tierLimits } from '../../src/base/limits/tier.js';
 import { ClientCall } from '../../src/client/grpc/client-call.js';
 import { Http2Session } from '../../src/client/grpc/http2-session.js';
 import { TierClient } from '../../src/client/services/tier-client.js';
@@ -63,7 +65,7 @@ function bazelAt({ url }: { readonly url: string }, token?: string) {
 
 async function start(options?: TiersOptions) {
   // Nothing may expire on a slow machine.
-  lowerLimits({
+  lowerLimits(tierLimits, {
     upstreamPresenceMilliseconds: 3_600_000,
     upstreamSilenceMillisecondsMax: 3_600_000,
     tierCallerRecheckMilliseconds: 3_600_000,
@@ -218,7 +220,7 @@ it('sends an upload while it receives it, and stores nothing of one that is inte
 });
 
 it('looks keys up while paused uploads hold all streams of a connection', async () => {
-  lowerLimits({ streamsPerSessionCountMax: 4 });
+  lowerLimits(connectionLimits, { streamsPerSessionCountMax: 4 });
   const { central, tier } = await start();
   await central.put('/cache/web/key', 'value');
   const uploadValue = vi.spyOn(TierClient.prototype, 'uploadValue');

@@ -1,7 +1,7 @@
 // When a tier may serve its local copy of a blob.
 
 import { expect, it } from 'vitest';
-import { limits } from '../../src/base/limits.js';
+import { tierLimits } from '../../src/base/limits/tier.js';
 import { TierReads } from '../../src/tier/tier-reads.js';
 import { upstreamCutOff } from '../../src/tier/upstream.js';
 import type { UpstreamLink } from '../../src/tier/upstream-link.js';
@@ -49,6 +49,6 @@ it('serves a copy in an outage, unless the upstream has reported the blob as abs
 it('reads a copy synchronously only soon after the upstream has reported the blob', async () => {
   const { clock, readNow } = await tierWithCopy();
   expect(readNow()).toBe(bytes.length);
-  await clock.advance(limits.upstreamPresenceMilliseconds);
+  await clock.advance(tierLimits.upstreamPresenceMilliseconds);
   expect(readNow()).toBeUndefined();
 });

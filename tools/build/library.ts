@@ -6,6 +6,7 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { compiled } from '../project.js';
 import { bundle } from './bundle.js';
+import { refuseServerLimits } from './refuse-server-limits.js';
 
 /** A program passes the descriptors to its own copy of this package, whose types match no other copy's. */
 const protobuf = /^@bufbuild\/protobuf/;
@@ -23,7 +24,11 @@ export async function buildLibrary(
   { modules = [], external = /^node:/ }: LibraryTypes = {},
 ): Promise<void> {
   rmSync(directory, { recursive: true, force: true });
-  await bundle(join(directory, 'browser'), { modules: [join(compiled, 'client/browser.js')], platform: 'browser' });
+  await bundle(join(directory, 'browser'), {
+    modules: [join(compiled, 'client/browser.js')],
+    platform: 'browser',
+    plugins: [refuseServerLimits],
+  });
   const proto = [join(compiled, 'client/proto.js')];
   await bundle(join(directory, 'proto'), { modules: proto, commonJs: proto, platform: 'browser', external: protobuf });
   copyTypes(join(directory, 'proto'), join(compiled, 'client/proto.js'), protobuf);

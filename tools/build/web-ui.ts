@@ -6,6 +6,7 @@ import { gzipSync } from 'node:zlib';
 import type { InlineConfig, Plugin, Rolldown } from 'vite';
 import { project, toolsBuildInfo } from '../project.js';
 import { writeNotices } from './notices.js';
+import { refuseServerLimits } from './refuse-server-limits.js';
 
 const root = join(project, 'src/web');
 const made = join(project, 'dist/web');
@@ -39,8 +40,9 @@ async function build(): Promise<void> {
   const { build: bundle } = await import('vite');
   const modules = new Set<string>();
   const listModules: Plugin = { name: 'list-modules', moduleParsed: ({ id }) => void modules.add(id) };
+  const plugins = [listModules, refuseServerLimits];
   const common: InlineConfig = {
-    plugins: [listModules],
+    plugins,
     configFile: false,
     root,
     // Relative URLs, because a proxy may mount the server under a path prefix.
@@ -78,9 +80,9 @@ async function build(): Promise<void> {
   };
   await bundle({
     ...common,
-    plugins: [listModules, { name: 'lazy-modules', resolveDynamicImport }],
+    plugins: [...plugins, { name: 'lazy-modules', resolveDynamicImport }],
     oxc: { jsx: { runtime: 'automatic', importSource: 'preact' } },
-    worker: { format: 'es', plugins: () => [listModules], rolldownOptions: { output } },
+    worker: { format: 'es', plugins: () => plugins, rolldownOptions: { output } },
     build: { ...how, rolldownOptions: { output } },
   });
   // The service worker needs a stable name without a hash. The browser checks it for updates.

@@ -3,8 +3,11 @@
 import { boundedMap } from '../../base/bounded-map.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { accessLimits } from '../../base/limits/access.js';
 import type { AuditMark, CallObserver } from '../common/call-log.js';
+
+/** How often the use of one credential from one address is logged. */
+const auditUseMilliseconds = 10 * 60_000;
 
 export interface AuditEntry extends AuditMark {
   readonly address: string;
@@ -27,10 +30,10 @@ export function refusalMark(error: unknown, details: AuditMark['details'] = {}):
 /** Each thread has its own. */
 export function auditObserver(record: RecordAudit, clock: Pick<Clock, 'monotonic'>): CallObserver {
   /** When each use was last logged. */
-  const uses = boundedMap<string, number>(limits.auditCallersCountMax);
+  const uses = boundedMap<string, number>(accessLimits.auditCallersCountMax);
   const isNewUse = (use: string) => {
     const now = clock.monotonic();
-    const isNew = now - (uses.peek(use) ?? Number.NEGATIVE_INFINITY) >= limits.auditUseMilliseconds;
+    const isNew = now - (uses.peek(use) ?? Number.NEGATIVE_INFINITY) >= auditUseMilliseconds;
     if (isNew) uses.set(use, now);
     return isNew;
   };

@@ -5,9 +5,24 @@
 
 import { boundedMap } from '../../base/bounded-map.js';
 import { type Clock, formatTime } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { accessLimits } from '../../base/limits/access.js';
 import type { Logger } from '../../base/logger.js';
 import type { AuditEntry } from './audit-entry.js';
+
+/** Refusals of one caller and method that get a line each, between two reports. */
+export const auditRepeatsCountMax = 10;
+/** Lines of one kind and account that the audit log takes in a burst. */
+export const auditBurstCountMax = 1000;
+/** Lines per second after that: of refusals and failed logins, which anyone can cause, of writes, and of each other kind. */
+const auditRefusalsPerSecondMax = 2;
+const auditWritesPerSecondMax = 2000;
+const auditChangesPerSecondMax = 200;
+/** Lines that wait for the disk. */
+const auditWaitingCountMax = 10_000;
+/** How soon dropped and repeated lines are reported. */
+const auditDroppedReportMilliseconds = 10_000;
+export const auditTextCharactersMax = 512;
+const auditListCountMax = 64;
 
 export interface AuditLogDeps {
   /** Appends text to the file. */
@@ -24,7 +39,9 @@ interface Tally {
 
 export class AuditLog {
   /** Token buckets, by kind and account. `at` is in monotonic time. */
-  readonly #buckets = boundedMap<string, { readonly count: number; readonly at: number }>(limits.auditCallersCountMax);
+  readonly #buckets = boundedMap<string, { readonly count: number; readonly at: number }>(
+    accessLimits.auditCallersCountMax,
+  );
   /** The entries that were dropped since the last report, by kind and account. */
   readonly #dropped = new Map<string, Tally>();
   /** The refusals since the last report, by caller and method. The first `auditRepeatsCountMax` have their own lines. */
@@ -46,14 +63,14 @@ export class AuditLog {
     const kind = kindOf(fields);
     const isRefusal = event === 'refused' || kind === 'failed login';
     const repeated = isRefusal ? this.#refusals.get(JSON.stringify(fields)) : undefined;
-    const ofOthers = event === 'write' ? limits.auditWritesPerSecondMax : limits.auditChangesPerSecondMax;
-    if (repeated !== undefined && repeated.count >= limits.auditRepeatsCountMax) {
+    const ofOthers = event === 'write' ? auditWritesPerSecondMax : auditChangesPerSecondMax;
+    if (repeated !== undefined && repeated.count >= auditRepeatsCountMax) {
       repeated.count++;
-    } else if (this.#take(`${kind}/${account ?? ''}`, isRefusal ? limits.auditRefusalsPerSecondMax : ofOthers)) {
+    } else if (this.#take(`${kind}/${account ?? ''}`, isRefusal ? auditRefusalsPerSecondMax : ofOthers)) {
       this.#write({ ...fields, ...details });
-      if (isRefusal && this.#refusals.size < limits.auditCallersCountMax) this.#count(this.#refusals, fields, 1);
+      if (isRefusal && this.#refusals.size < accessLimits.auditCallersCountMax) this.#count(this.#refusals, fields, 1);
     } else {
-      const named = this.#dropped.size < limits.auditCallersCountMax ? fields.account : undefined;
+      const named = this.#dropped.size < accessLimits.auditCallersCountMax ? fields.account : undefined;
       this.#count(this.#dropped, { kind, account: named }, 1);
     }
   }
@@ -66,10 +83,10 @@ export class AuditLog {
   }
 
   #take(bucket: string, perSecond: number): boolean {
-    if (this.#waiting.length >= limits.auditWaitingCountMax) return false;
+    if (this.#waiting.length >= auditWaitingCountMax) return false;
     const now = this.deps.clock.monotonic();
-    const { count, at } = this.#buckets.get(bucket) ?? { count: limits.auditBurstCountMax, at: now };
-    const available = Math.min(limits.auditBurstCountMax, count + (perSecond * (now - at)) / 1000);
+    const { count, at } = this.#buckets.get(bucket) ?? { count: auditBurstCountMax, at: now };
+    const available = Math.min(auditBurstCountMax, count + (perSecond * (now - at)) / 1000);
     if (available >= 1) this.#buckets.set(bucket, { count: available - 1, at: now });
     return available >= 1;
   }
@@ -77,14 +94,14 @@ export class AuditLog {
   #count(tallies: Map<string, Tally>, fields: object, count: number): void {
     const key = JSON.stringify(fields);
     tallies.set(key, { fields, count: (tallies.get(key)?.count ?? 0) + count });
-    this.#cancelReport ??= this.deps.clock.after(limits.auditDroppedReportMilliseconds, () => this.#report());
+    this.#cancelReport ??= this.deps.clock.after(auditDroppedReportMilliseconds, () => this.#report());
   }
 
   #report(): void {
     this.#cancelReport?.();
     this.#cancelReport = undefined;
     for (const { fields, count } of this.#refusals.values()) {
-      if (count > limits.auditRepeatsCountMax) this.#write({ ...fields, count: count - limits.auditRepeatsCountMax });
+      if (count > auditRepeatsCountMax) this.#write({ ...fields, count: count - auditRepeatsCountMax });
     }
     for (const { fields, count } of this.#dropped.values()) this.#write({ event: 'dropped', ...fields, count });
     this.#refusals.clear();
@@ -125,10 +142,10 @@ function kindOf({ event, account, credential, outcome }: Omit<AuditEntry, 'detai
 }
 
 function bounded(_key: string, value: unknown): unknown {
-  const { auditTextCharactersMax: characters, auditListCountMax: count } = limits;
-  if (typeof value === 'string' && value.length > characters) return `${value.slice(0, characters)}…`;
-  if (Array.isArray(value) && value.length > count)
-    return [...value.slice(0, count), `and ${value.length - count} more`];
+  if (typeof value === 'string' && value.length > auditTextCharactersMax)
+    return `${value.slice(0, auditTextCharactersMax)}…`;
+  if (Array.isArray(value) && value.length > auditListCountMax)
+    return [...value.slice(0, auditListCountMax), `and ${value.length - auditListCountMax} more`];
   return value;
 }
 

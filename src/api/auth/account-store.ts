@@ -3,7 +3,8 @@
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { accessLimits } from '../../base/limits/access.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
 import { type Random, uniqueName } from '../../base/random.js';
 import { absent, prefixRange, present, unchanged } from '../../meta/keys.js';
 import type { KeyValue, Operation as KvOperation, KvStore, Txn } from '../../meta/kv.js';
@@ -27,6 +28,12 @@ import {
 import { checkedGrants, type Grant, mergeGrants } from './grants.js';
 import type { Operation, Role } from './principal.js';
 import { revokeDescendants } from './revoke-descendants.js';
+
+const accountsCountMax = 10_000;
+export const emailCharactersMax = 254;
+export const tokensPerAccountCountMax = 256;
+/** Attempts at an account update that conflicts with concurrent updates. */
+const accountChangeAttemptsCountMax = 8;
 
 export interface Account extends Omit<AccountRecord, 'version'> {
   readonly name: string;
@@ -95,13 +102,12 @@ export class AccountStore {
     }
     const grants = mergeGrants(checkedGrants(given));
     refuseNoRole(roles, grants);
-    if (email.length > limits.emailCharactersMax)
-      throw new CairnError('invalid_argument', 'the e-mail address is too long');
+    if (email.length > emailCharactersMax) throw new CairnError('invalid_argument', 'the e-mail address is too long');
     const count = await this.count();
     if (count === 0 && !roles.includes('admin')) {
       throw new CairnError('failed_precondition', 'the first account must be an admin, so that it can create others');
     }
-    if (count >= limits.accountsCountMax) throw new CairnError('no_space', `the limit of ${count} accounts is reached`);
+    if (count >= accountsCountMax) throw new CairnError('no_space', `the limit of ${count} accounts is reached`);
     const createdAt = this.deps.clock.now();
     const record = { version: 1 as const, roles: [...new Set(roles)], email, createdAt, ...(grants[0] && { grants }) };
     const whole = passwordHash === undefined ? record : { ...record, passwordHash };
@@ -209,14 +215,14 @@ export class AccountStore {
    * `tokensPerAccountCountMax`, and `conflict` if the parent was revoked.
    */
   async createToken(name: string, { label, operations, expiresAt, ...origin }: NewToken): Promise<LongLivedToken> {
-    if (label.length > limits.tokenLabelCharactersMax)
+    if (label.length > accessLimits.tokenLabelCharactersMax)
       throw new CairnError('invalid_argument', 'the label is too long');
     const { item } = await this.#required(name);
     const now = this.deps.clock.now();
     const earlier = await this.tokens(name);
     const expired = earlier.filter((token) => token.expiresAt !== undefined && token.expiresAt <= now);
-    if (earlier.length - expired.length >= limits.tokensPerAccountCountMax) {
-      throw new CairnError('no_space', `${name} has ${limits.tokensPerAccountCountMax} tokens: revoke some first`);
+    if (earlier.length - expired.length >= tokensPerAccountCountMax) {
+      throw new CairnError('no_space', `${name} has ${tokensPerAccountCountMax} tokens: revoke some first`);
     }
     const id = uniqueName(this.deps.random);
     const record = { version: 1 as const, label, operations: [...operations], createdAt: now, ...origin };
@@ -227,7 +233,7 @@ export class AccountStore {
       success: [
         { kind: 'put', key: tokenKey(name, id), value: encodeRecord(tokenRecord, whole) },
         ...(parent ? [{ kind: 'put', key: childKey(parent, name, id), value: new Uint8Array() } as const] : []),
-        ...expired.slice(0, limits.kvOperationsCountMax / 2 - 1).flatMap((token) => deletionOf(name, token)),
+        ...expired.slice(0, metadataLimits.kvOperationsCountMax / 2 - 1).flatMap((token) => deletionOf(name, token)),
       ],
     });
     if (!succeeded)
@@ -243,7 +249,7 @@ export class AccountStore {
   /** Includes expired tokens. */
   async tokens(name: string): Promise<LongLivedToken[]> {
     const prefix = tokenKey(name);
-    const { items } = await this.deps.kv.range(prefixRange(prefix), { limit: limits.tokensPerAccountCountMax });
+    const { items } = await this.deps.kv.range(prefixRange(prefix), { limit: tokensPerAccountCountMax });
     return items.map((item) => ({ ...decodeRecord(tokenRecord, item.value), id: keyRest(item.key, prefix) }));
   }
 
@@ -277,15 +283,15 @@ export class AccountStore {
 
   async #anotherAdmin(name: string): Promise<Account | undefined> {
     for (let after: string | undefined; ; ) {
-      const page: Account[] = await this.list({ after, limit: limits.kvPageCountMax });
+      const page: Account[] = await this.list({ after, limit: metadataLimits.kvPageCountMax });
       const found = page.find((account) => account.name !== name && account.roles.includes('admin'));
-      if (found !== undefined || page.length < limits.kvPageCountMax) return found;
+      if (found !== undefined || page.length < metadataLimits.kvPageCountMax) return found;
       after = page.at(-1)!.name;
     }
   }
 
   async #untilDone(attempt: () => Promise<boolean>): Promise<void> {
-    for (let i = 0; i < limits.accountChangeAttemptsCountMax; i++) if (await attempt()) return;
+    for (let i = 0; i < accountChangeAttemptsCountMax; i++) if (await attempt()) return;
     throw new CairnError('conflict', 'too many concurrent changes to the account');
   }
 }

@@ -4,7 +4,7 @@
 
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { accessLimits } from '../../base/limits/access.js';
 import type { Logger } from '../../base/logger.js';
 import type { NamespaceSettings } from '../../base/namespace.js';
 import type { Random } from '../../base/random.js';
@@ -217,6 +217,6 @@ async function follow(
       if (!signal.aborted) logger.warn({ err: error }, 'watching account changes failed; retrying');
     }
     follower.lost();
-    if (!signal.aborted) await sleep(clock, limits.accountWatchRetryMilliseconds, signal);
+    if (!signal.aborted) await sleep(clock, accessLimits.accountWatchRetryMilliseconds, signal);
   }
 }

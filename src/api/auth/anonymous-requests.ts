@@ -3,9 +3,12 @@
 // limits are per thread, both in total and per address. At a limit, a new request evicts the oldest one of the busiest
 // address. Rejecting it instead would let a few clients that hold requests open block all health checks and logins.
 
-import { limits } from '../../base/limits.js';
 import type { NodeRequest, NodeResponse } from '../common/request-listener.js';
 import { addressKey } from './connection.js';
+
+/** Requests in flight that are rejected or need no permission, per thread: in total, and per client address. */
+const anonymousRequestsCountMax = 1024;
+export const anonymousRequestsByAddressCountMax = 256;
 
 /**
  * A response header from the main thread to a worker, which strips it. It makes the worker count the request too, since
@@ -28,8 +31,8 @@ export class AnonymousRequests {
   #count = 0;
 
   constructor(
-    private readonly countMax: number = limits.anonymousRequestsCountMax,
-    private readonly byAddressCountMax: number = limits.anonymousRequestsByAddressCountMax,
+    private readonly countMax: number = anonymousRequestsCountMax,
+    private readonly byAddressCountMax: number = anonymousRequestsByAddressCountMax,
   ) {}
 
   /** Counts a request until the returned function is called or it is evicted. `evict` must end the request. */

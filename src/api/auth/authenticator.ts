@@ -10,7 +10,7 @@ import { SingleFlight } from '../../base/async/single-flight.js';
 import { boundedMap } from '../../base/bounded-map.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { accessLimits } from '../../base/limits/access.js';
 import { covers, matchedNamespace, type NamespaceSettings } from '../../base/namespace.js';
 import type { Random } from '../../base/random.js';
 import type { RecordAudit } from '../audit/audit-entry.js';
@@ -32,6 +32,9 @@ import {
   subjectOf,
 } from './principal.js';
 import { credentialOf, type SignedTokens, tokenFormOf } from './signed-tokens.js';
+
+/** TTL of the cache of verified credentials. */
+const credentialCacheMilliseconds = 300_000;
 
 export interface AuthenticatorDeps {
   readonly accountStore: AccountStore;
@@ -59,7 +62,7 @@ interface CacheEntry {
 export class Authenticator {
   readonly #secret: Uint8Array;
   /** By credential hash. */
-  readonly #known = boundedMap<string, CacheEntry>(limits.credentialCacheCountMax);
+  readonly #known = boundedMap<string, CacheEntry>(accessLimits.credentialCacheCountMax);
   readonly #inFlight = new SingleFlight<Principal>();
   #isFollowing = false;
   /** Set when the watch is lost. `graceUntil` is a monotonic time, and `verified` has the cache's principals by credential hash. */
@@ -98,13 +101,13 @@ export class Authenticator {
 
   /** The database may be back already, so the lookup is tried, but the caller does not wait for its retries. */
   async #promptly(lookup: Promise<Principal>): Promise<Principal> {
-    const principal = await resultWithin(this.deps.clock, limits.accountWatchRetryMilliseconds, lookup);
+    const principal = await resultWithin(this.deps.clock, accessLimits.accountWatchRetryMilliseconds, lookup);
     if (principal !== undefined || this.#isFollowing) return lookup;
     throw new CairnError('unavailable', 'the metadata database is unavailable');
   }
 
   #publicReader(): Principal {
-    const cachedUntil = this.deps.clock.now() + limits.credentialCacheMilliseconds;
+    const cachedUntil = this.deps.clock.now() + credentialCacheMilliseconds;
     const reader = withNamespaces({ ...anonymousPrincipal, cachedUntil }, this.deps.namespaces());
     if (reader.grants === undefined) throw noCredentials();
     return reader;
@@ -144,7 +147,7 @@ export class Authenticator {
       // Workers must not cache the principal, because they would use it for any permission.
       const { cachedUntil: _, ...uncached } = principal;
       // An entry that is in use may have run out before the outage was noticed.
-      if (until + limits.credentialCacheMilliseconds > clock.now()) verified.set(key, uncached);
+      if (until + credentialCacheMilliseconds > clock.now()) verified.set(key, uncached);
     }
     this.#outage = { graceUntil: clock.monotonic() + grace, verified };
   }
@@ -175,7 +178,7 @@ export class Authenticator {
   }
 
   async #lookUp({ authorization, address, certificateName }: Caller): Promise<CacheEntry> {
-    const soon = this.deps.clock.now() + limits.credentialCacheMilliseconds;
+    const soon = this.deps.clock.now() + credentialCacheMilliseconds;
     if (authorization === undefined) {
       const account = await this.deps.accountStore.get(certificateName ?? '');
       if (account === undefined) {

@@ -1,7 +1,7 @@
 // The credentials that a caller presents, in a form shared by all protocols.
 
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { accessLimits } from '../../base/limits/access.js';
 import { tokenFormOf } from './signed-tokens.js';
 
 export interface Caller {
@@ -22,8 +22,8 @@ export type Credentials =
  * send only Basic, so a token may take the place of the password. The token names its account, and the name is ignored.
  */
 export function parseAuthorization(text: string): Credentials {
-  const found = /^(bearer|basic) +(\S+)\s*$/i.exec(text.slice(0, limits.credentialCharactersMax + 1));
-  if (found === null || text.length > limits.credentialCharactersMax) {
+  const found = /^(bearer|basic) +(\S+)\s*$/i.exec(text.slice(0, accessLimits.credentialCharactersMax + 1));
+  if (found === null || text.length > accessLimits.credentialCharactersMax) {
     throw new CairnError('unauthenticated', 'the Authorization header must be Bearer or Basic');
   }
   const value = found[2]!;

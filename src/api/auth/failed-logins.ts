@@ -7,10 +7,22 @@
 import { boundedMap } from '../../base/bounded-map.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { accessLimits } from '../../base/limits/access.js';
 import type { Logger } from '../../base/logger.js';
 import { isAccountName } from './account-records.js';
 import { addressKey } from './connection.js';
+
+/** Consecutive failed logins that lock an account name, and the time until one more attempt is allowed. */
+export const failedLoginsByNameCountMax = 20;
+export const failedLoginByNameMilliseconds = 30_000;
+/** The same lockout per client address, which many users may share. Registrations count as attempts. */
+export const failedLoginsByAddressCountMax = 60;
+const failedLoginByAddressMilliseconds = 10_000;
+/** Lockouts that the health report names, and for how long after the last failure that has caused one. */
+const lockoutsReportedCountMax = 16;
+export const lockoutReportedMilliseconds = 300_000;
+/** Logins queued behind earlier attempts with the same name or address. */
+export const loginsWaitingCountMax = 1024;
 
 /**
  * `repeated` is a wrong password that has been charged before. `undecided` means that the server could not check the
@@ -35,7 +47,7 @@ interface Bucket {
 }
 
 class Buckets {
-  readonly #buckets = boundedMap<string, Bucket>(limits.failedLoginsRememberedCountMax);
+  readonly #buckets = boundedMap<string, Bucket>(accessLimits.failedLoginsRememberedCountMax);
   /** Attempts charged for in-flight checks, which may still be refunded. */
   readonly #pending = new Map<string, number>();
 
@@ -71,13 +83,13 @@ class Buckets {
 type Charge = readonly [buckets: Buckets, key: string];
 
 export class FailedLogins {
-  readonly #byName = new Buckets(limits.failedLoginsByNameCountMax, limits.failedLoginByNameMilliseconds);
-  readonly #byAddress = new Buckets(limits.failedLoginsByAddressCountMax, limits.failedLoginByAddressMilliseconds);
+  readonly #byName = new Buckets(failedLoginsByNameCountMax, failedLoginByNameMilliseconds);
+  readonly #byAddress = new Buckets(failedLoginsByAddressCountMax, failedLoginByAddressMilliseconds);
   /** The pairs of address and account name with a successful login. */
-  readonly #familiar = boundedMap<string, true>(limits.failedLoginsRememberedCountMax);
+  readonly #familiar = boundedMap<string, true>(accessLimits.failedLoginsRememberedCountMax);
   /** Logins waiting for in-flight checks, in arrival order. */
   readonly #waiting: (() => void)[] = [];
-  readonly #lockouts = boundedMap<string, Lockout & { readonly until: number }>(limits.lockoutsReportedCountMax);
+  readonly #lockouts = boundedMap<string, Lockout & { readonly until: number }>(lockoutsReportedCountMax);
 
   constructor(
     private readonly clock: Pick<Clock, 'monotonic'>,
@@ -108,7 +120,7 @@ export class FailedLogins {
       if (!charged.every(([buckets, key]) => buckets.mayRecover(key, now))) {
         throw new CairnError('overloaded', 'too many failed logins: try again later');
       }
-      if (this.#waiting.length >= limits.loginsWaitingCountMax) {
+      if (this.#waiting.length >= loginsWaitingCountMax) {
         throw new CairnError('overloaded', 'too many concurrent logins');
       }
       await new Promise<void>((resolve) => this.#waiting.push(resolve));
@@ -137,6 +149,6 @@ export class FailedLogins {
     const now = this.clock.monotonic();
     const isKnown = (this.#lockouts.peek(key)?.until ?? now) > now;
     if (!isKnown) this.logger.warn(lockout, 'too many failed logins: further ones are refused');
-    this.#lockouts.set(key, { ...lockout, until: now + limits.lockoutReportedMilliseconds });
+    this.#lockouts.set(key, { ...lockout, until: now + lockoutReportedMilliseconds });
   }
 }

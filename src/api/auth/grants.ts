@@ -1,7 +1,7 @@
 // A grant allows operations on the names of one namespace. It adds to the operations that a caller has on the whole store.
 
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { checkNamespace, covers } from '../../base/namespace.js';
 
 export const dataOperations = ['read', 'write', 'delete'] as const;
@@ -79,8 +79,11 @@ export function mergeGrants(grants: readonly Grant[]): Grant[] {
 
 /** Throws `invalid_argument` for an invalid namespace, an operation that a grant cannot have, or too many grants. */
 export function checkedGrants(grants: readonly { namespace: string; operations: readonly string[] }[]): Grant[] {
-  if (grants.length > limits.grantsCountMax) {
-    throw new CairnError('invalid_argument', `an account or a token can have at most ${limits.grantsCountMax} grants`);
+  if (grants.length > protocolLimits.grantsCountMax) {
+    throw new CairnError(
+      'invalid_argument',
+      `an account or a token can have at most ${protocolLimits.grantsCountMax} grants`,
+    );
   }
   return grants.map(({ namespace, operations }) => {
     checkNamespace(namespace);

@@ -2,8 +2,10 @@
 // percent-encoded form must be a valid file name.
 
 import { posix } from 'node:path';
-import { limits } from '../../base/limits.js';
 import type { FileInfo } from '../../names/file/file-info.js';
+
+/** The percent-encoded name in which a link ends: the longest file name of most file systems. */
+const linkNameCharactersMax = 255;
 
 /** The last segment of the file's name, shortened before its extension if necessary. Not encoded. */
 export function linkNameOf({ fileId, name }: Pick<FileInfo, 'fileId' | 'name'>): string {
@@ -11,8 +13,8 @@ export function linkNameOf({ fileId, name }: Pick<FileInfo, 'fileId' | 'name'>):
   // Clients would resolve `.` and `..` in a URL.
   if (/^\.*$/.test(last)) return fileId;
   const { name: stem, ext } = posix.parse(last);
-  const start = longestStart(stem, limits.linkNameCharactersMax - encodeURIComponent(ext).length);
-  return start === '' ? longestStart(last, limits.linkNameCharactersMax) : start + ext;
+  const start = longestStart(stem, linkNameCharactersMax - encodeURIComponent(ext).length);
+  return start === '' ? longestStart(last, linkNameCharactersMax) : start + ext;
 }
 
 function longestStart(text: string, encodedLengthMax: number): string {

@@ -3,7 +3,6 @@
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError, type ErrorSubject, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { covers } from '../../base/namespace.js';
 import type { Accounts } from './accounts.js';
 import { type Grant, isGranted, ownRights } from './grants.js';
@@ -16,6 +15,9 @@ import {
   unrestrictedPrincipal,
 } from './principal.js';
 import { credentialOf } from './signed-tokens.js';
+
+/** Longest lifetime of a signed link. */
+export const linkSecondsMax = 30 * 24 * 3600;
 
 /**
  * Hashes are in hex. `name` is the name that the maker needed the right to read. `urlName` is the only name that may
@@ -60,8 +62,8 @@ export class Links {
     seconds: number,
     targetName?: string,
   ): Promise<{ token: string; expiresAt: number }> {
-    if (!(seconds > 0 && seconds <= limits.linkSecondsMax)) {
-      const days = limits.linkSecondsMax / (24 * 3600);
+    if (!(seconds > 0 && seconds <= linkSecondsMax)) {
+      const days = linkSecondsMax / (24 * 3600);
       throw new CairnError('invalid_argument', `the lifetime of a link must be from 1 second to ${days} days`);
     }
     const { name, session, accountStamp, issuerStamp, job } = maker;

@@ -4,13 +4,17 @@
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { accessLimits } from '../../base/limits/access.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
 import { type Random, uniqueName } from '../../base/random.js';
 import { prefixRange, unchanged } from '../../meta/keys.js';
 import type { KvStore, Txn } from '../../meta/kv.js';
 import { decodeRecord, encodeRecord, keyRest, type LoginRecord, loginKey, loginRecord } from './account-records.js';
 import type { Account } from './account-store.js';
 import { revokeDescendants } from './revoke-descendants.js';
+
+/** Active logins per account. One more revokes the oldest. */
+export const loginsPerAccountCountMax = 64;
 
 export interface Login extends Omit<LoginRecord, 'version'> {
   readonly id: string;
@@ -87,7 +91,7 @@ export class LoginStore {
 
   async #all(name: string): Promise<Login[]> {
     const prefix = loginKey(name);
-    const { items } = await this.deps.kv.range(prefixRange(prefix), { limit: limits.kvOperationsCountMax - 1 });
+    const { items } = await this.deps.kv.range(prefixRange(prefix), { limit: metadataLimits.kvOperationsCountMax - 1 });
     return items.map((item) => ({ ...decodeRecord(loginRecord, item.value), id: keyRest(item.key, prefix) }));
   }
 
@@ -101,11 +105,11 @@ export class LoginStore {
   }
 }
 
-const lifeMilliseconds = limits.refreshTokenSeconds * 1000;
+const lifeMilliseconds = accessLimits.refreshTokenSeconds * 1000;
 
 /** The logins to delete before adding one: those that have expired, and the oldest of the rest above the limit. */
 function superfluous(logins: readonly Login[], now: number): Login[] {
   const living = logins.filter(({ expiresAt }) => expiresAt > now).sort((a, b) => a.createdAt - b.createdAt);
-  const beyond = Math.max(0, living.length - (limits.loginsPerAccountCountMax - 1));
+  const beyond = Math.max(0, living.length - (loginsPerAccountCountMax - 1));
   return [...logins.filter(({ expiresAt }) => expiresAt <= now), ...living.slice(0, beyond)];
 }

@@ -6,7 +6,6 @@
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { type Credential, isSavedLogin } from './account-records.js';
 import type { LongLivedToken } from './account-store.js';
 import type { Accounts } from './accounts.js';
@@ -25,6 +24,11 @@ import {
   widened,
 } from './grants.js';
 import { type Operation, operations, operationsOf, type Principal } from './principal.js';
+
+/** How long after entering the password a login may create tokens that outlive it. */
+export const freshLoginSeconds = 3600;
+/** Longest lifetime of a long-lived token that has an expiry: a hundred years. */
+const lastingTokenSecondsMax = 100 * 365 * 24 * 3600;
 
 export interface TokenRequest {
   /** Makes the token scoped. A grant without operations gets those that the account and the creator have. */
@@ -47,7 +51,7 @@ export async function mintToken(
   creator: Principal,
   { name, label, operations: requested, grants: scope, seconds }: TokenRequest,
 ): Promise<{ readonly text: string; readonly token: LongLivedToken }> {
-  if (seconds < 0 || seconds > limits.lastingTokenSecondsMax) {
+  if (seconds < 0 || seconds > lastingTokenSecondsMax) {
     throw new CairnError('invalid_argument', `invalid token lifetime: ${seconds} seconds`);
   }
   const account = await accountStore.get(name);
@@ -132,6 +136,6 @@ async function originOf(
   const record = login ?? token;
   if (record === undefined) throw new CairnError('unauthenticated', 'the token was revoked or has expired');
   const passwordAt = isLimited ? undefined : (login?.createdAt ?? token?.passwordAt);
-  if (passwordAt !== undefined && now - passwordAt <= limits.freshLoginSeconds * 1000) return { passwordAt };
+  if (passwordAt !== undefined && now - passwordAt <= freshLoginSeconds * 1000) return { passwordAt };
   return { parent: { name, ...session }, expiresAt: record.expiresAt ?? Number.POSITIVE_INFINITY };
 }

@@ -4,9 +4,12 @@
 import { boundedMap } from '../../base/bounded-map.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { operationsOf, type Principal } from './principal.js';
 import type { SignedTokens, TokenClaims } from './signed-tokens.js';
+
+/** Lifetime of node-to-node tokens, which are renewed at half-life, and how many a node caches. */
+export const nodeTokenSeconds = 3600;
+const nodeTokensRememberedCountMax = 16_384;
 
 export const nodeTokenHeader = 'x-cairn-node';
 
@@ -34,7 +37,7 @@ export class NodeToken {
     const now = clock.now();
     const known = this.#signed;
     if (known !== undefined && known.keyGeneration === keyGeneration && now < known.renewAt) return known.text;
-    const milliseconds = limits.nodeTokenSeconds * 1000;
+    const milliseconds = nodeTokenSeconds * 1000;
     const expiresAt = Math.floor((now + milliseconds) / 1000);
     const text = signed.sign({ kind: 'node', name: nodeId, id: '', turn: 0, expiresAt });
     const made = { text, keyGeneration, renewAt: now + milliseconds / 2 };
@@ -64,7 +67,7 @@ interface KnownNode {
 /** Admits only the cluster's nodes. Each token is verified once and then cached. */
 export class NodeAuthorizer {
   /** By token. */
-  readonly #known = boundedMap<string, KnownNode>(limits.nodeTokensRememberedCountMax);
+  readonly #known = boundedMap<string, KnownNode>(nodeTokensRememberedCountMax);
 
   constructor(private readonly deps: NodeAuthorizerDeps) {}
 

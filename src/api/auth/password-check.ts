@@ -8,7 +8,8 @@
 import { createHmac } from 'node:crypto';
 import { boundedMap } from '../../base/bounded-map.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { accessLimits } from '../../base/limits/access.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import type { Random } from '../../base/random.js';
 import type { RecordAudit } from '../audit/audit-entry.js';
 import type { Account, AccountStore } from './account-store.js';
@@ -28,7 +29,7 @@ export type CheckPassword = (name: string, password: string, address: string) =>
 /** The check throws `unauthenticated` for a wrong password, and `overloaded` after too many failures. */
 export function passwordCheck({ accountStore, hasher, failures, random, audit }: PasswordCheckDeps): CheckPassword {
   const secret = random.bytes(32);
-  const wrongGuesses = boundedMap<string, true>(limits.failedLoginsRememberedCountMax);
+  const wrongGuesses = boundedMap<string, true>(accessLimits.failedLoginsRememberedCountMax);
   return async (name, password, address) => {
     // An unknown name is not recorded, because it may be a password in the wrong field.
     const record = (outcome: string, known?: Account) =>
@@ -45,7 +46,7 @@ export function passwordCheck({ accountStore, hasher, failures, random, audit }:
       record(errorCode(error));
       throw error;
     });
-    const sane = password.length <= limits.passwordCharactersMax;
+    const sane = password.length <= protocolLimits.passwordCharactersMax;
     let account: Account | undefined;
     let guess: string;
     let good: boolean;
@@ -73,7 +74,11 @@ export function passwordCheck({ accountStore, hasher, failures, random, audit }:
 
 /** Throws `invalid_argument` if the password is too short, or too long to hash cheaply. */
 export function refuseWeak(password: string): void {
-  if (password.length >= limits.passwordCharactersMin && password.length <= limits.passwordCharactersMax) return;
-  const bounds = `${limits.passwordCharactersMin} to ${limits.passwordCharactersMax}`;
+  if (
+    password.length >= protocolLimits.passwordCharactersMin &&
+    password.length <= protocolLimits.passwordCharactersMax
+  )
+    return;
+  const bounds = `${protocolLimits.passwordCharactersMin} to ${protocolLimits.passwordCharactersMax}`;
   throw new CairnError('invalid_argument', `a password must have ${bounds} characters`);
 }

@@ -5,8 +5,11 @@
 import { type ScryptOptions, scrypt, timingSafeEqual } from 'node:crypto';
 import { Semaphore } from '../../base/async/semaphore.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
+
+/** Concurrent password hashes (32 MiB each), and queued ones. Further logins are refused. */
+export const passwordHashesConcurrencyMax = 2;
+export const passwordHashesWaitingCountMax = 64;
 
 /** The cost parameters of RFC 7914: 2^logN blocks of 128 r bytes, p times. */
 export interface PasswordCost {
@@ -25,7 +28,7 @@ const hashPattern = /^\$scrypt\$ln=(?<logN>\d{1,2}),r=(?<r>\d{1,2}),p=(?<p>\d{1,
 export class PasswordHasher {
   readonly #random: Random;
   readonly #cost: PasswordCost;
-  readonly #hashing = new Semaphore(limits.passwordHashesConcurrencyMax);
+  readonly #hashing = new Semaphore(passwordHashesConcurrencyMax);
   /** Compared against when the account is unknown, so that the timing is the same. */
   readonly #dummyHash: string;
 
@@ -49,7 +52,7 @@ export class PasswordHasher {
   }
 
   async #derive(password: string, salt: Uint8Array, { logN, r, p }: PasswordCost): Promise<Buffer> {
-    if (this.#hashing.waitingCount >= limits.passwordHashesWaitingCountMax) {
+    if (this.#hashing.waitingCount >= passwordHashesWaitingCountMax) {
       throw new CairnError('overloaded', 'too many concurrent logins');
     }
     const N = 2 ** logN;

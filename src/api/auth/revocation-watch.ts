@@ -4,8 +4,11 @@
 
 import type { Clock } from '../../base/clock.js';
 import { errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import type { Permission, Principal } from './principal.js';
+
+/** Interval of credential rechecks for in-flight calls, and consecutive misses that end one: under a minute. */
+export const credentialsRecheckMilliseconds = 10_000;
+const credentialsRechecksMissedCountMax = 4;
 
 /** Throws `unauthenticated` or `permission_denied` if a previously admitted principal would now be rejected. */
 export type Readmit = (principal: Principal, permission: Permission) => Promise<void>;
@@ -44,7 +47,7 @@ export class RevocationWatch {
     this.#isScheduled = true;
     // The timer must not keep a closed server in memory.
     const reference = new WeakRef(this);
-    this.clock.after(limits.credentialsRecheckMilliseconds, () => {
+    this.clock.after(credentialsRecheckMilliseconds, () => {
       const watch = reference.deref();
       if (watch === undefined) return;
       watch.#isScheduled = false;
@@ -56,7 +59,7 @@ export class RevocationWatch {
   #checkAll(): void {
     const checks = new Map<string, Promise<void>>();
     for (const call of this.#calls) {
-      if (call.unconfirmedCount++ >= limits.credentialsRechecksMissedCountMax) {
+      if (call.unconfirmedCount++ >= credentialsRechecksMissedCountMax) {
         this.#end(call);
         continue;
       }

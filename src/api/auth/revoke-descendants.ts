@@ -2,7 +2,7 @@
 // parents, reject them too. Each link is deleted after its descendants, so the operation is idempotent, survives
 // interruption, and can run on several servers concurrently.
 
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
 import { prefixRange } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
 import { type Credential, childrenPrefix, credentialKey, linkOfKey } from './account-records.js';
@@ -18,7 +18,7 @@ export async function revokeDescendants(deps: DescendantsDeps, of?: Credential |
   const { kv, onChange } = deps;
   const remove = (start: Uint8Array) => kv.txn({ success: [{ kind: 'delete', range: { start } }] });
   for (let after: Uint8Array | undefined, more = true; more; ) {
-    const page = await kv.range(prefixRange(childrenPrefix(of)), { after, limit: limits.kvPageCountMax });
+    const page = await kv.range(prefixRange(childrenPrefix(of)), { after, limit: metadataLimits.kvPageCountMax });
     for (const { key } of page.items) {
       const { parent, child } = linkOfKey(key);
       if ((await kv.get(credentialKey(parent))) !== undefined) continue;

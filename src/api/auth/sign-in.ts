@@ -2,11 +2,14 @@
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { accessLimits } from '../../base/limits/access.js';
 import type { Account } from './account-store.js';
 import type { Accounts } from './accounts.js';
 import { refuseWeak } from './password-check.js';
 import type { Principal, Role } from './principal.js';
+
+/** Lifetime of an access token. */
+export const accessTokenSeconds = 900;
 
 export interface IssuedTokens {
   readonly accessToken: string;
@@ -89,9 +92,9 @@ export class SignIn {
     const { signed } = this.deps.accounts;
     const now = Math.floor(this.deps.clock.now() / 1000);
     const [accessToken, refreshToken] = await Promise.all([
-      signed.sign({ kind: 'access', name, id, turn, expiresAt: now + limits.accessTokenSeconds }),
-      signed.sign({ kind: 'refresh', name, id, turn, expiresAt: now + limits.refreshTokenSeconds }),
+      signed.sign({ kind: 'access', name, id, turn, expiresAt: now + accessTokenSeconds }),
+      signed.sign({ kind: 'refresh', name, id, turn, expiresAt: now + accessLimits.refreshTokenSeconds }),
     ]);
-    return { accessToken, refreshToken, expiresIn: limits.accessTokenSeconds };
+    return { accessToken, refreshToken, expiresIn: accessTokenSeconds };
   }
 }

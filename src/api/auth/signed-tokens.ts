@@ -5,7 +5,7 @@
 import { decodeJwt, errors, jwtVerify, SignJWT } from 'jose';
 import { type Clock, dateAt } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { accessLimits } from '../../base/limits/access.js';
 import { tokenId } from '../audit/token-id.js';
 import type { Principal } from './principal.js';
 import type { SigningKeys } from './signing-keys.js';
@@ -79,7 +79,7 @@ export class SignedTokens {
 
   /** Throws `unauthenticated` for a bad signature, a wrong kind, or an expired token or key. */
   async verify(text: string, kinds: readonly TokenKind[]): Promise<TokenClaims> {
-    if (text.length > limits.credentialCharactersMax) throw invalidToken();
+    if (text.length > accessLimits.credentialCharactersMax) throw invalidToken();
     const { current, earlier } = await this.#presentKeys();
     const claims = await this.#verifyBy(current, text, kinds);
     if (claims !== undefined) return claims;

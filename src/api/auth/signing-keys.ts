@@ -4,11 +4,15 @@
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
 import type { Random } from '../../base/random.js';
 import { absent, prefixRange, textKey, unchanged } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
 import { decodeRecord, encodeRecord, signingKeyKey, signingKeyRecord } from './account-records.js';
+
+/** How long retired signing keys may stay valid, and how many are kept. */
+export const signingKeyOverlapSecondsMax = 90 * 24 * 3600;
+export const signingKeysEarlierCountMax = 4;
 
 export interface SigningKeys {
   readonly current: Uint8Array;
@@ -47,7 +51,7 @@ function decodeSigningKeys(value: Uint8Array): SigningKeys {
  */
 export async function rotateSigningKey(deps: SigningKeysDeps, overlapSeconds: number): Promise<void> {
   const { kv, clock, random } = deps;
-  if (overlapSeconds < 0 || overlapSeconds > limits.signingKeyOverlapSecondsMax) {
+  if (overlapSeconds < 0 || overlapSeconds > signingKeyOverlapSecondsMax) {
     throw new CairnError('invalid_argument', `invalid overlap: ${overlapSeconds} seconds`);
   }
   const stored = await kv.get(signingKeyKey);
@@ -56,7 +60,7 @@ export async function rotateSigningKey(deps: SigningKeysDeps, overlapSeconds: nu
   const now = clock.now();
   const until = now + overlapSeconds * 1000;
   const kept = [{ key: current, until }, ...earlier].filter((each) => each.until > now);
-  if (kept.length > limits.signingKeysEarlierCountMax) {
+  if (kept.length > signingKeysEarlierCountMax) {
     throw new CairnError(
       'no_space',
       `${kept.length - 1} earlier keys are still valid: rotate without an overlap, or wait`,
@@ -74,7 +78,10 @@ export async function rotateSigningKey(deps: SigningKeysDeps, overlapSeconds: nu
 /** Deletes the records under a prefix that were last written before a revision. */
 async function endBefore(kv: KvStore, prefix: string, revision: number): Promise<void> {
   for (let after: Uint8Array | undefined; ; ) {
-    const { items, more } = await kv.range(prefixRange(textKey(prefix)), { after, limit: limits.kvOperationsCountMax });
+    const { items, more } = await kv.range(prefixRange(textKey(prefix)), {
+      after,
+      limit: metadataLimits.kvOperationsCountMax,
+    });
     const success = items
       .filter((item) => item.revision < revision)
       .map(({ key }) => ({ kind: 'delete', range: { start: key } }) as const);

@@ -4,7 +4,7 @@
 
 import { boundedMap } from '../../base/bounded-map.js';
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { accessLimits } from '../../base/limits/access.js';
 import type { Caller } from './credentials.js';
 import { anonymousPrincipal, authorize, type Permission, type Principal } from './principal.js';
 
@@ -24,7 +24,7 @@ interface Entry {
 
 export class TokenCache {
   /** By Authorization header. The reader of public namespaces has an empty one. */
-  readonly #entries = boundedMap<string, Entry>(limits.credentialCacheCountMax);
+  readonly #entries = boundedMap<string, Entry>(accessLimits.credentialCacheCountMax);
 
   constructor(private readonly deps: TokenCacheDeps) {}
 

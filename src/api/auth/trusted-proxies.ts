@@ -5,7 +5,9 @@ import { isIP } from 'node:net';
 import ipaddr from 'ipaddr.js';
 import { boundedMap } from '../../base/bounded-map.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+
+/** The parsed addresses of `X-Forwarded-For` that a thread remembers. */
+const forwardedAddressesCountMax = 4096;
 
 interface Hop {
   readonly address: string;
@@ -28,7 +30,7 @@ export function parseProxyRange(text: string): string {
 export class TrustedProxies {
   readonly #ranges: readonly ReturnType<typeof ipaddr.parseCIDR>[];
   /** Saves parsing the same addresses for each request. */
-  readonly #hops = boundedMap<string, Hop>(limits.forwardedAddressesCountMax);
+  readonly #hops = boundedMap<string, Hop>(forwardedAddressesCountMax);
 
   /** Takes the results of `parseProxyRange`. */
   constructor(ranges: readonly string[]) {

@@ -1,6 +1,6 @@
 // The writer that is recorded for a caller, and the callers that may see writers.
 
-import { limits } from '../../base/limits.js';
+import { accessLimits } from '../../base/limits/access.js';
 import type { Writer, WriterFields } from '../../base/writer.js';
 import { type CacheKeyName, decodeCacheKey, encodeCacheKey, type KeyWrite } from '../../names/cache-key/cache-key.js';
 import { isAnonymous, type Principal } from './principal.js';
@@ -32,6 +32,6 @@ export function visibleRecord(principal: Principal, record: Uint8Array): Uint8Ar
 }
 
 function bounded({ account, credential, run }: WriterFields): Writer {
-  const cut = (text: string) => text.slice(0, limits.writerTextCharactersMax);
+  const cut = (text: string) => text.slice(0, accessLimits.writerTextCharactersMax);
   return { account: cut(account), credential: cut(credential), run: cut(run) };
 }

@@ -4,10 +4,11 @@
 
 import { unescape as percentDecode } from 'node:querystring';
 import { boundedMap } from '../../base/bounded-map.js';
-import { limits } from '../../base/limits.js';
 import type { NodeRequest } from './request-listener.js';
 
 const bareIpv6 = /^([0-9a-f]*:[0-9a-f:.]*):(\d+)$/i;
+/** Cached host names that have passed the host check. */
+const hostsRememberedCountMax = 64;
 
 /** The default Host for HTTP/1.0, which load balancers use and browsers do not. It passes the host check. */
 export const http10DefaultHost = 'localhost';
@@ -56,7 +57,7 @@ export function normalizeTarget(request: Pick<NodeRequest, 'headers' | 'url'>): 
 
 /** Wraps a slow check in a bounded cache of the hosts that passed it. */
 export function cachedHostCheck(check: (host: string) => boolean): (host: string) => boolean {
-  const known = boundedMap<string, true>(limits.hostsRememberedCountMax);
+  const known = boundedMap<string, true>(hostsRememberedCountMax);
   return (host) => {
     if (known.has(host)) return true;
     if (!check(host)) return false;

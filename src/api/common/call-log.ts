@@ -1,7 +1,10 @@
 // One record format for the finished calls of all protocols, and the observers that log them.
 
 import type { ErrorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { mib } from '../../base/units.js';
+
+/** A call gets one extra second for this many bytes, sent or received, before it counts as slow. */
+const slowTransferBytes = mib;
 
 /** `account` covers passwords, grants, tokens and the settings of namespaces. */
 export type AuditEvent =
@@ -90,7 +93,7 @@ const longCalls =
 export function slowCallLogger(logger: SlowCallLogger, milliseconds: number): CallObserver {
   return (call) => {
     if (call.milliseconds <= milliseconds) return;
-    const transferMilliseconds = (1000 * (call.bytesIn + call.bytesOut)) / limits.slowTransferBytes;
+    const transferMilliseconds = (1000 * (call.bytesIn + call.bytesOut)) / slowTransferBytes;
     if (call.milliseconds - transferMilliseconds > milliseconds && !longCalls.test(call.method)) {
       logger.info({ ...call, audit: undefined, caller: undefined }, 'slow call');
     }

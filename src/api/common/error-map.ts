@@ -14,8 +14,10 @@ import {
   errorReasonHeader,
   isError,
 } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
+
+/** Longest error message sent to a caller. Longer ones are elided in the middle. */
+export const errorMessageCharactersMax = 1024;
 
 /** The error names of the LumeoFS protocols (REST and LMOF), by number. */
 export const lumeoNames = {
@@ -154,7 +156,7 @@ export function publicMessage(error: unknown): string {
 
 /** Truncates a message, which may quote long input, and replaces unpaired surrogates, which no protocol can encode. */
 export function shortened(text: string): string {
-  const half = limits.errorMessageCharactersMax / 2;
+  const half = errorMessageCharactersMax / 2;
   const short = text.length <= 2 * half ? text : `${text.slice(0, half - 1)}…${text.slice(-half)}`;
   return short.replace(/\p{Surrogate}/gu, '\uFFFD');
 }

@@ -5,7 +5,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
 import { Readable, Writable } from 'node:stream';
 import { formatHttpDate, systemClock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { memoryLimits } from '../../base/limits/memory.js';
 import { HeaderBlock, type HeaderFields } from '../../lib/http2/header-block.js';
 import { errorCodes } from '../../lib/http2/protocol.js';
 import type { ServerStream } from '../../lib/http2/server-stream.js';
@@ -171,7 +171,7 @@ export class Http2Response extends Writable {
 
   override _write(bytes: Uint8Array, _encoding: string, callback: Callback): void {
     this.flushHeaders();
-    if (bytes.length < limits.freedBufferBytesMin && !this.#isAhead) {
+    if (bytes.length < memoryLimits.freedBufferBytesMin && !this.#isAhead) {
       // Acknowledge early, so that a small response and its end are sent together. A longer piece must wait until it is
       // sent, because its writer may free it when it is acknowledged.
       this.#isAhead = true;

@@ -4,9 +4,15 @@
 // HTTP/2 stream.
 
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { connectionLimits } from '../../base/limits/connection.js';
+import { mib } from '../../base/units.js';
 import { errorCodes } from '../../lib/http2/protocol.js';
 import type { NodeRequest } from './request-listener.js';
+
+/** Total duration of a lingering close. */
+export const lingerMillisecondsMax = 60_000;
+/** Approximate bytes drained in a lingering close. */
+export const lingerBytesMax = 1024 * mib;
 
 export interface LingerBounds {
   /** The idle timeout. */
@@ -17,14 +23,14 @@ export interface LingerBounds {
 
 /** The client does not need to finish a refused request. */
 const afterRefusal: LingerBounds = {
-  silentMilliseconds: limits.lingerSilentMilliseconds,
-  milliseconds: limits.lingerMillisecondsMax,
-  bytes: limits.lingerBytesMax,
+  silentMilliseconds: connectionLimits.lingerSilentMilliseconds,
+  milliseconds: lingerMillisecondsMax,
+  bytes: lingerBytesMax,
 };
 
 /** After a success (the blob exists, say) the client may send the whole body. Only the idle timeout applies. */
 const afterSuccess: LingerBounds = {
-  silentMilliseconds: limits.stalledBodyMillisecondsMax,
+  silentMilliseconds: connectionLimits.stalledBodyMillisecondsMax,
   milliseconds: Number.POSITIVE_INFINITY,
   bytes: Number.POSITIVE_INFINITY,
 };

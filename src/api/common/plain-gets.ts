@@ -5,8 +5,13 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
 import { systemClock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { connectionLimits } from '../../base/limits/connection.js';
 import type { ByteRange } from '../../base/range.js';
+import { kib } from '../../base/units.js';
+
+/** Requests with longer headers or a longer path skip the fast path for GETs and go to Node's HTTP server. */
+export const plainHeadersBytesMax = 2 * kib;
+const plainPathBytesMax = 4 * kib;
 
 export interface PlainGet {
   /** Not decoded. */
@@ -75,7 +80,7 @@ export class PlainGets {
       if (isBusy) return;
       const text = piece.toString('latin1');
       const line = requestLine.exec(text);
-      const path = line === null || line[1]!.length > limits.plainPathBytesMax ? undefined : line[1];
+      const path = line === null || line[1]!.length > plainPathBytesMax ? undefined : line[1];
       const { range, lines } = withoutRange(text, line?.[0].length ?? 0);
       if (path !== undefined && lines !== admitted?.lines) admitted = this.#admit(lines);
       // Backpressure from a client that reads slowly is left to Node's server.
@@ -130,7 +135,7 @@ export class PlainGets {
     socket.on('data', onData).on('end', onOver).on('error', onError).on('close', release);
     // The socket's own timeout would be restarted at every read and write.
     const checkLater = (): (() => void) =>
-      systemClock.after(limits.idleConnectionMillisecondsMax / idleChecksMax, () => {
+      systemClock.after(connectionLimits.idleConnectionMillisecondsMax / idleChecksMax, () => {
         cancelCheck = checkLater();
         if (++idleChecks > idleChecksMax) onOver();
       });
@@ -138,7 +143,7 @@ export class PlainGets {
   }
 
   #admit(lines: string): AdmittedHeaders | undefined {
-    const headers = lines.length <= limits.plainHeadersBytesMax ? parseHeaders(lines) : undefined;
+    const headers = lines.length <= plainHeadersBytesMax ? parseHeaders(lines) : undefined;
     if (headers === undefined || !this.listener.admits(headers)) return undefined;
     return { lines, headers };
   }

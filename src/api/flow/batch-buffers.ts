@@ -3,8 +3,18 @@
 
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { memoryLimits } from '../../base/limits/memory.js';
 import { abandonBuffer, returnBuffer, takeBuffer } from '../../base/node/buffers.js';
+import { kib, mib } from '../../base/units.js';
+
+/**
+ * Size of the buffers that an upload passes to the store: initially, at most, and at most while other uploads run, so
+ * as not to delay other calls. Each upload has two. The initial size covers `streamWindowBytes`, since data left
+ * waiting elsewhere is copied once more.
+ */
+export const uploadBatchBytesMin = 64 * kib;
+export const uploadBatchBytesMax = mib;
+export const uploadBatchBytesContendedMax = 256 * kib;
 
 /** The number of uploads in this thread whose buffers have grown. */
 let grown = 0;
@@ -31,7 +41,7 @@ export class BatchBuffers {
     this.#size = size;
     this.#budget = budget;
     this.#clock = clock;
-    this.#length = Math.min(size, limits.uploadBatchBytesMin);
+    this.#length = Math.min(size, uploadBatchBytesMin);
   }
 
   get freeBytes(): number {
@@ -74,11 +84,12 @@ export class BatchBuffers {
   #nextLength(wasFull: boolean): number {
     const left = this.#size - this.totalBytes;
     const others = grown - (this.#grantedBytes > 0 ? 1 : 0);
-    const most = others > 0 ? limits.uploadBatchBytesContendedMax : limits.uploadBatchBytesMax;
+    const most = others > 0 ? uploadBatchBytesContendedMax : uploadBatchBytesMax;
     const wanted = Math.min(2 * this.#length, most);
     const more = 2 * (wanted - this.#length);
     const mayGrow = wasFull && left > wanted && more > 0;
-    if (!mayGrow || !this.#budget.take(more, limits.unprovenBudgetBytes)) return Math.min(left, this.#length, most);
+    if (!mayGrow || !this.#budget.take(more, memoryLimits.unprovenBudgetBytes))
+      return Math.min(left, this.#length, most);
     if (this.#grantedBytes === 0) grown++;
     this.#grantedBytes += more;
     return wanted;
@@ -105,14 +116,14 @@ export class BatchBuffers {
     }
     this.#cancelWatch?.();
     if (this.#idle !== undefined && this.isEmpty) {
-      this.#cancelWatch = this.#clock.after(limits.stalledPieceMilliseconds, () => this.#giveUp());
+      this.#cancelWatch = this.#clock.after(memoryLimits.stalledPieceMilliseconds, () => this.#giveUp());
     }
   }
 
   #giveUp(): void {
     if (!this.isEmpty) return;
     this.#dropIdle();
-    this.#length = Math.min(this.#size - this.totalBytes, limits.uploadBatchBytesMin);
+    this.#length = Math.min(this.#size - this.totalBytes, uploadBatchBytesMin);
     this.#giveBack();
   }
 

@@ -1,8 +1,11 @@
 // A queue of received bytes. A consumer that keeps up reads them from the socket's buffer. Only the bytes that it leaves
 // are copied, into pooled blocks, so memory use depends on the number of bytes and not on how the sender has split them.
 
-import { limits } from '../../base/limits.js';
 import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
+import { kib } from '../../base/units.js';
+
+/** The blocks in which a request's bytes wait for their consumer. */
+const queueBlockBytesMax = 64 * kib;
 
 export class ByteQueue {
   length = 0;
@@ -53,7 +56,7 @@ export class ByteQueue {
       const restBytes = this.length - this.#keptBytes;
       let block = this.#blocks.at(-1);
       if (block === undefined || this.#end === block.length) {
-        block = takeBuffer(Math.min(this.length, limits.queueBlockBytesMax));
+        block = takeBuffer(Math.min(this.length, queueBlockBytesMax));
         this.#blocks.push(block);
         this.#end = 0;
       }

@@ -3,7 +3,9 @@
 
 import { type DescField, type DescMessage, ScalarType } from '@bufbuild/protobuf';
 import { BinaryReader, WireType } from '@bufbuild/protobuf/wire';
-import { limits } from '../../base/limits.js';
+
+/** Nesting depth of a message. */
+const messageDepthMax = 32;
 
 /** How a field is encoded. */
 interface FieldShape {
@@ -34,7 +36,7 @@ export function countBinaryFields(schema: DescMessage, bytes: Uint8Array, countM
     if (count <= countMax && reader.pos !== end) throw new Error('a field runs past the end of its message');
   };
   const walk = (shape: MessageShape, end: number, depth: number) => {
-    if (depth > limits.messageDepthMax) throw new Error('messages are nested too deeply');
+    if (depth > messageDepthMax) throw new Error('messages are nested too deeply');
     while (reader.pos < end && ++count <= countMax) {
       const [number, wireType] = reader.tag();
       const field = shape.get(number);

@@ -5,7 +5,7 @@
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { BlobHandle } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { memoryLimits } from '../../base/limits/memory.js';
 import { BufferPair, blockStart } from '../../base/node/buffer-pair.js';
 import type { BufferScope } from '../../base/node/buffer-scope.js';
 import { PieceSize } from '../../base/piece-size.js';
@@ -87,7 +87,7 @@ export class ReadAhead {
   }
 
   #watch(): void {
-    this.#cancelWatch = this.deps.clock.after(limits.stalledPieceMilliseconds, () => this.#drop());
+    this.#cancelWatch = this.deps.clock.after(memoryLimits.stalledPieceMilliseconds, () => this.#drop());
   }
 
   /** Drops the prefetched piece after a stall. The caller still holds the previous piece. */

@@ -2,7 +2,12 @@
 // lengths. Short runs after the first few are therefore coalesced into blocks, so that memory use depends only on the
 // number of bytes.
 
-import { limits } from '../../base/limits.js';
+import { kib } from '../../base/units.js';
+
+/** Received fragments kept without copying. Further ones up to `copiedRunBytesMax` are copied into larger blocks. */
+export const uncopiedRunsCountMax = 16;
+export const copiedRunBytesMax = kib;
+export const copiedRunsBlockBytes = 16 * kib;
 
 export class RunList {
   readonly #runs: Uint8Array[] = [];
@@ -17,13 +22,13 @@ export class RunList {
   }
 
   push(run: Uint8Array): void {
-    if (this.#runs.length < limits.uncopiedRunsCountMax || run.length > limits.copiedRunBytesMax) {
+    if (this.#runs.length < uncopiedRunsCountMax || run.length > copiedRunBytesMax) {
       this.#runs.push(run);
       this.#start = undefined;
       return;
     }
     if (this.#block === undefined || this.#filled + run.length > this.#block.length) {
-      this.#block = new Uint8Array(limits.copiedRunsBlockBytes);
+      this.#block = new Uint8Array(copiedRunsBlockBytes);
       this.#filled = 0;
       this.#start = undefined;
     }

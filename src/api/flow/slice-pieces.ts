@@ -1,7 +1,7 @@
 // Streams a BLAKE3 slice (a range with its proof) of an open blob, piece by piece.
 
 import type { BlobHandle } from '../../base/blob-store.js';
-import { limits } from '../../base/limits.js';
+import { memoryLimits } from '../../base/limits/memory.js';
 import { scratchBytes } from '../../base/node/buffer-pair.js';
 import { BufferScope } from '../../base/node/buffer-scope.js';
 import type { ByteRange } from '../../base/range.js';
@@ -18,7 +18,7 @@ export interface SlicePiecesDeps extends ReadAheadDeps {
 type Blocks = Pick<ReadAhead, 'next' | 'settle'>;
 
 /** Equals the initial memory of `ReadAhead`: two pieces. */
-const onePieceBytesMax = 2 * limits.firstReadBytes;
+const onePieceBytesMax = 2 * memoryLimits.firstReadBytes;
 
 export type OpenSlice = Pick<SlicePieces, 'next' | 'close'>;
 
@@ -86,7 +86,7 @@ export class SlicePieces {
    */
   #memoryFor(length: number): Uint8Array {
     const buffers = this.pieceBuffers;
-    if (buffers === undefined || length <= limits.firstReadBytes) return new Uint8Array(length);
+    if (buffers === undefined || length <= memoryLimits.firstReadBytes) return new Uint8Array(length);
     const isFitting = this.#memory.length >= length && this.#memory.length <= 2 * length;
     if (!isFitting) {
       buffers.release(this.#memory, false);

@@ -2,7 +2,6 @@
 
 import type { BlobSource, StatOptions } from '../../base/blob-store.js';
 import { CairnError, errorCode, errorReason } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import {
   type CacheKey,
   type CacheKeyName,
@@ -25,6 +24,9 @@ import { firstHit } from './first-hit.js';
 import type { GatewayDeps, GatewayReading } from './gateway-deps.js';
 import { uploadedValue } from './uploaded-value.js';
 
+/** Longest cache key, and longest namespace. */
+const cacheKeyCharactersMax = 2048;
+
 interface ValueView {
   headersOf?(details: CacheKey['details']): ResponseHeaders;
   /** Whether the blobs that the value refers to exist. If not, the lookup is a miss. */
@@ -34,8 +36,8 @@ interface ValueView {
 /** Throws `invalid_argument` for a name that is empty or too long. */
 function checkedName(name: CacheKeyName): CacheKeyName {
   const { length } = name.namespace + name.key;
-  if (name.key === '' || length > limits.cacheKeyCharactersMax) {
-    throw new CairnError('invalid_argument', `the key must have 1 to ${limits.cacheKeyCharactersMax} characters`);
+  if (name.key === '' || length > cacheKeyCharactersMax) {
+    throw new CairnError('invalid_argument', `the key must have 1 to ${cacheKeyCharactersMax} characters`);
   }
   return name;
 }

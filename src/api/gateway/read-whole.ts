@@ -3,7 +3,8 @@
 import type { NamedBlobs } from '../../base/blob-store.js';
 import type { Digest } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { smallBytes } from '../../base/small-bytes.js';
 
 /** Undefined if the blob is missing or damaged. The store treats a damaged blob as missing from then on. */
@@ -11,7 +12,7 @@ export async function readWhole(
   store: Pick<NamedBlobs, 'open' | 'readNow'>,
   { hash, size }: Digest,
 ): Promise<Uint8Array | undefined> {
-  if (size <= limits.fastPathCopiedBytesMax) {
+  if (size <= callLimits.fastPathCopiedBytesMax) {
     const bytes = smallBytes(size);
     if (store.readNow?.(hash, bytes) === size) return bytes;
   }
@@ -21,8 +22,8 @@ export async function readWhole(
     if (handle.digest.size !== size) return undefined;
     const bytes = new Uint8Array(size);
     handle.willRead?.({ start: 0, end: size });
-    for (let start = 0; start < size; start += limits.readBytesMax) {
-      bytes.set(await handle.read({ start, end: Math.min(start + limits.readBytesMax, size) }), start);
+    for (let start = 0; start < size; start += storeLimits.readBytesMax) {
+      bytes.set(await handle.read({ start, end: Math.min(start + storeLimits.readBytesMax, size) }), start);
     }
     return bytes;
   } catch (error) {

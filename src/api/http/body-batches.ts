@@ -3,7 +3,8 @@
 
 import { finished, type Readable } from 'node:stream';
 import { assert, CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { connectionLimits } from '../../base/limits/connection.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { freeBuffer } from '../../base/node/buffers.js';
 import { BatchBuffers } from '../flow/batch-buffers.js';
 import { BatchedSource, type BatchFeed } from '../flow/batched-source.js';
@@ -36,7 +37,7 @@ class BodyBatches implements BatchFeed {
 
   constructor(exchange: Exchange, declared: number | undefined) {
     this.#exchange = exchange;
-    this.#batches = new BatchBuffers(declared ?? limits.blobBytesMax, exchange.memory);
+    this.#batches = new BatchBuffers(declared ?? protocolLimits.blobBytesMax, exchange.memory);
     this.source = new BatchedSource(this, this.#batches);
   }
 
@@ -78,20 +79,23 @@ class BodyBatches implements BatchFeed {
 
   /** Fails the upload if the client stalls without backpressure. Polling is cheaper than a timer per piece. */
   #watch(): void {
-    this.#cancelWatch = this.#exchange.clock.after(limits.stalledBodyMillisecondsMax / checksPerTimeout, () => {
-      const isIdle = this.#receivedBytes === this.#seenBytes && this.#rest === undefined;
-      this.#idleChecks = isIdle ? this.#idleChecks + 1 : 0;
-      this.#seenBytes = this.#receivedBytes;
-      if (this.#idleChecks < checksPerTimeout) this.#watch();
-      else this.#end(new CairnError('timeout', 'the upload stalled'));
-    });
+    this.#cancelWatch = this.#exchange.clock.after(
+      connectionLimits.stalledBodyMillisecondsMax / checksPerTimeout,
+      () => {
+        const isIdle = this.#receivedBytes === this.#seenBytes && this.#rest === undefined;
+        this.#idleChecks = isIdle ? this.#idleChecks + 1 : 0;
+        this.#seenBytes = this.#receivedBytes;
+        if (this.#idleChecks < checksPerTimeout) this.#watch();
+        else this.#end(new CairnError('timeout', 'the upload stalled'));
+      },
+    );
   }
 
   fill(): void {
     if (this.#failure !== undefined) throw this.#failure;
     while (this.#rest !== undefined && !this.#batches.isFull) {
-      if (this.#receivedBytes > limits.blobBytesMax) {
-        throw new CairnError('too_large', `a blob must not exceed ${limits.blobBytesMax} bytes`);
+      if (this.#receivedBytes > protocolLimits.blobBytesMax) {
+        throw new CairnError('too_large', `a blob must not exceed ${protocolLimits.blobBytesMax} bytes`);
       }
       if (this.#batches.freeBytes === 0)
         throw new CairnError('invalid_argument', 'the body is longer than its Content-Length');

@@ -2,8 +2,10 @@
 
 import parseRange from 'range-parser';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import type { ByteRange } from '../../base/range.js';
+
+/** Ranges in one GET, after overlapping ones have been merged. A request with more gets the whole content. */
+export const rangesPerRequestCountMax = 256;
 
 /**
  * Returns non-empty ranges in request order, with overlapping and adjacent ones merged. Undefined if the header must be
@@ -24,7 +26,7 @@ export function parseByteRanges(header: string, size: number): ByteRange[] | und
     if (!isBytes(header)) return undefined;
     throw new CairnError('out_of_range', `range ${header} is outside the blob of ${size} bytes`);
   }
-  if (!isBytes(ranges.type) || ranges.length > limits.rangesPerRequestCountMax) return undefined;
+  if (!isBytes(ranges.type) || ranges.length > rangesPerRequestCountMax) return undefined;
   return ranges.map(({ start, end }) => ({ start, end: end + 1 }));
 }
 

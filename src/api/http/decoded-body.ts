@@ -2,7 +2,7 @@
 
 import { createGunzip } from 'node:zlib';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { decompressStream } from '../../lib/zstd/decompress-stream.js';
 import { expandsTooMuch } from '../flow/expansion.js';
 import { HeldBytes } from '../flow/held-bytes.js';
@@ -52,7 +52,7 @@ export function encodingOf(exchange: Exchange): string {
 function decompressed(exchange: Exchange, recycles: boolean): AsyncGenerator<Uint8Array> {
   const memory = new HeldBytes(exchange.memory.messageBudget);
   void exchange.whenClosed.then(() => memory.release());
-  const bytesMax = limits.blobBytesMax;
+  const bytesMax = protocolLimits.blobBytesMax;
   const tooLong = () => new CairnError('too_large', `a blob must not exceed ${bytesMax} bytes`);
   return decompressStream(borrowBody(exchange), { bytesMax, tooLong, memory, recycles });
 }

@@ -5,7 +5,7 @@ import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Protection } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { connectionLimits } from '../../base/limits/connection.js';
 import { BufferScope } from '../../base/node/buffer-scope.js';
 import { refusalMark } from '../audit/audit-entry.js';
 import type { Authorizer } from '../auth/authorizer.js';
@@ -39,7 +39,7 @@ export class Exchange {
   /** The caller's account, once it is authenticated. */
   account = '';
   /** The idle timeout for reading the body. */
-  silentMillisecondsMax: number = limits.stalledBodyMillisecondsMax;
+  silentMillisecondsMax: number = connectionLimits.stalledBodyMillisecondsMax;
   /** The outcome, for the log: the code of the first failure. */
   code: ErrorCode | 'ok' = 'ok';
   /** For the request's lookups, once it is admitted. */
@@ -96,8 +96,8 @@ export class Exchange {
     this.account = principal.name;
     this.principal = forRequest(principal);
     this.silentMillisecondsMax = this.isAdmitted
-      ? limits.stalledBodyMillisecondsMax
-      : limits.anonymousStallMillisecondsMax;
+      ? connectionLimits.stalledBodyMillisecondsMax
+      : connectionLimits.anonymousStallMillisecondsMax;
     this.protection = protectionFor(principal, (name) => this.header(name));
     if (this.#isClosed) return;
     this.#stopWatching = authorizer.watch(principal, need, () => {
@@ -186,7 +186,7 @@ export class Exchange {
     // The kernel usually accepts a small response immediately, and a timer would cost more than the write.
     if (this.response.writableFinished) return;
     const giveUp = () => this.respondWithError(new CairnError('timeout', 'the download stalled'));
-    this.#cancelTimeout = this.clock.after(limits.stalledBodyMillisecondsMax, giveUp);
+    this.#cancelTimeout = this.clock.after(connectionLimits.stalledBodyMillisecondsMax, giveUp);
   }
 
   /**

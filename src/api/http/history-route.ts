@@ -2,7 +2,7 @@
 
 import { CairnError } from '../../base/errors.js';
 import type { History } from '../../base/history.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { jsonResponse } from './response.js';
 import type { Route } from './router.js';
 
@@ -13,11 +13,11 @@ export function historyRoute(read: (minutes: number) => Promise<History>): Route
       GET: {
         need: 'read',
         async handle({ query }) {
-          const minutes = Number(query.get('minutes') ?? limits.historyMinutesMax);
-          if (!Number.isInteger(minutes) || minutes < 1 || minutes > limits.historyMinutesMax) {
+          const minutes = Number(query.get('minutes') ?? protocolLimits.historyMinutesMax);
+          if (!Number.isInteger(minutes) || minutes < 1 || minutes > protocolLimits.historyMinutesMax) {
             throw new CairnError(
               'invalid_argument',
-              `minutes must be an integer from 1 to ${limits.historyMinutesMax}`,
+              `minutes must be an integer from 1 to ${protocolLimits.historyMinutesMax}`,
             );
           }
           return jsonResponse(200, await read(minutes), { 'cache-control': 'no-store' });

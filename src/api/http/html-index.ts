@@ -2,12 +2,16 @@
 // would take a missing entry for a deleted one. Links are relative, so they work below a signed link or a proxy's prefix.
 
 import { formatTime } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { fileLimits } from '../../base/limits/file.js';
 import { formatBytes } from '../../base/quantities.js';
 import type { Exchange } from './exchange.js';
 import { generatedResponse } from './generated-response.js';
 import { escapeHtml, pageEnd, pageHeaders, pageStart } from './html-page.js';
 import type { HttpResponse, ResponseHeaders } from './response.js';
+
+/** An HTML index is sorted in memory up to this many entries, and characters in their paths. */
+export const sortedIndexCountMax = 5000;
+const sortedIndexCharactersMax = 500_000;
 
 export interface IndexEntry {
   /** One path segment. */
@@ -47,7 +51,7 @@ async function* page({ rootName, path, archiveUrl, entries }: IndexedDirectory):
 ${path === '' ? '' : '<tr><td><a href="../" aria-label="Parent directory">../</a><td><td>\n'}`;
   for await (const entry of sortedIfSmall(path, entries())) {
     text += rowOf(entry);
-    if (text.length < limits.archivePieceBytes) continue;
+    if (text.length < fileLimits.archivePieceBytes) continue;
     yield Buffer.from(text);
     text = '';
   }
@@ -64,7 +68,7 @@ async function* sortedIfSmall(path: string, entries: AsyncIterable<IndexEntry>):
     count += 1;
     // A name is a slice that keeps its whole path in memory.
     characters += path.length + entry.name.length + (entry.target?.length ?? 0);
-    if (count > limits.sortedIndexCountMax || characters > limits.sortedIndexCharactersMax) yield* buffered.splice(0);
+    if (count > sortedIndexCountMax || characters > sortedIndexCharactersMax) yield* buffered.splice(0);
   }
   const { compare } = new Intl.Collator('en', { numeric: true });
   const rank = ({ kind }: IndexEntry) => (kind === 'directory' ? 0 : 1);

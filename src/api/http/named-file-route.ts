@@ -2,7 +2,7 @@
 // that clients would normalize, such as `a/../b`, is reachable with its slashes encoded.
 
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import type { Random } from '../../base/random.js';
 import { checkFileName } from '../../names/file/file-name.js';
 import type { FileService } from '../../names/file/file-service.js';
@@ -103,7 +103,7 @@ async function* entriesOf(
   within: string[] | undefined,
 ): AsyncGenerator<IndexEntry> {
   for (let after = '', more = true; more; ) {
-    const page = await files.folder({ prefix, after, within, pageSize: limits.filesCursorPageCountMax });
+    const page = await files.folder({ prefix, after, within, pageSize: protocolLimits.filesCursorPageCountMax });
     for (const entry of page.entries) {
       after = 'file' in entry ? entry.file.name : entry.folder;
       const name = after.slice(prefix.length);

@@ -7,7 +7,8 @@ import type { BlobStore } from '../../base/blob-store.js';
 import { type Clock, formatHttpDate } from '../../base/clock.js';
 import { emptyDigest, hashOfHex } from '../../base/digest.js';
 import { assert } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
+import { connectionLimits } from '../../base/limits/connection.js';
 import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
 import { type ByteRange, fullRange } from '../../base/range.js';
 import type { Authorizer } from '../auth/authorizer.js';
@@ -34,7 +35,7 @@ const wholeBlobRoute = 'GET /blobs/{hash}';
 const bearer = /^bearer /i;
 /** Space reserved in front of the body. The longest head has a file's name twice, once percent-encoded. */
 const headBytesMax = 8192;
-const lastLines = `\r\nConnection: keep-alive\r\nKeep-Alive: timeout=${limits.idleConnectionMillisecondsMax / 1000}\r\n\r\n`;
+const lastLines = `\r\nConnection: keep-alive\r\nKeep-Alive: timeout=${connectionLimits.idleConnectionMillisecondsMax / 1000}\r\n\r\n`;
 /** Finding content is bounded work, so it continues if the client disconnects. */
 const neverAborted = new AbortController().signal;
 
@@ -112,7 +113,7 @@ const [publicBlobLines, privateBlobLines] = ['', 'any'].map((account) => {
 function serveNow(deps: PlainGetDeps, request: PlainRequest): boolean {
   const hash = hashOfHex(request.route.parts[0]!);
   if (hash === undefined) return false;
-  const memory = takeBuffer(headBytesMax + limits.fastPathCopiedBytesMax);
+  const memory = takeBuffer(headBytesMax + callLimits.fastPathCopiedBytesMax);
   const size = deps.store.readNow?.(hash, memory.subarray(headBytesMax));
   if (size === undefined) {
     returnBuffer(memory);
@@ -204,7 +205,7 @@ function send(deps: PlainGetDeps, request: PlainRequest, { size, lines, memory, 
     failure = code;
     socket.destroy();
   };
-  const cancelTimeout = clock.after(limits.stalledBodyMillisecondsMax, abortWith('timeout'));
+  const cancelTimeout = clock.after(connectionLimits.stalledBodyMillisecondsMax, abortWith('timeout'));
   const cancelWatch = authorizer.watch(principal, request.need, abortWith('unauthenticated'));
   stopWatching = () => {
     cancelTimeout();

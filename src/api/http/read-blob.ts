@@ -4,7 +4,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash, parseHash, toDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
 import type { Random } from '../../base/random.js';
 import { type ByteRange, emptyRange, fullRange } from '../../base/range.js';
 import { compressedPieces } from '../flow/compressed-pieces.js';
@@ -48,7 +48,7 @@ export const plainView: BlobView = {
 const qualifyingHeaders = ['range', 'if-range', 'if-match', 'if-none-match', 'content-length', 'transfer-encoding'];
 const blobCodings = ['zstd'] as const;
 /** Shared by all requests, since `readNow` is synchronous. */
-const scratch = new Uint8Array(limits.fastPathCopiedBytesMax);
+const scratch = new Uint8Array(callLimits.fastPathCopiedBytesMax);
 
 /** Whether a GET with these headers is an unconditional request for the whole blob, not for a slice or zstd. */
 export function wantsWholeBlob(headers: IncomingHttpHeaders): boolean {
@@ -136,7 +136,7 @@ function blobResponse(exchange: Exchange, random: Random, digest: Digest, view: 
   if (!isExpected(digest, view)) throw noSuchBlob(digest.hash);
   const content = blobContent(exchange, digest, view);
   const { size, tag, contentType, headers: plain } = content;
-  const coding = size < limits.responseCompressBytesMin ? undefined : responseCoding(exchange, blobCodings);
+  const coding = size < callLimits.responseCompressBytesMin ? undefined : responseCoding(exchange, blobCodings);
   const headers = coding === undefined ? plain : encodedHeaders(plain, tag);
   const unmodified = respondToCondition(exchange, tag, headers);
   if (unmodified !== undefined) return { ...unmodified, parts: [] };

@@ -4,7 +4,7 @@
 import type { BlobHash } from '../../base/digest.js';
 import { formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { freeBuffer } from '../../base/node/buffers.js';
 import { createHasher } from '../../lib/blake3/hasher.js';
 import type { Exchange } from './exchange.js';
@@ -14,8 +14,11 @@ export function declaredBytes(exchange: Exchange): number | undefined {
   const text = exchange.header('content-length');
   if (text === undefined) return undefined;
   const bytes = Number(text);
-  if (bytes > limits.blobBytesMax) {
-    throw new CairnError('too_large', `a blob must not exceed ${limits.blobBytesMax} bytes; this one has ${text}`);
+  if (bytes > protocolLimits.blobBytesMax) {
+    throw new CairnError(
+      'too_large',
+      `a blob must not exceed ${protocolLimits.blobBytesMax} bytes; this one has ${text}`,
+    );
   }
   return bytes;
 }
@@ -42,8 +45,8 @@ export async function* readBody(
     if (piece !== null) {
       received += piece.length;
       exchange.bytesIn += piece.length;
-      if (received > limits.blobBytesMax) {
-        throw new CairnError('too_large', `a blob must not exceed ${limits.blobBytesMax} bytes`);
+      if (received > protocolLimits.blobBytesMax) {
+        throw new CairnError('too_large', `a blob must not exceed ${protocolLimits.blobBytesMax} bytes`);
       }
       yield piece;
     } else if (request.readableEnded) return;

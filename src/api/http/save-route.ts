@@ -3,13 +3,16 @@
 
 import { concatBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { kib } from '../../base/units.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { clientOf, type ProxyDeps } from '../auth/connection.js';
 import type { Exchange } from './exchange.js';
 import { readBody } from './request-body.js';
 import type { Found, Route } from './router.js';
 import { dispositionOf } from './v1/download-file.js';
+
+/** Largest form with which the web UI starts a download: a path with its selection, a name and a token. */
+const saveFormBytesMax = 128 * kib;
 
 export interface SaveRouteDeps extends ProxyDeps {
   readonly authorizer: Authorizer;
@@ -44,8 +47,8 @@ async function readForm(exchange: Exchange): Promise<URLSearchParams> {
   const pieces: Uint8Array[] = [];
   for await (const piece of readBody(exchange)) {
     pieces.push(new Uint8Array(piece));
-    if (exchange.bytesIn <= limits.saveFormBytesMax) continue;
-    throw new CairnError('too_large', `the form must not exceed ${limits.saveFormBytesMax} bytes`);
+    if (exchange.bytesIn <= saveFormBytesMax) continue;
+    throw new CairnError('too_large', `the form must not exceed ${saveFormBytesMax} bytes`);
   }
   return new URLSearchParams(new TextDecoder().decode(concatBytes(pieces)));
 }

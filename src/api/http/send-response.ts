@@ -2,7 +2,7 @@
 // verified, so that damage there still produces a proper error response.
 
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { connectionLimits } from '../../base/limits/connection.js';
 import type { Exchange } from './exchange.js';
 import type { BodyPieces, HttpResponse, ResponseHeaders } from './response.js';
 
@@ -56,7 +56,7 @@ function drained(exchange: Exchange): Promise<void> {
     };
     const proceed = settle(resolve);
     const giveUp = settle(() => reject(new CairnError('timeout', 'the download stalled')));
-    const cancelTimeout = clock.after(limits.stalledBodyMillisecondsMax, giveUp);
+    const cancelTimeout = clock.after(connectionLimits.stalledBodyMillisecondsMax, giveUp);
     response.once('drain', proceed);
     signal.addEventListener('abort', proceed);
     if (signal.aborted) proceed();

@@ -4,7 +4,7 @@
 
 import type { BlobStore } from '../../base/blob-store.js';
 import { CairnError, rethrowAsLost } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import type { Random } from '../../base/random.js';
 import type { LiveStreams, StreamRange } from '../../names/stream/live-streams.js';
 import type { StreamRow } from '../../names/stream/stream-rows.js';
@@ -18,6 +18,9 @@ import { readBody } from './request-body.js';
 import { type HttpResponse, jsonResponse, piecesOf, Refusal, type ResponseHeaders } from './response.js';
 import type { Route } from './router.js';
 import { decodePart } from './v1/api-route.js';
+
+/** Idle timeout of a publisher over plain HTTP: a day. */
+const publisherSilentMillisecondsMax = 24 * 3600 * 1000;
 
 export interface StreamRoutesDeps {
   readonly streams: LiveStreams;
@@ -100,7 +103,7 @@ function resolveStreamRange(
       : { start: 0, end: size, status: 200, headers: { 'content-length': size } };
   }
   const start = first === '' ? Math.max(0, size - Number(last)) : Number(first);
-  if (first !== '' && Number(last) >= limits.blobBytesMax && start <= size) {
+  if (first !== '' && Number(last) >= protocolLimits.blobBytesMax && start <= size) {
     return { start, status: 206, headers: { 'content-range': `bytes ${start}-${last}/*` } };
   }
   const end = first === '' || last === '' ? size : Math.min(size, Number(last) + 1);
@@ -121,7 +124,7 @@ async function publishBody({ streams }: StreamRoutesDeps, exchange: Exchange, ke
   const contentType = exchange.header('content-type');
   const writer = await streams.publish(key, { contentType });
   async function* records() {
-    for await (const bytes of readBody(exchange, limits.publisherSilentMillisecondsMax)) {
+    for await (const bytes of readBody(exchange, publisherSilentMillisecondsMax)) {
       yield [{ isMetadata: false, timestamp: exchange.clock.now(), bytes }];
     }
   }

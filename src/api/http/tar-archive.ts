@@ -8,9 +8,12 @@ import { concatBytes } from '../../base/bytes.js';
 import { dateAt, epoch } from '../../base/clock.js';
 import type { Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { fileLimits } from '../../base/limits/file.js';
 import type { EmptyDirectoryItem, FileItem, SymlinkItem } from '../../format/tree/tree-item.js';
 import type { BodyPieces } from './response.js';
+
+/** Files of an archive that are opened and prefetched ahead of the one being sent. */
+export const archiveFilesAheadCountMax = 16;
 
 /** A file of a tree, whose hash need not be known. */
 export interface ArchivedFile extends Omit<FileItem, 'digest'> {
@@ -40,7 +43,7 @@ export async function* tarArchive<File extends ArchivedFile>(
     for await (const piece of archive as AsyncIterable<Uint8Array>) {
       pieces.push(piece);
       bytes += piece.length;
-      if (bytes < limits.archivePieceBytes) continue;
+      if (bytes < fileLimits.archivePieceBytes) continue;
       yield concatBytes(pieces);
       pieces = [];
       bytes = 0;
@@ -153,7 +156,7 @@ async function* openAhead<File extends ArchivedFile>(
   let ended = false;
   try {
     for (;;) {
-      while (!ended && waiting.length < limits.archiveFilesAheadCountMax) {
+      while (!ended && waiting.length < archiveFilesAheadCountMax) {
         const { done, value: item } = await source.next();
         if (done) ended = true;
         else waiting.push({ item, opening: beginOpening(item, open) });

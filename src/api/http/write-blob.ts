@@ -5,7 +5,7 @@ import type { BlobStore, WriteResult } from '../../base/blob-store.js';
 import { dateAt } from '../../base/clock.js';
 import { formatHash, hashHex, parseHash, toDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { isBoundByWriteOnce } from '../auth/principal.js';
 import { quotaOfCaller } from '../auth/write-quota.js';
 import { type ResumableWriteDeps, writeResumable } from '../uploads/resumable-write.js';
@@ -111,8 +111,8 @@ function resumedRange(exchange: Exchange, bodyBytes: number | undefined) {
     );
   }
   const start = Number(text);
-  if (start + bodyBytes <= limits.blobBytesMax) return { start, end: start + bodyBytes };
-  throw new CairnError('too_large', `a blob must not exceed ${limits.blobBytesMax} bytes`);
+  if (start + bodyBytes <= protocolLimits.blobBytesMax) return { start, end: start + bodyBytes };
+  throw new CairnError('too_large', `a blob must not exceed ${protocolLimits.blobBytesMax} bytes`);
 }
 
 function isConditional(exchange: Exchange): boolean {

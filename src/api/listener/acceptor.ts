@@ -1,7 +1,7 @@
 // Accepts TCP connections, for this thread or for workers.
 
 import { type AddressInfo, createServer, type Socket } from 'node:net';
-import { limits } from '../../base/limits.js';
+import { connectionLimits } from '../../base/limits/connection.js';
 
 export interface Listener {
   /** Rejects with the system error if the address cannot be bound. */
@@ -15,7 +15,7 @@ export interface Listener {
 export function createListener(accept: (socket: Socket) => void, isForOthers = false): Listener {
   const options = { allowHalfOpen: true, noDelay: true, keepAlive: true, pauseOnConnect: isForOthers };
   const server = createServer(options, accept);
-  server.maxConnections = limits.connectionsCountMax;
+  server.maxConnections = connectionLimits.connectionsCountMax;
   let isListening = false;
   return {
     listen(at) {

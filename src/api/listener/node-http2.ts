@@ -4,17 +4,20 @@
 
 import { constants, createServer, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
-import { limits } from '../../base/limits.js';
+import { connectionLimits } from '../../base/limits/connection.js';
 import type { HeaderBlock } from '../../lib/http2/header-block.js';
 import { type ErrorCode, errorCodes } from '../../lib/http2/protocol.js';
 import type { RequestHeaders } from '../../lib/http2/request-headers.js';
 import type { ServerStream, StreamListener } from '../../lib/http2/server-stream.js';
 import type { Http2Server, Http2ServerDeps } from './http2-server.js';
 
+/** Node's own limit of stream resets per second, which also counts late resets that raise no event. */
+const nodeStreamResetsCountMax = 100_000;
+
 /** Ignored by Node 20. The values are high, because Node also counts resets that arrive too late to emit an event. */
 const resetsAllowed = {
-  streamResetBurst: limits.nodeStreamResetsCountMax,
-  streamResetRate: limits.nodeStreamResetsCountMax,
+  streamResetBurst: nodeStreamResetsCountMax,
+  streamResetRate: nodeStreamResetsCountMax,
 };
 
 export function nodeHttp2(deps: Http2ServerDeps): Http2Server {
@@ -26,17 +29,17 @@ export function nodeHttp2(deps: Http2ServerDeps): Http2Server {
   let isDraining = false;
   const server = createServer({
     ...resetsAllowed,
-    maxSessionMemory: limits.sessionMemoryMebibytesMax,
+    maxSessionMemory: connectionLimits.sessionMemoryMebibytesMax,
     settings: {
-      initialWindowSize: limits.streamWindowBytes,
-      maxConcurrentStreams: limits.streamsPerSessionCountMax,
+      initialWindowSize: connectionLimits.streamWindowBytes,
+      maxConcurrentStreams: connectionLimits.streamsPerSessionCountMax,
     },
   });
   let connecting: Socket | undefined;
   server.on('session', (session) => {
     sockets.set(session, connecting!);
     sessions.add(session);
-    session.setLocalWindowSize(limits.sessionWindowBytes);
+    session.setLocalWindowSize(connectionLimits.sessionWindowBytes);
     // A peer must send only its SETTINGS (RFC 9113 section 3.4), so they end the timeout.
     const cancelTimeout = clock.after(settingsMilliseconds, () => session.destroy());
     session.once('remoteSettings', cancelTimeout);
@@ -63,7 +66,7 @@ export function nodeHttp2(deps: Http2ServerDeps): Http2Server {
       streamCounts.set(session, streamCounts.get(session)! - 1);
       const count = (resets.get(session) ?? 0) + (wasCutOff(stream) ? 1 : 0);
       resets.set(session, count);
-      if (count === limits.streamResetsCountMax && !session.closed) session.close();
+      if (count === connectionLimits.streamResetsCountMax && !session.closed) session.close();
     });
     onStream(new NodeStream(stream, headers, socket, onException));
   });

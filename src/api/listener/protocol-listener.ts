@@ -10,7 +10,7 @@ import type { Socket } from 'node:net';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import { deferred } from '../../base/async/deferred.js';
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { connectionLimits } from '../../base/limits/connection.js';
 import type { Logger } from '../../base/logger.js';
 import { OpenStreams } from '../../lib/http2/open-streams.js';
 import { failResponse, failStream, logException } from '../common/contain-errors.js';
@@ -22,6 +22,11 @@ import { createListener, type Listener } from './acceptor.js';
 import { ownHttp2 } from './http2-server.js';
 import { nodeHttp2 } from './node-http2.js';
 import type { TlsServer } from './tls-server.js';
+
+/** Bytes read from a new connection to detect its protocol. */
+const firstBytesMax = 24;
+/** Timeout for request headers. The whole request has none, since uploads may be long. */
+const headersMillisecondsMax = 60_000;
 
 /** A connection that is not HTTP. */
 interface OtherConnection {
@@ -100,7 +105,7 @@ function recognize(socket: Socket, clock: Clock, milliseconds: number, found: (p
         release();
         if (!socket.destroyed) found(protocol);
       });
-    } else if (first.length >= limits.firstBytesMax) {
+    } else if (first.length >= firstBytesMax) {
       socket.destroy();
     }
   };
@@ -134,7 +139,7 @@ class LingeringResponse extends ServerResponse {
       }
       socket.end();
       // Node's server destroys the socket on timeout.
-      socket.setTimeout(limits.stalledBodyMillisecondsMax);
+      socket.setTimeout(connectionLimits.stalledBodyMillisecondsMax);
       request.once('close', () => socket.destroySoon());
     };
   }
@@ -146,9 +151,9 @@ function createInnerHttp1(deps: ProtocolListenerDeps, handler: RequestListener):
       ServerResponse: LingeringResponse,
       // Uploads may take any time. Stalls are detected where the body is read.
       requestTimeout: 0,
-      headersTimeout: deps.headersMilliseconds ?? limits.headersMillisecondsMax,
-      connectionsCheckingInterval: Math.min(deps.headersMilliseconds ?? limits.headersMillisecondsMax, 10_000),
-      keepAliveTimeout: limits.idleConnectionMillisecondsMax,
+      headersTimeout: deps.headersMilliseconds ?? headersMillisecondsMax,
+      connectionsCheckingInterval: Math.min(deps.headersMilliseconds ?? headersMillisecondsMax, 10_000),
+      keepAliveTimeout: connectionLimits.idleConnectionMillisecondsMax,
     },
     handler,
   );
@@ -169,7 +174,7 @@ export function createProtocolListener(deps: ProtocolListenerDeps): ProtocolList
   };
   const onException = (error: unknown) => logException(logger, error);
   const http1 = createInnerHttp1(deps, handler);
-  const milliseconds = deps.firstBytesMilliseconds ?? limits.firstBytesMillisecondsMax;
+  const milliseconds = deps.firstBytesMilliseconds ?? connectionLimits.firstBytesMillisecondsMax;
   const http2 = (deps.http2 === 'node' ? nodeHttp2 : ownHttp2)({
     clock: deps.clock,
     budget: deps.budget,

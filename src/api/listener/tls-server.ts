@@ -3,7 +3,7 @@
 
 import type { Socket } from 'node:net';
 import { createServer, type TLSSocket } from 'node:tls';
-import { limits } from '../../base/limits.js';
+import { connectionLimits } from '../../base/limits/connection.js';
 import { setCertificateAccount } from '../auth/connection.js';
 
 /** PEM-encoded. */
@@ -28,7 +28,7 @@ export function createTlsServer(certificates: Certificates, clientAccount?: stri
   const server = createServer({
     ...contextOf(certificates),
     ALPNProtocols: ['h2', 'http/1.1'],
-    handshakeTimeout: limits.firstBytesMillisecondsMax,
+    handshakeTimeout: connectionLimits.firstBytesMillisecondsMax,
     requestCert: requestsClientCertificates,
     rejectUnauthorized: requestsClientCertificates && clientAccount === undefined,
   });

@@ -8,7 +8,7 @@ import type { Duplex } from 'node:stream';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
 import type { Principal } from '../auth/principal.js';
 import { toLumeoError } from '../common/error-map.js';
 import { HeldBytes } from '../flow/held-bytes.js';
@@ -21,6 +21,11 @@ import { SocketReader } from './socket-reader.js';
 import { SocketWriter } from './socket-writer.js';
 import { version1 } from './version1.js';
 import { version2 } from './version2.js';
+
+/** Concurrent requests per connection. At the limit, the server stops reading from it. */
+export const lmofRequestsCountMax = 32;
+/** Idle timeout of a connection. */
+export const lmofIdleMillisecondsMax = 120_000;
 
 const codecs = new Map([version1, version2].map((codec) => [codec.version, codec]));
 
@@ -104,7 +109,7 @@ export class LmofConnection {
 
   /** Reads one request and starts serving it. Returns false if no more requests can be read. */
   async #next(): Promise<boolean> {
-    const head = await this.#reader.read(headerBytes, limits.lmofIdleMillisecondsMax);
+    const head = await this.#reader.read(headerBytes, lmofIdleMillisecondsMax);
     if (head === undefined) return false;
     // A peer that is waiting for responses is not idle.
     if (head === 'idle') return this.#inFlight.size > 0;
@@ -119,7 +124,9 @@ export class LmofConnection {
     }
     const action = actionOf(header.type);
     const bytesMax =
-      isPublic(action) && this.deps.session.isAnonymous() ? limits.publicMessage.bytesMax : codec.bodyBytesMax(action);
+      isPublic(action) && this.deps.session.isAnonymous()
+        ? callLimits.publicMessage.bytesMax
+        : codec.bodyBytesMax(action);
     if (header.length > BigInt(bytesMax)) {
       const message = `a body of this type must be at most ${bytesMax} bytes, got ${header.length}`;
       return this.#refuse(codec, header, new CairnError('too_large', message));
@@ -155,7 +162,7 @@ export class LmofConnection {
     this.#inFlight.add(done);
     if (action === 'AUTH' || body.remaining > 0) await done;
     await body.discard();
-    while (this.#inFlight.size >= limits.lmofRequestsCountMax) await Promise.race(this.#inFlight);
+    while (this.#inFlight.size >= lmofRequestsCountMax) await Promise.race(this.#inFlight);
   }
 
   /** Never rejects: errors in sending to a disconnected peer are ignored. */

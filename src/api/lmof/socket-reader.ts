@@ -5,8 +5,12 @@
 import type { Duplex } from 'node:stream';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { kib } from '../../base/units.js';
 import { linger } from '../common/linger.js';
+
+/** A message in progress must transfer this many bytes in this time, or its connection is closed. */
+export const lmofProgressBytesMin = 64 * kib;
+export const lmofProgressMillisecondsMax = 60_000;
 
 export class SocketReader {
   readonly #stream: Duplex;
@@ -46,8 +50,8 @@ export class SocketReader {
     let deadline = 0;
     while (remaining > 0) {
       if (owed <= 0) {
-        owed = limits.lmofProgressBytesMin;
-        deadline = this.#clock.monotonic() + limits.lmofProgressMillisecondsMax;
+        owed = lmofProgressBytesMin;
+        deadline = this.#clock.monotonic() + lmofProgressMillisecondsMax;
       }
       const piece = await this.#piece(remaining, deadline - this.#clock.monotonic());
       if (piece === 'late') throw new CairnError('timeout', 'the peer is sending too slowly');

@@ -4,7 +4,7 @@
 import type { Duplex } from 'node:stream';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { connectionLimits } from '../../base/limits/connection.js';
 
 export class SocketWriter {
   /** Set while waiting for the stream to drain. */
@@ -28,7 +28,7 @@ export class SocketWriter {
   #untilDrained(): Promise<void> {
     return new Promise((resolve, reject) => {
       const stream = this.stream;
-      const cancelTimeout = this.clock.after(limits.stalledBodyMillisecondsMax, () => stream.destroy());
+      const cancelTimeout = this.clock.after(connectionLimits.stalledBodyMillisecondsMax, () => stream.destroy());
       const settle = () => {
         cancelTimeout();
         stream.off('drain', settle).off('close', settle);

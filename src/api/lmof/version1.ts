@@ -6,7 +6,8 @@ import { type TSchema, Type } from '@sinclair/typebox';
 import { Value } from '@sinclair/typebox/value';
 import { concatBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
+import { mib } from '../../base/units.js';
 import type { HeldBytes } from '../flow/held-bytes.js';
 import { countJsonFields } from '../flow/message-cost.js';
 import type { Codec } from './codec.js';
@@ -18,6 +19,11 @@ const wholeNumber = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER 
 /** The file service checks the range. */
 const pageNumber = Type.Optional(Type.Integer());
 const fileId = { file_id: Type.String() };
+/** Largest body of a version 1 upload (JSON with Base64), and the largest file that fits such a response. */
+export const lmofJsonBytesMax = 32 * mib;
+export const lmofJsonContentBytesMax = 24 * mib;
+/** JSON values in a version 1 body. */
+const lmofFieldsCountMax = 1024;
 
 const schemas = {
   UPLOAD: Type.Object({
@@ -48,7 +54,7 @@ const schemas = {
 
 export const version1: Codec = {
   version: 1,
-  bodyBytesMax: (action) => (action === 'UPLOAD' ? limits.lmofJsonBytesMax : limits.lmofMetadataBytesMax),
+  bodyBytesMax: (action) => (action === 'UPLOAD' ? lmofJsonBytesMax : callLimits.lmofMetadataBytesMax),
   async read(action, requestId, body, held) {
     const bytes = await body.read(body.remaining, held);
     return { action, request: requestOf(action, dataOf(action, requestId, bytes)) } as AnyRequest;
@@ -71,8 +77,8 @@ function message(type: number, requestId: bigint, fields: string): readonly Uint
 
 /** Returns a request's `data`. Its `type` and `request_id`, if present, must match the header. */
 function dataOf(action: Action, requestId: bigint, bytes: Buffer): unknown {
-  if (countJsonFields(bytes, limits.lmofFieldsCountMax) > limits.lmofFieldsCountMax) {
-    throw new CairnError('too_large', `a body must have at most ${limits.lmofFieldsCountMax} values`);
+  if (countJsonFields(bytes, lmofFieldsCountMax) > lmofFieldsCountMax) {
+    throw new CairnError('too_large', `a body must have at most ${lmofFieldsCountMax} values`);
   }
   const body = parseJson(bytes);
   if (typeof body !== 'object' || body === null) throw invalid('the body must be a JSON object');
@@ -115,10 +121,10 @@ function contentOf(text: string): Buffer {
 }
 
 async function withContent({ content, ...rest }: DownloadResponse, held: HeldBytes): Promise<object> {
-  if (rest.length > limits.lmofJsonContentBytesMax) {
+  if (rest.length > lmofJsonContentBytesMax) {
     throw new CairnError(
       'too_large',
-      `version 1 sends at most ${limits.lmofJsonContentBytesMax} bytes per response: set offset and length, or use version 2`,
+      `version 1 sends at most ${lmofJsonContentBytesMax} bytes per response: set offset and length, or use version 2`,
     );
   }
   held.take(rest.length);

@@ -12,7 +12,8 @@ import {
   toBinary,
 } from '@bufbuild/protobuf';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import {
   AuthRequestSchema,
   DeleteRequestSchema,
@@ -32,13 +33,14 @@ const lengthBytes = 4;
 
 export const version2: Codec = {
   version: 2,
-  bodyBytesMax: (action) => lengthBytes + limits.lmofMetadataBytesMax + (action === 'UPLOAD' ? limits.blobBytesMax : 0),
+  bodyBytesMax: (action) =>
+    lengthBytes + callLimits.lmofMetadataBytesMax + (action === 'UPLOAD' ? protocolLimits.blobBytesMax : 0),
   async read(action, _requestId, body, held) {
     const length = (await body.read(lengthBytes, held)).readUInt32BE();
-    if (length > limits.lmofMetadataBytesMax) {
+    if (length > callLimits.lmofMetadataBytesMax) {
       throw new CairnError(
         'too_large',
-        `a message must be at most ${limits.lmofMetadataBytesMax} bytes, got ${length}`,
+        `a message must be at most ${callLimits.lmofMetadataBytesMax} bytes, got ${length}`,
       );
     }
     const message = await body.read(length, held);

@@ -3,7 +3,7 @@
 import type { MetricObject } from 'prom-client';
 import { resultWithin } from '../../base/async/result-within.js';
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { healthLimits } from '../../base/limits/health.js';
 import { idleSecondsBounds } from '../../store/gc/eviction-counts.js';
 import type { Evictor } from '../../store/gc/evictor.js';
 import { histogramValues, metric } from './counters.js';
@@ -15,7 +15,7 @@ export interface MeteredCache extends Pick<Evictor, 'bytesMax' | 'counts'> {
 
 /** A listing of a bucket waits for a database that hangs, and a scrape must not. */
 export function meteredCache(cache: MeteredCache, clock: Clock): MeteredCache {
-  const leasedBytes = () => resultWithin(clock, limits.healthStaleMilliseconds, cache.leasedBytes());
+  const leasedBytes = () => resultWithin(clock, healthLimits.healthStaleMilliseconds, cache.leasedBytes());
   return { bytesMax: cache.bytesMax, counts: cache.counts, leasedBytes };
 }
 

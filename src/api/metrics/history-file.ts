@@ -2,7 +2,6 @@
 
 import { join } from 'node:path';
 import type { Sample } from '../../base/history.js';
-import { limits } from '../../base/limits.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import { readFrames, writeFrames } from '../../lib/log/frame-file.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
@@ -10,6 +9,8 @@ import type { HistoryStorage } from './history-recorder.js';
 
 /** Increment this when the fields of a sample change, or the bounds of its histograms. */
 const format = 1;
+/** With less free space, the history is not saved. */
+const historyFreeBytesMin = 64 * 1024 * 1024;
 
 interface Saved {
   readonly format: number;
@@ -26,7 +27,7 @@ export function historyFile(fs: FileSystem, directory: string): HistoryStorage {
     async save(samples) {
       // The last free space is for deletions and compaction.
       const { totalBytes, freeBytes } = await fs.space(directory);
-      if (totalBytes > 0 && freeBytes < limits.historyFreeBytesMin) return;
+      if (totalBytes > 0 && freeBytes < historyFreeBytesMin) return;
       await writeFrames(fs, path, [encodeJsonRow({ format, samples } satisfies Saved)]);
     },
   };

@@ -5,9 +5,22 @@ import { resultWithin } from '../../base/async/result-within.js';
 import type { StoreUsage } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type Activity, activityBetween, downsample, type Sample, sumOf } from '../../base/history.js';
-import { limits } from '../../base/limits.js';
+import { healthLimits } from '../../base/limits/health.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
+
+/** Samples older than the first are merged into steps of the second. */
+const historyFineMilliseconds = 60 * 60_000;
+const historyCoarseStepMilliseconds = 5 * 60_000;
+/** A day takes about 640 samples, and one more for each restart. */
+export const historySamplesCountMax = 1000;
+/** A response has about this many samples, and one more for each gap. */
+export const historyStepsCount = 144;
+/** A crash loses at most this much. */
+const historySaveMilliseconds = 5 * 60_000;
+/** A larger difference between the wall clock's and the monotonic clock's interval is a jump or a suspension. */
+const historyClockJumpMilliseconds = 2000;
 
 export interface HistoryStorage {
   load(): Promise<readonly Sample[]>;
@@ -46,12 +59,12 @@ export class HistoryRecorder {
     this.#last = { time: clock.now(), monotonic: clock.monotonic(), totals: sumOf([]) };
     this.#sampling = tasks.add({
       name: 'history-sample',
-      intervalMilliseconds: limits.historySampleMilliseconds,
+      intervalMilliseconds: protocolLimits.historySampleMilliseconds,
       run: () => this.#record(),
     });
     this.#saving = tasks.add({
       name: 'history-save',
-      intervalMilliseconds: limits.historySaveMilliseconds,
+      intervalMilliseconds: historySaveMilliseconds,
       run: () => this.#save(),
     });
   }
@@ -71,14 +84,14 @@ export class HistoryRecorder {
     // The unfinished interval joins the previous one, because a rate over a few milliseconds would be a spike.
     samples.push(...downsample(samples.splice(-2), Number.POSITIVE_INFINITY));
     const span = Math.min(reading.time - samples[0]!.start, minutes * minute);
-    const samplesPerStep = Math.ceil(span / limits.historyStepsCount / limits.historySampleMilliseconds);
-    return downsample(samples, Math.max(1, samplesPerStep) * limits.historySampleMilliseconds);
+    const samplesPerStep = Math.ceil(span / historyStepsCount / protocolLimits.historySampleMilliseconds);
+    return downsample(samples, Math.max(1, samplesPerStep) * protocolLimits.historySampleMilliseconds);
   }
 
   async close(): Promise<void> {
     const warn = (error: unknown) => this.#saving.warn(error);
     const recording = this.#sampling.close().then(() => this.#record());
-    await resultWithin(this.deps.clock, limits.historyWaitMillisecondsMax, recording.catch(warn));
+    await resultWithin(this.deps.clock, healthLimits.historyWaitMillisecondsMax, recording.catch(warn));
     await this.#saving.close();
     await this.#save().catch(warn);
   }
@@ -87,11 +100,11 @@ export class HistoryRecorder {
   async #record(): Promise<void> {
     const reading = await this.#takeReading();
     const kept = this.#samplesUntil(reading).filter(
-      ({ end }) => end > reading.time - limits.historyMinutesMax * minute,
+      ({ end }) => end > reading.time - protocolLimits.historyMinutesMax * minute,
     );
-    const fineAt = kept.findIndex(({ end }) => end > reading.time - limits.historyFineMilliseconds);
-    const coarse = downsample(kept.slice(0, fineAt), limits.historyCoarseStepMilliseconds);
-    this.#samples = [...coarse, ...kept.slice(fineAt)].slice(-limits.historySamplesCountMax);
+    const fineAt = kept.findIndex(({ end }) => end > reading.time - historyFineMilliseconds);
+    const coarse = downsample(kept.slice(0, fineAt), historyCoarseStepMilliseconds);
+    this.#samples = [...coarse, ...kept.slice(fineAt)].slice(-historySamplesCountMax);
     this.#last = reading;
   }
 
@@ -106,7 +119,7 @@ export class HistoryRecorder {
   #samplesUntil({ time: end, monotonic, totals, usage }: Reading): Sample[] {
     const last = this.#last;
     const measuredStart = end - Math.round(monotonic - last.monotonic);
-    const hasJumped = end < last.time || Math.abs(measuredStart - last.time) > limits.historyClockJumpMilliseconds;
+    const hasJumped = end < last.time || Math.abs(measuredStart - last.time) > historyClockJumpMilliseconds;
     const start = hasJumped ? measuredStart : last.time;
     const earlier = this.#samples.filter((sample) => sample.end <= start);
     return [...earlier, { start, end, ...activityBetween(last.totals, totals), usage }];

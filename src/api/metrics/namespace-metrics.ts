@@ -1,10 +1,16 @@
 // The metrics of the namespaces of cache keys. Clients choose namespaces, so the number of labels is limited.
 
 import type { MetricObject, MetricObjectWithValues, MetricValue } from 'prom-client';
-import { limits } from '../../base/limits.js';
 import { isWithin, withoutGateway } from '../../base/namespace.js';
 import { type NamespacesUsage, otherNamespaces } from '../../names/cache-key/namespace-tally.js';
 import { metric } from './counters.js';
+
+/** Namespaces that get their own lookup counters. */
+const namespacesCountedMax = 256;
+/** Namespaces that get their own counter of misses before they have had a hit. */
+const missedNamespacesCountedMax = 64;
+/** Longest namespace that gets its own counters. Longer ones share a counter. */
+const countedNamespaceCharactersMax = 256;
 
 export interface Lookups {
   hits: number;
@@ -31,9 +37,9 @@ export class LookupTallies {
   #add(namespace: string, isHit: boolean): Lookups {
     const withoutHitsCount = this.#byNamespace.size - this.#withHitsCount;
     const hasLabel =
-      namespace.length <= limits.countedNamespaceCharactersMax &&
-      this.#withHitsCount < limits.namespacesCountedMax &&
-      (isHit || withoutHitsCount < limits.missedNamespacesCountedMax);
+      namespace.length <= countedNamespaceCharactersMax &&
+      this.#withHitsCount < namespacesCountedMax &&
+      (isHit || withoutHitsCount < missedNamespacesCountedMax);
     if (!hasLabel) return this.#others;
     const lookups = { hits: 0, misses: 0 };
     this.#byNamespace.set(namespace, lookups);
@@ -69,7 +75,7 @@ export function namespaceMetrics({ namespaces }: NamespacesUsage): MetricObject[
   const gauge = (name: string, help: string, field: 'keys' | 'bytes') => {
     const sums = new Map<string, number>();
     for (const [rank, { namespace, [field]: value }] of namespaces.entries()) {
-      const hasLabel = rank < limits.namespacesCountedMax && namespace.length <= limits.countedNamespaceCharactersMax;
+      const hasLabel = rank < namespacesCountedMax && namespace.length <= countedNamespaceCharactersMax;
       const label = hasLabel ? namespace : otherNamespaces;
       sums.set(label, (sums.get(label) ?? 0) + value);
     }

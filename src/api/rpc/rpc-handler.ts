@@ -7,7 +7,8 @@ import { Code, ConnectError, createConnectRouter, createContextValues } from '@c
 import type { UniversalHandler, UniversalServerRequest } from '@connectrpc/connect/protocol';
 import { universalRequestFromNodeRequest, universalResponseToNodeResponse } from '@connectrpc/connect-node';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { connectionLimits } from '../../base/limits/connection.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { DeltaService } from '../../gen/cairn/v1/delta_service_pb.js';
 import { auditedMethod, auditMarkOf } from '../audit/audited-methods.js';
 import { markAnonymous } from '../auth/anonymous-requests.js';
@@ -49,7 +50,7 @@ export function rpcHandler(
   const router = createConnectRouter({
     acceptCompression: acceptedCompression,
     compressMinBytes: compressNothing,
-    maxTimeoutMs: limits.callMillisecondsMax,
+    maxTimeoutMs: protocolLimits.callMillisecondsMax,
     shutdownSignal: deps.shutdown,
     interceptors: [callInterceptor(deps)],
   });
@@ -106,7 +107,7 @@ async function serve(
   const source = received.body as AsyncIterable<Uint8Array>;
   const body = new RequestBody({ request, source, clock: deps.clock });
   const countAnonymous = () => {
-    body.silentMillisecondsMax = limits.anonymousStallMillisecondsMax;
+    body.silentMillisecondsMax = connectionLimits.anonymousStallMillisecondsMax;
     markAnonymous(request, response);
     deps.anonymous.enterUntilClosed(connection.address, response);
   };
@@ -114,7 +115,7 @@ async function serve(
   let cancelWatch = () => {};
   /** Aborts the response if the client stops reading. */
   const watchCaller = () => {
-    cancelWatch = deps.clock.after(limits.stalledBodyMillisecondsMax, () => response.destroy());
+    cancelWatch = deps.clock.after(connectionLimits.stalledBodyMillisecondsMax, () => response.destroy());
   };
   response.once('close', () => {
     cancelWatch();

@@ -1,6 +1,6 @@
 // The list of Cairn's own RPC services.
 
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
 import { AccessService } from '../../gen/cairn/v1/access_service_pb.js';
 import { AccountService } from '../../gen/cairn/v1/account_service_pb.js';
 import { AgentService } from '../../gen/cairn/v1/agent_service_pb.js';
@@ -75,7 +75,7 @@ export interface ServiceDeps extends BlobServiceDeps, CasServiceDeps, TreeServic
 }
 
 /** Responses with names and text are compressed if the client accepts it. Blobs and digests are not worth compressing. */
-const asText = { compressMinBytes: limits.responseCompressBytesMin };
+const asText = { compressMinBytes: callLimits.responseCompressBytesMin };
 
 /** Returns Cairn's own services and those of the gateways, plus health and reflection, which list them all. */
 export function rpcServices(deps: ServiceDeps, ofGateways: readonly RpcService[] = []): RpcService[] {

@@ -5,7 +5,8 @@ import type { BlobHandle, NamedBlobs, OpenOptions } from '../../base/blob-store.
 import { type BlobHash, type Digest, hashesEqual, toDigest, toHash } from '../../base/digest.js';
 import { envelopeOf } from '../../base/envelope.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { clampRange, coversBlob, emptyRange } from '../../base/range.js';
 import {
   type ReadValueRequest,
@@ -107,8 +108,8 @@ export async function* readValue(
       : untilCanceled(await SlicePieces.open(handle, range, signal, flow), signal);
   for await (const piece of pieces) {
     // The tier can pass on only whole messages.
-    for (let at = 0; at < piece.length; at += limits.blockBytes)
-      yield { data: piece.subarray(at, at + limits.blockBytes) };
+    for (let at = 0; at < piece.length; at += storeLimits.blockBytes)
+      yield { data: piece.subarray(at, at + storeLimits.blockBytes) };
   }
 }
 
@@ -171,7 +172,7 @@ async function openHit({ cacheKey, blobs, outputs }: KeyHit, call: Call): Promis
 async function checkOutputs(deps: RecordReading, cacheKey: LiveCacheKey, call: Call): Promise<KeyHit | undefined> {
   const { blobs, keyRecords, lfsAccess, authorizer } = deps;
   const outputs: Output[] = [];
-  const freeCount = () => limits.keyRecordsInResponseCountMax - outputs.length;
+  const freeCount = () => protocolLimits.keyRecordsInResponseCountMax - outputs.length;
   let namesLfsObject = false;
   const observing = {
     ...deps,

@@ -9,7 +9,8 @@ import type { Durability, StatOptions } from '../../base/blob-store.js';
 import { hashesEqual, hashHex, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecord } from '../../base/key-record-store.js';
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { holdBlob, isReadLookup, withReadable } from '../../base/readable-blobs.js';
 import { type ReadKeysRequest, TierService, type WriteKeysRequest } from '../../gen/cairn/v1/tier_service_pb.js';
 import { decodeCacheKey, deletedAt, type LiveCacheKey, nameOfKey } from '../../names/cache-key/cache-key.js';
@@ -112,7 +113,7 @@ export function tierService(deps: TierServiceDeps, flow: SlicePiecesDeps): RpcSe
 
 async function readKeys(deps: TierServiceDeps, { keys, lease }: ReadKeysRequest, context: HandlerContext) {
   const { keyRecords, blobs } = deps;
-  refuseTooMany(keys.length, limits.keyRecordsInResponseCountMax, 'keys');
+  refuseTooMany(keys.length, protocolLimits.keyRecordsInResponseCountMax, 'keys');
   const principal = context.values.get(principalKey);
   const hashes = keys.map(toHash);
   const found = await keyRecords.read(hashes);
@@ -140,7 +141,7 @@ async function readKeys(deps: TierServiceDeps, { keys, lease }: ReadKeysRequest,
 }
 
 async function writeKeys(deps: TierServiceDeps, request: WriteKeysRequest, { values, signal }: HandlerContext) {
-  refuseTooMany(request.records.length, limits.keyRecordsInResponseCountMax, 'records');
+  refuseTooMany(request.records.length, protocolLimits.keyRecordsInResponseCountMax, 'records');
   const records = request.records.map(({ key, value }) => ({ key: toHash(key), bytes: value }));
   refuseMalformed(records);
   const { uploader, callers } = request;
@@ -156,7 +157,7 @@ async function writeKeys(deps: TierServiceDeps, request: WriteKeysRequest, { val
   if (call && deleted.length > 0)
     call.audit = { event: 'delete', details: { keys: deleted, ...(callers.length > 0 && { callers }) } };
   const absent: number[] = [];
-  const written = await concurrently(records, limits.batchConcurrencyMax, signal, async (record, index) => {
+  const written = await concurrently(records, callLimits.batchConcurrencyMax, signal, async (record, index) => {
     const cacheKey = cacheKeys[index];
     if (cacheKey === undefined) return writeAlias(deps, record, signal);
     refuseUnserved(deps, cacheKey);

@@ -5,7 +5,8 @@ import type { HandlerContext } from '@connectrpc/connect';
 import { concurrently } from '../../base/async/concurrently.js';
 import { toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import type { UploadValueRequest, ValueName, WriteValuesRequest } from '../../gen/cairn/v1/tier_service_pb.js';
 import { encodeCacheKey, nameOfKey } from '../../names/cache-key/cache-key.js';
 import { isAlias } from '../../names/cache-key/target.js';
@@ -24,9 +25,9 @@ import { untilAborted } from '../rpc/call/until-aborted.js';
 import { findLfsObjects, type RecordDeps, refuseUnserved } from './served-records.js';
 
 export async function writeValues(deps: RecordDeps, { values }: WriteValuesRequest, context: HandlerContext) {
-  refuseTooMany(values.length, limits.keyRecordsInResponseCountMax, 'values');
+  refuseTooMany(values.length, protocolLimits.keyRecordsInResponseCountMax, 'values');
   return {
-    values: await concurrently(values, limits.batchConcurrencyMax, context.signal, ({ name, content }) =>
+    values: await concurrently(values, callLimits.batchConcurrencyMax, context.signal, ({ name, content }) =>
       store(deps, name, onePiece(content), content.length, context),
     ),
   };
@@ -45,8 +46,8 @@ export async function uploadValue(
   const messages = untilAborted(requests, context.signal);
   const { value: first } = await messages.next();
   const size = first?.sizeBytes === undefined ? undefined : Number(first.sizeBytes);
-  if ((size ?? 0) > limits.blobBytesMax)
-    throw new CairnError('too_large', `a blob must not exceed ${limits.blobBytesMax} bytes`);
+  if ((size ?? 0) > protocolLimits.blobBytesMax)
+    throw new CairnError('too_large', `a blob must not exceed ${protocolLimits.blobBytesMax} bytes`);
   async function* pieces() {
     let [length, isComplete] = [0, false];
     for await (const { data, isLast } of messages) {

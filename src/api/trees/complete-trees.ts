@@ -4,10 +4,12 @@
 import type { StatOptions } from '../../base/blob-store.js';
 import { boundedMap } from '../../base/bounded-map.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
+
+/** Size of the cache of trees known to be complete. */
+export const completeTreesCountMax = 1024;
 
 export class CompleteTrees {
-  readonly #complete = boundedMap<string, true>(limits.completeTreesCountMax);
+  readonly #complete = boundedMap<string, true>(completeTreesCountMax);
   #deletedCount: number;
 
   /** `deletedCount` must change whenever the store loses a blob, no later than the blob becomes invisible. */

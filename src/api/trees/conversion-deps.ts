@@ -1,13 +1,15 @@
 // What the conversions between a folder of files and a tree have in common.
 
 import type { BlobStore } from '../../base/blob-store.js';
-import { limits } from '../../base/limits.js';
 import type { WriteRules } from '../../base/namespace.js';
 import { ManifestReader } from '../../format/chunk/manifest-reader.js';
 import { type FileInfo, manifestOfFile } from '../../names/file/file-info.js';
 import type { FileService } from '../../names/file/file-service.js';
 import type { TreeNames } from '../../names/tree/tree-names.js';
 import type { Savings } from '../../savings/savings.js';
+
+/** A converted file with more chunks shares them only once its blob is cold. */
+const convertedFileChunksCountMax = 500_000;
 
 export interface ConversionDeps {
   readonly store: BlobStore;
@@ -23,7 +25,7 @@ export interface ConversionDeps {
 /** The sizes of a file's chunks. Empty if there are too many, which leaves the sharing to the background pass. */
 export async function chunkLengths(store: BlobStore, file: FileInfo): Promise<number[]> {
   const lengths: number[] = [];
-  if (file.chunkCount > limits.convertedFileChunksCountMax) return lengths;
+  if (file.chunkCount > convertedFileChunksCountMax) return lengths;
   for await (const { digest } of new ManifestReader(store, manifestOfFile(file)).chunksFrom(0))
     lengths.push(digest.size);
   return lengths;

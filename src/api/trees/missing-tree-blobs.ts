@@ -4,7 +4,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BlobStore, StatOptions } from '../../base/blob-store.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
 import type { NodeSource } from '../../format/tree/node-source.js';
 import { treeBlobs } from '../../format/tree/tree-blobs.js';
 import { callNodes } from './tree-nodes.js';
@@ -32,8 +32,8 @@ export async function* missingTreeBlobs(
   };
   for await (const { missingNodes, files } of treeBlobs(nodes, root)) {
     yield* missingNodes;
-    for (let start = 0; start < files.length; start += limits.lookupSliceCountMax) {
-      const slice = files.slice(start, start + limits.lookupSliceCountMax);
+    for (let start = 0; start < files.length; start += callLimits.lookupSliceCountMax) {
+      const slice = files.slice(start, start + callLimits.lookupSliceCountMax);
       const hashes = slice.map(({ hash }) => hash);
       const stats = await store.stat(hashes, reliance);
       yield* slice.filter(({ size }, index) => stats[index]?.size !== size);

@@ -6,7 +6,9 @@ import { inBatches } from '../../base/async/in-batches.js';
 import { blobPieces } from '../../base/blob-pieces.js';
 import { type BlobHash, type Digest, hashesEqual } from '../../base/digest.js';
 import { CairnError, lostContent } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
+import { fileLimits } from '../../base/limits/file.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { overwriteRefusal, rowCost } from '../../base/namespace.js';
 import type { Writer } from '../../base/writer.js';
 import type { FileItem, TreeItem } from '../../format/tree/tree-item.js';
@@ -16,6 +18,9 @@ import { checkFolder, nameInFolder } from '../../names/file/file-name.js';
 import { type ConversionDeps, chunkLengths } from './conversion-deps.js';
 import { refuseIncomplete } from './refuse-incomplete.js';
 import { callNodes } from './tree-nodes.js';
+
+/** Symbolic links and empty directories that are listed after opening a tree as files. */
+const skippedPathsListedCountMax = 100;
 
 export interface TreeOpening {
   readonly tree: BlobHash;
@@ -51,13 +56,13 @@ export async function openTree(deps: ConversionDeps, request: TreeOpening): Prom
     const reader = await TreeReader.open(callNodes(deps.store, signal), tree, request.treeName);
     await refuseIncomplete(deps, tree, signal);
     const result = await checkOpening(deps, request, reader);
-    for await (const items of inBatches(reader.items(), limits.batchFilesCountMax)) {
+    for await (const items of inBatches(reader.items(), callLimits.batchFilesCountMax)) {
       const changes = await changesOf(deps, request, items);
       const write = (change: Change) => writeFile(deps, request, change);
-      await concurrently(changes.filter(isSmall), limits.batchFilesInFlightCountMax, signal, write);
+      await concurrently(changes.filter(isSmall), callLimits.batchFilesInFlightCountMax, signal, write);
       await concurrently(
         changes.filter((change) => !isSmall(change)),
-        limits.convertedFilesConcurrencyMax,
+        fileLimits.convertedFilesConcurrencyMax,
         signal,
         write,
       );
@@ -68,15 +73,15 @@ export async function openTree(deps: ConversionDeps, request: TreeOpening): Prom
   }
 }
 
-const isSmall = ({ digest }: Change) => digest.size <= limits.packedBlobBytesMax;
+const isSmall = ({ digest }: Change) => digest.size <= storeLimits.packedBlobBytesMax;
 
 async function checkOpening(deps: ConversionDeps, request: TreeOpening, reader: TreeReader): Promise<OpenedTree> {
   const skippedPaths: string[] = [];
   let [skipped, bytes] = [0, 0];
-  for await (const items of inBatches(reader.items(), limits.batchFilesCountMax)) {
+  for await (const items of inBatches(reader.items(), callLimits.batchFilesCountMax)) {
     for (const { digest } of await changesOf(deps, request, items)) bytes += rowCost(digest.size);
     for (const { kind, path } of items) {
-      if (kind !== 'file' && ++skipped <= limits.skippedPathsListedCountMax) skippedPaths.push(path);
+      if (kind !== 'file' && ++skipped <= skippedPathsListedCountMax) skippedPaths.push(path);
     }
   }
   if (bytes > 0) await deps.rules.checkQuota(request.prefix, bytes);
@@ -100,7 +105,7 @@ async function changesOf(
     throw new CairnError('already_exists', `the file ${JSON.stringify(name)} exists with other content, or is damaged`);
   };
   const wanted = items.filter((item) => item.kind === 'file');
-  return (await concurrently(wanted, limits.fileDigestsConcurrencyMax, signal, changeOf)).flat();
+  return (await concurrently(wanted, fileLimits.fileDigestsConcurrencyMax, signal, changeOf)).flat();
 }
 
 async function writeFile(deps: ConversionDeps, request: TreeOpening, change: Change): Promise<void> {

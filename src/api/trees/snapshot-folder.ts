@@ -8,7 +8,9 @@ import { concurrently } from '../../base/async/concurrently.js';
 import { TaskGroup } from '../../base/async/task-group.js';
 import { type Digest, hashKey } from '../../base/digest.js';
 import { CairnError, damagedContent, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
+import { fileLimits } from '../../base/limits/file.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import type { Writer } from '../../base/writer.js';
 import { buildTree, type TreeRoot } from '../../format/tree/build-tree.js';
 import { FolderPaths } from '../../format/tree/folder-paths.js';
@@ -66,10 +68,10 @@ async function checkSnapshot(
   for await (const page of files.scan({ prefix, signal })) {
     for (const file of page) {
       paths.pathOf(file.name);
-      if (file.size > limits.blobBytesMax) {
+      if (file.size > protocolLimits.blobBytesMax) {
         throw new CairnError(
           'too_large',
-          `the file ${JSON.stringify(file.name)} exceeds the ${limits.blobBytesMax} bytes that a tree allows`,
+          `the file ${JSON.stringify(file.name)} exceeds the ${protocolLimits.blobBytesMax} bytes that a tree allows`,
         );
       }
       bytes += file.size;
@@ -79,7 +81,7 @@ async function checkSnapshot(
 }
 
 async function storeTree(deps: ConversionDeps, request: FolderSnapshot): Promise<TreeRoot> {
-  const writes = new TaskGroup(limits.batchConcurrencyMax);
+  const writes = new TaskGroup(callLimits.batchConcurrencyMax);
   const write = async (digest: Digest, bytes: Uint8Array) => {
     const [result] = await deps.store.writeMany([{ digest, bytes }], { collectable: true, areVerified: true });
     if (result instanceof CairnError) throw result;
@@ -109,7 +111,7 @@ async function* itemsOf(deps: ConversionDeps, { prefix, signal }: FolderSnapshot
 /** Returns the digest of each file, once its blob exists and is held. */
 async function storeContents(deps: ConversionDeps, page: readonly FileInfo[], signal: AbortSignal): Promise<Digest[]> {
   const { files, store } = deps;
-  const digests = await concurrently(page, limits.fileDigestsConcurrencyMax, signal, (file) =>
+  const digests = await concurrently(page, fileLimits.fileDigestsConcurrencyMax, signal, (file) =>
     files.digests.of(file, signal).catch((error) => explainFailure(deps, file, error)),
   );
   const found = await store.stat(
@@ -118,7 +120,7 @@ async function storeContents(deps: ConversionDeps, page: readonly FileInfo[], si
   );
   const missing = new Map<string, number>();
   for (const [index, { hash }] of digests.entries()) if (found[index] === undefined) missing.set(hashKey(hash), index);
-  await concurrently([...missing.values()], limits.convertedFilesConcurrencyMax, signal, (index) =>
+  await concurrently([...missing.values()], fileLimits.convertedFilesConcurrencyMax, signal, (index) =>
     storeContent(deps, page[index]!, digests[index]!, signal).catch((error) =>
       explainFailure(deps, page[index]!, error),
     ),

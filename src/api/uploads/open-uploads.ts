@@ -8,8 +8,14 @@ import { Semaphore } from '../../base/async/semaphore.js';
 import type { WriteResult } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { fileLimits } from '../../base/limits/file.js';
 import type { ByteRange } from '../../base/range.js';
+
+/** Interrupted uploads that each thread keeps open, and how long one waits. */
+export const openUploadsCountMax = 128;
+const openUploadIdleMilliseconds = 120_000;
+/** After a longer pause, a resumed upload counts as interrupted again. */
+const resumedUploadPauseMillisecondsMax = 10_000;
 
 interface UploadStatus {
   readonly receivedBytes: number;
@@ -130,7 +136,7 @@ export class OpenUploads implements UploadHolder {
     feed: (upload: OpenUpload) => Promise<T>,
   ): Promise<T> | undefined {
     const replaced = this.#entries.get(name);
-    const isRefused = replaced ? replaced.state !== 'idle' : this.#entries.size >= limits.openUploadsCountMax;
+    const isRefused = replaced ? replaced.state !== 'idle' : this.#entries.size >= openUploadsCountMax;
     if (isRefused || this.#isClosed) return undefined;
     replaced?.upload.cancel();
     const entry: Entry = { upload: new OpenUpload(write, this.clock), state: 'in first call', cancelExpiry() {} };
@@ -148,7 +154,7 @@ export class OpenUploads implements UploadHolder {
     entry.state = 'idle';
     // An upload that is too large to keep waits only for its client's immediate retry.
     const fits = entry.upload.receivedBytes <= this.idleBytesMax;
-    const lifetime = fits ? limits.openUploadIdleMilliseconds : limits.resumedUploadPauseMillisecondsMax;
+    const lifetime = fits ? openUploadIdleMilliseconds : resumedUploadPauseMillisecondsMax;
     entry.cancelExpiry = this.clock.after(lifetime, () => entry.upload.cancel());
     this.#cancelExcess(fits ? undefined : entry.upload);
   }
@@ -167,7 +173,7 @@ export class OpenUploads implements UploadHolder {
     const entry = this.#entries.get(name);
     if (entry === undefined) return undefined;
     const { receivedBytes, movedAt } = entry.upload;
-    const hasStalled = this.clock.monotonic() - movedAt >= limits.uploadStalledMilliseconds;
+    const hasStalled = this.clock.monotonic() - movedAt >= fileLimits.uploadStalledMilliseconds;
     return { receivedBytes, wasInterrupted: entry.state !== 'in first call' || hasStalled };
   }
 
@@ -189,7 +195,7 @@ export class OpenUploads implements UploadHolder {
     if (entry.state === 'in first call' || entry.state === 'committing') return entry;
     entry.state = 'resumed';
     entry.cancelExpiry();
-    entry.cancelExpiry = this.clock.after(limits.resumedUploadPauseMillisecondsMax, () => this.#setIdle(name, entry));
+    entry.cancelExpiry = this.clock.after(resumedUploadPauseMillisecondsMax, () => this.#setIdle(name, entry));
     return entry;
   }
 

@@ -4,10 +4,14 @@
 import type { BlobSource, BlobStore, WriteOptions, WriteResult } from '../../base/blob-store.js';
 import { type Digest, hashHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { gatewayLimits } from '../../base/limits/gateway.js';
+import { mib } from '../../base/units.js';
 import type { Principal } from '../auth/principal.js';
 import { quotaOfCaller } from '../auth/write-quota.js';
 import { type FedUpload, feedUpload, resumeUpload, type Uploads } from './open-uploads.js';
+
+/** From this progress, an interrupted upload is offered to a caller that starts again. That costs two round trips. */
+const offeredUploadBytesMin = 2 * mib;
 
 export interface ResumableWriteDeps {
   readonly store: BlobStore;
@@ -60,7 +64,7 @@ export async function writeResumable(
   const { digest, start, collectable, copiesMin } = options;
   const write = (bytes: BlobSource, signal: AbortSignal | undefined) =>
     store.write(bytes, { expect: digest, signal, collectable, copiesMin, quota: quotaOfCaller(options.principal) });
-  if (uploads === undefined || digest.size < limits.resumableBlobBytesMin) {
+  if (uploads === undefined || digest.size < gatewayLimits.resumableBlobBytesMin) {
     if (start) throw new CairnError('out_of_range', 'this upload cannot be resumed: send the whole blob');
     return write(source, options.signal);
   }
@@ -73,7 +77,7 @@ export async function writeResumable(
   };
   if (start) return feed(await resumeUpload(uploads.all, name, start));
   const earlier = start === undefined ? await uploads.all.status(name) : undefined;
-  if (earlier?.wasInterrupted && earlier.receivedBytes >= limits.offeredUploadBytesMin) {
+  if (earlier?.wasInterrupted && earlier.receivedBytes >= offeredUploadBytesMin) {
     throw new CairnError('conflict', 'an interrupted upload of this blob is open: get its offset, and resume it');
   }
   return uploads.own.begin(name, write, feed) ?? write(source, options.signal);

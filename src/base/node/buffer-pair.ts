@@ -1,6 +1,7 @@
 // Double buffering for a reader that is done with piece N when it requests piece N + 2.
 
-import { limits } from '../limits.js';
+import { memoryLimits } from '../limits/memory.js';
+import { storeLimits } from '../limits/store.js';
 import type { ByteRange } from '../range.js';
 import type { BufferScope } from './buffer-scope.js';
 
@@ -15,7 +16,7 @@ export class BufferPair {
    * follow, because a stream accepts a short write before it has sent it.
    */
   scratchFor(range: ByteRange, size: number, isLast = false): Uint8Array | undefined {
-    if (range.end - range.start < limits.firstReadBytes && !isLast) return undefined;
+    if (range.end - range.start < memoryLimits.firstReadBytes && !isLast) return undefined;
     const length = scratchBytes(range, size);
     const done = this.#done;
     const isEnough = done !== undefined && done.length >= length;
@@ -36,10 +37,10 @@ export class BufferPair {
 
 /** The length of all blocks that the range touches in a blob of this size. */
 export function scratchBytes({ start, end }: ByteRange, size: number): number {
-  return Math.min(blockStart(end + limits.blockBytes - 1), size) - blockStart(start);
+  return Math.min(blockStart(end + storeLimits.blockBytes - 1), size) - blockStart(start);
 }
 
 /** Start of the block that contains a position. */
 export function blockStart(position: number): number {
-  return position - (position % limits.blockBytes);
+  return position - (position % storeLimits.blockBytes);
 }

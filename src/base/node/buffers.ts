@@ -9,8 +9,13 @@
 // second return throws, and `unreturnedBuffers` lists the leaks.
 
 import { assert } from '../errors.js';
-import { limits } from '../limits.js';
+import { memoryLimits } from '../limits/memory.js';
 import { smallBytes } from '../small-bytes.js';
+import { mib } from '../units.js';
+
+/** What the pool of each thread keeps for reuse. It frees the rest. */
+export const idleBuffersBytesMax = 12 * mib;
+const idleBuffersCountMax = 256;
 
 /** Missing in Node 20. */
 type Transferable = ArrayBuffer & { transferToFixedLength?(length?: number): ArrayBuffer };
@@ -26,7 +31,7 @@ const poison = 0xdb;
 /** Returns `length` arbitrary bytes. The owner must later pass this same array, not a view of it. */
 export function takeBuffer(length: number): Uint8Array {
   const buffer =
-    length < limits.pooledBufferBytesMin ? smallBytes(length) : new Uint8Array(memoryFor(length), 0, length);
+    length < memoryLimits.pooledBufferBytesMin ? smallBytes(length) : new Uint8Array(memoryFor(length), 0, length);
   ledger?.set(buffer, new Error(`a buffer of ${length} bytes was never returned`));
   return buffer;
 }
@@ -46,12 +51,12 @@ function memoryFor(length: number): ArrayBuffer {
 export function returnBuffer(buffer: Uint8Array): void {
   abandonBuffer(buffer);
   if (ledger !== undefined) buffer.fill(poison);
-  if (buffer.length < limits.pooledBufferBytesMin) return;
+  if (buffer.length < memoryLimits.pooledBufferBytesMin) return;
   const returned = buffer.buffer as Transferable;
   const memory = returned.transferToFixedLength?.() ?? returned;
   idle.push(memory);
   idleBytes += memory.byteLength;
-  while (idleBytes > limits.idleBuffersBytesMax || idle.length > limits.idleBuffersCountMax) {
+  while (idleBytes > idleBuffersBytesMax || idle.length > idleBuffersCountMax) {
     const oldest = idle.shift()!;
     idleBytes -= oldest.byteLength;
     free(oldest);
@@ -78,7 +83,7 @@ export async function withBuffer<T>(length: number, use: (buffer: Uint8Array) =>
  * one, or for a view of a larger one, whose other parts may have other owners.
  */
 export function freeBuffer({ buffer, length }: Uint8Array): void {
-  if (length >= limits.freedBufferBytesMin && length === buffer.byteLength) free(buffer as ArrayBuffer);
+  if (length >= memoryLimits.freedBufferBytesMin && length === buffer.byteLength) free(buffer as ArrayBuffer);
 }
 
 let closedPort: InstanceType<typeof MessageChannel>['port1'] | undefined;

@@ -1,7 +1,7 @@
 // Joins pieces in pooled memory. Its capacity follows the bytes that have arrived, so a sender cannot reserve memory by
 // declaring a length.
 
-import { limits } from '../limits.js';
+import { memoryLimits } from '../limits/memory.js';
 import { returnBuffer, takeBuffer } from './buffers.js';
 
 const noBytes = new Uint8Array(0);
@@ -22,7 +22,7 @@ export class GrowingBuffer {
     const needed = this.length + piece.length;
     if (this.#buffer === undefined || needed > this.#buffer.length) {
       let capacity = Math.max(needed, lengthMax);
-      while (capacity / 4 >= Math.max(needed, limits.pooledBufferBytesMin)) capacity = Math.ceil(capacity / 4);
+      while (capacity / 4 >= Math.max(needed, memoryLimits.pooledBufferBytesMin)) capacity = Math.ceil(capacity / 4);
       const grown = takeBuffer(capacity);
       if (this.#buffer !== undefined) {
         grown.set(this.bytes);

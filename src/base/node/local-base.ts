@@ -2,7 +2,8 @@
 // never trusted, so any file that cannot be used just means a full download.
 
 import { constants, type FileHandle, open, stat } from 'node:fs/promises';
-import { limits } from '../limits.js';
+import { clientLimits } from '../limits/client.js';
+import { transferLimits } from '../limits/transfer.js';
 
 /** A path, or a file that the caller has opened and will close. */
 export type LocalFile = string | Pick<FileHandle, 'read' | 'stat'>;
@@ -16,7 +17,7 @@ export interface LocalBase {
 
 /** Returns undefined unless the file is regular and readable, and both it and the download are large enough. */
 export async function openLocalBase(file: LocalFile, downloadBytes: number): Promise<LocalBase | undefined> {
-  if (downloadBytes <= limits.batchedBlobBytesMax) return undefined;
+  if (downloadBytes <= clientLimits.batchedBlobBytesMax) return undefined;
   if (typeof file !== 'string') return baseOver(file, downloadBytes, async () => {});
   // Opening a device can have side effects, and opening a FIFO can block.
   if (!(await stat(file).catch(() => undefined))?.isFile()) return undefined;
@@ -32,7 +33,7 @@ async function baseOver(
   close: () => Promise<void>,
 ): Promise<LocalBase | undefined> {
   const stats = await file.stat().catch(() => undefined);
-  if (!stats?.isFile() || stats.size * limits.deltaRatioMax < downloadBytes) return undefined;
+  if (!stats?.isFile() || stats.size * transferLimits.deltaRatioMax < downloadBytes) return undefined;
   return {
     size: stats.size,
     async read(start, length) {

@@ -3,7 +3,10 @@
 // ignored.
 
 import type { CairnError } from '../errors.js';
-import { limits } from '../limits.js';
+import { storeLimits } from '../limits/store.js';
+import { kib } from '../units.js';
+
+const partHeaderBytesMax = 8 * kib;
 
 export interface Part {
   /** Keyed by lower-case name. If a header is repeated, the last one wins. */
@@ -53,11 +56,11 @@ export class MultipartReader {
     const headers = await this.#readHead();
     this.#isInside = true;
     let end = this.#bytes.indexOf(this.#delimiter);
-    if (prefersWhole && end < 0 && this.#bytes.length <= limits.packedBlobBytesMax) {
+    if (prefersWhole && end < 0 && this.#bytes.length <= storeLimits.packedBlobBytesMax) {
       await this.#more();
       end = this.#bytes.indexOf(this.#delimiter);
     }
-    const whole = end < 0 || end > limits.packedBlobBytesMax ? undefined : this.#take(end);
+    const whole = end < 0 || end > storeLimits.packedBlobBytesMax ? undefined : this.#take(end);
     return { headers, whole, body: this.#read(whole) };
   }
 
@@ -110,12 +113,12 @@ export class MultipartReader {
 
   async #readHead(): Promise<Map<string, string>> {
     let end = this.#bytes.indexOf(headEnd);
-    while (end < 0 && this.#bytes.length <= limits.partHeaderBytesMax) {
+    while (end < 0 && this.#bytes.length <= partHeaderBytesMax) {
       await this.#more();
       end = this.#bytes.indexOf(headEnd);
     }
-    if (end < 0 || end > limits.partHeaderBytesMax) {
-      throw this.#malformed(`the headers of a part exceed ${limits.partHeaderBytesMax} bytes`);
+    if (end < 0 || end > partHeaderBytesMax) {
+      throw this.#malformed(`the headers of a part exceed ${partHeaderBytesMax} bytes`);
     }
     const head = this.#bytes.toString('utf8', 0, end);
     this.#bytes = this.#bytes.subarray(end + headEnd.length);

@@ -6,7 +6,8 @@ import type { ByteBudget } from '../async/byte-budget.js';
 import { Interruptible, throwIfCanceled } from '../async/interruptible.js';
 import type { BlobSource, WriteOptions } from '../blob-store.js';
 import { CairnError } from '../errors.js';
-import { limits } from '../limits.js';
+import { memoryLimits } from '../limits/memory.js';
+import { storeLimits } from '../limits/store.js';
 import { withBuffer } from './buffers.js';
 
 export class WholeBlobs {
@@ -22,11 +23,12 @@ export class WholeBlobs {
     { size, signal }: Pick<WriteOptions, 'size' | 'signal'>,
     use: (bytes: Uint8Array) => Promise<T>,
   ): Promise<T> | undefined {
-    if (source instanceof Uint8Array) return source.length <= limits.packableBlobBytesMax ? use(source) : undefined;
-    if (size === undefined || size > limits.packableBlobBytesMax) return undefined;
+    if (source instanceof Uint8Array)
+      return source.length <= storeLimits.packableBlobBytesMax ? use(source) : undefined;
+    if (size === undefined || size > storeLimits.packableBlobBytesMax) return undefined;
     const receive = () => withBuffer(size, (buffer) => readWhole(source, buffer, signal).then(use));
-    if (size <= limits.spoolBufferBytes) return receive();
-    if (!this.budget?.take(size, limits.unprovenBudgetBytes)) return undefined;
+    if (size <= storeLimits.spoolBufferBytes) return receive();
+    if (!this.budget?.take(size, memoryLimits.unprovenBudgetBytes)) return undefined;
     return receive().finally(() => this.budget!.give(size));
   }
 }

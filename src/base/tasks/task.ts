@@ -5,9 +5,20 @@ import { deferred } from '../async/deferred.js';
 import { throwIfCanceled } from '../async/interruptible.js';
 import { type Clock, nextTurn, sleep } from '../clock.js';
 import { CairnError, isError } from '../errors.js';
-import { limits } from '../limits.js';
+import { taskLimits } from '../limits/task.js';
 import type { BackgroundTime } from './background-time.js';
 import type { TaskState, TaskStatus } from './task-status.js';
+
+/** Length of one slice of background work. */
+export const backgroundSliceMilliseconds = 4;
+/** The longest pause between two slices, and the same for work whose result is wanted soon. */
+export const backgroundPauseMillisecondsMax = 200;
+export const backgroundShortPauseMillisecondsMax = 20;
+/** A task is failing when this many runs in a row have failed, over at least this time. */
+const taskFailuresCountMin = 3;
+export const taskFailingMilliseconds = 5 * 60_000;
+/** A task is behind when its backlog has been above its limit for this long without shrinking. */
+export const taskBehindMilliseconds = 5 * 60_000;
 
 export interface TaskSpec {
   /** A stable name for operators and metrics. docs/reference/tasks.md lists them all. */
@@ -160,7 +171,7 @@ export class Task {
     return async () => {
       this.progress();
       const worked = this.#progressAt - since;
-      if (worked >= limits.backgroundSliceMilliseconds) {
+      if (worked >= backgroundSliceMilliseconds) {
         resting ??= this.#restAfterSlice(worked, typeof urgency === 'string' ? urgency : urgency()).then(() => {
           since = clock.monotonic();
           resting = undefined;
@@ -237,10 +248,10 @@ export class Task {
   #state(): TaskState {
     const now = this.deps.clock.monotonic();
     const isRunning = this.#running !== undefined;
-    if (isRunning && this.#waitsCount === 0 && now - this.#progressAt >= limits.taskStalledMilliseconds)
+    if (isRunning && this.#waitsCount === 0 && now - this.#progressAt >= taskLimits.taskStalledMilliseconds)
       return 'stalled';
     if (this.#keepsFailing()) return 'failing';
-    if (now - (this.#excess?.since ?? now) >= limits.taskBehindMilliseconds) return 'behind';
+    if (now - (this.#excess?.since ?? now) >= taskBehindMilliseconds) return 'behind';
     if (isRunning) return 'running';
     return this.isRetrying ? 'retrying' : 'idle';
   }
@@ -250,8 +261,8 @@ export class Task {
     const { count, firstAt, lastAt } = this.#streak;
     // A retry that gets well beyond the failed run has probably passed the cause, and may take hours to end.
     const progressed = this.#hasFailed ? 0 : this.#progressAt - (this.#running?.since ?? never);
-    if (progressed > this.#lastRun!.milliseconds + limits.taskRetryMilliseconds) return false;
-    return count >= limits.taskFailuresCountMin && lastAt - firstAt >= limits.taskFailingMilliseconds;
+    if (progressed > this.#lastRun!.milliseconds + taskLimits.taskRetryMilliseconds) return false;
+    return count >= taskFailuresCountMin && lastAt - firstAt >= taskFailingMilliseconds;
   }
 
   #sampleBacklog(): number | undefined {
@@ -340,15 +351,14 @@ export class Task {
     if (this.#isWokenDuringRun) return 0;
     if (this.#streak === undefined) return this.#interval();
     const { retryMilliseconds, retryMillisecondsMax } = this.spec;
-    const first = retryMilliseconds ?? Math.min(this.#interval(), limits.taskRetryMilliseconds);
+    const first = retryMilliseconds ?? Math.min(this.#interval(), taskLimits.taskRetryMilliseconds);
     if (retryMillisecondsMax === undefined) return first;
     return Math.min(retryMillisecondsMax, first * 2 ** (this.#streak.count - 1));
   }
 
   #restAfterSlice(worked: number, urgency: Urgency): Promise<void> {
     if (urgency === 'now' || this.isHurried) return new Promise((resolve) => nextTurn(resolve));
-    const restMax =
-      urgency === 'soon' ? limits.backgroundShortPauseMillisecondsMax : limits.backgroundPauseMillisecondsMax;
+    const restMax = urgency === 'soon' ? backgroundShortPauseMillisecondsMax : backgroundPauseMillisecondsMax;
     const rest = this.deps.time.restAfter(worked, restMax);
     return sleep(this.deps.clock, urgency === 'urgent' ? Math.min(worked, rest) : rest, this.signal);
   }

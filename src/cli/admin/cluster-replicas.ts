@@ -5,7 +5,7 @@ import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { sleep } from '../../base/clock.js';
 import { formatHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clusterLimits } from '../../base/limits/cluster.js';
 import { systemRandom } from '../../base/random.js';
 import { Nodes, noNode } from '../../cluster/nodes.js';
 import { settingsIn } from '../../cluster/settings.js';
@@ -27,6 +27,9 @@ import type { CommandContext } from '../command/command-context.js';
 import { blobsOf } from '../command/digest-argument.js';
 import { withFileClient } from '../command/with-service.js';
 import { count, formatBytes } from '../terminal/format.js';
+
+/** How often a command polls a drain that it waits for. */
+const drainCheckMilliseconds = 1000;
 
 interface PlacementView {
   readonly kv: KvStore;
@@ -56,7 +59,7 @@ async function withPlacement(
 export async function reportDrain(context: CommandContext, nodeId: string, wait: boolean): Promise<void> {
   const { clock, signal, log } = context;
   await withPlacement(context, async ({ deps: { map }, nodes, rows }) => {
-    for (let reported: number | undefined; ; await sleep(clock, limits.drainCheckMilliseconds, signal)) {
+    for (let reported: number | undefined; ; await sleep(clock, drainCheckMilliseconds, signal)) {
       throwIfCanceled(signal);
       const node = nodes.find(nodeId);
       if (node === undefined) throw noNode(nodeId);
@@ -161,8 +164,8 @@ export async function repairBlobs(context: CommandContext, digests: readonly str
   const blobs = await blobsOf(context, digests, (error, fields) => context.fail(error, fields));
   const sum = { whole: 0, mendedCopies: 0 };
   await withFileClient(context, async (client) => {
-    for (let start = 0; start < blobs.length; start += limits.recoveryChunksCountMax) {
-      const some = blobs.slice(start, start + limits.recoveryChunksCountMax);
+    for (let start = 0; start < blobs.length; start += clusterLimits.recoveryChunksCountMax) {
+      const some = blobs.slice(start, start + clusterLimits.recoveryChunksCountMax);
       const outcome = await client.recoverChunks(some, signal);
       sum.whole += outcome.verified_chunks;
       sum.mendedCopies += outcome.mended_copies;

@@ -3,7 +3,7 @@
 import { allDone } from '../../base/async/all-done.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { taskLimits } from '../../base/limits/task.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import { inRunsOf } from '../../client/transport/wire.js';
 
@@ -23,7 +23,7 @@ export async function* damagedAt(
     if (errorCode(error) !== 'unimplemented') throw error;
   }
   if (unlisted.length === 0 || (await (await client.cluster()).nodes({}, signal)).length < 2) return;
-  for (const run of inRunsOf(unlisted, limits.backupLookupsCountMax)) {
+  for (const run of inRunsOf(unlisted, taskLimits.backupLookupsCountMax)) {
     const results = await allDone(run.map(({ hash }) => isRecordedAt(client, hash, signal)));
     yield* run.filter((_, index) => results[index]);
   }

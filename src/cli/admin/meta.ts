@@ -3,7 +3,8 @@
 import type { Command } from 'commander';
 import { sleep } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
+import { mib } from '../../base/units.js';
 import { everyKey, prefixRange } from '../../meta/keys.js';
 import type { KeyRange, KvStatus, KvStore, WatchBatch } from '../../meta/kv.js';
 import { addClientCommand, type CommandContext } from '../command/command-context.js';
@@ -13,6 +14,9 @@ import { parseCount } from '../terminal/format.js';
 import { openText, readText } from '../terminal/read-lines.js';
 import { eventJson, itemJson, parseBytes, parseTxn, resultJson, showBytes } from './meta-text.js';
 import { exportLines, importFile } from './meta-transfer.js';
+
+/** Largest transaction in text form, where bytes may be Base64. */
+const kvInputBytesMax = 4 * mib;
 
 interface ReadFlags {
   readonly revision?: string;
@@ -93,7 +97,7 @@ export function addMetaCommand(program: Command): void {
     .argument('[file]', 'JSON file, or - for standard input', '-')
     .action(
       withKv(async (kv, { output }, file: string) => {
-        const { results, ...result } = await kv.txn(parseTxn(await readText(openText(file), limits.kvInputBytesMax)));
+        const { results, ...result } = await kv.txn(parseTxn(await readText(openText(file), kvInputBytesMax)));
         output.line(JSON.stringify({ ...result, results: results.map(resultJson) }));
       }),
     );
@@ -180,7 +184,7 @@ async function range(
       keysOnly,
       after,
       revision,
-      limit: Math.min(left, limits.kvPageCountMax),
+      limit: Math.min(left, metadataLimits.kvPageCountMax),
     });
     for (const item of page.items) {
       const line = keysOnly ? showBytes(item.key) : `${showBytes(item.key)}\t${showBytes(item.value)}`;
@@ -200,7 +204,7 @@ async function watch(kv: KvStore, context: CommandContext, keys: KeyRange, from:
   const { signal, clock, log } = context;
   const present = (await kv.status()).revision;
   let next = from === undefined ? present + 1 : parseCount(from, 'the revision');
-  for (let isConnected = true; ; await sleep(clock, limits.kvRetryMilliseconds.most, signal)) {
+  for (let isConnected = true; ; await sleep(clock, metadataLimits.kvRetryMilliseconds.most, signal)) {
     try {
       const options = { from: next, signal, endsWhenCutOff: true, tellsProgress: true };
       for await (const batch of kv.watch(keys, options)) {
@@ -270,8 +274,7 @@ async function readAll(input: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
   let bytes = 0;
   for await (const piece of input) {
     bytes += piece.length;
-    if (bytes > limits.kvInputBytesMax)
-      throw new CairnError('too_large', 'the value exceeds the transaction size limit');
+    if (bytes > kvInputBytesMax) throw new CairnError('too_large', 'the value exceeds the transaction size limit');
     pieces.push(piece);
   }
   return Buffer.concat(pieces);

@@ -4,7 +4,7 @@
 import { inBatches } from '../../base/async/in-batches.js';
 import { type BlobHash, type Digest, formatHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import type { Copied, CopyDeps } from '../../store/copy/copy-blobs.js';
 import { copyBlobs } from '../../store/copy/copy-blobs.js';
@@ -78,5 +78,5 @@ export async function checkCopied(from: CairnClient, to: CairnClient, signal: Ab
   return count;
 }
 
-const pagesOf = <T>(items: AsyncIterable<T>) => inBatches(items, limits.batchItemsCountMax);
+const pagesOf = <T>(items: AsyncIterable<T>) => inBatches(items, protocolLimits.batchItemsCountMax);
 const hashOf = ({ hash }: Digest): BlobHash => hash;

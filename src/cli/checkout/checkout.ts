@@ -7,7 +7,6 @@
 import type { Command } from 'commander';
 import { formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { type CheckoutContext, type CheckoutSum, checkoutInto } from '../../client/checkout/checkout-directory.js';
 import type { CheckoutFlags } from '../../client/checkout/checkout-guard.js';
 import type { ResolvedTree } from '../../client/services/named-tree-client.js';
@@ -17,6 +16,9 @@ import { addDeltaOption } from '../delta/delta-options.js';
 import { TransferMeter } from '../delta/transfer-meter.js';
 import { addExcludeOptions, type ExcludeFlags, readExcludes } from '../sync/exclude-options.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
+
+/** Paths that a checkout lists as left unchanged. Further ones are only counted. */
+const keptPathsShownCountMax = 100;
 
 type Flags = CheckoutFlags & ExcludeFlags;
 
@@ -71,7 +73,7 @@ async function checkoutAndReport(
     onWarning: (message) => log(`warning: ${message}`),
     onPreview: (path, action) => output.line(json ? JSON.stringify({ action, path }) : `${action} ${formatPath(path)}`),
     onKept: (path, isExcluded) => {
-      if (++keptCount > limits.keptPathsShownCountMax) return;
+      if (++keptCount > keptPathsShownCountMax) return;
       const why = isExcluded
         ? 'it is excluded or contains excluded entries; see --delete-excluded'
         : 'it was created or edited locally; --force replaces it';
@@ -79,7 +81,7 @@ async function checkoutAndReport(
     },
   };
   const sum = await checkoutInto(reporting, source, directory, flags, await readExcludes(flags));
-  const more = keptCount - limits.keptPathsShownCountMax;
+  const more = keptCount - keptPathsShownCountMax;
   if (more > 0) log(`${count(more, 'more entry was', 'more entries were')} not replaced`);
   return sum;
 }

@@ -3,13 +3,15 @@
 
 import { type BlobHash, type Digest, emptyDigest, hashHex, parseHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import { formatDigest, parseDigest } from '../terminal/format.js';
 
-const digitsMin = limits.digestDigitsCountMin;
+/** Shortest hex prefix accepted as an abbreviated digest, if it is unique. */
+const digestDigitsCountMin = 8;
+/** Candidates listed when a digest prefix is ambiguous. */
+const digestCandidatesCountMax = 10;
 
-export const digestHelp = `digest as blake3:<hex> or <hex>, or a unique prefix of at least ${digitsMin} digits`;
+export const digestHelp = `digest as blake3:<hex> or <hex>, or a unique prefix of at least ${digestDigitsCountMin} digits`;
 
 type Client = { readonly client: CairnClient; readonly signal: AbortSignal };
 
@@ -40,7 +42,7 @@ export async function blobsOf(
 /** Returns the blob with this prefix, if any. Throws `invalid_argument` if the prefix is ambiguous. */
 async function findByDigits({ client, signal }: Client, digits: string): Promise<BlobHash | undefined> {
   const found: Digest[] = [];
-  const firstCount = limits.digestCandidatesCountMax + 1;
+  const firstCount = digestCandidatesCountMax + 1;
   try {
     for await (const digest of client.list({ after: hashBefore(digits), firstCount, signal })) {
       if (!hashHex(digest.hash).startsWith(digits)) break;
@@ -56,7 +58,7 @@ async function findByDigits({ client, signal }: Client, digits: string): Promise
   // The empty blob always exists but is never listed.
   if (hashHex(emptyDigest.hash).startsWith(digits)) found.push(emptyDigest);
   if (found.length <= 1) return found[0]?.hash;
-  const shown = found.slice(0, limits.digestCandidatesCountMax).map(formatDigest);
+  const shown = found.slice(0, digestCandidatesCountMax).map(formatDigest);
   if (found.length > shown.length) shown.push('and more');
   throw new CairnError('invalid_argument', `the prefix ${digits} is ambiguous:\n  ${shown.join('\n  ')}`);
 }
@@ -83,10 +85,10 @@ function parse(text: string): BlobHash | string {
   } catch (cause) {
     throw new CairnError('invalid_argument', (cause as Error).message, { cause, subject });
   }
-  if (digits.length >= digitsMin) return digits;
+  if (digits.length >= digestDigitsCountMin) return digits;
   throw new CairnError(
     'invalid_argument',
-    `${JSON.stringify(text)} is too short: a digest prefix needs at least ${digitsMin} digits`,
+    `${JSON.stringify(text)} is too short: a digest prefix needs at least ${digestDigitsCountMin} digits`,
     { subject },
   );
 }

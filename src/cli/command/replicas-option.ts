@@ -2,7 +2,7 @@
 
 import { type Command, Option } from 'commander';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clusterLimits } from '../../base/limits/cluster.js';
 import { parseCount } from '../terminal/format.js';
 import { addRenamedOption } from './help.js';
 
@@ -18,9 +18,9 @@ export function addReplicasOption(command: Command): Command {
 /** Undefined if the option is not given. Throws `invalid_argument` above the maximum replication factor. */
 export function minReplicasOf({ minReplicas }: ReplicasFlags): number | undefined {
   const wanted = minReplicas === undefined ? undefined : parseCount(minReplicas, '--min-replicas');
-  if (wanted === undefined || wanted <= limits.replicasCountMax) return wanted;
+  if (wanted === undefined || wanted <= clusterLimits.replicasCountMax) return wanted;
   throw new CairnError(
     'invalid_argument',
-    `a blob has at most ${limits.replicasCountMax} replicas, not ${minReplicas}`,
+    `a blob has at most ${clusterLimits.replicasCountMax} replicas, not ${minReplicas}`,
   );
 }

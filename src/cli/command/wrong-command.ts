@@ -3,7 +3,7 @@
 
 import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { commandLimits } from '../../base/limits/command.js';
 import { commandName } from '../../base/node/command-name.js';
 import { shellWord } from '../../base/shell-word.js';
 import { treeSource } from '../../client/blobs/tree-source.js';
@@ -67,7 +67,7 @@ export async function suggestCommands(
   const client = connect(urls, { ...options, retryCount: 0 });
   const files = new FileClient({ addresses: urls, ...options, retryCount: 0 });
   const timeout = new AbortController();
-  const cancelTimeout = systemClock.after(limits.unreadyStatusMillisecondsMax, () => timeout.abort());
+  const cancelTimeout = systemClock.after(commandLimits.unreadyStatusMillisecondsMax, () => timeout.abort());
   const signal = AbortSignal.any([canceled, timeout.signal]);
   const find: Record<Kind, () => Promise<unknown>> = {
     file: () => files.find(argument),

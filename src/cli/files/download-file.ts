@@ -5,13 +5,17 @@
 import type { FileHandle } from 'node:fs/promises';
 import { type Digest, formatHash, hashesEqual, hashHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { commandLimits } from '../../base/limits/command.js';
 import type { ByteRange } from '../../base/range.js';
+import { mib } from '../../base/units.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import { hashFile } from '../../client/local/hash-file.js';
 import { writeDownload } from '../../client/local/write-download.js';
 import { type FileWork, writeWhole } from '../terminal/write-whole.js';
 import { missingRanges } from './missing-ranges.js';
+
+/** Smallest blob whose interrupted download leaves a file for the next run. */
+const resumableDownloadBytesMin = mib;
 
 export interface FileDownload {
   readonly client: CairnClient;
@@ -31,7 +35,7 @@ export interface FileDownload {
 export function downloadToFile(download: FileDownload): Promise<void> {
   const { digest, range, path, jobs, verify } = download;
   const isWhole = range.start === 0 && range.end === digest.size;
-  const isResumable = isWhole && digest.size >= limits.resumableDownloadBytesMin;
+  const isResumable = isWhole && digest.size >= resumableDownloadBytesMin;
   const work: FileWork = async (file, temporary, stopResuming) => {
     try {
       if (isResumable && (await continueFile(download, file, temporary))) return;
@@ -72,7 +76,10 @@ async function hasDigest(path: string, { hash }: Digest): Promise<boolean> {
 function* partsOf(ranges: readonly ByteRange[]): Generator<ByteRange> {
   for (const range of ranges) {
     for (let { start } = range; start < range.end; ) {
-      const end = Math.min(start - (start % limits.downloadPartBytes) + limits.downloadPartBytes, range.end);
+      const end = Math.min(
+        start - (start % commandLimits.downloadPartBytes) + commandLimits.downloadPartBytes,
+        range.end,
+      );
       yield { start, end };
       start = end;
     }

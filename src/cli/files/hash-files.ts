@@ -9,11 +9,14 @@ import { inBatches } from '../../base/async/in-batches.js';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { type Digest, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { commandLimits } from '../../base/limits/command.js';
 import { commandName } from '../../base/node/command-name.js';
 import { ownFile } from '../../base/node/own-file.js';
 import { unreadable } from '../../client/local/file-chunks.js';
 import { type HashOutcome, hashPaths } from './hash-worker.js';
+
+/** Up to this many files are hashed on the main thread, unless hashing threads are already running. */
+const mainThreadHashFilesCountMax = 16;
 
 /** A display name, and the path to read. */
 export interface NamedFile {
@@ -40,7 +43,7 @@ export interface HashOptions {
 type Checked<File> = { readonly file: File; readonly size: number; readonly error: CairnError | undefined };
 
 export class FileHasher {
-  readonly #threads = Math.min(availableParallelism(), limits.hashThreadsCountMax);
+  readonly #threads = Math.min(availableParallelism(), commandLimits.hashThreadsCountMax);
   #pool: Promise<Piscina<readonly string[], HashOutcome[]>> | undefined;
   #tasksCount = 0;
 
@@ -54,7 +57,7 @@ export class FileHasher {
       const hashed = this.#run(task, signal);
       hashed.catch(() => {});
       ahead.push(hashed);
-      if (ahead.length >= this.#threads * limits.hashTasksAheadCountMax) yield* await ahead.shift()!;
+      if (ahead.length >= this.#threads * commandLimits.hashTasksAheadCountMax) yield* await ahead.shift()!;
     }
     for (const hashed of ahead) yield* await hashed;
   }
@@ -89,7 +92,7 @@ export class FileHasher {
   /** Hashes a few small files inline, which is faster than starting a thread. So is a first file of any size. */
   async #hashPaths(paths: string[], bytes: number, signal: AbortSignal | undefined): Promise<HashOutcome[]> {
     const isFirstFile = this.#tasksCount++ === 0 && paths.length === 1;
-    const areSmall = paths.length <= limits.mainThreadHashFilesCountMax && bytes <= limits.mainThreadHashBytesMax;
+    const areSmall = paths.length <= mainThreadHashFilesCountMax && bytes <= commandLimits.mainThreadHashBytesMax;
     if (this.#pool === undefined && (areSmall || isFirstFile)) {
       const outcomes = await hashPaths(paths, signal);
       throwIfCanceled(signal);
@@ -109,17 +112,17 @@ export class FileHasher {
   ): AsyncGenerator<Checked<File>[]> {
     let task: Checked<File>[] = [];
     let bytes = 0;
-    for await (const run of inBatches(files, limits.hashTaskFilesCountMax)) {
+    for await (const run of inBatches(files, commandLimits.hashTaskFilesCountMax)) {
       for (const checked of await Promise.all(run.map(check))) {
         onFound?.(checked.size);
-        if (checked.size > limits.hashTaskFileBytesMax && task.length > 0) {
+        if (checked.size > commandLimits.hashTaskFileBytesMax && task.length > 0) {
           yield task;
           task = [];
           bytes = 0;
         }
         task.push(checked);
         bytes += checked.size;
-        if (bytes < limits.hashTaskBytesMax && checked.size <= limits.hashTaskFileBytesMax) continue;
+        if (bytes < commandLimits.hashTaskBytesMax && checked.size <= commandLimits.hashTaskFileBytesMax) continue;
         yield task;
         task = [];
         bytes = 0;

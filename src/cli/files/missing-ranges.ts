@@ -4,16 +4,17 @@
 
 import type { FileHandle } from 'node:fs/promises';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
-import { limits } from '../../base/limits.js';
+import { commandLimits } from '../../base/limits/command.js';
+import { memoryLimits } from '../../base/limits/memory.js';
 import type { ByteRange } from '../../base/range.js';
 
 /** Returns sorted ranges within `size`, the size of the finished file. Adjacent ones are merged. */
 export async function missingRanges(file: FileHandle, size: number, signal: AbortSignal): Promise<ByteRange[]> {
   const { size: fileBytes } = await file.stat();
   const missing: ByteRange[] = [];
-  for (let start = 0; start < size; start += limits.downloadPartBytes) {
+  for (let start = 0; start < size; start += commandLimits.downloadPartBytes) {
     throwIfCanceled(signal);
-    const end = Math.min(start + limits.downloadPartBytes, size);
+    const end = Math.min(start + commandLimits.downloadPartBytes, size);
     const written = await endOfNonzero(file, { start, end: Math.min(end, fileBytes) });
     if (written < end) missing.push({ start: missing.at(-1)?.end === written ? missing.pop()!.start : written, end });
   }
@@ -22,8 +23,8 @@ export async function missingRanges(file: FileHandle, size: number, signal: Abor
 
 /** The offset after the range's last nonzero byte, or the range's start if it has none. */
 async function endOfNonzero(file: FileHandle, { start, end }: ByteRange): Promise<number> {
-  for (let to = end; to > start; to -= limits.firstReadBytes) {
-    const from = Math.max(start, to - limits.firstReadBytes);
+  for (let to = end; to > start; to -= memoryLimits.firstReadBytes) {
+    const from = Math.max(start, to - memoryLimits.firstReadBytes);
     const bytes = Buffer.alloc(to - from);
     await file.read(bytes, 0, bytes.length, from);
     if (!bytes.equals(Buffer.alloc(bytes.length))) return from + bytes.findLastIndex((byte) => byte !== 0) + 1;

@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 import { formatTime } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { fileLimits } from '../../base/limits/file.js';
 import type { FileClient } from '../../client/files/file-client.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { withFileClient } from '../command/with-service.js';
@@ -31,7 +31,7 @@ export function addUploadCommands(file: Command): void {
 }
 
 async function list(client: FileClient, { output, json }: CommandContext): Promise<void> {
-  const pageSize = limits.filesPageCountMax;
+  const pageSize = fileLimits.filesPageCountMax;
   for (let page = 1; ; page++) {
     const sessions = await client.listUploadSessions({ page, pageSize });
     for (const { uploadId, uploadedSize, fileSize, createdAt, fileName } of sessions) {

@@ -2,7 +2,8 @@
 
 import { formatHash, toHash } from '../../base/digest.js';
 import { type ErrorCode, errorCode, withMessage } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { kib, mib } from '../../base/units.js';
 import type { FileClient } from '../../client/files/file-client.js';
 import type { FileEntry } from '../../client/files/file-shapes.js';
 import { fatalTransferCodes } from '../../client/transport/error-codes.js';
@@ -11,6 +12,12 @@ import type { CommandContext } from '../command/command-context.js';
 import { hashPaths } from '../files/hash-worker.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
 import type { Progress } from '../terminal/progress.js';
+
+/** `file put -r` and `file get -r` batch the files up to this size, in requests of up to this size. */
+const batchedFileBytesMax = 256 * kib;
+const fileBatchBytesMax = 8 * mib;
+/** Files up to this size are batched too if the other side lacks them, since they have no base for a delta. */
+const batchedNewFileBytesMax = mib;
 
 export interface FilePair {
   readonly path: string;
@@ -31,7 +38,7 @@ const fatalCodes: readonly ErrorCode[] = [...fatalTransferCodes, 'no_node', 'too
 
 export class FolderTransfer {
   readonly #counts = { files: 0, bytes: 0, unchanged: 0, skipped: 0, failed: 0 };
-  readonly #requests = new TransferGroup(limits.fileConnectionsCount);
+  readonly #requests = new TransferGroup(clientLimits.fileConnectionsCount);
 
   private constructor(
     readonly client: FileClient,
@@ -89,13 +96,13 @@ export class FolderTransfer {
       const size = sizeOf(file);
       this.progress.expect(size);
       const isNew = file.stored === undefined || file.localSize === undefined;
-      if (size > (isNew ? limits.batchedNewFileBytesMax : limits.batchedFileBytesMax) || mayBatch?.(file) === false) {
+      if (size > (isNew ? batchedNewFileBytesMax : batchedFileBytesMax) || mayBatch?.(file) === false) {
         singles.push(file);
         continue;
       }
       if (size > freeBytes) {
         batches.push([]);
-        freeBytes = limits.fileBatchBytesMax;
+        freeBytes = fileBatchBytesMax;
       }
       batches.at(-1)!.push(file);
       freeBytes -= size;

@@ -5,7 +5,7 @@ import { isUtf8 } from 'node:buffer';
 import { lstatSync, readdirSync, type Stats } from 'node:fs';
 import { inBatches } from '../../base/async/in-batches.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
 import type { UploadFileOptions } from '../../client/files/basic-file-client.js';
 import type { FileEntry } from '../../client/files/file-shapes.js';
 import { unreadable } from '../../client/local/file-chunks.js';
@@ -29,7 +29,7 @@ export async function putFolder(
   options: PutOptions,
 ): Promise<void> {
   const stored = await storedFiles(transfer, prefix);
-  for await (const found of inBatches(walk(transfer, directory, prefix), limits.batchFilesCountMax)) {
+  for await (const found of inBatches(walk(transfer, directory, prefix), callLimits.batchFilesCountMax)) {
     const pairs = found.map((file): LocalFile & FilePair => ({
       ...file,
       localSize: file.stats.size,

@@ -3,12 +3,15 @@
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { TaskGroup } from '../../base/async/task-group.js';
 import { CairnError, errorCode, withMessage } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { fileLimits } from '../../base/limits/file.js';
 import type { FileClient } from '../../client/files/file-client.js';
 import type { FileEntry } from '../../client/files/file-shapes.js';
 import type { CommandContext } from '../command/command-context.js';
 import { count, formatPath } from '../terminal/format.js';
 import { folderPrefix } from './folder-argument.js';
+
+/** Requests in flight while `file rm -r` deletes a folder. */
+const fileDeletesConcurrencyMax = 12;
 
 export interface RemoveFlags {
   readonly yes?: boolean;
@@ -59,7 +62,7 @@ async function checkedPrefixes(client: FileClient, folders: readonly string[]): 
 /** Starts a new listing for each page, because deletions shift the numbered pages of servers before 0.3.0. */
 async function* shrinkingPages(client: FileClient, prefix: string): AsyncGenerator<readonly FileEntry[]> {
   for (let after = ''; ; ) {
-    const { value: files } = await client.listPages({ prefix, after, pageSize: limits.filesPageCountMax }).next();
+    const { value: files } = await client.listPages({ prefix, after, pageSize: fileLimits.filesPageCountMax }).next();
     if (files === undefined) return;
     yield files;
     after = files.at(-1)!.file_name;
@@ -72,7 +75,7 @@ async function deleteFiles(
   signal: AbortSignal,
   onDeleted: (file: FileEntry) => void,
 ): Promise<void> {
-  const requests = new TaskGroup(limits.fileDeletesConcurrencyMax);
+  const requests = new TaskGroup(fileDeletesConcurrencyMax);
   const deleteFile = async (file: FileEntry) => {
     throwIfCanceled(signal);
     try {

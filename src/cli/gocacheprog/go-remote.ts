@@ -6,7 +6,8 @@ import { Semaphore } from '../../base/async/semaphore.js';
 import type { Clock } from '../../base/clock.js';
 import { type CairnError, errorCode } from '../../base/errors.js';
 import { failedToConnect } from '../../base/failed-to-connect.js';
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
+import { commandLimits } from '../../base/limits/command.js';
 import type { Random } from '../../base/random.js';
 import type { HttpCall, StreamedBody } from '../../client/files/http-call.js';
 import { HttpCaller, type HttpResponse } from '../../client/files/http-caller.js';
@@ -14,6 +15,17 @@ import { piecesOf } from '../../client/files/read-body.js';
 import type { Connection } from '../command/connection.js';
 import type { GoDirectory, LocalGoEntry } from './go-directory.js';
 import { decodeEntry, encodeValues, entryKey, type GoValue, outputKey } from './go-values.js';
+
+/** Concurrent uploads, and the uploads that may wait. */
+const goUploadsCountMax = 8;
+const goQueuedUploadsCountMax = 100_000;
+/** The connect timeout, and the idle timeout of an upload, which waits for the server's disk. */
+const goConnectMilliseconds = 2000;
+const goUploadSilenceMilliseconds = 15_000;
+/** Longest wait for uploads when the go command ends. */
+const goDrainMillisecondsMax = 120_000;
+/** After this many stalled downloads, one after the other, the server counts as failed. */
+export const goStallsCountMax = 3;
 
 export interface GoRemoteDeps {
   readonly connection: Connection;
@@ -30,7 +42,7 @@ export class GoRemote {
   /** Separate, so that uploads never take the connections that a waiting build needs. */
   readonly #downloader: HttpCaller;
   readonly #uploader: HttpCaller;
-  readonly #uploads = new Semaphore(limits.goUploadsCountMax);
+  readonly #uploads = new Semaphore(goUploadsCountMax);
   #isDownloading = true;
   #isUploading: boolean;
   #isQuiet = false;
@@ -47,15 +59,15 @@ export class GoRemote {
           compression: deps.connection.options.compression === 'never' ? 'never' : 'always',
           maxConnections,
           timeoutMilliseconds,
-          connectTimeoutMilliseconds: limits.goConnectMilliseconds,
+          connectTimeoutMilliseconds: goConnectMilliseconds,
           retryCount: 0,
           retryIntervalMilliseconds: 0,
         },
         deps.clock,
         deps.random,
       );
-    this.#downloader = caller(2 * limits.goLookupsCountMax, limits.goDownloadSilenceMilliseconds);
-    this.#uploader = caller(limits.goUploadsCountMax, limits.goUploadSilenceMilliseconds);
+    this.#downloader = caller(2 * commandLimits.goLookupsCountMax, commandLimits.goDownloadSilenceMilliseconds);
+    this.#uploader = caller(goUploadsCountMax, goUploadSilenceMilliseconds);
     this.#isUploading = deps.takesUploads;
   }
 
@@ -65,7 +77,7 @@ export class GoRemote {
     const stallsBefore = this.#stallsCount;
     const deadline = new AbortController();
     const { signal } = deadline;
-    const cancel = this.deps.clock.after(limits.goDownloadMillisecondsMax, () => deadline.abort());
+    const cancel = this.deps.clock.after(commandLimits.goDownloadMillisecondsMax, () => deadline.abort());
     const headers = this.#downloader.link.compressesResponses ? { 'accept-encoding': 'zstd' } : {};
     const request = (method: 'GET' | 'HEAD', key: string) =>
       call(this.#downloader, { method, path: this.#pathOf(key), headers, isIdempotent: true, signal });
@@ -97,7 +109,7 @@ export class GoRemote {
       if (code === 'not_found') this.#stallsCount = 0;
       // The build replaces a damaged entry.
       else if (code === 'digest_mismatch' || code === 'corrupt') this.#warn(`ignoring a damaged entry: ${reason}`);
-      else if (!hasStalled || this.#stallsCount >= limits.goStallsCountMax) {
+      else if (!hasStalled || this.#stallsCount >= goStallsCountMax) {
         this.#warn(`continuing without the server's cache: ${reason}`);
         this.close();
       }
@@ -111,7 +123,7 @@ export class GoRemote {
   /** Uploads in the background. */
   upload(actionId: string, entry: LocalGoEntry): void {
     if (!this.#isUploading) return;
-    if (this.#uploads.waitingCount >= limits.goQueuedUploadsCountMax) {
+    if (this.#uploads.waitingCount >= goQueuedUploadsCountMax) {
       this.#warn('some results were not uploaded: the server is too slow');
       return;
     }
@@ -130,7 +142,7 @@ export class GoRemote {
 
   /** Waits for the uploads, for a limited time. */
   async drain(): Promise<void> {
-    const cancel = this.deps.clock.after(limits.goDrainMillisecondsMax, () => {
+    const cancel = this.deps.clock.after(goDrainMillisecondsMax, () => {
       this.#warn('some results were not uploaded: the server is too slow');
       this.close();
     });
@@ -154,7 +166,7 @@ export class GoRemote {
         headers: { 'content-length': size },
         body: read,
         // The server refuses a longer body if it compresses too well.
-        partBytes: size <= limits.decodedBodyBytesFree ? size : undefined,
+        partBytes: size <= callLimits.decodedBodyBytesFree ? size : undefined,
         isIdempotent: true,
       });
       body.resume();

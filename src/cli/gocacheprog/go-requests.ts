@@ -2,7 +2,10 @@
 // line. A `put` with a body is followed by a line with a JSON string in base64, which is decoded as it arrives.
 
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { kib } from '../../base/units.js';
+
+/** Longest request line of the go command, without its body. */
+const goRequestCharactersMax = 64 * kib;
 
 /** Ids of actions and outputs are 64 hex digits. An output's id is the SHA-256 of its content. */
 export type GoRequest = { readonly id: number } & (
@@ -71,7 +74,7 @@ async function readObject(lines: Lines): Promise<Record<string, unknown>> {
   let text = '';
   for (let piece = await lines.piece(); piece !== undefined; piece = await lines.piece()) {
     text += piece;
-    if (text.length > limits.goRequestCharactersMax) throw invalid('the line is too long');
+    if (text.length > goRequestCharactersMax) throw invalid('the line is too long');
   }
   try {
     return { ...JSON.parse(text) };

@@ -4,8 +4,11 @@
 
 import { createReadStream } from 'node:fs';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { kib } from '../../base/units.js';
 import type { GoEntry, LocalGoEntry } from './go-directory.js';
+
+/** Largest output that is stored inside its entry, which saves a round trip. */
+const goInlineOutputBytesMax = 16 * kib;
 
 export interface GoValue {
   readonly key: string;
@@ -23,7 +26,7 @@ export const outputKey = (outputId: string): string => `${outputId}-o`;
 
 /** Returns the values in the order in which to store them. */
 export function encodeValues(actionId: string, { outputId, createdAt, size, path }: LocalGoEntry): GoValue[] {
-  const isSeparate = size > limits.goInlineOutputBytesMax;
+  const isSeparate = size > goInlineOutputBytesMax;
   const header = Buffer.alloc(headerBytes);
   header.write(outputId, 'hex');
   header.writeUIntLE(createdAt, timeOffset, timeBytes);

@@ -5,7 +5,7 @@ import type { Command } from 'commander';
 import { TaskGroup } from '../../base/async/task-group.js';
 import { dateAt } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { commandLimits } from '../../base/limits/command.js';
 import { isNamespace } from '../../base/namespace.js';
 import { systemRandom as random } from '../../base/random.js';
 import { cacheDirectory } from '../../client/local/cache-directory.js';
@@ -92,7 +92,7 @@ async function serveRequests(
     return output.flush();
   };
   await respond(0, { KnownCommands: ['get', 'put', 'close'] });
-  const downloads = new TaskGroup(limits.goLookupsCountMax);
+  const downloads = new TaskGroup(commandLimits.goLookupsCountMax);
   let closeId: number | undefined;
   for await (const request of goRequests(process.stdin)) {
     if (request.command === 'close') {

@@ -7,9 +7,15 @@
 import { appendFileSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
 import { type Random, uniqueName } from '../../base/random.js';
 import { diskBytes, goFileName } from './go-directory.js';
+
+/** How often a running `cairn gocacheprog` shows that it is alive, and when other processes assume that it is not. */
+const goRunRefreshMilliseconds = 60_000;
+const goRunStaleMilliseconds = 3_600_000;
+/** Runs after which the directory is measured again, and the share of `--max-size` that trimming leaves. */
+const goUsageLinesCountMax = 1000;
+const goTrimTargetFraction = 0.8;
 
 export interface DirectoryRun {
   /** Trims the directory if it may exceed `bytesMax`. */
@@ -24,14 +30,14 @@ export function beginRun(root: string, clock: Clock, random: Random): DirectoryR
   const own = join(runs, `${startedAt}-${uniqueName(random)}`);
   writeFileSync(own, '\n');
   const refresh = () => {
-    cancel = clock.after(limits.goRunRefreshMilliseconds, refresh);
+    cancel = clock.after(goRunRefreshMilliseconds, refresh);
     try {
       writeFileSync(own, '\n');
     } catch {
       // The next write of an output reports what is wrong with the directory.
     }
   };
-  let cancel = clock.after(limits.goRunRefreshMilliseconds, refresh);
+  let cancel = clock.after(goRunRefreshMilliseconds, refresh);
   return {
     end(addedBytes, bytesMax) {
       cancel();
@@ -42,7 +48,7 @@ export function beginRun(root: string, clock: Clock, random: Random): DirectoryR
       const added = readFileSync(usage, 'utf8').split('\n').map(Number);
       const { oldestStart, hadStale } = otherRuns(runs, clock.now());
       // A process that was killed has not recorded what it added.
-      const isKnown = !hadStale && added.length <= limits.goUsageLinesCountMax;
+      const isKnown = !hadStale && added.length <= goUsageLinesCountMax;
       if (isKnown && added.reduce((sum, bytes) => sum + bytes) <= bytesMax) return;
       // Some file systems round times down to two seconds.
       writeFileSync(usage, `${trim(root, bytesMax, Math.min(startedAt, oldestStart) - 2000)}\n`);
@@ -56,7 +62,7 @@ function otherRuns(runs: string, now: number): { oldestStart: number; hadStale: 
   for (const name of readdirSync(runs).filter((each) => /^\d+-[0-9a-f]{32}$/.test(each))) {
     const refreshedAt = modifiedAt(join(runs, name));
     if (refreshedAt === undefined) continue;
-    if (now - refreshedAt < limits.goRunStaleMilliseconds) {
+    if (now - refreshedAt < goRunStaleMilliseconds) {
       found.oldestStart = Math.min(found.oldestStart, Number.parseInt(name, 10));
     } else {
       found.hadStale = true;
@@ -81,7 +87,7 @@ function trim(root: string, bytesMax: number, usedBefore: number): number {
   let bytes = files.reduce((sum, file) => sum + file.bytes, 0);
   if (bytes <= bytesMax) return bytes;
   for (const file of files.sort((a, b) => a.usedAt - b.usedAt)) {
-    if (bytes <= bytesMax * limits.goTrimTargetFraction || file.usedAt >= usedBefore) break;
+    if (bytes <= bytesMax * goTrimTargetFraction || file.usedAt >= usedBefore) break;
     // Another process may have used the file since the scan.
     if ((modifiedAt(file.path) ?? 0) >= usedBefore) continue;
     rmSync(file.path, { force: true });

@@ -2,14 +2,14 @@
 
 import type { Command } from 'commander';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { gcLimits } from '../../base/limits/gc.js';
 import { parseGateways } from '../../server/config/parse-settings.js';
 
 /** Call it after the configuration file is applied. Throws `invalid_argument` for an ambiguous combination. */
 export function expandCacheFlag(command: Command): void {
   const { cache, cacheSize, store, upstream, gateway, whenFull } = command.opts<Record<string, unknown>>();
   if (cache === undefined) return;
-  if (Number(cache) < limits.plausibleCacheBytesMin) {
+  if (Number(cache) < gcLimits.plausibleCacheBytesMin) {
     throw new CairnError('invalid_argument', '--cache must be at least 1MiB: add a unit, as in 50GiB');
   }
   const sizeSource = command.getOptionValueSource('maxSize');

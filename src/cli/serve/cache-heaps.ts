@@ -3,10 +3,14 @@
 
 import { statSync } from 'node:fs';
 import { systemClock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { memoryLimits } from '../../base/limits/memory.js';
 
 const sizeFlag = '--max-semi-space-size';
-const growthFlag = `--heap-growing-percent=${limits.cacheHeapGrowthPercent}`;
+/** How much a cache's heaps grow between full collections. */
+const cacheHeapGrowthPercent = 60;
+/** The delay before that is set. At least that of `bin/cairn`, whose setting it replaces. */
+const cacheHeapGrowthDelayMilliseconds = 1000;
+const growthFlag = `--heap-growing-percent=${cacheHeapGrowthPercent}`;
 
 /** Missing before Node 22.15, whose young generation is small anyway. */
 type Process = NodeJS.Process & { execve?(file: string, args: string[], env: NodeJS.ProcessEnv): never };
@@ -21,7 +25,7 @@ export function restartWithSmallHeaps(values: readonly unknown[], workers: numbe
   const isSet = [...execArgv, env.NODE_OPTIONS ?? ''].some((text) => text.replaceAll('_', '-').includes(sizeFlag));
   if (isSet || node.platform === 'win32' || node.channel !== undefined || values.flat().some(isReadOnce)) return;
   // V8 would take the rows of a paced scan for long-lived, and from then on allocate all such rows in the old generation.
-  const flags = [`${sizeFlag}=${limits.cacheSemiSpaceMebibytes}`, growthFlag, '--no-allocation-site-pretenuring'];
+  const flags = [`${sizeFlag}=${memoryLimits.cacheSemiSpaceMebibytes}`, growthFlag, '--no-allocation-site-pretenuring'];
   // glibc keeps the freed memory of each arena apart, and by default makes one for nearly every thread.
   const malloc = { MALLOC_ARENA_MAX: `${Math.max(1, workers)}` };
   node.execve?.(execPath, [execPath, ...flags, ...execArgv, ...argv.slice(1)], { ...malloc, ...env });
@@ -41,5 +45,5 @@ function isReadOnce(value: unknown): boolean {
 export async function collectSooner(): Promise<void> {
   if (process.execArgv.includes(growthFlag)) return;
   const { setFlagsFromString } = await import('node:v8');
-  systemClock.after(limits.cacheHeapGrowthDelayMilliseconds, () => setFlagsFromString(growthFlag));
+  systemClock.after(cacheHeapGrowthDelayMilliseconds, () => setFlagsFromString(growthFlag));
 }

@@ -18,13 +18,16 @@ import {
 import { namesOwner, ownerClaimsOf } from '../../api/auth/oidc/rule-owner.js';
 import { decodeText } from '../../base/decode-text.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { accessLimits } from '../../base/limits/access.js';
 import { parseDuration } from '../command/duration.js';
 import { readToml } from './config-file.js';
 
 const strict = { additionalProperties: false };
 const texts = Type.Record(Type.String(), Type.String({ minLength: 1 }), { minProperties: 1 });
 const ruleTable = Type.Object({ claims: texts, grants: texts }, strict);
+/** The lifetime of a token that was created with an OIDC token, unless the issuer's settings give another. */
+const exchangedTokenSeconds = 3600;
+const exchangedTokenSecondsMax = 24 * 3600;
 const issuerTable = Type.Object(
   {
     url: Type.String(),
@@ -60,10 +63,8 @@ function issuerOf(
 ): IssuerSettings {
   if (jwks === undefined && !isTrustedUrl(url))
     throw invalid(`url must start with https://, got ${JSON.stringify(url)}`);
-  const tokenSeconds = lifetime
-    ? within('token-lifetime', () => parseDuration(lifetime))
-    : limits.exchangedTokenSeconds;
-  if (tokenSeconds > limits.exchangedTokenSecondsMax) throw invalid('token-lifetime must be at most 24h');
+  const tokenSeconds = lifetime ? within('token-lifetime', () => parseDuration(lifetime)) : exchangedTokenSeconds;
+  if (tokenSeconds > exchangedTokenSecondsMax) throw invalid('token-lifetime must be at most 24h');
   return {
     url,
     audience,
@@ -80,7 +81,7 @@ function keysOf(source: string, directory: string): JSONWebKeySet | string {
   const path = resolve(directory, source);
   try {
     const stats = statSync(path);
-    if (!stats.isFile() || stats.size > limits.issuerResponseBytesMax)
+    if (!stats.isFile() || stats.size > accessLimits.issuerResponseBytesMax)
       throw new Error('it is too long, or no regular file');
     const { keys } = JSON.parse(decodeText(readFileSync(path))) as JSONWebKeySet;
     if (!Array.isArray(keys) || keys.length === 0) throw new Error('it has no list of "keys"');

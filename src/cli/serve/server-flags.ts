@@ -5,7 +5,7 @@ import { isatty } from 'node:tty';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { parseProxyRange } from '../../api/auth/trusted-proxies.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import {
   defaultKeepSeconds,
   engineOf,
@@ -35,6 +35,11 @@ import { expandCacheFlag } from './cache-flag.js';
 import { applyConfigFile, RepeatableOption } from './config-file.js';
 import { readOidcFile } from './oidc-file.js';
 import { parseUpstream, type UpstreamFlags, upstreamSettings } from './upstream-flags.js';
+
+/** The longest `--commit-window`. */
+const bucketCommitWindowMillisecondsMax = 5000;
+/** Longest configurable time for in-flight calls to finish at shutdown: a day. */
+const drainSecondsMax = 24 * 3600;
 
 /** The options that need translation, as commander returns them. The others have the name and value of a setting. */
 interface ServeFlags
@@ -361,10 +366,8 @@ export function configOf(command: Command): ServerConfig {
 function parseCommitWindow(text: string): number {
   const [, count, unit] = /^(\d+)(ms|s)$/.exec(text) ?? [];
   const milliseconds = Number(count) * (unit === 's' ? 1000 : 1);
-  if (milliseconds <= limits.bucketCommitWindowMillisecondsMax) return milliseconds;
-  throw new InvalidArgumentError(
-    `expected a time such as 500ms, up to ${limits.bucketCommitWindowMillisecondsMax / 1000}s`,
-  );
+  if (milliseconds <= bucketCommitWindowMillisecondsMax) return milliseconds;
+  throw new InvalidArgumentError(`expected a time such as 500ms, up to ${bucketCommitWindowMillisecondsMax / 1000}s`);
 }
 
 function readFlags(flags: ServeFlags): ServerConfig {
@@ -406,7 +409,7 @@ function readFlags(flags: ServeFlags): ServerConfig {
       '--max-blob-size needs --cache or --max-size: without them, nothing is evicted',
     );
   }
-  if (maxBlobSize !== undefined && maxBlobSize < limits.packedBlobBytesMax) {
+  if (maxBlobSize !== undefined && maxBlobSize < storeLimits.packedBlobBytesMax) {
     throw new CairnError('invalid_argument', '--max-blob-size must be at least 64KiB: add a unit, as in 500MiB');
   }
   if (flags.scrubInterval !== undefined && store === undefined) {
@@ -515,8 +518,8 @@ function durationOrZero(text: string): number {
 
 function drainSeconds(text: string): number {
   const seconds = parseCount(text, 'time');
-  if (seconds <= limits.drainSecondsMax) return seconds;
-  throw new CairnError('invalid_argument', `it must be at most ${limits.drainSecondsMax}`);
+  if (seconds <= drainSecondsMax) return seconds;
+  throw new CairnError('invalid_argument', `it must be at most ${drainSecondsMax}`);
 }
 
 function positive(text: string): number {

@@ -3,7 +3,8 @@
 import { sleep } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { escapeControls } from '../../base/escape-controls.js';
-import { limits } from '../../base/limits.js';
+import { commandLimits } from '../../base/limits/command.js';
+import { healthLimits } from '../../base/limits/health.js';
 import type { ServerClusterInfo } from '../../client/services/cluster-client.js';
 import type { CommandContext } from '../command/command-context.js';
 import { exitCodes } from '../terminal/exit-codes.js';
@@ -20,7 +21,7 @@ async function inTime<T>(
 ): Promise<T | undefined> {
   const timeout = new AbortController();
   const abort = () => timeout.abort();
-  const cancel = clock.after(limits.statusMillisecondsMax, abort);
+  const cancel = clock.after(commandLimits.statusMillisecondsMax, abort);
   signal.addEventListener('abort', abort);
   try {
     return await call(timeout.signal);
@@ -78,7 +79,7 @@ export async function okToStop(
     });
   let result = await check();
   while (result.obstacles.length > 0 && clock.monotonic() < deadline) {
-    await sleep(clock, limits.healthCheckMilliseconds, signal);
+    await sleep(clock, healthLimits.healthCheckMilliseconds, signal);
     result = await check();
   }
   const { obstacles } = result;

@@ -4,7 +4,8 @@
 import { sleep, systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import type { HealthReport } from '../../base/health.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { commandLimits } from '../../base/limits/command.js';
 import { systemRandom } from '../../base/random.js';
 import type { ListedTask } from '../../base/tasks/task-status.js';
 import { connect } from '../../client/connect.js';
@@ -14,6 +15,9 @@ import type { Caller } from '../../client/services/account-client.js';
 import { addressOf } from '../../client/transport/address.js';
 import { foreignResponse } from '../../client/transport/connection-failure.js';
 import type { Connection } from '../command/connection.js';
+
+/** How long the command waits for the caller's rights before it sends requests that those may not allow. */
+const statusCallerMilliseconds = 1000;
 
 export interface ServerState {
   readonly readiness: Readiness;
@@ -72,13 +76,13 @@ export async function readServerState(
   withTasks: boolean,
 ): Promise<ServerState> {
   const timeouts = {
-    connectTimeoutMilliseconds: limits.clientConnectMilliseconds,
-    timeoutMilliseconds: limits.statusMillisecondsMax,
+    connectTimeoutMilliseconds: clientLimits.clientConnectMilliseconds,
+    timeoutMilliseconds: commandLimits.statusMillisecondsMax,
     retryCount: 0,
     retryIntervalMilliseconds: 0,
   };
   const http = new HttpCaller(
-    { ...options, ...timeouts, addresses: [url], maxConnections: limits.fileConnectionsCount },
+    { ...options, ...timeouts, addresses: [url], maxConnections: clientLimits.fileConnectionsCount },
     systemClock,
     systemRandom,
   );
@@ -109,10 +113,13 @@ export async function readServerState(
     }
     // Without its metadata a server blocks some requests for a long time, so use a deadline.
     const isReady = readiness.status === 'serving';
-    systemClock.after(isReady ? limits.statusMillisecondsMax : limits.unreadyStatusMillisecondsMax, stopWaiting);
+    systemClock.after(
+      isReady ? commandLimits.statusMillisecondsMax : commandLimits.unreadyStatusMillisecondsMax,
+      stopWaiting,
+    );
     const self = orError(rpc.accounts().then((accounts) => accounts.self(waiting.signal)));
     const early = isReady
-      ? await Promise.race([self, sleep(systemClock, limits.statusCallerMilliseconds, waiting.signal)])
+      ? await Promise.race([self, sleep(systemClock, statusCallerMilliseconds, waiting.signal)])
       : undefined;
     // The audit log would record each refused request.
     const refused =

@@ -2,8 +2,11 @@
 // another full copy. Such a file keeps its previous content in the tree for a while, or until the writing stops.
 
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
 import { statFile } from '../../client/sync/file-stats.js';
+
+/** How often a watch stores a file that keeps changing, and how long a file must be stable to be stored sooner. */
+export const changingFileMilliseconds = 60_000;
+export const fileStableMilliseconds = 2000;
 
 export class RestlessFiles {
   /** When each file was last stored, by path. */
@@ -28,7 +31,7 @@ export class RestlessFiles {
     const storedAt = this.#storedAt.get(path);
     if (storedAt === undefined) return false;
     const now = this.clock.now();
-    if (now - storedAt < limits.changingFileMilliseconds && now - changedAt(absolute) < limits.fileStableMilliseconds) {
+    if (now - storedAt < changingFileMilliseconds && now - changedAt(absolute) < fileStableMilliseconds) {
       this.#areResting = true;
       return true;
     }

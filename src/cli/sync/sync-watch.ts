@@ -8,8 +8,18 @@ import { basename, dirname, join, relative } from 'node:path';
 import { backoff } from '../../base/async/backoff.js';
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { replicationCodes } from '../../client/transport/error-codes.js';
+
+/** Debouncing of a watched directory: the quiet time that ends a burst of changes, and the longest scan delay. */
+export const watchQuietMilliseconds = 100;
+const watchBurstMillisecondsMax = 2000;
+/** Backoff while a watch cannot reach the server. */
+export const watchRetryMilliseconds = { first: 200, most: 10_000 } as const;
+/** Scan interval of a directory that cannot be watched, and of a watched one that has reported no change. */
+const watchPollMilliseconds = 5000;
+export const watchRescanMilliseconds = 60_000;
+/** The pause between periodic scans is at least this multiple of a scan's duration. */
+const watchRescanPauseFactor = 100;
 
 export interface KeepInSyncDeps {
   readonly clock: Clock;
@@ -58,7 +68,7 @@ export async function keepInSync(deps: KeepInSyncDeps): Promise<void> {
         const what = code === 'unavailable' || code === 'timeout' ? 'server unavailable' : 'sync failed';
         if (reason !== reported) log(`${what}; retrying: ${reason}`);
         reported = reason;
-        await sleep(clock, backoff(failures++, limits.watchRetryMilliseconds), signal);
+        await sleep(clock, backoff(failures++, watchRetryMilliseconds), signal);
         continue;
       }
       hasRun = true;
@@ -131,7 +141,7 @@ class WatchedDirectories {
     } catch (error) {
       // The directory is gone or unreadable; the scan will report that.
       if (['ENOENT', 'ENOTDIR', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '')) return;
-      const seconds = limits.watchPollMilliseconds / 1000;
+      const seconds = watchPollMilliseconds / 1000;
       this.deps.log(`cannot watch every directory (${String(error)}); polling every ${seconds} s instead`);
       this.#mustPoll = true;
       this.close();
@@ -144,15 +154,15 @@ class WatchedDirectories {
    */
   async nextChange(scanMilliseconds: number, isSoon: boolean): Promise<void> {
     const { clock, signal } = this.deps;
-    const between = this.#mustPoll || isSoon ? limits.watchPollMilliseconds : limits.watchRescanMilliseconds;
+    const between = this.#mustPoll || isSoon ? watchPollMilliseconds : watchRescanMilliseconds;
     const hasChanged = await this.#changeWithin(
-      isSoon ? between : Math.max(between, limits.watchRescanPauseFactor * scanMilliseconds),
+      isSoon ? between : Math.max(between, watchRescanPauseFactor * scanMilliseconds),
     );
     if (!hasChanged) return;
-    const burstEnds = clock.monotonic() + limits.watchBurstMillisecondsMax;
+    const burstEnds = clock.monotonic() + watchBurstMillisecondsMax;
     while (!signal.aborted && clock.monotonic() < burstEnds) {
       this.#hasChanged = false;
-      await sleep(clock, limits.watchQuietMilliseconds, signal);
+      await sleep(clock, watchQuietMilliseconds, signal);
       if (!this.#hasChanged) return;
     }
   }

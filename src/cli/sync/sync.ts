@@ -6,7 +6,6 @@ import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { type BlobHash, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { commandName } from '../../base/node/command-name.js';
 import type { NamedTree } from '../../client/services/named-tree-client.js';
 import { syncWithName } from '../../client/sync/named-sync.js';
@@ -27,6 +26,9 @@ import type { Progress } from '../terminal/progress.js';
 import { addExcludeOptions, type ExcludeFlags, readExcludes } from './exclude-options.js';
 import { RestlessFiles } from './restless-files.js';
 import { SyncReports } from './sync-reports.js';
+
+/** Patterns listed in the warning that they match nothing. */
+const unmatchedPatternsShownCountMax = 10;
 
 interface SyncFlags extends ExcludeFlags, ReplicasFlags {
   readonly name?: string;
@@ -209,7 +211,7 @@ function report(
 function warnOfUnmatched({ log }: CommandContext, excludes: Excludes | undefined): void {
   const unmatched = excludes?.unmatched ?? [];
   if (unmatched.length === 0) return;
-  const shown = unmatched.slice(0, limits.unmatchedPatternsShownCountMax).map((pattern) => JSON.stringify(pattern));
+  const shown = unmatched.slice(0, unmatchedPatternsShownCountMax).map((pattern) => JSON.stringify(pattern));
   const more = unmatched.length > shown.length ? ` and ${unmatched.length - shown.length} more` : '';
   const what = `${shown.join(', ')}${more}`;
   log(`warning: nothing matches ${what}; patterns are relative to the directory, as in a .gitignore`, {

@@ -8,8 +8,10 @@ import type { Writable } from 'node:stream';
 import { isatty, WriteStream } from 'node:tty';
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { unwritable } from '../../client/local/unwritable.js';
+
+/** How often a pipe is polled for a reader. */
+const pipeReaderPollMilliseconds = 50;
 
 /** Avoids `process.stdout` for files, where it treats a short write as complete. */
 export function standardOutput(): Writable {
@@ -46,7 +48,7 @@ async function openPipe(path: string, clock: Clock, signal: AbortSignal): Promis
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENXIO') throw error;
     }
-    await sleep(clock, limits.pipeReaderPollMilliseconds, signal);
+    await sleep(clock, pipeReaderPollMilliseconds, signal);
   }
   throw new CairnError('canceled', 'canceled');
 }

@@ -4,7 +4,10 @@
 import type { Writable } from 'node:stream';
 import { CairnError } from '../../base/errors.js';
 import { escapeControls } from '../../base/escape-controls.js';
-import { limits } from '../../base/limits.js';
+import { kib } from '../../base/units.js';
+
+/** Output buffered for ordering or for a slow reader before the command blocks. */
+export const outputBytesMax = 64 * kib;
 
 export class Output {
   readonly isTerminal: boolean;
@@ -26,7 +29,7 @@ export class Output {
   line(text: string): void {
     if (this.#failed) return;
     this.#buffered += `${this.isTerminal ? escapeControls(text) : text}\n`;
-    if (this.isTerminal || this.#buffered.length >= limits.outputBytesMax) this.#writeBuffered();
+    if (this.isTerminal || this.#buffered.length >= outputBytesMax) this.#writeBuffered();
   }
 
   /** Applies backpressure: resolves when the stream can take more. */

@@ -6,11 +6,13 @@ import { isUtf8 } from 'node:buffer';
 import { createReadStream } from 'node:fs';
 import { TextDecoder } from 'node:util';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { mib } from '../../base/units.js';
 import { unreadable } from '../../client/local/file-chunks.js';
 import { formatPath } from './format.js';
 
 const shownBytesMax = 60;
+/** Longest input line. The longest lines are those of a metadata export. */
+export const textLineBytesMax = 4 * mib;
 
 export interface TextInput {
   /** The name used in errors. */
@@ -94,7 +96,7 @@ export function wrongLine(name: string, number: number, problem: string): CairnE
 }
 
 function problemOf(line: Buffer, separator: string): string | undefined {
-  if (line.length > limits.textLineBytesMax) return 'is too long';
+  if (line.length > textLineBytesMax) return 'is too long';
   if (!isUtf8(line)) {
     return `is not UTF-8: ${escaped(line)}; save it as UTF-8, or convert it, for example with iconv -f WINDOWS-1252 -t UTF-8`;
   }
@@ -130,7 +132,7 @@ async function* cut(input: AsyncIterable<Uint8Array>, separator: '\n' | '\0'): A
     }
     begun.push(piece.subarray(start));
     begunBytes += piece.length - start;
-    if (begunBytes > limits.textLineBytesMax) break;
+    if (begunBytes > textLineBytesMax) break;
   }
   if (begunBytes > 0) yield Buffer.concat(begun);
 }

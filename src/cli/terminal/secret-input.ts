@@ -3,7 +3,7 @@
 
 import { StringDecoder } from 'node:string_decoder';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { exitCodes } from './exit-codes.js';
 import { readLines, standardInput, type TextInput } from './read-lines.js';
 
@@ -54,7 +54,7 @@ export async function readNewPassword(
 
 async function firstLine(input: TextInput): Promise<string> {
   for await (const { text } of readLines(input)) {
-    if (text.length > limits.passwordCharactersMax) throw tooLong();
+    if (text.length > protocolLimits.passwordCharactersMax) throw tooLong();
     return text;
   }
   return '';
@@ -115,7 +115,7 @@ async function readTyped(
             show(letter);
           }
         }
-        if (typed.length > limits.passwordCharactersMax) reject(tooLong());
+        if (typed.length > protocolLimits.passwordCharactersMax) reject(tooLong());
       };
       input.on('end', end);
       input.on('data', take);

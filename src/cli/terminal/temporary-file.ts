@@ -5,7 +5,7 @@
 import { constants, type Stats } from 'node:fs';
 import { type FileHandle, open, rename, rm } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { loadLockAddon } from '../../base/node/lock-addon.js';
 import { systemRandom, uniqueName } from '../../base/random.js';
 
@@ -104,7 +104,7 @@ async function claim(path: string, mode: number, fresh: Stats): Promise<Claim | 
 
 function tryLock({ fd }: FileHandle): boolean {
   // On SMB, a lock blocks the writes of other descriptors, so it must not cover content. macOS locks only whole files.
-  const [offset, length] = process.platform === 'linux' ? [limits.blobBytesMax, 1] : [0, 0];
+  const [offset, length] = process.platform === 'linux' ? [protocolLimits.blobBytesMax, 1] : [0, 0];
   try {
     return loadLockAddon()?.tryLock(fd, offset, length) === true;
   } catch {

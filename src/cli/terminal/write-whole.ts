@@ -7,7 +7,7 @@ import { chmod, chown, type FileHandle, open, readlink, rename, stat } from 'nod
 import { dirname, isAbsolute } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { commandLimits } from '../../base/limits/command.js';
 import { unwritable } from '../../client/local/unwritable.js';
 import { TemporaryFile } from './temporary-file.js';
 
@@ -56,7 +56,7 @@ export async function writeWhole(path: string, work: FileWork, contentId?: strin
 /** Resolves a chain of symlinks. The final target need not exist. */
 async function followLinks(path: string): Promise<string> {
   let target = path;
-  for (let links = 0; links <= limits.followedLinksCountMax; links++) {
+  for (let links = 0; links <= commandLimits.followedLinksCountMax; links++) {
     const next = await readlink(target).catch(() => undefined);
     if (next === undefined) return target;
     target = isAbsolute(next) ? next : `${dirname(target)}/${next}`;

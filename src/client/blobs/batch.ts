@@ -4,7 +4,8 @@ import type { Client } from '@connectrpc/connect';
 import type { Digest } from '../../base/digest.js';
 import { formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import type { BlobService } from '../../gen/cairn/v1/blob_service_pb.js';
 import type { HashEngine } from '../../lib/blake3/hash-engine.js';
 import type { Call, UploadOptions } from '../transport/blob-connection.js';
@@ -78,9 +79,9 @@ export async function batchRead(
 /** Returns as many digests from `start` as fit in one response, and at least one. */
 function nextRun(digests: readonly Digest[], start: number): readonly Digest[] {
   let end = start;
-  for (let bytes = 0; end < digests.length && end - start < limits.batchItemsCountMax; end++) {
+  for (let bytes = 0; end < digests.length && end - start < protocolLimits.batchItemsCountMax; end++) {
     bytes += digests[end]!.size;
-    if (bytes > limits.batchReadBytesMax && end > start) break;
+    if (bytes > clientLimits.batchReadBytesMax && end > start) break;
   }
   return digests.slice(start, end);
 }

@@ -4,11 +4,15 @@
 import type { BlobHandle } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError, rethrowAsLost } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { type ByteRange, resolveRange } from '../../base/range.js';
 import { decodeManifestNode, type ManifestNode } from '../../format/chunk/manifest-node.js';
 import { ManifestReader, type PlacedChunk } from '../../format/chunk/manifest-reader.js';
 import type { RangeOptions, ReadOptions } from '../transport/read-options.js';
+
+/** Chunks of a file that are read ahead of the one being consumed. */
+const fileReadsAheadCount = 1;
 
 interface Reads {
   digestOf(hash: BlobHash, options: Pick<ReadOptions, 'signal'>): Promise<Digest>;
@@ -48,8 +52,9 @@ async function* readsOf(
   for await (const { digest, offset } of chunks) {
     const start = Math.max(0, range.start - offset);
     const length = Math.min(digest.size, range.end - offset) - start;
-    const isBatched = length === digest.size && length <= limits.batchReadBytesMax;
-    const fits = whole.length < limits.batchItemsCountMax && wholeBytes + length <= limits.batchReadBytesMax;
+    const isBatched = length === digest.size && length <= clientLimits.batchReadBytesMax;
+    const fits =
+      whole.length < protocolLimits.batchItemsCountMax && wholeBytes + length <= clientLimits.batchReadBytesMax;
     if (whole.length > 0 && !(isBatched && fits)) {
       yield readWhole(client, whole, signal);
       whole = [];
@@ -93,7 +98,7 @@ async function openNode(client: Reads, hash: BlobHash, signal: AbortSignal | und
 
 async function rootNode({ digest, read }: BlobHandle): Promise<ManifestNode> {
   const notOne = () => new CairnError('invalid_argument', `${formatHash(digest.hash)} is not a file manifest`);
-  if (digest.size > limits.manifestNodeBytesMax) throw notOne();
+  if (digest.size > protocolLimits.manifestNodeBytesMax) throw notOne();
   const bytes = await read({ start: 0, end: digest.size });
   try {
     return decodeManifestNode(bytes);
@@ -111,7 +116,7 @@ async function* inOrder(sources: AsyncIterable<AsyncGenerator<Uint8Array>>): Asy
       // The error is rethrown when the consumer reaches this source.
       first.catch(() => {});
       begun.push({ first, source });
-      if (begun.length > limits.fileReadsAheadCount) yield* piecesOf(begun.shift()!);
+      if (begun.length > fileReadsAheadCount) yield* piecesOf(begun.shift()!);
     }
     while (begun.length > 0) yield* piecesOf(begun.shift()!);
   } finally {

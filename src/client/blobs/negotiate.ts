@@ -2,7 +2,7 @@
 
 import type { Digest } from '../../base/digest.js';
 import { envelopeHeadBytes, withFlag2 } from '../../base/envelope.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
 import type { Call } from '../transport/blob-connection.js';
 import { toCairnError } from '../transport/error-codes.js';
 import { decodeDigests, encodeDigests, withCopiesMin } from '../transport/message.js';
@@ -27,7 +27,7 @@ export async function negotiate(
 ): Promise<Digest[]> {
   const missing: Digest[] = [];
   try {
-    for (const run of inRunsOf(digests, limits.negotiateCountMax)) {
+    for (const run of inRunsOf(digests, clientLimits.negotiateCountMax)) {
       // NegotiateBlobs has the same messages, but is a bidirectional stream, which HTTP/1.1 cannot carry.
       const method = '/cairn.v1.BlobService/FindMissing';
       const query = encodeDigests(run);

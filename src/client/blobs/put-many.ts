@@ -10,7 +10,9 @@ import type { BlobSource, NamedBlob } from '../../base/blob-store.js';
 import { concatBytes } from '../../base/bytes.js';
 import { type Digest, digestKey } from '../../base/digest.js';
 import { CairnError, type ErrorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
+import { mib } from '../../base/units.js';
 import { checkSequence, digestArgument, isExactDigest, wrongType } from '../arguments.js';
 import { type ContentInput, sourceArgument } from '../content-argument.js';
 import type { UploadOptions } from '../transport/blob-connection.js';
@@ -18,6 +20,12 @@ import { type BaseInput, baseArgument, type DeltaUpload, type ReuseOptions } fro
 import { failingAsSource, fatalTransferCodes, sourceError, toCairnError } from '../transport/error-codes.js';
 import { TransferGroup } from '../transport/transfer-group.js';
 import { type BlobPack, packBlobs, selectBlobs } from './blob-pack.js';
+
+/** Blobs and bytes per batch that `putMany` takes from its source. A batch is full when it reaches either. */
+export const putBatchCountMax = 4096;
+const putBatchBytesMax = 16 * mib;
+/** Batches that `putMany` has read from its source but not yet fully started to upload. */
+export const putBatchesInFlightCountMax = 2;
 
 export interface PutItem {
   readonly digest: Digest;
@@ -96,7 +104,7 @@ const uploaded: PutOutcome = { status: 'uploaded' };
 type Duplicates<Item> = readonly Item[];
 
 class Put<Item extends PutItem, Pack extends PutPack> {
-  readonly #groups = new TaskGroup(limits.putBatchesInFlightCountMax);
+  readonly #groups = new TaskGroup(putBatchesInFlightCountMax);
   /** Created on the first upload, because it costs an RPC and most syncs upload nothing. */
   #transfers: Promise<TransferGroup> | undefined;
   readonly #sum = { uploadedCount: 0, uploadedBytes: 0, presentCount: 0, presentBytes: 0, failedCount: 0 };
@@ -159,7 +167,7 @@ class Put<Item extends PutItem, Pack extends PutPack> {
       }
     }
     const all = [...duplicates.values()];
-    const isSmall = ([item]: Duplicates<Item>) => item!.digest.size <= limits.batchedBlobBytesMax;
+    const isSmall = ([item]: Duplicates<Item>) => item!.digest.size <= clientLimits.batchedBlobBytesMax;
     for (const batch of inBatches(all.filter(isSmall))) await this.#transfer(() => this.#putBatch(batch));
     for (const items of all)
       if (!isSmall(items)) await this.#transfer(() => this.#putOne(items), items[0]!.digest.size);
@@ -223,7 +231,7 @@ class Put<Item extends PutItem, Pack extends PutPack> {
   /** Resolves to undefined if the blob must be uploaded whole. */
   async #putDelta(item: Item): Promise<boolean | undefined> {
     const { uploadDelta } = this.calls;
-    if (uploadDelta === undefined || item.digest.size <= limits.batchedBlobBytesMax) return undefined;
+    if (uploadDelta === undefined || item.digest.size <= clientLimits.batchedBlobBytesMax) return undefined;
     const like = await item.like?.();
     if (like === undefined) return undefined;
     const { onSent, onReused } = this.options;
@@ -311,7 +319,7 @@ async function* inGroups<Item extends PutItem, Pack extends PutPack>(
     const item = checkedItem(given, index);
     group.push(item);
     bytes += item.digest.size;
-    if (group.length < limits.putBatchCountMax && bytes < limits.putBatchBytesMax) continue;
+    if (group.length < putBatchCountMax && bytes < putBatchBytesMax) continue;
     yield group;
     group = [];
     bytes = 0;
@@ -337,7 +345,7 @@ function* inBatches<Item extends PutItem>(all: readonly Duplicates<Item>[]): Gen
   let bytes = 0;
   for (const items of all) {
     const { size } = items[0]!.digest;
-    if (batch.length === limits.batchItemsCountMax || bytes + size > limits.batchWriteBytesMax) {
+    if (batch.length === protocolLimits.batchItemsCountMax || bytes + size > clientLimits.batchWriteBytesMax) {
       yield batch;
       batch = [];
       bytes = 0;

@@ -7,10 +7,16 @@ import { boundedMap } from '../../base/bounded-map.js';
 import { nextTurn } from '../../base/clock.js';
 import { type BlobHash, type Digest, formatHash, hashHex, toDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import type { NodeSource } from '../../format/tree/node-source.js';
 import { decodeNode, type TreeNode, type TreePart } from '../../format/tree/tree-node.js';
 import type { CallOptions } from '../transport/read-options.js';
+
+/** Nodes that a tree reader prefetches. */
+const treeNodesAheadCountMax = 32;
+/** Nodes whose position in the tree a client caches, and prefetched nodes that it keeps until they are requested. */
+const treePositionsCachedCountMax = 16_384;
+const treeNodesFetchedCountMax = 128;
 
 export interface NodeReads {
   stat(hashes: readonly BlobHash[], options: CallOptions): Promise<(BlobStat | undefined)[]>;
@@ -51,9 +57,9 @@ export function treeSource(client: NodeReads, signal?: AbortSignal): NodeSource 
 
 class RemoteNodes {
   /** Known children that have not been fetched yet. Dropping an entry only costs a size lookup later. */
-  readonly #positions = boundedMap<string, Position>(limits.treePositionsCachedCountMax);
+  readonly #positions = boundedMap<string, Position>(treePositionsCachedCountMax);
   readonly #readAheads: ReadAhead[] = [];
-  readonly #prefetched = boundedMap<string, Promise<Uint8Array | undefined>>(limits.treeNodesFetchedCountMax);
+  readonly #prefetched = boundedMap<string, Promise<Uint8Array | undefined>>(treeNodesFetchedCountMax);
   #queued: NodeRequest[] = [];
 
   constructor(
@@ -86,7 +92,7 @@ class RemoteNodes {
     const readAhead = this.#readAheads[depth];
     const isSequential =
       readAhead !== undefined && (readAhead.next === name || (readAhead.next === undefined && index === 0));
-    const count = isSequential ? Math.min(2 * readAhead.count, limits.treeNodesAheadCountMax) : 1;
+    const count = isSequential ? Math.min(2 * readAhead.count, treeNodesAheadCountMax) : 1;
     const run = siblings.slice(index, index + count);
     const after = siblings[index + run.length];
     this.#readAheads[depth] = { next: after && hashHex(after.node.hash), count };
@@ -116,7 +122,8 @@ class RemoteNodes {
       for (const [i, request] of requests.entries()) {
         const size = sizes[i];
         if (size === undefined) request.resolve(undefined);
-        else if (size <= limits.treeNodeBytesMax) wanted.push({ request, digest: toDigest(request.hash, size) });
+        else if (size <= protocolLimits.treeNodeBytesMax)
+          wanted.push({ request, digest: toDigest(request.hash, size) });
         else request.reject(tooLarge(request.hash, size));
       }
       const digests = wanted.map(({ digest }) => digest);

@@ -6,7 +6,8 @@ import { slicesOf } from '../../base/bytes.js';
 import type { Digest } from '../../base/digest.js';
 import { formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { gatewayLimits } from '../../base/limits/gateway.js';
 import { freeBuffer } from '../../base/node/buffers.js';
 import type { GrpcCalls } from '../grpc/grpc-connection.js';
 import { RequestEnvelopes } from '../grpc/request-envelopes.js';
@@ -25,7 +26,8 @@ export async function upload(
   failover?: Failover,
 ): Promise<boolean> {
   const again = source instanceof Uint8Array || source instanceof Blob ? () => source : reopen;
-  const isResumable = failover !== undefined && again !== undefined && digest.size >= limits.resumableBlobBytesMin;
+  const isResumable =
+    failover !== undefined && again !== undefined && digest.size >= gatewayLimits.resumableBlobBytesMin;
   let isFirst = true;
   let sourceFailure: { readonly error: unknown } | undefined;
   let reportedBytes = 0;
@@ -76,7 +78,7 @@ export async function upload(
     if (sourceFailure !== undefined && !signal?.aborted) throw sourceFailure.error;
     const failure = toCairnError(error, signal);
     if (failure.code === 'already_exists') return true;
-    const wasAccepted = reportedBytes > limits.uploadChunkBytes;
+    const wasAccepted = reportedBytes > clientLimits.uploadChunkBytes;
     if (failure.code !== 'invalid_argument') throw wasAccepted ? uploadFailure(failure) : failure;
     // The request is well-formed, so `invalid_argument` means that the content did not match the digest.
     throw new CairnError('digest_mismatch', `${formatHash(digest.hash)}: ${failure.message}`, { cause: failure });
@@ -104,8 +106,8 @@ async function* chunksOf(source: BlobSource | Blob, start: number): AsyncGenerat
   const pieces = source instanceof Uint8Array ? [source] : source instanceof Blob ? slicesOf(source) : source;
   let bytesToSkip = start;
   for await (const piece of pieces) {
-    for (let at = bytesToSkip; at < piece.length; at += limits.uploadChunkBytes) {
-      yield piece.subarray(at, at + limits.uploadChunkBytes);
+    for (let at = bytesToSkip; at < piece.length; at += clientLimits.uploadChunkBytes) {
+      yield piece.subarray(at, at + clientLimits.uploadChunkBytes);
     }
     bytesToSkip = Math.max(0, bytesToSkip - piece.length);
   }

@@ -3,8 +3,10 @@
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import type { Random } from '../../base/random.js';
+import { kib } from '../../base/units.js';
 import { type FileCalls, type HttpCall, mayRetry } from '../files/http-call.js';
 import { dataOf, textOf } from '../files/read-body.js';
 import { responseError } from '../files/response-error.js';
@@ -12,6 +14,9 @@ import { closedError, type PendingCalls } from '../pending-calls.js';
 import { type Address, addressOf, urlOf } from '../transport/address.js';
 import { Attempts } from '../transport/attempts.js';
 import { authorizationOf, type Credentials, type Timeouts } from '../transport/connect-options.js';
+
+/** Slowest upload that a browser client tolerates. It cannot see progress, so this sets the whole timeout. */
+const browserBytesPerSecondMin = 4 * kib;
 
 export interface BrowserOptions
   extends Pick<Credentials, 'token' | 'user' | 'password'>,
@@ -42,13 +47,15 @@ export class FetchCaller implements FileCalls {
 
   /** Throws `invalid_argument` for an invalid address. */
   constructor(urls: readonly string[], options: BrowserOptions, clock: Clock, random: Random) {
-    const { retryCount = limits.clientRetriesCount, retryIntervalMilliseconds = limits.clientRetryMilliseconds } =
-      options;
+    const {
+      retryCount = clientLimits.clientRetriesCount,
+      retryIntervalMilliseconds = clientLimits.clientRetryMilliseconds,
+    } = options;
     this.#attempts = new Attempts(urls.map(addressOf), { retryCount, retryIntervalMilliseconds }, clock, random);
     this.url = urlOf(addressOf(urls[0]!));
     const authorization = authorizationOf(options);
     this.#headers = { ...options.headers, ...(authorization !== undefined && { authorization }) };
-    this.#idleMilliseconds = options.timeoutMilliseconds ?? limits.clientSilenceMilliseconds;
+    this.#idleMilliseconds = options.timeoutMilliseconds ?? clientLimits.clientSilenceMilliseconds;
     this.#clock = clock;
   }
 
@@ -83,8 +90,8 @@ export class FetchCaller implements FileCalls {
     const signals = [over.signal, this.#closed.signal, ...(signal === undefined ? [] : [signal])];
     /** Awaits `promise` with an idle timeout, and converts its error. */
     const awaited = async <T>(promise: Promise<T>, bytesSent = 0): Promise<T> => {
-      const allowed = this.#idleMilliseconds + (1000 * bytesSent) / limits.browserBytesPerSecondMin;
-      const stop = this.#clock.after(Math.min(allowed, limits.callMillisecondsMax), () => over.abort());
+      const allowed = this.#idleMilliseconds + (1000 * bytesSent) / browserBytesPerSecondMin;
+      const stop = this.#clock.after(Math.min(allowed, protocolLimits.callMillisecondsMax), () => over.abort());
       try {
         return await promise;
       } catch (cause) {

@@ -5,7 +5,7 @@ import { concatBytes } from '../../base/bytes.js';
 import { type Digest, formatHash, hashHex } from '../../base/digest.js';
 import { envelopeHeadBytes } from '../../base/envelope.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
 import { batchWrite } from '../blobs/batch.js';
 import { asCollectable, packBlobs } from '../blobs/blob-pack.js';
 import { negotiate } from '../blobs/negotiate.js';
@@ -41,7 +41,7 @@ export function fetchConnection(caller: FetchCaller): BlobConnection & StreamCal
     call,
     open: (streamed) => openStream(caller, streamed),
     async upload(digest, source, { signal, onSent, copiesMin, asParts }) {
-      if (asParts && source instanceof Uint8Array && source.length <= limits.batchWriteBytesMax) {
+      if (asParts && source instanceof Uint8Array && source.length <= clientLimits.batchWriteBytesMax) {
         // Plain HTTP can store only standalone blobs.
         const pack = asCollectable(packBlobs([{ digest, bytes: source }]));
         const [outcome] = await batchWrite(call, pack, { signal, copiesMin });
@@ -95,7 +95,7 @@ export function fetchConnection(caller: FetchCaller): BlobConnection & StreamCal
         response.giveUp();
       }
     },
-    concurrency: async () => limits.browserTransfersCount,
+    concurrency: async () => clientLimits.browserTransfersCount,
     close: () => caller.close(),
   };
 }

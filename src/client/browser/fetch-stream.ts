@@ -3,7 +3,7 @@
 import { concatBytes } from '../../base/bytes.js';
 import { envelopeHeadBytes } from '../../base/envelope.js';
 import { CairnError, errorCodeHeader, errorReasonHeader } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import type { StreamedCall } from '../grpc/grpc-connection.js';
 import { foreignResponse } from '../transport/connection-failure.js';
 import { codeOfName } from '../transport/error-codes.js';
@@ -68,7 +68,7 @@ async function* messagesOf(body: AsyncIterable<Uint8Array>): AsyncGenerator<Uint
 function endOfEnvelope(bytes: Uint8Array): number {
   if (bytes.length < envelopeHeadBytes) return Number.POSITIVE_INFINITY;
   const length = new DataView(bytes.buffer, bytes.byteOffset).getUint32(1);
-  if (length <= limits.requestMessageBytesMax) return envelopeHeadBytes + length;
+  if (length <= protocolLimits.requestMessageBytesMax) return envelopeHeadBytes + length;
   throw new CairnError('too_large', `the server sent a message of ${length} bytes, which is too large`);
 }
 

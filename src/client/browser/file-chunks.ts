@@ -3,7 +3,7 @@
 import { createSHA256 } from 'hash-wasm';
 import { concatBytes } from '../../base/bytes.js';
 import { toDigest } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
 import type { Chunk } from '../../format/chunk/chunk.js';
 import { createCutter, defaultChunking } from '../../format/chunk/chunking.js';
 import { fastCdcSizes } from '../../format/chunk/fastcdc.js';
@@ -22,7 +22,7 @@ export async function* fileChunks(content: Blob): AsyncGenerator<FileChunk> {
   let rest: Uint8Array = new Uint8Array(0);
   for (let read = 0; read < content.size || rest.length > 0; ) {
     if (rest.length < max && read < content.size) {
-      const next = new Uint8Array(await content.slice(read, read + limits.filePartBytes).arrayBuffer());
+      const next = new Uint8Array(await content.slice(read, read + clientLimits.filePartBytes).arrayBuffer());
       read += next.length;
       rest = concatBytes([rest, next]);
     }

@@ -4,7 +4,7 @@
 import { TaskGroup } from '../../base/async/task-group.js';
 import { type BlobHash, type Digest, formatHash, toDigest } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
 import type { Chunk } from '../../format/chunk/chunk.js';
 import { manifestOf } from '../../format/chunk/manifest-of.js';
 import { browserEngine } from '../../lib/blake3/browser-engine.js';
@@ -55,7 +55,7 @@ export async function storeFiles<File extends FileToStore>(
   options: StoreFilesOptions<File> = {},
 ): Promise<void> {
   let incomplete = await storeRound(clients, all, options);
-  for (let round = 2; incomplete.size > 0 && round <= limits.syncRoundsCountMax; round++) {
+  for (let round = 2; incomplete.size > 0 && round <= clientLimits.syncRoundsCountMax; round++) {
     incomplete = await storeRound(clients, incomplete.keys(), { ...options, onBytes: undefined });
   }
   for (const [file, error] of incomplete) options.onFile?.(file, error);
@@ -71,7 +71,7 @@ async function storeRound<File extends FileToStore>(
   { signal, onFile, onBytes }: StoreFilesOptions<File>,
 ): Promise<ReadonlyMap<File, CairnError>> {
   const incomplete = new Map<File, CairnError>();
-  const names = new TaskGroup(limits.browserTransfersCount);
+  const names = new TaskGroup(clientLimits.browserTransfersCount);
   const settle = (upload: FileUpload<File>) => {
     upload.left -= 1;
     if (upload.left > 0) return;

@@ -9,7 +9,8 @@ import { TaskGroup } from '../../base/async/task-group.js';
 import { type Digest, formatHash, hashHex } from '../../base/digest.js';
 import { CairnError, type ErrorCode, lostContent, withMessage } from '../../base/errors.js';
 import { formatPath } from '../../base/escape-controls.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { mib } from '../../base/units.js';
 import type { FileItem } from '../../format/tree/tree-item.js';
 import type { DirectoryClient } from '../directory-client.js';
 import { unwritable } from '../local/unwritable.js';
@@ -21,6 +22,10 @@ import type { EntryWorkers } from './entry-workers.js';
 import { creationMode, inheritPermissions, replacedFile } from './file-permissions.js';
 import { moveInto, newFileFlags, removeTemporary, setTime, temporaryName } from './place-entry.js';
 import { entryPath } from './safe-directory.js';
+
+/** Blobs and bytes per BatchRead of a checkout. A batch is full when it reaches either. */
+const checkoutBatchCountMax = 512;
+const checkoutBatchBytesMax = mib;
 
 /** A file to be written. The writer releases its directory when that is done. */
 export interface PendingFile extends NewEntry {
@@ -69,18 +74,18 @@ export class CheckoutWriter {
   /** Applies backpressure. Rejects with the error that aborted the checkout. */
   async add(wanted: PendingFile): Promise<void> {
     const { digest } = wanted.item;
-    if (digest.size > limits.batchedBlobBytesMax) {
+    if (digest.size > clientLimits.batchedBlobBytesMax) {
       await this.#transfers.start(() => this.#stream(wanted), digest.size);
       return;
     }
     const key = `${hashHex(digest.hash)} ${digest.size}`;
     const equals = this.#batch.get(key);
     if (equals === undefined) {
-      if (this.#batchBytes + digest.size > limits.checkoutBatchBytesMax) await this.#startBatch();
+      if (this.#batchBytes + digest.size > checkoutBatchBytesMax) await this.#startBatch();
       this.#batch.set(key, { digest, files: [wanted] });
       this.#batchBytes += digest.size;
     } else equals.files.push(wanted);
-    if (++this.#batchFiles >= limits.checkoutBatchCountMax) await this.#startBatch();
+    if (++this.#batchFiles >= checkoutBatchCountMax) await this.#startBatch();
   }
 
   /** Resolves when everything that was added is done. */

@@ -3,7 +3,7 @@
 
 import { hashHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { commandLimits } from '../../base/limits/command.js';
 import type { Examined, ExpectedFile, ExpectedLink } from './entry-worker.js';
 import type { EntryWorkers } from './entry-workers.js';
 import type { Place, Step } from './tree-walk.js';
@@ -23,7 +23,8 @@ export async function* compare(
     const compared = examineBatch(batch, workers);
     compared.catch(() => {});
     ahead.push(compared);
-    while (ahead.length > (pause ? 0 : workers.threads * limits.hashTasksAheadCountMax)) yield await ahead.shift()!;
+    while (ahead.length > (pause ? 0 : workers.threads * commandLimits.hashTasksAheadCountMax))
+      yield await ahead.shift()!;
   }
   for (const compared of ahead) yield await compared;
 }
@@ -66,7 +67,8 @@ async function* inBatches(
     if (!pause && 'place' in step && step.place.item.kind === 'file' && step.place.existing === 'file') {
       bytes += step.place.item.digest.size;
     }
-    if (!pause && batch.length < limits.hashTaskFilesCountMax && bytes < limits.hashTaskBytesMax) continue;
+    if (!pause && batch.length < commandLimits.hashTaskFilesCountMax && bytes < commandLimits.hashTaskBytesMax)
+      continue;
     yield { batch, pause };
     batch = [];
     bytes = 0;

@@ -2,7 +2,7 @@
 
 import { availableParallelism } from 'node:os';
 import type { Piscina } from 'piscina';
-import { limits } from '../../base/limits.js';
+import { commandLimits } from '../../base/limits/command.js';
 import { ownFile } from '../../base/node/own-file.js';
 import { InlineBudget, sizeOf } from '../local/inline-budget.js';
 import {
@@ -24,7 +24,7 @@ type Task = readonly (ExpectedFile | ExpectedLink)[] | IdentifyTask | PlaceTask;
 type Pool = Piscina<Task, Examined[] | Present[] | Placed[]>;
 
 export class EntryWorkers {
-  readonly threads = Math.min(availableParallelism(), limits.hashThreadsCountMax);
+  readonly threads = Math.min(availableParallelism(), commandLimits.hashThreadsCountMax);
   readonly #script = ownFile(import.meta.url, 'entry-worker.js', 'checkout');
   #pool: Promise<Pool> | undefined;
   readonly #inline = new InlineBudget();

@@ -2,10 +2,12 @@
 // current entry are held open. A directory is listed on entry; its extra entries are yielded on exit.
 
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import type { TreeItem } from '../../format/tree/tree-item.js';
 import { foldName } from './case-folding.js';
 import type { EntryKind, EntryName, SafeDirectory } from './safe-directory.js';
+
+/** Directories that a checkout keeps open, besides the ancestors of the current one. */
+export const openDirectoriesCountMax = 512;
 
 /** A tree entry and its location. The receiver must release `directory`. */
 export interface Place {
@@ -63,7 +65,7 @@ interface Level {
 }
 
 export async function* walkBeside(items: AsyncIterable<TreeItem>, deps: WalkDeps): AsyncGenerator<Step> {
-  const hasTooManyOpen = () => (deps.root?.openCount ?? 0) >= limits.openDirectoriesCountMax;
+  const hasTooManyOpen = () => (deps.root?.openCount ?? 0) >= openDirectoriesCountMax;
   const levels = [openLevel('', deps.root?.retain(), deps.foldsCase)];
   for await (const item of items) {
     let level = levels.at(-1)!;

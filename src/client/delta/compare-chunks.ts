@@ -3,7 +3,7 @@
 import type { Client } from '@connectrpc/connect';
 import { concatBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { transferLimits } from '../../base/limits/transfer.js';
 import { averageChunkBytes, ChunkList, listChunks } from '../../format/delta/chunk-list.js';
 import { isWorthADelta } from '../../format/delta/plan-delta.js';
 import type { DeltaService } from '../../gen/cairn/v1/delta_service_pb.js';
@@ -36,7 +36,7 @@ export async function listBothSides(
   const localList = listChunks(local, {
     averageBytes: averageChunkBytes(targetBytes),
     signal: AbortSignal.any(signal === undefined ? [ended.signal] : [ended.signal, signal]),
-    isEnough: (bytes) => bytes > targetBytes * limits.deltaRatioMax,
+    isEnough: (bytes) => bytes > targetBytes * transferLimits.deltaRatioMax,
   });
   // The result is not awaited if the server has nothing to compare it with.
   localList.catch(() => {});
@@ -70,7 +70,7 @@ async function listStored(
     }
     pages.push(chunks);
     start += bytes;
-    end = Math.min(Number(sizeBytes), targetBytes * limits.deltaRatioMax);
+    end = Math.min(Number(sizeBytes), targetBytes * transferLimits.deltaRatioMax);
   }
   return new ChunkList(concatBytes(pages));
 }

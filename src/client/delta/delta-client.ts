@@ -5,7 +5,9 @@ import { createClient } from '@connectrpc/connect';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import type { Digest } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { gatewayLimits } from '../../base/limits/gateway.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
+import { mib } from '../../base/units.js';
 import { DeltaService } from '../../gen/cairn/v1/delta_service_pb.js';
 import { createHasher } from '../../lib/blake3/hasher.js';
 import { getUploadOffset } from '../blobs/upload.js';
@@ -19,6 +21,9 @@ import { type DeltaDownload, downloadDelta } from './delta-download.js';
 import { piecesOf, planCopy, planUpload, resultOf, sendDelta } from './delta-upload.js';
 import { orFallBack } from './fall-back.js';
 import { looksUnrelated } from './sample-chunks.js';
+
+/** From this size, an upload compares samples before it compares whole chunk lists. */
+export const sampledUploadBytesMin = 128 * mib;
 
 export interface DeltaFile {
   readonly name: string;
@@ -40,7 +45,7 @@ export class DeltaClient implements DeltaCalls {
   }
 
   uploadBlob(...[digest, upload]: Parameters<DeltaCalls['uploadBlob']>): Promise<boolean | undefined> {
-    const isResumable = digest.size >= limits.resumableBlobBytesMin;
+    const isResumable = digest.size >= gatewayLimits.resumableBlobBytesMin;
     const getOffset = async () =>
       (await orFallBack(getUploadOffset(this.calls.open, digest, upload), upload.signal)) ?? 0;
     const send = async () => {
@@ -69,7 +74,7 @@ export class DeltaClient implements DeltaCalls {
 
   /** True if a sample of large content shows that no base is worth comparing. Throws only `canceled`. */
   async looksUnrelated(size: number, upload: Pick<DeltaUpload, 'bases' | 'open' | 'signal'>): Promise<boolean> {
-    return size >= limits.sampledUploadBytesMin && looksUnrelated(this.#service, size, upload);
+    return size >= sampledUploadBytesMin && looksUnrelated(this.#service, size, upload);
   }
 
   /** Like `uploadBlob`, but stores a file version and returns it, and leaves `looksUnrelated` to the caller. */
@@ -118,7 +123,7 @@ export class DeltaClient implements DeltaCalls {
 
   async promote(...[digests, { copiesMin = 0, signal }]: Parameters<DeltaCalls['promote']>): Promise<Digest[]> {
     const missing: Digest[] = [];
-    for (const run of inRunsOf(digests, limits.batchItemsCountMax)) {
+    for (const run of inRunsOf(digests, protocolLimits.batchItemsCountMax)) {
       const request = { digests: run.map(encodeDigest), copiesMin };
       const responses = streamed((options) => this.#service.promote(request, options), signal);
       const result = await orFallBack(resultOf(responses), signal);

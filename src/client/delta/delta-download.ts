@@ -4,8 +4,9 @@
 
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { transferLimits } from '../../base/limits/transfer.js';
 import type { LocalBase } from '../../base/node/local-base.js';
+import { mib } from '../../base/units.js';
 import { PieceReader } from '../../format/delta/piece-reader.js';
 import { type DeltaStep, isWorthADelta, planDelta } from '../../format/delta/plan-delta.js';
 import { streamed } from '../transport/called.js';
@@ -13,6 +14,9 @@ import type { ReuseOptions, StoredContent } from '../transport/delta-calls.js';
 import { isBrokenConnection, toCairnError } from '../transport/error-codes.js';
 import { type DeltaServiceClient, encodeContent, listBothSides } from './compare-chunks.js';
 import { orFallBack } from './fall-back.js';
+
+/** Bytes that a client requests per ReadRanges call. Each call decides about compression again. */
+const deltaReadBytesMax = 32 * mib;
 
 export interface DeltaDownload extends ReuseOptions {
   readonly content: StoredContent;
@@ -82,8 +86,8 @@ async function* readRanges(
   while (index < wanted.length) {
     const ranges: { start: bigint; length: bigint }[] = [];
     let [bytes, skipped] = [0, offset];
-    for (const { start, length } of wanted.slice(index, index + limits.deltaStepsCountMax)) {
-      if (bytes >= limits.deltaReadBytesMax) break;
+    for (const { start, length } of wanted.slice(index, index + transferLimits.deltaStepsCountMax)) {
+      if (bytes >= deltaReadBytesMax) break;
       ranges.push({ start: BigInt(start + skipped), length: BigInt(length - skipped) });
       [bytes, skipped] = [bytes + length, 0];
     }
@@ -105,7 +109,7 @@ async function* readRanges(
 }
 
 async function* piecesOf(base: LocalBase): AsyncGenerator<Uint8Array> {
-  for (let start = 0; start < base.size; start += limits.deltaStepBytesMax) {
-    yield await base.read(start, Math.min(limits.deltaStepBytesMax, base.size - start));
+  for (let start = 0; start < base.size; start += transferLimits.deltaStepBytesMax) {
+    yield await base.read(start, Math.min(transferLimits.deltaStepBytesMax, base.size - start));
   }
 }

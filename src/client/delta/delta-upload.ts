@@ -5,7 +5,9 @@ import type { MessageInitShape } from '@bufbuild/protobuf';
 import { concatBytes } from '../../base/bytes.js';
 import type { Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { transferLimits } from '../../base/limits/transfer.js';
+import { mib } from '../../base/units.js';
 import { PieceReader } from '../../format/delta/piece-reader.js';
 import { type Delta, type DeltaStep, isWorthADelta, planDelta } from '../../format/delta/plan-delta.js';
 import type {
@@ -18,6 +20,11 @@ import type { DeltaUpload, StoredContent } from '../transport/delta-calls.js';
 import { isBrokenConnection, toCairnError } from '../transport/error-codes.js';
 import { encodeDigest } from '../transport/wire.js';
 import { type DeltaServiceClient, encodeContent, listBothSides } from './compare-chunks.js';
+
+/** Bytes of content that a client describes per Assemble message, so that the server never waits long for the next. */
+const deltaMessageSpanBytesMax = 64 * mib;
+/** Consecutive attempts at a delta upload that break without progress, before the client uploads the whole content. */
+const deltaUploadsCountMax = 2;
 
 type Header = MessageInitShape<typeof AssembleRequest_HeaderSchema>;
 type Request = MessageInitShape<typeof AssembleRequestSchema>;
@@ -81,7 +88,7 @@ export async function sendDelta(
       offset = (await resumption?.getOffset()) ?? 0;
       failures = offset > furthest ? 0 : failures + 1;
       furthest = Math.max(furthest, offset);
-      if (failures === limits.deltaUploadsCountMax) throw error;
+      if (failures === deltaUploadsCountMax) throw error;
     } finally {
       // The source may be stalled, so do not wait for it.
       content.close().catch(() => {});
@@ -126,9 +133,9 @@ function* inMessages(all: readonly DeltaStep[]): Generator<DeltaStep[]> {
     steps.push(step);
     if (step.baseStart === undefined) dataBytes += step.length;
     const isFull =
-      steps.length === limits.deltaStepsCountMax ||
-      2 * dataBytes > limits.deltaStepBytesMax ||
-      step.start - steps[0]!.start >= limits.deltaMessageSpanBytesMax;
+      steps.length === transferLimits.deltaStepsCountMax ||
+      2 * dataBytes > transferLimits.deltaStepBytesMax ||
+      step.start - steps[0]!.start >= deltaMessageSpanBytesMax;
     if (!isFull) continue;
     yield steps;
     [steps, dataBytes] = [[], 0];
@@ -144,7 +151,7 @@ function encodeStep({ length, baseStart }: DeltaStep) {
 export async function* piecesOf(open: DeltaUpload['open']): AsyncGenerator<Uint8Array> {
   const source = await open();
   if (!(source instanceof Uint8Array)) return yield* source;
-  for (let at = 0; at < source.length; at += limits.uploadChunkBytes) {
-    yield source.subarray(at, at + limits.uploadChunkBytes);
+  for (let at = 0; at < source.length; at += clientLimits.uploadChunkBytes) {
+    yield source.subarray(at, at + clientLimits.uploadChunkBytes);
   }
 }

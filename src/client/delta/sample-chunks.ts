@@ -6,13 +6,16 @@
 
 import { throwIfCanceled, unlessCanceled, yieldTurn } from '../../base/async/interruptible.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { transferLimits } from '../../base/limits/transfer.js';
 import { averageChunkBytes, ChunkList, listChunks } from '../../format/delta/chunk-list.js';
 import { PieceReader } from '../../format/delta/piece-reader.js';
 import { called } from '../transport/called.js';
 import type { DeltaUpload, StoredContent } from '../transport/delta-calls.js';
 import { type DeltaServiceClient, encodeContent } from './compare-chunks.js';
 import { piecesOf } from './delta-upload.js';
+
+/** The least number of runs in the sample of local content. */
+const sampleRunsCount = 32;
 
 interface Sampling {
   readonly size: number;
@@ -29,9 +32,9 @@ export async function looksUnrelated(
   { bases, open, signal }: Pick<DeltaUpload, 'bases' | 'open' | 'signal'>,
 ): Promise<boolean> {
   const averageBytes = averageChunkBytes(size);
-  const windowBytes = limits.sampleWindowChunksCount * averageBytes;
+  const windowBytes = transferLimits.sampleWindowChunksCount * averageBytes;
   // With this stride, both sides list about the same number of bytes.
-  const strideBytes = windowBytes * Math.ceil(Math.sqrt(size / windowBytes / limits.sampleRunsCount));
+  const strideBytes = windowBytes * Math.ceil(Math.sqrt(size / windowBytes / sampleRunsCount));
   const ended = new AbortController();
   const either = AbortSignal.any(signal === undefined ? [ended.signal] : [ended.signal, signal]);
   const sampling = { size, averageBytes, windowBytes, strideBytes, signal: either };
@@ -62,7 +65,7 @@ export async function looksUnrelated(
 async function* localRuns(open: DeltaUpload['open'], sampling: Sampling): AsyncGenerator<ChunkList> {
   const { size, windowBytes, strideBytes, signal } = sampling;
   const runBytes = strideBytes + windowBytes;
-  const spacing = strideBytes * Math.max(2, Math.floor(size / limits.sampleRunsCount / strideBytes));
+  const spacing = strideBytes * Math.max(2, Math.floor(size / sampleRunsCount / strideBytes));
   const content = new PieceReader(piecesOf(open));
   try {
     for (let start = 0; start + runBytes <= size; start += spacing) {
@@ -85,11 +88,11 @@ async function* storedWindows(
     const list = new ChunkList(page.chunks);
     const windowsCount = (Number(page.nextStart) - start) / strideBytes;
     // Servers before 0.5.0 ignore the stride. This also bounds the sample, whatever the server sends.
-    if (windowsCount < 1 || list.count > windowsCount * (4 * limits.sampleWindowChunksCount + 1)) {
+    if (windowsCount < 1 || list.count > windowsCount * (4 * transferLimits.sampleWindowChunksCount + 1)) {
       throw new CairnError('unimplemented', 'the server does not list samples');
     }
     yield list;
     start = Number(page.nextStart);
-    end = Math.min(Number(page.sizeBytes), size * limits.deltaRatioMax);
+    end = Math.min(Number(page.sizeBytes), size * transferLimits.deltaRatioMax);
   }
 }

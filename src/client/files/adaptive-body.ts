@@ -3,12 +3,18 @@
 
 import { Readable } from 'node:stream';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { transferLimits } from '../../base/limits/transfer.js';
 import { idleMilliseconds } from '../../base/node/idle-time.js';
+import { kib } from '../../base/units.js';
 import { decompressStream } from '../../lib/zstd/decompress-stream.js';
 import { unaccounted } from '../../lib/zstd/stream-input.js';
 import { isWorthRestarting, type Link } from '../transport/link.js';
 import type { LinkMeter } from '../transport/link-meter.js';
+
+/** A download counts as limited by the link if its reader has had to wait within this many bytes. */
+const linkStarvedBytesMax = 256 * kib;
+/** The most that a slow link delivers to a waiting reader in one piece. */
+const slowLinkBurstBytesMax = 64 * kib;
 
 /** A response body. The caller must consume or destroy it. */
 export interface DownloadBody extends AsyncIterable<Uint8Array> {
@@ -144,14 +150,14 @@ async function* measured(
     for await (const piece of body) {
       if (idleMilliseconds() > idleAtRead) unawaitedBytes = 0;
       // On a link that has become fast, the reader may never catch up, and would keep compression on.
-      if (meter.isSlow && readBytes > limits.linkSampleBytes) unawaitedBytes ??= readBytes;
+      if (meter.isSlow && readBytes > transferLimits.linkSampleBytes) unawaitedBytes ??= readBytes;
       readBytes += piece.length;
       if (unawaitedBytes !== undefined) {
         unawaitedBytes += piece.length;
         // A fast link delivers whole frames, so that the reader only ever waits for the server.
-        if (isWaiting || (meter.isSlow && piece.length > limits.slowLinkBurstBytesMax)) meter.moved(piece.length);
+        if (isWaiting || (meter.isSlow && piece.length > slowLinkBurstBytesMax)) meter.moved(piece.length);
       }
-      setWaiting(isWaiting && unawaitedBytes !== undefined && unawaitedBytes < limits.linkStarvedBytesMax);
+      setWaiting(isWaiting && unawaitedBytes !== undefined && unawaitedBytes < linkStarvedBytesMax);
       yield piece;
       setWaiting(waitsForLink());
       idleAtRead = idleMilliseconds();

@@ -6,7 +6,8 @@ import { unlessCanceled } from '../../base/async/interruptible.js';
 import { formatHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import type { KeepRule } from '../../base/keep-rule.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { type Random, uniqueName } from '../../base/random.js';
 import { comparePaths } from '../../format/tree/tree-item.js';
 import { type HashInput, hashArgument, stringArgument, wrongType } from '../arguments.js';
@@ -118,7 +119,7 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
   }
 
   async #send(session: Session, content: Pieces, { onProgress, signal }: UploadFileOptions): Promise<UploadedFile> {
-    const parts = new PartBuffer(limits.filePartBytes);
+    const parts = new PartBuffer(clientLimits.filePartBytes);
     const send = async (part: Uint8Array) => {
       await session.uploadChunk(part, signal);
       onProgress?.(session.uploadedSize);
@@ -211,7 +212,7 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
   async *listPages({
     prefix,
     after = '',
-    pageSize = limits.filesCursorPageCountMax,
+    pageSize = protocolLimits.filesCursorPageCountMax,
   }: CursorQuery = {}): AsyncGenerator<readonly FileEntry[], undefined> {
     let last = after;
     let page = await this.#listAfter({ prefix, after, pageSize });

@@ -6,12 +6,17 @@ import type { BlobHandle } from '../../base/blob-store.js';
 import { concatBytes } from '../../base/bytes.js';
 import { type BlobHash, formatHash, hashesEqual, hashHex, parseHash, toDigest } from '../../base/digest.js';
 import { CairnError, errorCode, lostContent, withMessage } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
+import { mib } from '../../base/units.js';
 import { decodeManifestNode } from '../../format/chunk/manifest-node.js';
 import { ManifestReader, type PlacedChunk } from '../../format/chunk/manifest-reader.js';
 import type { HashEngine, Hasher } from '../../lib/blake3/hash-engine.js';
 import type { HttpCall } from './http-call.js';
 import { piecesOf } from './read-body.js';
+
+/** Downloaded bytes withheld from the caller until their chunk is verified. Default chunks are at most 2 MiB. */
+const unverifiedChunkBytesMax = 4 * mib;
 
 export interface NamedManifest {
   readonly root: BlobHash;
@@ -109,7 +114,7 @@ async function* checked(
             );
           }
           chunk = (await chunks.next()).value;
-        } else if (at - releasedEnd <= limits.unverifiedChunkBytesMax) continue;
+        } else if (at - releasedEnd <= unverifiedChunkBytesMax) continue;
         releasedEnd = at;
         yield* held.splice(0);
       }
@@ -139,11 +144,11 @@ async function fetchNode(hash: BlobHash, { call, signal }: CheckDeps): Promise<U
         pieces.push(piece);
         length += piece.length;
         // Too long for a node. The caller's hash check will reject it.
-        if (length > limits.manifestNodeBytesMax) break;
+        if (length > protocolLimits.manifestNodeBytesMax) break;
       }
       return concatBytes(pieces);
     } catch (error) {
-      if (errorCode(error) !== 'unavailable' || attempt === limits.fileStalledAttemptsCountMax) throw error;
+      if (errorCode(error) !== 'unavailable' || attempt === clientLimits.fileStalledAttemptsCountMax) throw error;
     }
   }
 }

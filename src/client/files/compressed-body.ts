@@ -5,7 +5,9 @@ import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { probeHeader } from '../../base/envelope.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { transferLimits } from '../../base/limits/transfer.js';
 import { idleMilliseconds } from '../../base/node/idle-time.js';
 import { frameInto } from '../../lib/zstd/compress-in-steps.js';
 import { frameBytesMax } from '../../lib/zstd/frame-format.js';
@@ -15,7 +17,7 @@ import { PartBuffer } from './part-buffer.js';
 
 /** Compresses the body with gzip if that makes it smaller. */
 export async function gzipped(sent: SentBody): Promise<SentBody> {
-  if (sent.body.length < limits.fileCompressBytesMin) return sent;
+  if (sent.body.length < clientLimits.fileCompressBytesMin) return sent;
   const shorter = await promisify(gzip)(sent.body, { level: 1 });
   if (shorter.length >= sent.body.length) return sent;
   return { body: shorter, headers: { ...sent.headers, 'content-encoding': 'gzip' } };
@@ -23,8 +25,8 @@ export async function gzipped(sent: SentBody): Promise<SentBody> {
 
 /** Parts are short while the link is probed. Compressed parts stay within what a server decompresses at any ratio. */
 export function nextPartBytes(link: Link, readyBytes: number): number {
-  if (probesParts(link) && readyBytes > 2 * limits.linkProbePartBytes) return limits.linkProbePartBytes;
-  return link.compressesRequests ? Math.min(readyBytes, limits.decodedBodyBytesFree) : readyBytes;
+  if (probesParts(link) && readyBytes > 2 * transferLimits.linkProbePartBytes) return transferLimits.linkProbePartBytes;
+  return link.compressesRequests ? Math.min(readyBytes, callLimits.decodedBodyBytesFree) : readyBytes;
 }
 
 /** The server keeps nothing of an interrupted probe, so a link that has interrupted one gets no more. */
@@ -42,8 +44,8 @@ export async function sendPart<Call extends HttpCall<StreamedBody>, Response ext
   send: (call: Call) => Promise<Response>,
 ): Promise<Response> {
   const { body, headers: { 'content-length': _, ...headers } = {} } = call;
-  const isProbe = probesParts(link) && partBytes === limits.linkProbePartBytes;
-  const compresses = !isProbe && link.compressesRequests && partBytes >= limits.fileCompressBytesMin;
+  const isProbe = probesParts(link) && partBytes === transferLimits.linkProbePartBytes;
+  const compresses = !isProbe && link.compressesRequests && partBytes >= clientLimits.fileCompressBytesMin;
   let sentBytes = partBytes;
   async function* frames(): AsyncGenerator<Uint8Array> {
     sentBytes = 0;
@@ -61,7 +63,7 @@ export async function sendPart<Call extends HttpCall<StreamedBody>, Response ext
     const work = /\bwork;dur=([\d.]+)/.exec(String(response.headers['server-timing']))?.[1];
     // Without the server's time there is nothing to probe for. The time of a short part is mostly latency.
     if (work === undefined && link.mode === 'auto') link.hasZstd = false;
-    if (work !== undefined && partBytes >= limits.linkPieceBytes) {
+    if (work !== undefined && partBytes >= transferLimits.linkPieceBytes) {
       link.up.transferred(sentBytes, Math.max(0, idleMilliseconds() - begun - Number(work)));
     }
     return response;
@@ -80,8 +82,8 @@ function refusesEncoding(error: unknown): boolean {
 
 /** Each frame is valid only until the next one is requested. */
 async function* framesOfBody(body: StreamedBody): AsyncGenerator<Uint8Array> {
-  const contents = new PartBuffer(limits.zstdFrameContentBytes);
-  const target = new Uint8Array(frameBytesMax(limits.zstdFrameContentBytes));
+  const contents = new PartBuffer(transferLimits.zstdFrameContentBytes);
+  const target = new Uint8Array(frameBytesMax(transferLimits.zstdFrameContentBytes));
   for await (const piece of body instanceof Uint8Array ? [body] : typeof body === 'function' ? body() : body) {
     for (const content of contents.add(piece)) yield await frameInto(target, content);
   }

@@ -6,9 +6,12 @@ import { type BoundedMap, boundedMap } from '../../base/bounded-map.js';
 import type { Bytes } from '../../base/bytes.js';
 import { type Clock, sleep, systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { fileLimits } from '../../base/limits/file.js';
 import { ordinaryFile } from '../../base/node/ordinary-file.js';
 import { type Random, systemRandom } from '../../base/random.js';
+import { kib } from '../../base/units.js';
 import { formatChunkId } from '../../format/chunk/chunk.js';
 import { arrayArgument, type HashInput, hashArgument, stringArgument, wrongType } from '../arguments.js';
 import { bytesArgument, type ContentInput, isBytesInput, sourceArgument } from '../content-argument.js';
@@ -28,6 +31,15 @@ import { HttpCaller } from './http-caller.js';
 import { dataOf, piecesOf } from './read-body.js';
 import { type ReadFrom, ResumableSession } from './resumable-session.js';
 import { resumableUpload } from './resumable-upload.js';
+
+/** Defaults: retries, initial backoff, and cached files. */
+const fileRetriesCount = 3;
+const fileRetryMilliseconds = 1000;
+const fileCacheCountDefault = 1000;
+/** How often a client polls the progress of its recovery task. */
+const recoveryPollMilliseconds = 300;
+/** Smallest file for which a resumable upload looks for an earlier version. */
+const deltaFileBytesMin = 4 * kib;
 
 export interface FileClientOptions extends Credentials, Timeouts {
   /** `HOST:PORT` or URLs. The client fails over to the next one if a server does not respond. */
@@ -69,7 +81,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
 
   /** Throws `invalid_argument` for an invalid address. */
   constructor(
-    { enableCache = false, cacheSize = limits.fileCacheCountDefault, delta = true, ...options }: FileClientOptions,
+    { enableCache = false, cacheSize = fileCacheCountDefault, delta = true, ...options }: FileClientOptions,
     clock: Clock = systemClock,
     random: Random = systemRandom,
   ) {
@@ -78,11 +90,11 @@ export class FileClient extends BasicFileClient<ResumableSession> {
       {
         ...options,
         compression: options.compression === true ? 'never' : options.compression,
-        connectTimeoutMilliseconds: options.connectTimeoutMilliseconds ?? limits.clientConnectMilliseconds,
-        timeoutMilliseconds: options.timeoutMilliseconds ?? limits.clientSilenceMilliseconds,
-        retryCount: options.retryCount ?? limits.fileRetriesCount,
-        retryIntervalMilliseconds: options.retryIntervalMilliseconds ?? limits.fileRetryMilliseconds,
-        maxConnections: options.maxConnections ?? limits.fileConnectionsCount,
+        connectTimeoutMilliseconds: options.connectTimeoutMilliseconds ?? clientLimits.clientConnectMilliseconds,
+        timeoutMilliseconds: options.timeoutMilliseconds ?? clientLimits.clientSilenceMilliseconds,
+        retryCount: options.retryCount ?? fileRetriesCount,
+        retryIntervalMilliseconds: options.retryIntervalMilliseconds ?? fileRetryMilliseconds,
+        maxConnections: options.maxConnections ?? clientLimits.fileConnectionsCount,
       },
       clock,
       random,
@@ -120,7 +132,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     if (!isBytesInput(content) && !(content instanceof Blob)) return this.#uploadSpooled(name, content, options);
     const source = isBytesInput(content) ? bytesArgument(content, 'content') : content;
     const [size, type] = source instanceof Blob ? [source.size, source.type || undefined] : [source?.byteLength];
-    const isLarge = size > limits.batchedBlobBytesMax;
+    const isLarge = size > clientLimits.batchedBlobBytesMax;
     const stored = isLarge
       ? await this.#uploadDelta(name, size, () => source, { contentType: type, ...options })
       : undefined;
@@ -160,11 +172,11 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     options: UploadFileOptions = {},
   ): Promise<UploadedFile> {
     if (typeof read !== 'function') throw wrongType('read', 'a function', read);
-    const list = () => this.listUploadSessions({ pageSize: limits.filesPageCountMax });
+    const list = () => this.listUploadSessions({ pageSize: fileLimits.filesPageCountMax });
     // Started early, so that looking for an earlier version adds no round trip to a first upload.
     const listed = [list()];
     listed[0]!.catch(() => {});
-    const isLarge = size >= limits.deltaFileBytesMin;
+    const isLarge = size >= deltaFileBytesMin;
     const stored = isLarge ? await this.#uploadDelta(name, size, () => read(0), options) : undefined;
     if (stored !== undefined) return stored;
     return resumableUpload({
@@ -217,7 +229,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     const start = { method: 'POST', path: '/api/v1/recovery/start', isIdempotent: true, signal, ...request } as const;
     let task = await this.#caller.data<RecoveredChunks & { readonly task_id: string; readonly status: string }>(start);
     while (task.status !== 'completed') {
-      await this.#caller.pending.run(signal, (linked) => sleep(this.#clock, limits.recoveryPollMilliseconds, linked));
+      await this.#caller.pending.run(signal, (linked) => sleep(this.#clock, recoveryPollMilliseconds, linked));
       throwIfCanceled(signal);
       task = await this.#caller.data(getCall(`/api/v1/recovery/${encodeURIComponent(task.task_id)}`, signal));
     }
@@ -312,6 +324,6 @@ export class FileClient extends BasicFileClient<ResumableSession> {
 }
 
 function checkBatch(count: number): void {
-  if (count <= limits.batchFilesCountMax) return;
-  throw new CairnError('too_large', `a batch is limited to ${limits.batchFilesCountMax} files, but has ${count}`);
+  if (count <= callLimits.batchFilesCountMax) return;
+  throw new CairnError('too_large', `a batch is limited to ${callLimits.batchFilesCountMax} files, but has ${count}`);
 }

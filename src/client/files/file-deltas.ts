@@ -4,7 +4,7 @@
 import { interruptible, unlessCanceled } from '../../base/async/interruptible.js';
 import type { BlobSource } from '../../base/blob-store.js';
 import { type Digest, hashesEqual } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
+import { mib } from '../../base/units.js';
 import { createHasher, digestBlob } from '../../lib/blake3/hasher.js';
 import { negotiate } from '../blobs/negotiate.js';
 import { type ContentInput, sourceArgument } from '../content-argument.js';
@@ -16,6 +16,9 @@ import { baseArgument, type StoredContent } from '../transport/delta-calls.js';
 import type { BasicFileClient, UploadFileOptions } from './basic-file-client.js';
 import type { StoredChunk, UploadedFile } from './file-shapes.js';
 import { type FileCalls, filePath, query } from './http-call.js';
+
+/** From this size, a file upload checks whether the server has the content as a blob. */
+const copiedFileBytesMin = mib;
 
 export interface FileDeltasDeps {
   readonly addresses: readonly string[];
@@ -76,7 +79,7 @@ export class FileDeltas {
   }
 
   async #findEqualBlob(size: number, open: () => BlobSource, signal: AbortSignal): Promise<Digest | undefined> {
-    if (size < limits.copiedFileBytesMin) return undefined;
+    if (size < copiedFileBytesMin) return undefined;
     const [digest, { call }] = await Promise.all([digestOf(open(), signal), this.#connect()]);
     if (digest.size !== size) return undefined;
     return (await negotiate(call, [digest], { asParts: true, signal })).length === 0 ? digest : undefined;

@@ -4,16 +4,22 @@
 import type { Agent, IncomingMessage } from 'node:http';
 import type { OnReadOpts, Socket } from 'node:net';
 import { Readable } from 'node:stream';
-import { limits } from '../../base/limits.js';
+import { kib, mib } from '../../base/units.js';
 
 /** Sockets whose data currently bypasses Node's parser. */
 const readers = new WeakMap<Socket, LongBody>();
+/** Read buffer of each file client connection. */
+export const fileReadBytes = 256 * kib;
+/** Response bodies from this size bypass Node's HTTP parser, at the cost of the connection. */
+export const fileLongBodyBytesMin = 32 * mib;
+/** Each of the buffers that a long response body is read into. */
+export const fileLongReadBytes = mib;
 
 /** Makes the agent's sockets read into our buffers. By default, Node allocates one for every read. */
 export function withOwnBuffers<A extends Agent>(agent: A): A {
   const connect = agent.createConnection;
   agent.createConnection = (options, ...rest) => {
-    const forParser = Buffer.allocUnsafeSlow(limits.fileReadBytes);
+    const forParser = Buffer.allocUnsafeSlow(fileReadBytes);
     let socket: Socket | undefined;
     const reader = () => socket && readers.get(socket);
     const onread: OnReadOpts = {
@@ -35,7 +41,7 @@ export function withOwnBuffers<A extends Agent>(agent: A): A {
 /** Returns the body of a response that has just started on a socket of such an agent. */
 export function bodyOf(response: IncomingMessage): Readable {
   const { 'content-length': length, 'content-encoding': encoding } = response.headers;
-  const isLong = Number(length) >= limits.fileLongBodyBytesMin && encoding === undefined && !response.complete;
+  const isLong = Number(length) >= fileLongBodyBytesMin && encoding === undefined && !response.complete;
   return isLong ? new LongBody(response, Number(length)) : response;
 }
 
@@ -64,7 +70,7 @@ class LongBody extends Readable {
 
   /** Each buffer is filled to its end, by which its owner knows that no later piece uses it. */
   nextBuffer(): Buffer {
-    if (this.#free.length === 0) this.#free = Buffer.allocUnsafeSlow(limits.fileLongReadBytes);
+    if (this.#free.length === 0) this.#free = Buffer.allocUnsafeSlow(fileLongReadBytes);
     return this.#free;
   }
 
@@ -77,7 +83,7 @@ class LongBody extends Readable {
     const start = this.#queue.at(-1)?.buffer === bytes.buffer ? this.#queue.pop()!.byteOffset : bytes.byteOffset;
     this.#queue.push(Buffer.from(bytes.buffer, start, bytes.byteOffset + length - start));
     // Buffer generously, because pausing and resuming a socket is expensive.
-    if (this.#queuedBytes >= 2 * limits.fileLongReadBytes) this.#response.socket.pause();
+    if (this.#queuedBytes >= 2 * fileLongReadBytes) this.#response.socket.pause();
     this.#pushPiece();
   }
 
@@ -94,7 +100,7 @@ class LongBody extends Readable {
     if (piece === undefined) return;
     this.#wantsPiece = false;
     this.#queuedBytes -= piece.length;
-    if (this.#queuedBytes < 2 * limits.fileLongReadBytes) this.#response.socket.resume();
+    if (this.#queuedBytes < 2 * fileLongReadBytes) this.#response.socket.resume();
     this.push(piece);
     if (this.#left === 0 && this.#queue.length === 0) this.push(null);
   }

@@ -1,17 +1,20 @@
 // Helpers that read response bodies: small ones in full, files as streams.
 
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { mib } from '../../base/units.js';
 import type { Address } from '../transport/address.js';
 import { foreignResponse } from '../transport/connection-failure.js';
+
+/** Largest response that is not file content. */
+const fileResponseBytesMax = 16 * mib;
 
 export async function textOf(body: AsyncIterable<Uint8Array>): Promise<string> {
   const decoder = new TextDecoder();
   let text = '';
   for await (const piece of body) {
     text += decoder.decode(piece, { stream: true });
-    if (text.length > limits.fileResponseBytesMax) {
-      throw new CairnError('internal', `the response exceeds ${limits.fileResponseBytesMax} bytes`);
+    if (text.length > fileResponseBytesMax) {
+      throw new CairnError('internal', `the response exceeds ${fileResponseBytesMax} bytes`);
     }
   }
   return text + decoder.decode();

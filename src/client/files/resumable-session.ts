@@ -4,12 +4,17 @@
 import { createHash } from 'node:crypto';
 import type { Clock } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { mib } from '../../base/units.js';
 import { type ContentInput, piecesArgument } from '../content-argument.js';
 import type { UploadFileOptions } from './basic-file-client.js';
 import type { NumberedPage, ReceivedChunk, SessionState } from './file-shapes.js';
 import type { HttpCaller } from './http-caller.js';
 import { octets, UploadSession, type UploadSessionDeps } from './upload-session.js';
+
+/** For rereadable content, parts double up to this size (proxies limit it too) while each is faster than this. */
+const filePartBytesMax = 256 * mib;
+const filePartMilliseconds = 1000;
 
 /** Returns the content from offset `start` onwards. */
 export type ReadFrom = (start: number) => ContentInput;
@@ -37,7 +42,7 @@ export class ResumableSession extends UploadSession {
     read: ReadFrom,
     { onProgress, signal }: Pick<UploadFileOptions, 'onProgress' | 'signal'> = {},
   ): Promise<void> {
-    let [partBytes, partBytesMax] = [limits.filePartBytes, limits.filePartBytesMax];
+    let [partBytes, partBytesMax] = [clientLimits.filePartBytes, filePartBytesMax];
     while (this.uploadedSize < this.fileSize) {
       const begun = this.#clock.monotonic();
       const length = this.nextPartBytes(Math.min(partBytes, this.fileSize - this.uploadedSize));
@@ -45,12 +50,12 @@ export class ResumableSession extends UploadSession {
         await this.#sendFrom(read, length, signal);
       } catch (error) {
         // A proxy may limit the body size, so fall back to the initial part size.
-        if (errorCode(error) !== 'too_large' || partBytes === limits.filePartBytes) throw error;
-        partBytes = partBytesMax = limits.filePartBytes;
+        if (errorCode(error) !== 'too_large' || partBytes === clientLimits.filePartBytes) throw error;
+        partBytes = partBytesMax = clientLimits.filePartBytes;
         continue;
       }
       onProgress?.(this.uploadedSize);
-      if (length === partBytes && this.#clock.monotonic() - begun < limits.filePartMilliseconds)
+      if (length === partBytes && this.#clock.monotonic() - begun < filePartMilliseconds)
         partBytes = Math.min(2 * partBytes, partBytesMax);
     }
   }

@@ -2,9 +2,11 @@
 // matched by chunk checksums, because name, size and time do not identify content.
 
 import { errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import type { UploadedFile } from './file-shapes.js';
 import type { ReadFrom, ResumableSession } from './resumable-session.js';
+
+/** Attempts at a whole upload. */
+const fileUploadsCountMax = 3;
 
 export interface ResumableUpload {
   readonly name: string;
@@ -20,7 +22,7 @@ export interface ResumableUpload {
 
 export async function resumableUpload(upload: ResumableUpload): Promise<UploadedFile> {
   for (let attempt = 1; ; attempt++) {
-    const isLast = attempt === limits.fileUploadsCountMax;
+    const isLast = attempt === fileUploadsCountMax;
     try {
       return await upload.send((isLast ? undefined : await findResumable(upload)) ?? (await upload.create()));
     } catch (error) {

@@ -1,7 +1,7 @@
 // Downloads one file version, resuming after each interruption. All responses must have the same ETag.
 
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
 import type { DownloadBody } from './adaptive-body.js';
 import { bodyFailure } from './read-body.js';
 
@@ -35,7 +35,7 @@ export async function* resumedDownload({ size, signal, open }: ResumedDownload):
     } catch (cause) {
       const error = bodyFailure(cause, signal);
       stalls = at === begun ? stalls + 1 : 0;
-      if (error.code !== 'unavailable' || stalls >= limits.fileStalledAttemptsCountMax) throw error;
+      if (error.code !== 'unavailable' || stalls >= clientLimits.fileStalledAttemptsCountMax) throw error;
     } finally {
       opened.body.destroy();
     }

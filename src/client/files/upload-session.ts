@@ -4,7 +4,7 @@
 
 import { parseTime } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
 import { type BytesInput, bytesArgument } from '../content-argument.js';
 import { isBrokenConnection } from '../transport/error-codes.js';
 import type { SessionState, UploadedFile } from './file-shapes.js';
@@ -119,7 +119,7 @@ export class UploadSession {
           throw new CairnError('conflict', 'another sender has changed the upload', { cause: error });
         }
         stalls = this.uploadedSize > at ? 0 : stalls + 1;
-        if (stalls > limits.fileStalledAttemptsCountMax) throw error;
+        if (stalls > clientLimits.fileStalledAttemptsCountMax) throw error;
         if (stalls > 0) await this.#deps.calls.pause(stalls - 1, signal);
       }
     }

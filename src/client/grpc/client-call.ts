@@ -6,8 +6,11 @@
 import { setMaxListeners } from 'node:events';
 import { constants, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http2';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { connectionLimits } from '../../base/limits/connection.js';
+import { transferLimits } from '../../base/limits/transfer.js';
 import { freeBuffer } from '../../base/node/buffers.js';
+import { kib } from '../../base/units.js';
 import { hostAndProxyOf } from '../transport/address.js';
 import { connectionFailure } from '../transport/connection-failure.js';
 import { isWorthRestarting, type Link } from '../transport/link.js';
@@ -16,6 +19,9 @@ import type { CallCompression } from './compressed-envelope.js';
 import { MessageReader } from './message-reader.js';
 import type { RequestEnvelopes } from './request-envelopes.js';
 import type { CallStream, Session } from './session.js';
+
+/** Outside a probe, a request's waiting counts only beyond this size. Before it, the server's latency dominates. */
+const linkMeasuredBytesMin = 512 * kib;
 
 interface ClientCallDeps {
   readonly headers: OutgoingHttpHeaders;
@@ -156,7 +162,7 @@ export class ClientCall {
 
   /** If the envelope source throws, the call ends and `next` throws the same error. */
   send(envelopes: Uint8Array | RequestEnvelopes): void {
-    const isShort = envelopes instanceof Uint8Array && envelopes.length <= limits.streamWindowBytes;
+    const isShort = envelopes instanceof Uint8Array && envelopes.length <= connectionLimits.streamWindowBytes;
     if (isShort && this.#compression.headers['grpc-encoding'] === undefined) {
       this.#link.sentBytes += envelopes.length;
       this.#stream.end(envelopes);
@@ -282,7 +288,7 @@ export class ClientCall {
       const { plain, bytes } = message;
       if (bytes !== plain) envelopes.markSent(plain);
       // Until the server has accepted more than a first window, reading on could make a refused request unrepeatable.
-      ahead = bytes !== plain && this.#sentBytes >= limits.uploadChunkBytes ? prepare(index + 1) : undefined;
+      ahead = bytes !== plain && this.#sentBytes >= clientLimits.uploadChunkBytes ? prepare(index + 1) : undefined;
       ahead?.catch(() => {});
       await this.#sendOne(message, () => this.#isIdempotent && envelopes.canRepeat);
       if (!this.#isOver && !this.#hasFailedWrite) envelopes.markSent(plain);
@@ -303,7 +309,9 @@ export class ClientCall {
       if (!this.#isOver) rest = rest.subarray(await this.#sendPiece(rest));
     };
     while (rest.length > 0 && !this.#isOver) {
-      await (link.probesRequests && this.#sentBytes >= limits.streamWindowBytes ? this.#session.probe(step) : step());
+      await (link.probesRequests && this.#sentBytes >= connectionLimits.streamWindowBytes
+        ? this.#session.probe(step)
+        : step());
     }
   }
 
@@ -311,12 +319,12 @@ export class ClientCall {
   async #sendPiece(bytes: Uint8Array): Promise<number> {
     const link = this.#link;
     // A stream's first window is sent without waiting, so it reveals nothing about the link until more follows.
-    const windowBytes = limits.streamWindowBytes - this.#sentBytes;
+    const windowBytes = connectionLimits.streamWindowBytes - this.#sentBytes;
     const isObserved = link.mode === 'auto' && !link.up.isFast;
-    const piece = isObserved ? bytes.subarray(0, windowBytes > 0 ? windowBytes : limits.linkPieceBytes) : bytes;
+    const piece = isObserved ? bytes.subarray(0, windowBytes > 0 ? windowBytes : transferLimits.linkPieceBytes) : bytes;
     const isReported = piece.length > windowBytes;
     const isProbe = isReported && link.probesRequests;
-    this.#setWaiting('up', isProbe || this.#sentBytes + piece.length > limits.linkMeasuredBytesMin);
+    this.#setWaiting('up', isProbe || this.#sentBytes + piece.length > linkMeasuredBytesMin);
     // The callback runs even if the stream is destroyed.
     const error = await new Promise((resolve) => this.#stream.write(piece, resolve));
     if (error || this.#stream.destroyed) this.#hasFailedWrite = true;

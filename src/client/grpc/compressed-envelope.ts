@@ -5,7 +5,9 @@ import { promisify } from 'node:util';
 import { gunzipSync, gzip } from 'node:zlib';
 import { compressedFlag, compressionHeader, envelopeHeadBytes, envelopeOf } from '../../base/envelope.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { zstdEnvelope } from '../../lib/zstd/compress-in-steps.js';
 import { decompressAtMost } from '../../lib/zstd/zstd.js';
 import type { Link } from '../transport/link.js';
@@ -24,7 +26,7 @@ export const noCompression: CallCompression = { headers: {}, encode: () => undef
 export const gzipCompression: CallCompression = {
   ...noCompression,
   headers: { 'grpc-encoding': 'gzip', 'grpc-accept-encoding': 'gzip' },
-  encode: (envelope) => (envelope.length < limits.fileCompressBytesMin ? undefined : gzipEnvelope(envelope)),
+  encode: (envelope) => (envelope.length < clientLimits.fileCompressBytesMin ? undefined : gzipEnvelope(envelope)),
 };
 
 async function gzipEnvelope(envelope: Uint8Array): Promise<Uint8Array> {
@@ -39,7 +41,7 @@ async function gzipEnvelope(envelope: Uint8Array): Promise<Uint8Array> {
 export function zstdCompression(link: Link, request: Uint8Array | undefined, isDelta = false): CallCompression {
   const wantsAll = link.compressesResponses || (isDelta && !link.down.isFast);
   const compressesRequests = () => link.compressesRequests || (isDelta && !link.up.isFast && link.hasZstd === true);
-  const isWorthIt = ({ length }: Uint8Array) => length >= limits.responseCompressBytesMin && compressesRequests();
+  const isWorthIt = ({ length }: Uint8Array) => length >= callLimits.responseCompressBytesMin && compressesRequests();
   // A stream announces zstd even on a fast link, so that it can begin to compress at any message. It needs a server that
   // is known to support it, because a stream cannot always be repeated after a refusal.
   const announces = request === undefined ? link.hasZstd === true : isWorthIt(request);
@@ -56,7 +58,7 @@ export function zstdCompression(link: Link, request: Uint8Array | undefined, isD
 
 /** Throws `too_large` if the result exceeds the message size limit, and `internal` if the input is invalid. */
 export function decompressed(message: Uint8Array, encoding: 'gzip' | 'zstd'): Uint8Array {
-  const bytesMax = limits.requestMessageBytesMax;
+  const bytesMax = protocolLimits.requestMessageBytesMax;
   try {
     const content =
       encoding === 'zstd' ? decompressAtMost(message, bytesMax) : gunzipSync(message, { maxOutputLength: bytesMax });

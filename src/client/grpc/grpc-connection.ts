@@ -7,7 +7,7 @@ import type { OutgoingHttpHeaders } from 'node:http2';
 import { backgroundHeader } from '../../base/background-header.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
 import type { Address } from '../transport/address.js';
 import type { Call } from '../transport/blob-connection.js';
 import { authorizationOf } from '../transport/connect-options.js';
@@ -26,6 +26,11 @@ import { Http1Session } from './http1-session.js';
 import { Http2Session, type SessionOptions } from './http2-session.js';
 import type { RequestEnvelopes } from './request-envelopes.js';
 import type { Session } from './session.js';
+
+/** Default inactivity timeout of a stream. */
+const clientStreamSilenceMilliseconds = 300_000;
+/** Consecutive retries of a call that the server refused without processing it. */
+const clientRefusalsCountMax = 16;
 
 export interface StreamedCall {
   readonly method: string;
@@ -69,8 +74,8 @@ export class GrpcConnection implements GrpcCalls {
       ...(options.background && { [backgroundHeader]: '1' }),
     };
     this.#idleTimeouts = {
-      short: options.timeoutMilliseconds ?? limits.clientSilenceMilliseconds,
-      long: options.streamTimeoutMilliseconds ?? limits.clientStreamSilenceMilliseconds,
+      short: options.timeoutMilliseconds ?? clientLimits.clientSilenceMilliseconds,
+      long: options.streamTimeoutMilliseconds ?? clientStreamSilenceMilliseconds,
       never: undefined,
     };
   }
@@ -111,11 +116,7 @@ export class GrpcConnection implements GrpcCalls {
         this.#learnProtocol(session, response, error);
         const hasChanged =
           this.known.protocol !== protocol && (response?.lacksTrailers !== true || isIdempotent(method));
-        if (
-          !(wasRefused || hasChanged || changesCompression) ||
-          !canRepeat ||
-          refusals === limits.clientRefusalsCountMax
-        )
+        if (!(wasRefused || hasChanged || changesCompression) || !canRepeat || refusals === clientRefusalsCountMax)
           throw error;
       }
     }

@@ -4,7 +4,7 @@ import { type ClientRequest, Agent as HttpAgent, request as httpRequest, type In
 import type { OutgoingHttpHeaders } from 'node:http2';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 import { Duplex } from 'node:stream';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
 import type { Route } from '../../base/node/route.js';
 import type { Address } from '../transport/address.js';
 import { type Credentials, type Timeouts, tlsOptions } from '../transport/connect-options.js';
@@ -22,10 +22,10 @@ export class Http1Session implements Session {
     readonly address: Address,
     options: Credentials & Timeouts,
   ) {
-    const agent = { keepAlive: true, maxSockets: limits.clientTransfersCountMax };
+    const agent = { keepAlive: true, maxSockets: clientLimits.clientTransfersCountMax };
     this.#agent = address.isTls ? new HttpsAgent({ ...agent, ...tlsOptions(options) }) : new HttpAgent(agent);
     this.#proxyRoute = openProxyRoute(address, options, agent.maxSockets);
-    this.#connectMilliseconds = options.connectTimeoutMilliseconds ?? limits.clientConnectMilliseconds;
+    this.#connectMilliseconds = options.connectTimeoutMilliseconds ?? clientLimits.clientConnectMilliseconds;
   }
 
   request({ ':path': path, ':method': method, ...headers }: OutgoingHttpHeaders): CallStream {

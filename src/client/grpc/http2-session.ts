@@ -5,13 +5,21 @@ import { type ClientHttp2Session, connect, constants, type OutgoingHttpHeaders }
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError, isError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { connectionLimits } from '../../base/limits/connection.js';
+import { transferLimits } from '../../base/limits/transfer.js';
+import { mib } from '../../base/units.js';
 import type { Address } from '../transport/address.js';
 import { type ConnectOptions, tlsOptions } from '../transport/connect-options.js';
 import { ReceiveWindows } from './receive-windows.js';
 import type { CallStream, Session } from './session.js';
 
 const noCommonProtocol = 'ERR_SSL_TLSV1_ALERT_NO_APPLICATION_PROTOCOL';
+const clientPingMillisecondsMax = 10_000;
+/** Largest HTTP/2 frame a client accepts. */
+export const clientFrameBytesMax = mib;
+/** Streams canceled on one session before the client opens another. Servers close it after 1,000 in a row. */
+export const clientCanceledStreamsCountMax = 500;
 
 export interface SessionOptions extends ConnectOptions {
   /** Once the server's limit of streams is reached, later calls get a new session instead of waiting. */
@@ -29,7 +37,7 @@ export class Http2Session implements Session {
   #hasSettings = false;
   #takesStreams = true;
   #streamsCount = 0;
-  #streamsCountMax: number = limits.streamsPerSessionCountMax;
+  #streamsCountMax: number = connectionLimits.streamsPerSessionCountMax;
   #wasFull = false;
   #canceledCount = 0;
 
@@ -44,8 +52,8 @@ export class Http2Session implements Session {
       ...tlsOptions(options),
       settings: {
         enablePush: false,
-        initialWindowSize: limits.clientFirstStreamWindowBytes,
-        maxFrameSize: limits.clientFrameBytesMax,
+        initialWindowSize: clientLimits.clientFirstStreamWindowBytes,
+        maxFrameSize: clientFrameBytesMax,
       },
     });
     this.#session = session;
@@ -53,7 +61,7 @@ export class Http2Session implements Session {
     const retire = () => {
       this.#takesStreams = false;
     };
-    session.setTimeout(options.connectTimeoutMilliseconds ?? limits.clientConnectMilliseconds, () => {
+    session.setTimeout(options.connectTimeoutMilliseconds ?? clientLimits.clientConnectMilliseconds, () => {
       // If the event loop was blocked, the `connect` event may still be queued.
       setImmediate(() => {
         if (session.connecting) session.destroy(new CairnError('timeout', `${address.host} is not responding`));
@@ -63,7 +71,7 @@ export class Http2Session implements Session {
       // Node emits `connect` even if the session has been destroyed meanwhile.
       if (session.destroyed) return;
       session.setTimeout(0);
-      session.setLocalWindowSize(limits.clientSessionWindowBytes);
+      session.setLocalWindowSize(clientLimits.clientSessionWindowBytes);
       this.#watch();
     });
     session.once('remoteSettings', ({ maxConcurrentStreams = this.#streamsCountMax }) => {
@@ -131,7 +139,7 @@ export class Http2Session implements Session {
   /** Resolves when `begin` calls back, or after the timeout of a probe. */
   #briefly(begin: (done: () => void) => void): Promise<void> {
     return new Promise((resolve) => {
-      const cancel = this.#clock.after(limits.linkProbeMillisecondsMax, resolve, true);
+      const cancel = this.#clock.after(transferLimits.linkProbeMillisecondsMax, resolve, true);
       begin(() => {
         cancel();
         resolve();
@@ -142,7 +150,7 @@ export class Http2Session implements Session {
   giveUp(stream: CallStream): void {
     if (stream.closed || stream.destroyed) return;
     stream.close(constants.NGHTTP2_CANCEL);
-    if (++this.#canceledCount < limits.clientCanceledStreamsCountMax || !this.takesStreams) return;
+    if (++this.#canceledCount < clientCanceledStreamsCountMax || !this.takesStreams) return;
     this.#takesStreams = false;
     this.#session.close();
   }
@@ -155,11 +163,11 @@ export class Http2Session implements Session {
   /** Sends keepalive pings, even when idle, so that the next call does not use a dead connection. */
   #watch(): void {
     const session = this.#session;
-    const cancelPing = this.#clock.after(limits.clientPingIntervalMilliseconds, () => {
+    const cancelPing = this.#clock.after(clientLimits.clientPingIntervalMilliseconds, () => {
       session.off('close', cancelPing);
       // `close` is emitted some time after `destroy`.
       if (session.destroyed) return;
-      const cancelEnd = this.#clock.after(limits.clientPingMillisecondsMax, () => {
+      const cancelEnd = this.#clock.after(clientPingMillisecondsMax, () => {
         session.destroy(new CairnError('unavailable', `${this.address.host} has stopped responding`));
       });
       session.ping(() => {

@@ -3,7 +3,7 @@
 
 import { compressedFlag, envelopeHeadBytes } from '../../base/envelope.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { freeBuffer } from '../../base/node/buffers.js';
 import { decompressed } from './compressed-envelope.js';
 
@@ -55,7 +55,7 @@ export class MessageReader {
 
   #begin(): void {
     const length = this.#head.readUInt32BE(1);
-    if (length > limits.requestMessageBytesMax) {
+    if (length > protocolLimits.requestMessageBytesMax) {
       throw new CairnError('too_large', `the server sent a message of ${length} bytes, which is too large`);
     }
     this.#message = new Uint8Array(length);

@@ -3,8 +3,14 @@
 
 import type { ClientHttp2Session, ClientHttp2Stream } from 'node:http2';
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { kib, mib } from '../../base/units.js';
 import { WindowEstimate } from '../../base/window-estimate.js';
+
+/** The receive window of a busy stream on any link. */
+export const clientBaseStreamWindowBytes = 2 * mib;
+/** Bytes to read before each growth of a window. */
+const clientWindowGrowthIntervalBytes = 512 * kib;
 
 type Session = Pick<ClientHttp2Session, 'destroyed' | 'pendingSettingsAck' | 'settings'>;
 type Stream = Pick<ClientHttp2Stream, 'once'>;
@@ -12,15 +18,15 @@ type Stream = Pick<ClientHttp2Stream, 'once'>;
 export class ReceiveWindows {
   readonly #session: Session;
   readonly #estimate: WindowEstimate;
-  #bytes: number = limits.clientFirstStreamWindowBytes;
+  #bytes: number = clientLimits.clientFirstStreamWindowBytes;
   #openCount = 0;
-  #bytesUntilGrowth: number = limits.clientWindowGrowthIntervalBytes;
+  #bytesUntilGrowth: number = clientWindowGrowthIntervalBytes;
   /** The shortest time in which the server has acknowledged a change. */
   #roundTripMilliseconds: number | undefined;
 
   constructor(session: Session, clock: Pick<Clock, 'monotonic'>) {
     this.#session = session;
-    this.#estimate = new WindowEstimate(clock, limits.clientBaseStreamWindowBytes);
+    this.#estimate = new WindowEstimate(clock, clientBaseStreamWindowBytes);
   }
 
   opened(stream: Stream): void {
@@ -40,8 +46,8 @@ export class ReceiveWindows {
   }
 
   #wantedBytes(): number {
-    const bytesMax = Math.min(this.#estimate.bytes, limits.clientSessionWindowBytes / this.#openCount);
-    let bytes: number = limits.clientFirstStreamWindowBytes;
+    const bytesMax = Math.min(this.#estimate.bytes, clientLimits.clientSessionWindowBytes / this.#openCount);
+    let bytes: number = clientLimits.clientFirstStreamWindowBytes;
     while (2 * bytes <= bytesMax) bytes *= 2;
     return bytes;
   }
@@ -49,7 +55,7 @@ export class ReceiveWindows {
   #update(): void {
     if (this.#session.destroyed) return;
     this.#bytes = this.#wantedBytes();
-    this.#bytesUntilGrowth = limits.clientWindowGrowthIntervalBytes;
+    this.#bytesUntilGrowth = clientWindowGrowthIntervalBytes;
     this.#session.settings({ initialWindowSize: this.#bytes }, (error, _settings, milliseconds) => {
       if (!error) this.#roundTripMilliseconds = Math.min(milliseconds, this.#roundTripMilliseconds ?? milliseconds);
     });

@@ -1,7 +1,10 @@
 // The envelopes of a streaming request, replayable for retries. A reopenable source is restarted. For any other source
 // the first envelopes are buffered, which covers a refusal: that comes before the server accepts a second window.
 
-import { limits } from '../../base/limits.js';
+import { mib } from '../../base/units.js';
+
+/** Bytes of a streamed request buffered for retrying a refused call: more than a server accepts before processing. */
+export const clientReplayBufferBytesMax = 2 * mib;
 
 export class RequestEnvelopes {
   readonly #open: () => AsyncGenerator<Uint8Array>;
@@ -45,7 +48,7 @@ export class RequestEnvelopes {
     if (known !== undefined) return known;
     // Drop now, and not when the envelope arrives: by then the next attempt may have begun. The second call may only find
     // the end, and a request of one envelope stays repeatable whatever its size.
-    if (index > 1 && this.#bufferedBytes > limits.clientReplayBufferBytesMax) {
+    if (index > 1 && this.#bufferedBytes > clientReplayBufferBytesMax) {
       this.#droppedCount = index;
       this.#buffered = [];
     }

@@ -1,7 +1,10 @@
 // Frees the memory of a download as its pieces are written, instead of leaving it to full garbage collections.
 
-import { limits } from '../../base/limits.js';
 import { freeBuffer } from '../../base/node/buffers.js';
+import { kib } from '../../base/units.js';
+
+/** A buffer of up to this size may be a slab from which Node allocates for unrelated owners. */
+const sharedSlabBytesMax = 65 * kib;
 
 /**
  * Passes the pieces on. Each is valid only until the next one is requested.
@@ -19,5 +22,5 @@ export async function* freedAfterUse(pieces: AsyncIterable<Uint8Array>): AsyncGe
 /** Call for each piece of such a source, in order, once it has been used. */
 export function freePiece({ buffer, byteOffset, length }: Uint8Array): void {
   const isLast = length > 0 && byteOffset + length === buffer.byteLength;
-  if (isLast && buffer.byteLength > limits.sharedSlabBytesMax) freeBuffer(new Uint8Array(buffer));
+  if (isLast && buffer.byteLength > sharedSlabBytesMax) freeBuffer(new Uint8Array(buffer));
 }

@@ -2,10 +2,13 @@
 // files.
 
 import { lstatSync } from 'node:fs';
-import { limits } from '../../base/limits.js';
+import { commandLimits } from '../../base/limits/command.js';
+
+/** Small directory entries that a command handles on the main thread before it starts worker threads. */
+export const mainThreadEntriesCountMax = 64;
 
 export class InlineBudget {
-  #left: number = limits.mainThreadEntriesCountMax;
+  #left: number = mainThreadEntriesCountMax;
 
   /** Whether these files fit the budget. After the first false, it always returns false. */
   takes<File>(files: readonly File[], bytesOf: (file: File) => number): boolean {
@@ -13,7 +16,7 @@ export class InlineBudget {
     // Check the count first, to avoid a stat call for each file of a large directory.
     if (this.#left < 0) return false;
     const bytes = files.reduce((sum, file) => sum + bytesOf(file), 0);
-    if (bytes > limits.mainThreadHashBytesMax) this.#left = -1;
+    if (bytes > commandLimits.mainThreadHashBytesMax) this.#left = -1;
     return this.#left >= 0;
   }
 }

@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { hashHex, parseHash } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
 import { hashBytes } from '../../lib/blake3/hasher.js';
 import type { BaseInput, StoredContent } from '../transport/delta-calls.js';
 import { cacheDirectory } from './cache-directory.js';
@@ -13,6 +13,8 @@ import { replacePrivateFile } from './private-file.js';
 
 /** A line of a cache file: the hash of the absolute path, and the kind and hash of the content. */
 const linePattern = /^[0-9a-f]{64} (blob|manifest) [0-9a-f]{64}$/;
+/** Paths whose last transferred content the commands remember, in each of 256 cache files. */
+export const rememberedBasesCountMax = 64;
 
 export function rememberedBase(path: string): BaseInput | undefined {
   const { key, lines } = readEntries(path);
@@ -23,7 +25,7 @@ export function rememberedBase(path: string): BaseInput | undefined {
 
 /** Whether content of this size is worth remembering. Smaller blobs are always uploaded whole. */
 export function canBeBase(size: number): boolean {
-  return size > limits.batchedBlobBytesMax;
+  return size > clientLimits.batchedBlobBytesMax;
 }
 
 /** Never throws. */
@@ -33,7 +35,7 @@ export function rememberBase(path: string, { kind, hash }: StoredContent): void 
   if (lines.includes(line)) return;
   const others = lines.filter((other) => !other.startsWith(key));
   try {
-    replacePrivateFile(file, `${[line, ...others].slice(0, limits.rememberedBasesCountMax).join('\n')}\n`);
+    replacePrivateFile(file, `${[line, ...others].slice(0, rememberedBasesCountMax).join('\n')}\n`);
   } catch {
     // The home directory may be missing or read-only.
   }

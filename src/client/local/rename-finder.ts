@@ -3,8 +3,10 @@
 
 import { posix } from 'node:path';
 import { digestKey } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
 import type { FileItem } from '../../format/tree/tree-item.js';
+
+/** Removed files whose sizes are compared with that of a new file, to find its earlier version. */
+const renameCandidatesCountMax = 256;
 
 export type TreeFile = Pick<FileItem, 'path' | 'digest'>;
 
@@ -20,14 +22,14 @@ export class RenameFinder {
     for (const file of this.#removed) {
       const name = posix.basename(file.path);
       const namesakes = this.#byName.get(name) ?? [];
-      if (namesakes.length < limits.renameCandidatesCountMax) namesakes.push(file);
+      if (namesakes.length < renameCandidatesCountMax) namesakes.push(file);
       this.#byName.set(name, namesakes);
     }
   }
 
   /** Prefers equal content, then the same base name, then the same extension, and among those the closest size. */
   find({ path, digest }: TreeFile): TreeFile | undefined {
-    const largest = this.#removed.slice(0, limits.renameCandidatesCountMax);
+    const largest = this.#removed.slice(0, renameCandidatesCountMax);
     const sameExtension = largest.filter((file) => posix.extname(file.path) === posix.extname(path));
     return (
       this.#byContent.get(digestKey(digest)) ??

@@ -7,7 +7,8 @@ import { interruptible } from '../../base/async/interruptible.js';
 import type { BlobSource } from '../../base/blob-store.js';
 import { concatBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { makeScratchDirectory } from '../../base/node/scratch-directory.js';
 import { errorCodeOf, systemCode } from '../../base/node/system-error.js';
 
@@ -35,11 +36,12 @@ export async function withSpooled<T>(
   try {
     for await (const piece of interruptible(source, signal)) {
       size += piece.length;
-      if (size > limits.blobBytesMax)
-        throw new CairnError('too_large', `the stream exceeds ${limits.blobBytesMax} bytes`);
+      if (size > protocolLimits.blobBytesMax)
+        throw new CairnError('too_large', `the stream exceeds ${protocolLimits.blobBytesMax} bytes`);
       // The source may reuse its buffer.
       held.push(new Uint8Array(piece));
-      if (size - writtenBytes > (file ? limits.uploadChunkBytes : limits.unnamedSourceBytesMax)) await write();
+      if (size - writtenBytes > (file ? clientLimits.uploadChunkBytes : clientLimits.unnamedSourceBytesMax))
+        await write();
     }
     if (file === undefined) return await use(concatBytes(held.splice(0)));
     await write();
@@ -59,7 +61,7 @@ async function openUnnamed(): Promise<FileHandle> {
 }
 
 async function* piecesOf(file: FileHandle, start: number, size: number): AsyncGenerator<Uint8Array> {
-  const buffer = new Uint8Array(limits.uploadChunkBytes);
+  const buffer = new Uint8Array(clientLimits.uploadChunkBytes);
   for (let at = start; at < size; ) {
     const { bytesRead } = await file.read(buffer, 0, buffer.length, at).catch(rethrowAsSpoolFailure);
     if (bytesRead === 0) return;

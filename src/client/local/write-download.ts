@@ -2,8 +2,11 @@
 // so the file is filled in order, and each write takes all the pieces that have arrived meanwhile.
 
 import type { FileHandle } from 'node:fs/promises';
-import { limits } from '../../base/limits.js';
+import { mib } from '../../base/units.js';
 import { freePiece } from './freed-after-use.js';
+
+/** A download pauses once this much waits for the write in flight. */
+export const unwrittenDownloadBytesMax = mib;
 
 export interface WriteDownloadOptions {
   /** The offset in the file of the first byte; by default, the file's position. */
@@ -46,7 +49,7 @@ export async function writeDownload(
       waiting.push(piece);
       waitingBytes += piece.length;
       writing ??= writeWaiting();
-      if (waitingBytes >= limits.unwrittenDownloadBytesMax) await writing;
+      if (waitingBytes >= unwrittenDownloadBytesMax) await writing;
       if (failure !== undefined) break;
     }
   } finally {

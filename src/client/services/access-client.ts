@@ -3,7 +3,7 @@
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { isHashText } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import type { NamespaceSettings, QuotaEvictions } from '../../base/namespace.js';
 import { AccessService, type NamespaceSettings as SettingsMessage } from '../../gen/cairn/v1/access_service_pb.js';
 import { type DigestInput, digestArgument, type HashInput, hashArgument, wrongType } from '../arguments.js';
@@ -79,7 +79,7 @@ export class AccessClient {
   /** Signs a link that works without credentials for this many seconds, and no longer than the caller's credentials. */
   async createLink(
     target: LinkTarget,
-    seconds: number = limits.linkSeconds,
+    seconds: number = protocolLimits.linkSeconds,
     { signal }: CallOptions = {},
   ): Promise<Link> {
     if (!Number.isFinite(Number(seconds))) throw wrongType('seconds', 'a number', seconds);

@@ -6,7 +6,8 @@ import type { DeletionCause } from '../../base/deletion-cause.js';
 import { type BlobHash, type Digest, toDigest, toHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import type { KeyRecord } from '../../base/key-record-store.js';
-import { limits } from '../../base/limits.js';
+import { clusterLimits } from '../../base/limits/cluster.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { AgentService } from '../../gen/cairn/v1/agent_service_pb.js';
 import { inRunsOf } from '../transport/wire.js';
 import { holdUntil } from './hold-until.js';
@@ -49,8 +50,8 @@ export class AgentClient {
       };
       try {
         for await (const piece of source) {
-          for (let at = 0; at < piece.length; at += limits.forwardedBlobPieceBytesMax) {
-            yield { data: piece.subarray(at, at + limits.forwardedBlobPieceBytesMax) };
+          for (let at = 0; at < piece.length; at += clusterLimits.forwardedBlobPieceBytesMax) {
+            yield { data: piece.subarray(at, at + clusterLimits.forwardedBlobPieceBytesMax) };
           }
         }
         yield { last: true };
@@ -116,7 +117,7 @@ export class AgentClient {
 
   async readNotes(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
     const found: (Uint8Array | undefined)[] = [];
-    for (const run of inRunsOf(keys, limits.batchItemsCountMax)) {
+    for (const run of inRunsOf(keys, protocolLimits.batchItemsCountMax)) {
       const { contents } = await this.#service.readNotes({ keys: [...run] });
       for (const content of contents) found.push(content.length === 0 ? undefined : content);
     }

@@ -3,7 +3,7 @@
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { CairnError } from '../../base/errors.js';
 import type { KeepRule } from '../../base/keep-rule.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { crc32 } from '../../base/node/crc32.js';
 import {
   BlockService,
@@ -116,7 +116,7 @@ export class BlockClient {
 
   /** Lists the versions, newest first. */
   versions(ino: FileNumber, { signal }: CallOptions = {}): AsyncGenerator<BlockVersion> {
-    const request = { ino: BigInt(ino), pageSize: limits.shortPageCountMax };
+    const request = { ino: BigInt(ino), pageSize: protocolLimits.shortPageCountMax };
     return paged((pageToken) =>
       called(this.#versions.listVersions({ ...request, pageToken }, signal && { signal }), signal),
     );
@@ -125,7 +125,7 @@ export class BlockClient {
   /** Lists all numbered files in order, each with its latest version. */
   async *list({ signal }: CallOptions = {}): AsyncGenerator<BlockVersion & { readonly ino: bigint }> {
     for (let afterIno: bigint | undefined = 0n; afterIno !== undefined; ) {
-      const request: { afterIno: bigint; pageSize: number } = { afterIno, pageSize: limits.shortPageCountMax };
+      const request: { afterIno: bigint; pageSize: number } = { afterIno, pageSize: protocolLimits.shortPageCountMax };
       const page: ListNumberedFilesResponse = await called(
         this.#versions.listNumberedFiles(request, signal && { signal }),
         signal,

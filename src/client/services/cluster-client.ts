@@ -3,7 +3,7 @@
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { CairnError, errorCode } from '../../base/errors.js';
 import type { Condition, HealthReport } from '../../base/health.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import {
   ClusterService,
   type Condition as ConditionMessage,
@@ -134,7 +134,7 @@ export class ClusterClient {
     const found: ServerNode[] = [];
     let pageToken = '';
     do {
-      const request = { ...options, pageSize: limits.shortPageCountMax, pageToken };
+      const request = { ...options, pageSize: protocolLimits.shortPageCountMax, pageToken };
       const page = await called(this.#service.listNodes(request, signal && { signal }));
       found.push(...page.nodes.map(decodeNode));
       pageToken = page.nextPageToken;
@@ -145,7 +145,7 @@ export class ClusterClient {
   /** Returns the replicas of each blob, in order. */
   async locate(hashes: readonly HashInput[], signal?: AbortSignal): Promise<ServerReplica[][]> {
     const found: ServerReplica[][] = [];
-    for (const run of inRunsOf(arrayArgument(hashes, 'hashes', hashArgument), limits.batchItemsCountMax)) {
+    for (const run of inRunsOf(arrayArgument(hashes, 'hashes', hashArgument), protocolLimits.batchItemsCountMax)) {
       const { blobs } = await called(this.#service.locateReplicas({ hashes: [...run] }, signal && { signal }));
       found.push(...blobs.map(({ replicas }) => replicas.map(decodeReplica)));
     }

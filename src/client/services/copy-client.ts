@@ -5,7 +5,7 @@ import type { Collectable, NamedBlob, WriteOptions } from '../../base/blob-store
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { formatHash, toHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clusterLimits } from '../../base/limits/cluster.js';
 import { CopyRetention, CopyService } from '../../gen/cairn/v1/copy_service_pb.js';
 import { called, streamed } from '../transport/called.js';
 import { encodeDigest } from '../transport/wire.js';
@@ -79,8 +79,8 @@ export class CopyClient {
       try {
         for await (const piece of source) {
           // No frame is long enough to be split.
-          for (let at = 0; at < piece.length; at += limits.forwardedBlobPieceBytesMax) {
-            yield { data: piece.subarray(at, at + limits.forwardedBlobPieceBytesMax) };
+          for (let at = 0; at < piece.length; at += clusterLimits.forwardedBlobPieceBytesMax) {
+            yield { data: piece.subarray(at, at + clusterLimits.forwardedBlobPieceBytesMax) };
           }
         }
       } catch (error) {

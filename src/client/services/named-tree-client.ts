@@ -4,7 +4,7 @@ import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import type { KeepRule } from '../../base/keep-rule.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { copyOmissions, omissionsProperty, type TreeOmissions } from '../../base/tree-omissions.js';
 import { type Writer, writerProperty } from '../../base/writer.js';
 import { type NamedTree as Message, TreeService } from '../../gen/cairn/v1/tree_service_pb.js';
@@ -134,7 +134,7 @@ async function* paged(
 ): AsyncGenerator<NamedTree> {
   let pageToken = '';
   do {
-    const { trees, nextPageToken } = await fetchPage({ pageSize: limits.shortPageCountMax, pageToken });
+    const { trees, nextPageToken } = await fetchPage({ pageSize: protocolLimits.shortPageCountMax, pageToken });
     yield* trees.map(decode);
     pageToken = nextPageToken;
   } while (pageToken !== '');

@@ -2,11 +2,15 @@
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { streamLimits } from '../../base/limits/stream.js';
+import { mib } from '../../base/units.js';
 import { type PublishRequestSchema, StreamRecord_Type as RecordType } from '../../gen/cairn/v1/stream_service_pb.js';
 import { checkSequence, wrongType } from '../arguments.js';
 import { type BytesInput, bytesArgument, isBytesInput } from '../content-argument.js';
 import { sourceError } from '../transport/error-codes.js';
+
+/** Unacknowledged bytes that a publishing client buffers for resending before it blocks. */
+const publishedBytesKeptMax = 16 * mib;
 
 export interface PublishedRecord {
   /** At least one byte. */
@@ -55,8 +59,8 @@ export class Publication {
     while (isOpen() && !this.#hasResponse) await this.#change();
     for (const { record } of [...this.#unacknowledged]) if (isOpen()) yield { records: [record] };
     while (isOpen()) {
-      const bufferedBytes = this.#sentEnd - this.end + this.#unacknowledged.length * limits.streamRecordHeadBytes;
-      if (bufferedBytes > limits.publishedBytesKeptMax) {
+      const bufferedBytes = this.#sentEnd - this.end + this.#unacknowledged.length * streamLimits.streamRecordHeadBytes;
+      if (bufferedBytes > publishedBytesKeptMax) {
         await this.#change();
         continue;
       }

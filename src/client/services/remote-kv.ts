@@ -15,7 +15,7 @@ import { backoff } from '../../base/async/backoff.js';
 import { sleep } from '../../base/clock.js';
 import { envelopeOf } from '../../base/envelope.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
 import {
   type MetaCompareSchema,
   MetaComparison,
@@ -159,7 +159,7 @@ export class RemoteKv implements KvStore {
         const mayResume = hasBegun && !endsWhenCutOff && !this.#closing.signal.aborted;
         if (!mayResume || !isBrokenConnection(failure)) throw failure;
       }
-      await sleep(this.#deps.clock, backoff(failures++, limits.kvRetryMilliseconds, this.#deps.random), signal);
+      await sleep(this.#deps.clock, backoff(failures++, metadataLimits.kvRetryMilliseconds, this.#deps.random), signal);
     }
   }
 
@@ -266,7 +266,7 @@ function readFields({ stale = false, revision = 0 }: ReadOptions) {
   return { stale, revision: BigInt(revision) };
 }
 
-function pageFields({ limit = limits.kvPageCountMax, after = noBytes, keysOnly = false }: PageOptions) {
+function pageFields({ limit = metadataLimits.kvPageCountMax, after = noBytes, keysOnly = false }: PageOptions) {
   return { limit, after, keysOnly };
 }
 

@@ -3,7 +3,8 @@
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { type BlobHash, type Digest, toHash } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { type Writer, writerProperty } from '../../base/writer.js';
 import {
   type ExplainBlobResponse,
@@ -154,7 +155,7 @@ export class RetentionClient {
   async extendLease(digests: readonly DigestInput[], { signal }: CallOptions = {}): Promise<Lease> {
     const missing: Digest[] = [];
     let keptUntil: number | undefined;
-    for (const run of inRunsOf(arrayArgument(digests, 'digests', digestArgument), limits.negotiateCountMax)) {
+    for (const run of inRunsOf(arrayArgument(digests, 'digests', digestArgument), clientLimits.negotiateCountMax)) {
       const request = { digests: run.map(encodeDigest) };
       const response = await called(this.#service.extendLease(request, signal && { signal }));
       for (const digest of response.missing) missing.push(decodeDigest(digest));
@@ -271,7 +272,7 @@ export class RetentionClient {
   async *pins(name = '', { signal }: CallOptions = {}): AsyncGenerator<Pin> {
     let pageToken = '';
     do {
-      const request = { name, pageSize: limits.shortPageCountMax, pageToken };
+      const request = { name, pageSize: protocolLimits.shortPageCountMax, pageToken };
       const { pins, nextPageToken } = await called(this.#service.listPins(request, signal && { signal }));
       yield* pins.map(decode);
       pageToken = nextPageToken;
@@ -308,7 +309,7 @@ export class RetentionClient {
 
   /** Restores key records that `notes` returned, from any server. Existing aliases and newer values are kept. */
   async writeNotes(notes: readonly ListedKeyValue[], { signal }: CallOptions = {}): Promise<void> {
-    for (const run of inRunsOf(notes, limits.keyRecordsInResponseCountMax)) {
+    for (const run of inRunsOf(notes, protocolLimits.keyRecordsInResponseCountMax)) {
       await called(this.#service.writeNotes({ notes: [...run] }, signal && { signal }));
     }
   }

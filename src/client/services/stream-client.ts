@@ -2,7 +2,7 @@
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { uniqueName } from '../../base/random.js';
 import {
   type GetStreamStatusResponse,
@@ -185,7 +185,7 @@ export class StreamClient {
   async *list({ signal }: CallOptions = {}): AsyncGenerator<StreamStatus> {
     let pageToken = '';
     do {
-      const request = { pageSize: limits.shortPageCountMax, pageToken };
+      const request = { pageSize: protocolLimits.shortPageCountMax, pageToken };
       const { streams, nextPageToken } = await called(this.#service.listStreams(request, signal && { signal }), signal);
       yield* streams.map(decode);
       pageToken = nextPageToken;

@@ -5,7 +5,7 @@
 import { hostname } from 'node:os';
 import { type BlobHash, hashesEqual } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
 import { coversOmissions, truncateOmissions } from '../../base/tree-omissions.js';
 import type { DirectoryClient } from '../directory-client.js';
 import type { NamedTree } from '../services/named-tree-client.js';
@@ -47,7 +47,7 @@ export async function syncWithName(
       } catch (error) {
         // The root itself may be what is missing.
         const isIncomplete = ['failed_precondition', 'not_found'].includes(errorCode(error));
-        if (!isIncomplete || round === limits.syncRoundsCountMax) throw error;
+        if (!isIncomplete || round === clientLimits.syncRoundsCountMax) throw error;
       }
     } finally {
       release();

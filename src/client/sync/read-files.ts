@@ -5,24 +5,27 @@
 import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
 import { type Digest, hashLength } from '../../base/digest.js';
 import { isError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { commandLimits } from '../../base/limits/command.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import { BlobPacker } from '../blobs/blob-pack.js';
 import { hashFile } from '../local/hash-file.js';
 import { type FileStats, fileStats, sameStats, statFile } from './file-stats.js';
 import { fileMarks, type ReadResult, type ReadTask } from './read-result.js';
 
-const smallBytesMax = limits.hashTaskFileBytesMax;
+const smallBytesMax = commandLimits.hashTaskFileBytesMax;
 const shared = new Uint8Array(smallBytesMax + 1);
 /** Do not follow a link, or block on a FIFO, that has replaced the file. */
 const openFlags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
+/** Attempts at a file that changes while it is read. */
+const fileReadAttemptsCountMax = 3;
 
 /** A large file is reported as failed if the signal aborts while it is read. */
 export async function readFiles({ paths: joined, buffer }: ReadTask, signal?: AbortSignal): Promise<ReadResult> {
   const paths = joined.split('\0');
   const failures = new Map<number, string>();
   const files: (ReadFile | undefined)[] = [];
-  const packer = new BlobPacker(limits.syncTaskFilesCountMax, limits.batchWriteBytesMax, buffer);
+  const packer = new BlobPacker(commandLimits.syncTaskFilesCountMax, clientLimits.batchWriteBytesMax, buffer);
   for (const [i, path] of paths.entries()) {
     try {
       const file = await readFile(path, packer, i === 0, signal);
@@ -78,7 +81,7 @@ async function readFile(
     const read = readSmall(path, packer);
     if (read === 'full' || (read === 'large' && !isFirst)) return undefined;
     if (read === 'large') return await readLarge(path, signal);
-    if (!read.hasChanged || attempt === limits.fileReadAttemptsCountMax) return read;
+    if (!read.hasChanged || attempt === fileReadAttemptsCountMax) return read;
   }
 }
 
@@ -88,7 +91,7 @@ function readSmall(path: string, packer: BlobPacker): ReadFile | 'full' | 'large
     const before = fileStats(fstatSync(fd));
     const { size } = before;
     if (size > smallBytesMax) return 'large';
-    const isPacked = size <= limits.batchedBlobBytesMax;
+    const isPacked = size <= clientLimits.batchedBlobBytesMax;
     const target = isPacked ? packer.reserve(size) : shared;
     if (target === undefined) return 'full';
     // Request one extra byte, to detect that the file has grown.

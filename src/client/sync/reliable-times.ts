@@ -5,8 +5,13 @@
 import { readFileSync, statfsSync, statSync } from 'node:fs';
 import { promisify } from 'node:util';
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
 import type { FileStats } from './file-stats.js';
+
+const flushMillisecondsMax = 2000;
+/** Timestamps are trusted only if a file is read this long after its last change, so that a new one shows. */
+const fileTimeGranularityMilliseconds = 100;
+/** Assumed delay before the OS updates the timestamps of a modified memory-mapped file, if it does not report one. */
+const writeDelayMillisecondsDefault = 70_000;
 
 /** Linux magic numbers of tmpfs and ramfs, which never write pages back. */
 const inMemory: ReadonlySet<number> = new Set([0x01021994, 0x858458f6]);
@@ -21,7 +26,7 @@ export function writeDelay(path: string): number {
     // An interval of 0 disables periodic writeback. The delay is doubled to allow for a busy disk.
     return interval === 0 ? Number.POSITIVE_INFINITY : 2 * (age! + interval!);
   } catch {
-    return limits.writeDelayMillisecondsDefault;
+    return writeDelayMillisecondsDefault;
   }
 }
 
@@ -46,7 +51,7 @@ export class ReliableTimes {
       this.#since.set(device, since);
     }
     // Whole seconds suggest a file system with a granularity of one or two seconds.
-    const tick = ctime % 1000 === 0 ? 2000 : limits.fileTimeGranularityMilliseconds;
+    const tick = ctime % 1000 === 0 ? 2000 : fileTimeGranularityMilliseconds;
     return Math.max(mtime, ctime) < since - tick;
   }
 
@@ -57,7 +62,7 @@ export class ReliableTimes {
     const { execFile } = await import('node:child_process');
     const startedAt = this.clock.now();
     try {
-      await promisify(execFile)('sync', ['-f', directory], { timeout: limits.flushMillisecondsMax });
+      await promisify(execFile)('sync', ['-f', directory], { timeout: flushMillisecondsMax });
       this.#since.set(statSync(directory).dev, startedAt);
     } catch {
       // Harmless: the timestamps become reliable later.

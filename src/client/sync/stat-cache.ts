@@ -10,13 +10,16 @@ import { basename, join } from 'node:path';
 import { concatBytes } from '../../base/bytes.js';
 import { type BlobHash, hashesEqual, hashHex, hashLength, toDigest, toHash } from '../../base/digest.js';
 import { assert } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { gib } from '../../base/units.js';
 import { comparePaths, type TreeItem } from '../../format/tree/tree-item.js';
 import { hashBytes } from '../../lib/blake3/hasher.js';
 import { cacheDirectory } from '../local/cache-directory.js';
 import { replacePrivateFile } from '../local/private-file.js';
 import type { FileStats } from './file-stats.js';
 import type { WalkedEntry } from './walk.js';
+
+/** Largest file in which `sync` caches the state of unchanged files: about five million entries. */
+const syncCacheFileBytesMax = gib;
 
 export interface StatCacheEntry {
   readonly item: TreeItem;
@@ -113,7 +116,7 @@ export class StatCache {
   static read(file: string, directory: string): StatCache | undefined {
     let bytes: Uint8Array;
     try {
-      if (statSync(file).size > limits.syncCacheFileBytesMax) return undefined;
+      if (statSync(file).size > syncCacheFileBytesMax) return undefined;
       const read = readFileSync(file);
       // The columns need an aligned start. A buffer that is not pooled has one already, and need not be copied.
       bytes = read.byteOffset === 0 ? new Uint8Array(read.buffer, 0, read.length) : new Uint8Array(read);

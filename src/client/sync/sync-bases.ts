@@ -2,7 +2,6 @@
 // the file that it was probably renamed from. Nothing is requested before the first large file turns out to be missing.
 
 import type { BlobHash, Digest } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
 import { TreeReader } from '../../format/tree/tree-reader.js';
 import { treeSource } from '../blobs/tree-source.js';
 import { orFallBack } from '../delta/fall-back.js';
@@ -12,6 +11,9 @@ import { RenameFinder, type TreeFile } from '../local/rename-finder.js';
 import type { BaseInput } from '../transport/delta-calls.js';
 import { isGone } from './kept-entries.js';
 import { checkoutRecordPath, StatCache } from './stat-cache.js';
+
+/** Sync lists the earlier tree to find a renamed file only if the file has this many bytes for each of its entries. */
+const renameSearchBytesPerEntry = 512;
 
 export interface SyncBasesDeps {
   readonly client: DirectoryClient;
@@ -45,8 +47,7 @@ export class SyncBases {
     const before = await tree.find(file.path);
     if (before?.kind === 'file') return before.digest;
     // Listing a large tree could cost more than uploading the file.
-    if (file.digest.size >= tree.itemCount * limits.renameSearchBytesPerEntry)
-      this.#renames ??= this.#listRemoved(tree);
+    if (file.digest.size >= tree.itemCount * renameSearchBytesPerEntry) this.#renames ??= this.#listRemoved(tree);
     return (await this.#renames)?.find(file)?.digest;
   }
 

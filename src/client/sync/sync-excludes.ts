@@ -1,9 +1,11 @@
 // Exclude patterns, with the semantics of a .gitignore file at the root of the directory.
 
 import ignore, { type Ignore } from 'ignore';
-import { limits } from '../../base/limits.js';
 import type { TreeOmissions } from '../../base/tree-omissions.js';
 import { arrayArgument, stringArgument } from '../arguments.js';
+
+/** The paths for which a sync remembers whether they are excluded. */
+export const excludeCachePathsCountMax = 50_000;
 
 /** Converts the library's `exclude` option. Undefined if nothing is excluded. */
 export function excludesArgument(exclude: readonly string[] = []): Excludes | undefined {
@@ -32,7 +34,7 @@ export class Excludes {
 
   readonly isExcluded = (path: string, isDirectory: boolean): boolean => {
     // A matcher caches every path for ever, and a watch may see new ones without end.
-    if (++this.#testedCount % limits.excludeCachePathsCountMax === 0) {
+    if (++this.#testedCount % excludeCachePathsCountMax === 0) {
       [this.#rules, this.#unmatched] = [ignore(options).add(this.#rules), this.#unmatchedRules()];
     }
     const name = isDirectory ? `${path}/` : path;

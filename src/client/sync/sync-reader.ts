@@ -7,7 +7,7 @@ import type { Piscina } from 'piscina';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { type Digest, hashLength, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { commandLimits } from '../../base/limits/command.js';
 import { ownFile } from '../../base/node/own-file.js';
 import { unreadable } from '../local/file-chunks.js';
 import { InlineBudget, sizeOf } from '../local/inline-budget.js';
@@ -49,9 +49,9 @@ export class SyncReader {
   readonly #script = ownFile(import.meta.url, 'sync-worker.js', 'sync');
   #pool: Promise<Piscina<ReadTask, ReadResult>> | undefined;
   /** One core is left to this thread, and to a server on the same machine. */
-  readonly #threads = Math.max(1, Math.min(availableParallelism() - 1, limits.hashThreadsCountMax));
+  readonly #threads = Math.max(1, Math.min(availableParallelism() - 1, commandLimits.hashThreadsCountMax));
   readonly #inline = new InlineBudget();
-  #batchCount: number = limits.syncTaskFilesCountMax;
+  #batchCount: number = commandLimits.syncTaskFilesCountMax;
   /** Pool of envelope buffers. Allocating one per batch would cause frequent garbage collection. */
   readonly #buffers: ArrayBuffer[] = [];
 
@@ -60,7 +60,7 @@ export class SyncReader {
     runs: Iterable<readonly File[]> | AsyncIterable<readonly File[]>,
     signal: AbortSignal,
   ): AsyncGenerator<ReadRun<File>> {
-    const tasksAheadMax = this.#threads * limits.hashTasksAheadCountMax;
+    const tasksAheadMax = this.#threads * commandLimits.hashTasksAheadCountMax;
     const waiting: File[] = [];
     const ahead: Promise<ReadBatch<File>>[] = [];
     const start = () => {
@@ -88,7 +88,7 @@ export class SyncReader {
 
   /** Returns an envelope's buffer to the pool. */
   recycle(envelope: Uint8Array): void {
-    if (this.#buffers.length < this.#threads * limits.hashTasksAheadCountMax)
+    if (this.#buffers.length < this.#threads * commandLimits.hashTasksAheadCountMax)
       this.#buffers.push(envelope.buffer as ArrayBuffer);
   }
 
@@ -104,7 +104,8 @@ export class SyncReader {
     const result = isInline ? await readFiles(task, signal) : await this.#readInThread(task, signal);
     throwIfCanceled(signal);
     const { count, envelope } = result;
-    this.#batchCount = count < batch.length ? count : Math.min(2 * this.#batchCount, limits.syncTaskFilesCountMax);
+    this.#batchCount =
+      count < batch.length ? count : Math.min(2 * this.#batchCount, commandLimits.syncTaskFilesCountMax);
     const outcomes = batch.slice(0, count).map((file, i) => outcomeOf(file, result, i));
     return { outcomes, envelope, rest: batch.slice(count) };
   }

@@ -8,7 +8,9 @@ import type { BlobSource } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, digestKey, hashesEqual } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { commandLimits } from '../../base/limits/command.js';
+import { mib } from '../../base/units.js';
 import { checkItem, type TreeItem } from '../../format/tree/tree-item.js';
 import {
   type PutCalls,
@@ -34,6 +36,10 @@ import { SyncBases, type SyncBasesDeps } from './sync-bases.js';
 import { type EntrySum, type Slot, SyncEntries } from './sync-entries.js';
 import type { SyncReader } from './sync-reader.js';
 import { type WalkedEntry, type WalkOptions, walk } from './walk.js';
+
+/** With more files or bytes whose timestamps may hide a change, `sync` has the OS flush. */
+export const doubtfulFilesCountMax = 1000;
+const doubtfulFilesBytesMax = 64 * mib;
 
 export interface SyncDeps extends Pick<SyncBasesDeps, 'like' | 'name'>, ReuseOptions {
   readonly client: DirectoryClient;
@@ -324,14 +330,14 @@ class SyncRun {
    */
   async #putDoubtful(): Promise<void> {
     const files = this.#doubtful;
-    if (files.length > limits.doubtfulFilesCountMax || this.#doubtfulBytes > limits.doubtfulFilesBytesMax) {
+    if (files.length > doubtfulFilesCountMax || this.#doubtfulBytes > doubtfulFilesBytesMax) {
       await this.#reliableTimes.writeOut(this.deps.directory);
     }
-    await this.#put(this.#readItems(inRunsOf(files, limits.syncTaskFilesCountMax)));
+    await this.#put(this.#readItems(inRunsOf(files, commandLimits.syncTaskFilesCountMax)));
   }
 
   async #putRefused(): Promise<void> {
-    for (let round = 1; round < limits.syncRoundsCountMax && this.#refused.length > 0; round++) {
+    for (let round = 1; round < clientLimits.syncRoundsCountMax && this.#refused.length > 0; round++) {
       await this.#put(this.#readItems([this.#refused.splice(0)]));
     }
     for (const slot of this.#refused.splice(0)) await this.#putCopy(slot);
@@ -440,7 +446,7 @@ function dryRunCalls(client: DirectoryClient, copiesMin: number | undefined): Pu
 }
 
 function openFile({ absolute, path }: Slot, digest: Digest): BlobSource {
-  if (digest.size > limits.batchedBlobBytesMax) return fileChunks(absolute, digest.size);
+  if (digest.size > clientLimits.batchedBlobBytesMax) return fileChunks(absolute, digest.size);
   try {
     return readSmallFile(absolute, digest.size);
   } catch (error) {

@@ -5,9 +5,11 @@
 import { isUtf8 } from 'node:buffer';
 import { type Dirent, readdirSync, readlinkSync } from 'node:fs';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { comparePaths } from '../../format/tree/tree-item.js';
 import { unreadable } from '../local/file-chunks.js';
+
+/** Longer paths are reported, since macOS rejects them. */
+export const portablePathBytesMax = 1024;
 
 /** Paths are relative to the directory walked, without a slash at either end. */
 export type WalkedEntry =
@@ -166,9 +168,9 @@ class Walk {
   }
 
   #warnOfLength(path: string): void {
-    if (path.length * 3 <= limits.portablePathBytesMax) return;
+    if (path.length * 3 <= portablePathBytesMax) return;
     const bytes = Buffer.byteLength(path);
-    if (bytes <= limits.portablePathBytesMax) return;
+    if (bytes <= portablePathBytesMax) return;
     this.options.onWarning(path, `${path} is ${bytes} bytes long, which exceeds the path limit of some systems`);
   }
 

@@ -6,11 +6,13 @@ import { backoff } from '../../base/async/backoff.js';
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { failedToConnect } from '../../base/failed-to-connect.js';
-import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
 import { closedError, PendingCalls } from '../pending-calls.js';
 import { isPermanent } from './connection-failure.js';
 import { isBrokenConnection } from './error-codes.js';
+
+/** Longest backoff. */
+const clientRetryMillisecondsMax = 10_000;
 
 type AttemptsOptions = Readonly<Record<'retryCount' | 'retryIntervalMilliseconds', number>>;
 
@@ -91,7 +93,7 @@ export class Attempts<Server> {
 
   /** Backs off exponentially in `rounds`, the number of earlier pauses. Throws `canceled` if the client is closed. */
   pause(rounds: number, signal: AbortSignal | undefined): Promise<void> {
-    const range = { first: this.#options.retryIntervalMilliseconds, most: limits.clientRetryMillisecondsMax };
+    const range = { first: this.#options.retryIntervalMilliseconds, most: clientRetryMillisecondsMax };
     return this.pending.run(signal, (linked) => sleep(this.#clock, backoff(rounds, range, this.#random), linked));
   }
 }

@@ -8,7 +8,23 @@
 // report only bytes that the server has acknowledged. That costs a round trip for each piece, so a link with late
 // acknowledgments is probed again only after more fast bytes than a flow-control window can absorb.
 
-import { limits } from '../../base/limits.js';
+import { connectionLimits } from '../../base/limits/connection.js';
+import { transferLimits } from '../../base/limits/transfer.js';
+import { kib, mib } from '../../base/units.js';
+
+/** A measurement ends after this much waiting, or after `linkSampleBytes`. */
+export const linkSampleMilliseconds = 10;
+/** A measurement below this rate, about 300 Mbit/s, is slow. */
+const slowLinkBytesPerMillisecond = 36 * kib;
+/** A client compresses after this many slow measurements, or that many if it has found the link fast. */
+export const slowLinkSamplesCount = 4;
+const slowedLinkSamplesCount = 16;
+/** It probes the link again after this many consecutive fast measurements. The count doubles each time. */
+const fastLinkSamplesCount = { first: 2, most: 64 } as const;
+/** Fewest fast measurements between probes if acknowledgments were late. They span more than `streamWindowBytesMax`. */
+const distantLinkSamplesCount = 24;
+/** A probe finds a link fast once this much has crossed it, and the last measurement was not slow. */
+const linkProbeBytes = mib;
 
 export class LinkMeter {
   #isSlow = false;
@@ -18,9 +34,9 @@ export class LinkMeter {
   #slowCount = 0;
   /** The number of consecutive fast samples. */
   #fastCount = 0;
-  #slowCountNeeded: number = limits.slowLinkSamplesCount;
+  #slowCountNeeded: number = slowLinkSamplesCount;
   /** Grows, so that a link near the threshold does not make the client change its decision often. */
-  #fastCountNeeded: number = limits.fastLinkSamplesCount.first;
+  #fastCountNeeded: number = fastLinkSamplesCount.first;
   /** Positive if acknowledgments have, on average, taken longer than a sample. */
   #latenessMilliseconds = 0;
   #waitingCount = 0;
@@ -64,17 +80,17 @@ export class LinkMeter {
   moved(bytes: number, areAcknowledged = false): void {
     this.#account();
     this.#sampleBytes += bytes;
-    const bytesMax = areAcknowledged ? limits.streamWindowBytes : limits.linkSampleBytes;
-    if (this.#sampleMilliseconds < limits.linkSampleMilliseconds && this.#sampleBytes < bytesMax) return;
-    if (areAcknowledged) this.#latenessMilliseconds += this.#sampleMilliseconds - limits.linkSampleMilliseconds;
+    const bytesMax = areAcknowledged ? connectionLimits.streamWindowBytes : transferLimits.linkSampleBytes;
+    if (this.#sampleMilliseconds < linkSampleMilliseconds && this.#sampleBytes < bytesMax) return;
+    if (areAcknowledged) this.#latenessMilliseconds += this.#sampleMilliseconds - linkSampleMilliseconds;
     this.#record(this.#sampleBytes, this.#sampleMilliseconds);
     this.#sampleBytes = this.#sampleMilliseconds = 0;
   }
 
   /** Records a whole transfer whose time on the link is known. It is spread evenly over the samples that it spans. */
   transferred(bytes: number, milliseconds: number): void {
-    const spanned = Math.max(milliseconds / limits.linkSampleMilliseconds, bytes / limits.linkSampleBytes);
-    const count = Math.max(1, Math.min(Math.round(spanned), limits.fastLinkSamplesCount.most));
+    const spanned = Math.max(milliseconds / linkSampleMilliseconds, bytes / transferLimits.linkSampleBytes);
+    const count = Math.max(1, Math.min(Math.round(spanned), fastLinkSamplesCount.most));
     // A transfer that starts a probe must not also conclude it.
     const wasProbing = this.isProbing;
     for (let index = 0; index < count && (wasProbing || !this.isProbing); index++) {
@@ -90,24 +106,24 @@ export class LinkMeter {
 
   #record(bytes: number, milliseconds: number): void {
     const rate = bytes / milliseconds;
-    const isFast = rate > limits.linkSampleBytes / limits.linkSampleMilliseconds;
-    const change = rate < limits.slowLinkBytesPerMillisecond ? 1 : -1;
+    const isFast = rate > transferLimits.linkSampleBytes / linkSampleMilliseconds;
+    const change = rate < slowLinkBytesPerMillisecond ? 1 : -1;
     this.#slowCount = isFast ? 0 : Math.max(0, Math.min(this.#slowCount + change, this.#slowCountNeeded));
     this.#fastCount = isFast ? this.#fastCount + 1 : 0;
     if (this.#probedBytes !== undefined) this.#probedBytes += bytes;
     if (this.#slowCount >= this.#slowCountNeeded) {
-      this.#slowCountNeeded = limits.slowLinkSamplesCount;
+      this.#slowCountNeeded = slowLinkSamplesCount;
       this.#isSlow = true;
       this.#probedBytes = undefined;
     } else if (this.#probedBytes !== undefined) {
-      if (this.#probedBytes < limits.linkProbeBytes || this.#slowCount > 0) return;
+      if (this.#probedBytes < linkProbeBytes || this.#slowCount > 0) return;
       this.#isSlow = false;
-      this.#slowCountNeeded = limits.slowedLinkSamplesCount;
+      this.#slowCountNeeded = slowedLinkSamplesCount;
       this.#probedBytes = undefined;
     } else if (this.#isSlow && this.#fastCount >= this.#fastCountNeeded) {
-      if (this.#latenessMilliseconds > 0 && this.#fastCount < limits.distantLinkSamplesCount) return;
+      if (this.#latenessMilliseconds > 0 && this.#fastCount < distantLinkSamplesCount) return;
       this.#probedBytes = this.#latenessMilliseconds = 0;
-      this.#fastCountNeeded = Math.min(2 * this.#fastCountNeeded, limits.fastLinkSamplesCount.most);
+      this.#fastCountNeeded = Math.min(2 * this.#fastCountNeeded, fastLinkSamplesCount.most);
     }
   }
 }

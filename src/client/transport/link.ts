@@ -2,10 +2,14 @@
 // the bytes moved so far. All connections to that server share one `Link`.
 
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { idleMilliseconds } from '../../base/node/idle-time.js';
+import { kib, mib } from '../../base/units.js';
 import { type CompressionMode, compressionModes, type Traffic } from './connect-options.js';
 import { LinkMeter } from './link-meter.js';
+
+/** A transfer restarts to change compression only if this much remains, and it repeats no more than that. */
+const restartRemainingBytesMin = 256 * kib;
+const restartRepeatedBytesMax = 8 * mib;
 
 export class Link implements Traffic {
   readonly mode: CompressionMode;
@@ -52,6 +56,6 @@ export function totalTraffic(links: readonly Traffic[]): Traffic {
 
 /** Whether a transfer gains by restarting with another compression, although it then moves `repeatedBytes` again. */
 export function isWorthRestarting(repeatedBytes: number, remainingBytes: number): boolean {
-  const remainingBytesMin = Math.max(repeatedBytes, limits.restartRemainingBytesMin);
-  return repeatedBytes <= limits.restartRepeatedBytesMax && remainingBytes >= remainingBytesMin;
+  const remainingBytesMin = Math.max(repeatedBytes, restartRemainingBytesMin);
+  return repeatedBytes <= restartRepeatedBytesMax && remainingBytes >= remainingBytesMin;
 }

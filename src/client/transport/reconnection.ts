@@ -3,10 +3,14 @@
 
 import { backoff } from '../../base/async/backoff.js';
 import { type Clock, sleep } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
 import type { Random } from '../../base/random.js';
 import { type LinkedSignal, PendingCalls } from '../pending-calls.js';
 import { isBrokenConnection, toCairnError } from './error-codes.js';
+
+/** A client gives up after this many consecutive calls that fail within `steadyCallMilliseconds` without progress. */
+export const streamRetriesCountMax = 20;
+export const steadyCallMilliseconds = 10_000;
 
 export interface ReconnectionDeps {
   readonly clock: Clock;
@@ -27,7 +31,7 @@ export class Reconnection {
   constructor(
     deps: ReconnectionDeps,
     signal: AbortSignal | undefined,
-    retriesCountMax: number = limits.streamRetriesCountMax,
+    retriesCountMax: number = streamRetriesCountMax,
   ) {
     this.#deps = deps;
     this.#linked = (deps.pending ?? new PendingCalls()).link(signal);
@@ -58,9 +62,9 @@ export class Reconnection {
     const { clock, random } = this.#deps;
     const failure = toCairnError(error, this.signal);
     const mayHelp = isBrokenConnection(failure) || failure.code === 'no_node';
-    if (clock.monotonic() - this.#begunAt >= limits.steadyCallMilliseconds) this.#failures = 0;
-    const retriesCountMax = this.#hasBegun ? this.#retriesCountMax : limits.streamRetriesCountMax;
+    if (clock.monotonic() - this.#begunAt >= steadyCallMilliseconds) this.#failures = 0;
+    const retriesCountMax = this.#hasBegun ? this.#retriesCountMax : streamRetriesCountMax;
     if (!mayHelp || this.#failures >= retriesCountMax) throw failure;
-    await sleep(clock, backoff(this.#failures++, limits.kvRetryMilliseconds, random), this.signal);
+    await sleep(clock, backoff(this.#failures++, metadataLimits.kvRetryMilliseconds, random), this.signal);
   }
 }

@@ -1,9 +1,12 @@
 // The chunking parameters of a file, as they appear in configuration, requests and stored upload sessions.
 
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { gib } from '../../base/units.js';
 import type { Cutter } from './cutter.js';
 import { FastCdcCutter, fastCdcSizes } from './fastcdc.js';
+
+/** Largest fixed-size chunk. */
+const fixedChunkBytesMax = gib;
 
 export type Chunking =
   | { readonly kind: 'fastcdc'; readonly averageBytes: number }
@@ -16,10 +19,10 @@ export const defaultChunking = { kind: 'fastcdc', averageBytes: 512 * 1024 } as 
 export function createCutter(chunking: Chunking): Cutter {
   if (chunking.kind === 'fastcdc') return new FastCdcCutter(fastCdcSizes(chunking.averageBytes));
   const { chunkBytes } = chunking;
-  if (!Number.isInteger(chunkBytes) || chunkBytes < 1 || chunkBytes > limits.fixedChunkBytesMax) {
+  if (!Number.isInteger(chunkBytes) || chunkBytes < 1 || chunkBytes > fixedChunkBytesMax) {
     throw new CairnError(
       'invalid_argument',
-      `chunk size must be an integer from 1 to ${limits.fixedChunkBytesMax}, not ${chunkBytes}`,
+      `chunk size must be an integer from 1 to ${fixedChunkBytesMax}, not ${chunkBytes}`,
     );
   }
   return new FixedCutter(chunkBytes);

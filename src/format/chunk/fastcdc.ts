@@ -4,13 +4,17 @@
 // only nearby chunks, since boundaries resynchronize soon after it.
 
 import { assert, CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
+import { kib } from '../../base/units.js';
 import { hasWasm } from '../../base/wasm-module.js';
 import type { Cutter } from './cutter.js';
 import type { GearHash } from './gear-hash.js';
 import { type Halves, maskOfBits, standardGear } from './gear-table.js';
 import { PlainGearHash } from './plain-gear-hash.js';
 import { WasmGearHash } from './wasm-gear-hash.js';
+
+/** Smallest average chunk size, the same as in the Remote Execution API. */
+const cdcAverageBytesMin = kib;
 
 export interface FastCdcSizes {
   readonly min: number;
@@ -22,11 +26,11 @@ const normalization = 2;
 
 /** Throws `invalid_argument` unless the average is a power of two in the supported range. */
 export function fastCdcSizes(average: number): FastCdcSizes {
-  const { cdcAverageBytesMin: least, cdcAverageBytesMax: most } = limits;
-  if (!Number.isInteger(Math.log2(average)) || average < least || average > most) {
+  const { cdcAverageBytesMax: most } = protocolLimits;
+  if (!Number.isInteger(Math.log2(average)) || average < cdcAverageBytesMin || average > most) {
     throw new CairnError(
       'invalid_argument',
-      `average chunk size must be a power of two from ${least} to ${most}, not ${average}`,
+      `average chunk size must be a power of two from ${cdcAverageBytesMin} to ${most}, not ${average}`,
     );
   }
   return { min: average / 4, average, max: average * 4 };

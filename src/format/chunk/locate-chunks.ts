@@ -6,11 +6,15 @@ import type { BlobStore } from '../../base/blob-store.js';
 import { boundedMap } from '../../base/bounded-map.js';
 import { type BlobHash, formatHash, hashKey, hashLength, toDigest, toHash } from '../../base/digest.js';
 import { damagedContent } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import type { ByteRange } from '../../base/range.js';
+import { mib } from '../../base/units.js';
 import type { Manifest } from './manifest-builder.js';
 import type { ManifestNode } from './manifest-node.js';
 import { loadManifestNode, type PlacedChunk } from './manifest-reader.js';
+
+/** Memory per thread for the manifest nodes of random reads: those of about 100 GiB. A short manifest is cached only for a file's short ranges. */
+const cachedManifestBytesMax = 8 * mib;
+const cachedManifestChunksCountMin = 32;
 
 export type LocatedChunk = Pick<PlacedChunk, 'digest' | 'offset'>;
 
@@ -25,7 +29,7 @@ interface CompactNode {
 const nodeOverheadBytes = 512;
 
 const recent = boundedMap<string, CompactNode>(
-  limits.cachedManifestBytesMax,
+  cachedManifestBytesMax,
   ({ hashes, offsets }) => nodeOverheadBytes + hashes.byteLength + offsets.byteLength,
 );
 
@@ -34,7 +38,7 @@ export async function locateChunks(
   store: Pick<BlobStore, 'open'>,
   manifest: Manifest,
   { start, end }: ByteRange,
-  cachesNodes = manifest.chunkCount >= limits.cachedManifestChunksCountMin,
+  cachesNodes = manifest.chunkCount >= cachedManifestChunksCountMin,
 ): Promise<LocatedChunk[]> {
   const chunks: LocatedChunk[] = [];
   const visit = async (hash: BlobHash, origin: number, bytes: number, level?: number) => {

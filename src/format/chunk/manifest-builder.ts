@@ -4,7 +4,7 @@
 import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { assert, CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import type { Chunk } from './chunk.js';
 import {
@@ -40,7 +40,7 @@ export class ManifestBuilder {
   async add(chunk: Chunk): Promise<void> {
     this.#chunks.push(chunk);
     this.#nodes = [];
-    const countMax = limits.manifestRowsCountMax;
+    const countMax = protocolLimits.manifestRowsCountMax;
     if (this.#chunks.length <= countMax) return;
     const leaf = await this.#storeLeaf(this.#chunks.slice(0, countMax));
     this.#chunks.splice(0, countMax);
@@ -48,11 +48,11 @@ export class ManifestBuilder {
   }
 
   async #addChild(level: number, child: ManifestChild): Promise<void> {
-    if (level >= limits.manifestHeightMax) throw new CairnError('too_large', 'the file has too many chunks');
+    if (level >= protocolLimits.manifestHeightMax) throw new CairnError('too_large', 'the file has too many chunks');
     this.#branches[level - 1] ??= [];
     const open = this.#branches[level - 1]!;
     open.push(child);
-    const countMax = limits.manifestRowsCountMax;
+    const countMax = protocolLimits.manifestRowsCountMax;
     if (open.length <= countMax) return;
     const branch = await this.#storeBranch(level, open.slice(0, countMax));
     open.splice(0, countMax);
@@ -131,7 +131,7 @@ export class ManifestBuilder {
   }
 
   async #storeNode(encoded: Uint8Array, bytes: number, chunkCount: number): Promise<ManifestChild> {
-    assert(encoded.length <= limits.manifestNodeBytesMax, 'a node does not exceed its row limit');
+    assert(encoded.length <= protocolLimits.manifestNodeBytesMax, 'a node does not exceed its row limit');
     const digest = digestBlob(encoded);
     this.#nodes.push(digest.hash);
     await this.store.write(encoded, { expect: digest, isVerified: true, collectable: true });

@@ -5,7 +5,7 @@
 
 import { type BlobHash, hashLength, toDigest, toHash } from '../../base/digest.js';
 import { type CairnError, damagedContent } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { smallBytes } from '../../base/small-bytes.js';
 import type { Chunk } from './chunk.js';
 
@@ -78,7 +78,7 @@ export function decodeManifestNode(source: Uint8Array): ManifestNode {
 /** Whether all children but the last are full. */
 function isFilled(node: ManifestNode): boolean {
   if ('chunks' in node) return true;
-  const full = limits.manifestRowsCountMax ** node.level;
+  const full = protocolLimits.manifestRowsCountMax ** node.level;
   const last = node.children.at(-1)!.chunkCount;
   return node.children.slice(0, -1).every((child) => child.chunkCount === full) && last >= 1 && last <= full;
 }
@@ -144,7 +144,7 @@ class NodeReader {
     this.level = this.#view.getUint8(5);
     this.rows = this.#view.getUint16(6, true);
     const rowBytes = this.level === 0 ? chunkRowBytes : childRowBytes;
-    if (this.rows > limits.manifestRowsCountMax || this.level >= limits.manifestHeightMax) {
+    if (this.rows > protocolLimits.manifestRowsCountMax || this.level >= protocolLimits.manifestHeightMax) {
       throw this.failure('it is too large');
     }
     if (source.length !== headBytes + this.rows * rowBytes) throw this.failure('its length is wrong');

@@ -2,7 +2,7 @@
 
 import type { NamedBlob } from '../../base/blob-store.js';
 import type { Digest } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import type { Chunk } from './chunk.js';
 import { encodeBranch, encodeLeaf, type ManifestChild, sumOf } from './manifest-node.js';
 
@@ -32,8 +32,8 @@ export function manifestOf(chunks: readonly Chunk[], digestOf: (bytes: Uint8Arra
 /** Splits the rows of a level into nodes. An empty file gets one empty leaf. */
 function runsOf<Row>(rows: readonly Row[]): (readonly Row[])[] {
   const runs: (readonly Row[])[] = [];
-  for (let at = 0; at === 0 || at < rows.length; at += limits.manifestRowsCountMax) {
-    runs.push(rows.slice(at, at + limits.manifestRowsCountMax));
+  for (let at = 0; at === 0 || at < rows.length; at += protocolLimits.manifestRowsCountMax) {
+    runs.push(rows.slice(at, at + protocolLimits.manifestRowsCountMax));
   }
   return runs;
 }

@@ -5,7 +5,7 @@ import { yieldTurn } from '../../base/async/interruptible.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, formatHash } from '../../base/digest.js';
 import { damagedContent, lostContent } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import type { ByteRange } from '../../base/range.js';
 import type { Chunk } from './chunk.js';
 import type { Manifest } from './manifest-builder.js';
@@ -94,7 +94,7 @@ export async function loadManifestNode(store: Pick<BlobStore, 'open'>, hash: Blo
   if (handle === undefined) throw lostContent(`manifest node ${formatHash(hash)} is missing`);
   try {
     const { size } = handle.digest;
-    if (size > limits.manifestNodeBytesMax) {
+    if (size > protocolLimits.manifestNodeBytesMax) {
       throw damagedContent(`${formatHash(hash)} is too large for a manifest node: ${size} bytes`);
     }
     return decodeManifestNode(await handle.read({ start: 0, end: size }));

@@ -5,13 +5,17 @@
 import { yieldTurn } from '../../base/async/interruptible.js';
 import { concatBytes } from '../../base/bytes.js';
 import { damagedContent } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { fileLimits } from '../../base/limits/file.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
+import { transferLimits } from '../../base/limits/transfer.js';
 import { hashBytes } from '../../lib/blake3/hasher.js';
 import { StreamCutter } from '../chunk/cutter.js';
 import { FastCdcCutter, fastCdcSizes } from '../chunk/fastcdc.js';
 
 const lengthBytes = 4;
 const rowBytes = lengthBytes + 16;
+/** The average chunk size doubles for content that would have more chunks than this. */
+const deltaChunksCountMax = 2 ** 20;
 
 export class ChunkList {
   readonly count: number;
@@ -24,7 +28,7 @@ export class ChunkList {
     if (rows.length % rowBytes !== 0) throw damagedContent('a chunk list ends inside a row');
     this.count = rows.length / rowBytes;
     this.#view = new DataView(rows.buffer, rows.byteOffset, rows.length);
-    const { max } = fastCdcSizes(limits.cdcAverageBytesMax);
+    const { max } = fastCdcSizes(protocolLimits.cdcAverageBytesMax);
     for (let index = 0; index < this.count; index++) {
       const length = this.lengthOf(index);
       if (length === 0 || length > max) throw damagedContent(`a chunk list has a chunk of ${length} bytes`);
@@ -62,8 +66,8 @@ export class ChunkList {
 
 /** The average chunk size for a transfer of `size` bytes. It grows with very large content, which bounds the list. */
 export function averageChunkBytes(size: number): number {
-  let average: number = limits.deltaChunkBytesMin;
-  while (average < limits.cdcAverageBytesMax && size / average > limits.deltaChunksCountMax) average *= 2;
+  let average: number = transferLimits.deltaChunkBytesMin;
+  while (average < protocolLimits.cdcAverageBytesMax && size / average > deltaChunksCountMax) average *= 2;
   return average;
 }
 
@@ -92,8 +96,8 @@ export async function listChunks(
   const packed: Uint8Array[] = [];
   let readBytes = 0;
   for await (const piece of pieces) {
-    for (let at = 0; at < piece.length; at += limits.uploadSliceBytes) {
-      const slice = piece.subarray(at, at + limits.uploadSliceBytes);
+    for (let at = 0; at < piece.length; at += fileLimits.uploadSliceBytes) {
+      const slice = piece.subarray(at, at + fileLimits.uploadSliceBytes);
       const rows: Uint8Array[] = [];
       for (const { bytes, ends } of cutter.push(slice)) {
         const chunk = ends && openBytes === 0 ? bytes : append(bytes);

@@ -1,7 +1,7 @@
 // Plans how to build a target from a base, given only their chunk lists. Uploads and downloads use the same plan: the
 // receiver copies what its base has, and the rest is transferred. A plan always stays within the limits of Assemble.
 
-import { limits } from '../../base/limits.js';
+import { transferLimits } from '../../base/limits/transfer.js';
 import type { ChunkList } from './chunk-list.js';
 
 /** Consecutive chunks of the target. */
@@ -28,7 +28,7 @@ export function planDelta(base: ChunkList, target: ChunkList): Delta {
   let found: number | undefined;
   for (let chunk = 0, start = 0; chunk < target.count; start += target.lengthOf(chunk++)) {
     const length = target.lengthOf(chunk);
-    const mayCopy = copiedBytes + length <= limits.deltaCopyFactorMax * base.bytes;
+    const mayCopy = copiedBytes + length <= transferLimits.deltaCopyFactorMax * base.bytes;
     found = mayCopy ? index.find(target, chunk, found === undefined ? 0 : found + 1) : undefined;
     if (found !== undefined) copiedBytes += length;
     append(steps, { chunk, start, length, baseStart: found === undefined ? undefined : index.startOf(found) });
@@ -38,7 +38,7 @@ export function planDelta(base: ChunkList, target: ChunkList): Delta {
 
 /** Whether reusing this many bytes justifies a delta, which costs more processor time than a plain transfer. */
 export function isWorthADelta(reusedBytes: number, targetBytes: number): boolean {
-  return reusedBytes > 0 && reusedBytes * limits.deltaRatioMax >= targetBytes;
+  return reusedBytes > 0 && reusedBytes * transferLimits.deltaRatioMax >= targetBytes;
 }
 
 /** Extends the last step if the new one continues it. */
@@ -46,7 +46,7 @@ function append(steps: DeltaStep[], step: DeltaStep): void {
   const last = steps.at(-1);
   const continues =
     last !== undefined &&
-    last.length + step.length <= limits.deltaStepBytesMax &&
+    last.length + step.length <= transferLimits.deltaStepBytesMax &&
     step.baseStart === (last.baseStart === undefined ? undefined : last.baseStart + last.length);
   if (continues) steps[steps.length - 1] = { ...last, length: last.length + step.length };
   else steps.push(step);

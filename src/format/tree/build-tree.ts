@@ -6,7 +6,7 @@
 
 import type { Digest } from '../../base/digest.js';
 import { assert, CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { digestBlob, hashBytes } from '../../lib/blake3/hasher.js';
 import { checkItem, type TreeItem } from './tree-item.js';
 import { encodeNode, type TreePart } from './tree-node.js';
@@ -56,7 +56,7 @@ interface OpenNode {
 
 class TreeBuilder {
   readonly #levels: OpenNode[] = [emptyNode()];
-  readonly #pathBytes = new Uint8Array(limits.treePathBytesMax);
+  readonly #pathBytes = new Uint8Array(protocolLimits.treePathBytesMax);
 
   constructor(private readonly store: NodeSink) {}
 
@@ -66,7 +66,7 @@ class TreeBuilder {
     const target = item.kind === 'symlink' ? new TextEncoder().encode(item.target).length : 0;
     const weight = path.length + target + overheadBytes;
     const leaf = this.#levels[0]!;
-    if (leaf.items.length > 0 && (beginsNode(path, 0) || leaf.weight + weight > limits.treeNodeBytesMax)) {
+    if (leaf.items.length > 0 && (beginsNode(path, 0) || leaf.weight + weight > protocolLimits.treeNodeBytesMax)) {
       return this.#close(0).then(() => this.#put(item, weight));
     }
     this.#put(item, weight);
@@ -80,14 +80,14 @@ class TreeBuilder {
   }
 
   async #addChild(level: number, part: TreePart): Promise<void> {
-    assert(level < limits.treeHeightMax, 'every level has at most half the nodes of the one below');
+    assert(level < protocolLimits.treeHeightMax, 'every level has at most half the nodes of the one below');
     const path = this.#encodePath(part.firstPath);
     const weight = path.length + overheadBytes;
     const begins = beginsNode(path, level);
     this.#levels[level] ??= emptyNode();
     const { parts, weight: before } = this.#levels[level];
     // Require two children, or paths crafted for their hashes could make the tree arbitrarily deep.
-    if (parts.length >= 2 && (begins || before + weight > limits.treeNodeBytesMax)) await this.#close(level);
+    if (parts.length >= 2 && (begins || before + weight > protocolLimits.treeNodeBytesMax)) await this.#close(level);
     const open = this.#levels[level];
     open.parts.push(part);
     open.weight += weight;
@@ -108,7 +108,7 @@ class TreeBuilder {
 
   async #emit({ items, parts }: OpenNode): Promise<TreePart> {
     const bytes = encodeNode(parts.length > 0 ? { kind: 'branch', parts } : { kind: 'leaf', items });
-    assert(bytes.length <= limits.treeNodeBytesMax, 'the estimate of a node is never too low');
+    assert(bytes.length <= protocolLimits.treeNodeBytesMax, 'the estimate of a node is never too low');
     const part = partOf(digestBlob(bytes), items, parts);
     await this.store(part.node, bytes);
     return part;

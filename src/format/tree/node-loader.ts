@@ -5,10 +5,13 @@
 import { boundedMap } from '../../base/bounded-map.js';
 import { type BlobHash, type Digest, formatHash, hashHex, toDigest } from '../../base/digest.js';
 import { CairnError, lostContent } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import type { NodeSource } from './node-source.js';
 import { comparePaths } from './tree-item.js';
 import { decodeNode, type TreeNode, type TreePart } from './tree-node.js';
+
+/** Decoded nodes cached per tree reader. */
+const treeNodesCachedCountMax = 64;
 
 export interface LoadedNode {
   readonly node: TreeNode;
@@ -19,7 +22,7 @@ export interface LoadedNode {
 
 export class NodeLoader {
   /** Keyed by hex hash. */
-  readonly #cache = boundedMap<string, LoadedNode>(limits.treeNodesCachedCountMax);
+  readonly #cache = boundedMap<string, LoadedNode>(treeNodesCachedCountMax);
 
   constructor(private readonly source: NodeSource) {}
 
@@ -35,7 +38,8 @@ export class NodeLoader {
    * the root. Throws `invalid_argument` if the node does not match `part`.
    */
   async child(part: TreePart, bound: string | undefined, level: number): Promise<LoadedNode | undefined> {
-    if (level >= limits.treeHeightMax) throw refused(part, `is more than ${limits.treeHeightMax} levels deep`);
+    if (level >= protocolLimits.treeHeightMax)
+      throw refused(part, `is more than ${protocolLimits.treeHeightMax} levels deep`);
     const loaded = await this.#load(part.node.hash);
     if (loaded === undefined) return undefined;
     if (loaded.digest.size !== part.node.size) throw refused(part, 'does not have the size that its parent states');

@@ -4,7 +4,7 @@ import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 
 /**
  * Returns the bytes of a node's blob, or undefined if it is missing. The source must verify the hash, as every
@@ -20,7 +20,7 @@ export function nodesOf(store: Pick<BlobStore, 'open'>): NodeSource {
     if (handle === undefined) return undefined;
     try {
       const { size } = handle.digest;
-      if (size > limits.treeNodeBytesMax) {
+      if (size > protocolLimits.treeNodeBytesMax) {
         throw new CairnError('invalid_argument', `${formatHash(hash)} is too large for a tree node: ${size} bytes`);
       }
       return await handle.read({ start: 0, end: size });

@@ -2,9 +2,11 @@
 // never lead outside the tree.
 
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import type { FileItem, TreeItem } from './tree-item.js';
 import type { TreeReader } from './tree-reader.js';
+
+/** Name lookups to resolve one path in a tree, including those for symbolic links. */
+export const treePathStepsCountMax = 1024;
 
 /** A file, or a directory given by its path components, none of which is a link. */
 export type ResolvedPath = FileItem | { readonly kind: 'directory'; readonly names: readonly string[] };
@@ -19,7 +21,7 @@ export async function resolvePath(reader: TreeReader, names: readonly string[]):
   /** A stack of the components still to resolve. */
   const ahead = [...names].reverse();
   for (let steps = 0; ahead.length > 0; steps++) {
-    if (steps === limits.treePathStepsCountMax) throw new CairnError('not_found', 'too many levels of symbolic links');
+    if (steps === treePathStepsCountMax) throw new CairnError('not_found', 'too many levels of symbolic links');
     const name = ahead.pop()!;
     if (name === '' || name === '.') continue;
     if (name === '..') {

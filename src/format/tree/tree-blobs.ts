@@ -1,11 +1,13 @@
 // Lists the blobs that a tree references: its nodes and its files' contents. A missing node does not end the walk.
 
 import { type BlobHash, type Digest, digestKey } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
 import { NodeLoader } from './node-loader.js';
 import type { NodeSource } from './node-source.js';
 import { isPart, TreeCursor } from './tree-cursor.js';
 import { TreeOrder } from './tree-order.js';
+
+/** Digests per batch that `treeBlobs` yields. */
+export const treeBlobsBatchCountMax = 4096;
 
 export interface TreeBlobs {
   /** Nodes that were read. */
@@ -44,7 +46,7 @@ export async function* treeBlobs(
       if (here.kind === 'file') batch.addFile(here.digest);
       cursor.pass();
     }
-    if (batch.count >= limits.treeBlobsBatchCountMax) {
+    if (batch.count >= treeBlobsBatchCountMax) {
       yield batch.take();
       batch = new Batch();
     }

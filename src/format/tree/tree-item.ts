@@ -4,7 +4,12 @@
 
 import type { Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
+
+/** Longest name in a tree, as on Linux file systems. */
+const treeNameBytesMax = 255;
+/** Characters of a path in an error message. */
+const treeMessagePathCharactersMax = 512;
 
 export interface FileItem {
   readonly kind: 'file';
@@ -76,10 +81,10 @@ export function checkPath(path: string): void {
   if (unpairedSurrogate.test(path)) throw refused(`path ${quote(path)} is not UTF-8`);
   if (path.includes('\0')) throw refused(`path ${quote(path)} contains a NUL`);
   if (oddComponent.test(path)) throw refused(`path ${quote(path)} ${oddity(path)}`);
-  if (isLonger(path, limits.treePathBytesMax)) {
-    throw refused(`path ${quote(path)} is longer than ${limits.treePathBytesMax} bytes`);
+  if (isLonger(path, protocolLimits.treePathBytesMax)) {
+    throw refused(`path ${quote(path)} is longer than ${protocolLimits.treePathBytesMax} bytes`);
   }
-  if (isLonger(path, limits.treeNameBytesMax)) checkNames(path);
+  if (isLonger(path, treeNameBytesMax)) checkNames(path);
 }
 
 function oddity(path: string): string {
@@ -92,8 +97,8 @@ function oddity(path: string): string {
 
 function checkNames(path: string): void {
   for (const name of path.split('/')) {
-    if (isLonger(name, limits.treeNameBytesMax)) {
-      throw refused(`path ${quote(path)} has a name longer than ${limits.treeNameBytesMax} bytes: ${quote(name)}`);
+    if (isLonger(name, treeNameBytesMax)) {
+      throw refused(`path ${quote(path)} has a name longer than ${treeNameBytesMax} bytes: ${quote(name)}`);
     }
   }
 }
@@ -110,8 +115,8 @@ function checkTarget(path: string, target: string): void {
   if (unpairedSurrogate.test(target)) throw refused(`${named} is not UTF-8`);
   if (target.includes('\0')) throw refused(`${named} contains a NUL`);
   if (target.startsWith('/')) throw refused(`${named} is absolute`);
-  if (isLonger(target, limits.treePathBytesMax)) {
-    throw refused(`${named} is longer than ${limits.treePathBytesMax} bytes`);
+  if (isLonger(target, protocolLimits.treePathBytesMax)) {
+    throw refused(`${named} is longer than ${protocolLimits.treePathBytesMax} bytes`);
   }
   let depth = path.split('/').length - 1;
   let hasName = false;
@@ -131,7 +136,7 @@ function isLonger(text: string, bytes: number): boolean {
 
 /** Quotes text as JSON, so that a terminal interprets nothing in it, and truncates it if it is long. */
 function quote(text: string): string {
-  const most = limits.treeMessagePathCharactersMax;
+  const most = treeMessagePathCharactersMax;
   return text.length <= most ? JSON.stringify(text) : `${JSON.stringify(text.slice(0, most))}…`;
 }
 

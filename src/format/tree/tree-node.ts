@@ -3,7 +3,7 @@
 
 import { type Digest, hashLength, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { WireReader, WireWriter } from './canonical-wire.js';
 import { checkItem, checkPath, comparePaths, type TreeItem } from './tree-item.js';
 import { TreeOrder } from './tree-order.js';
@@ -56,7 +56,7 @@ export function encodeNode(node: TreeNode): Uint8Array {
  * modify the bytes afterwards, since the digests are views of them.
  */
 export function decodeNode(bytes: Uint8Array): TreeNode {
-  if (bytes.length > limits.treeNodeBytesMax) {
+  if (bytes.length > protocolLimits.treeNodeBytesMax) {
     throw new CairnError('invalid_argument', `too large for a tree node: ${bytes.length} bytes`);
   }
   const reader = new WireReader(bytes);

@@ -2,12 +2,16 @@
 // costs a token. Time and outgoing DATA frames refill the bucket, so a well-behaved peer never empties it.
 
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
 import { ConnectionError, errorCodes } from './protocol.js';
+
+/** The token bucket's capacity, its refill per second, and its refill per DATA frame sent. */
+export const floodTokensCountMax = 10_000;
+export const floodTokensPerSecond = 1000;
+const floodTokensPerDataFrame = 4;
 
 export class FloodBudget {
   readonly #clock: Pick<Clock, 'monotonic'>;
-  #tokens: number = limits.floodTokensCountMax;
+  #tokens: number = floodTokensCountMax;
   #countedAt: number;
 
   constructor(clock: Pick<Clock, 'monotonic'>) {
@@ -24,13 +28,13 @@ export class FloodBudget {
 
   /** Call for each DATA frame sent. Some peers respond with a WINDOW_UPDATE and a PING, to estimate bandwidth. */
   refill(): void {
-    if (this.#tokens < limits.floodTokensCountMax) this.#tokens += limits.floodTokensPerDataFrame;
+    if (this.#tokens < floodTokensCountMax) this.#tokens += floodTokensPerDataFrame;
   }
 
   #recover(): void {
     const now = this.#clock.monotonic();
-    const recovered = ((now - this.#countedAt) / 1000) * limits.floodTokensPerSecond;
+    const recovered = ((now - this.#countedAt) / 1000) * floodTokensPerSecond;
     this.#countedAt = now;
-    this.#tokens = Math.min(limits.floodTokensCountMax, this.#tokens + recovered);
+    this.#tokens = Math.min(floodTokensCountMax, this.#tokens + recovered);
   }
 }

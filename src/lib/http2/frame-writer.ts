@@ -3,8 +3,8 @@
 
 import type { Socket } from 'node:net';
 import { nextTurn } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
 import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
+import { kib } from '../../base/units.js';
 import {
   type ErrorCode,
   frameFlags,
@@ -17,6 +17,10 @@ import {
 
 /** A dynamic table size update to 0 (RFC 7541, section 6.3). */
 const emptyTable = Uint8Array.of(0x20);
+/** Size of the buffers in which small frames are coalesced. */
+export const frameBufferBytes = 64 * kib;
+/** Largest payload that is copied into a frame buffer. */
+const copiedPayloadBytesMax = 8 * kib;
 
 export class FrameWriter {
   #buffer: Uint8Array | undefined;
@@ -62,7 +66,7 @@ export class FrameWriter {
 
   /** A long payload is not copied, and must not change until `whenSent` calls back. */
   payload(bytes: Uint8Array): void {
-    if (bytes.length > limits.copiedPayloadBytesMax) {
+    if (bytes.length > copiedPayloadBytesMax) {
       this.#cut();
       this.#push(bytes);
       return;
@@ -135,8 +139,8 @@ export class FrameWriter {
 
   /** Returns the buffer, with at least `bytes` free after `#end`. */
   #reserve(bytes: number): Uint8Array {
-    if (this.#end + bytes > limits.frameBufferBytes) this.#giveUpBuffer();
-    this.#buffer ??= takeBuffer(limits.frameBufferBytes);
+    if (this.#end + bytes > frameBufferBytes) this.#giveUpBuffer();
+    this.#buffer ??= takeBuffer(frameBufferBytes);
     return this.#buffer;
   }
 

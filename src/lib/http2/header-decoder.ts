@@ -1,7 +1,7 @@
 // HPACK decoder (RFC 7541). Every header block of a connection must be decoded, even for a refused stream, since it may
 // update the dynamic table. Table entries are shared `Header` objects, which cache their validation result.
 
-import { limits } from '../../base/limits.js';
+import { connectionLimits } from '../../base/limits/connection.js';
 import { decodeHuffman } from './huffman.js';
 import { ConnectionError, errorCodes, initialTableBytes } from './protocol.js';
 import { staticTable } from './static-table.js';
@@ -57,9 +57,9 @@ export class HeaderDecoder {
       mayResize = false;
       const header = first >= 0x80 ? this.#known(this.#number(7)) : this.#literal(first >= 0x40);
       bytes += header.bytes;
-      if (bytes <= limits.headerListBytesMax) headers.push(header);
+      if (bytes <= connectionLimits.headerListBytesMax) headers.push(header);
     }
-    return bytes <= limits.headerListBytesMax ? headers : undefined;
+    return bytes <= connectionLimits.headerListBytesMax ? headers : undefined;
   }
 
   #literal(isKept: boolean): Header {

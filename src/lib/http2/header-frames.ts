@@ -1,7 +1,11 @@
 // Reassembles a header block from a HEADERS frame and its CONTINUATION frames (RFC 9113, section 6.2).
 
-import { limits } from '../../base/limits.js';
+import { kib } from '../../base/units.js';
 import { ConnectionError, errorCodes, frameFlags, readUint32 } from './protocol.js';
+
+/** Encoded size of a request's headers, and the number of their frames. */
+export const headerBlockBytesMax = 64 * kib;
+const headerFramesCountMax = 32;
 
 export interface ReceivedBlock {
   readonly streamId: number;
@@ -42,7 +46,7 @@ export class HeaderFrames {
     const { streamId, isEnd, parts } = this.#open;
     parts.push(Buffer.from(payload));
     this.#openBytes += payload.length;
-    if (this.#openBytes > limits.headerBlockBytesMax || parts.length > limits.headerFramesCountMax) {
+    if (this.#openBytes > headerBlockBytesMax || parts.length > headerFramesCountMax) {
       throw new ConnectionError(errorCodes.enhanceYourCalm, 'header block too large');
     }
     if ((flags & frameFlags.endHeaders) === 0) return undefined;

@@ -7,11 +7,21 @@
 // A peer may reserve credit for a frame, acknowledge the smaller window, and only then send the frame, as Go does. So the
 // requests that are open at the acknowledgment keep the overdraft until they end (RFC 9113, section 6.9.3).
 
-import { limits } from '../../base/limits.js';
+import { connectionLimits } from '../../base/limits/connection.js';
+import { kib, mib } from '../../base/units.js';
 import type { OpenStreams } from './open-streams.js';
 
+/**
+ * The bytes by which the streams of a used connection may exceed their windows. The first window, this and one more
+ * message must fit in `clientReplayBufferBytesMax`, also in released clients.
+ */
+export const overdraftBytes = 896 * kib;
+/** Connections with an overdraft per thread and listener, and the unconsumed excess at which one loses it. */
+export const overdraftsCountMax = 8;
+export const overdrawnBytesMax = 4 * mib;
+
 /** The most that a peer can overdraw with credit from before a revocation, since it needs the session's window too. */
-const reachableBytesMax = limits.overdrawnBytesMax + limits.frameBytesMax + limits.sessionWindowBytes;
+const reachableBytesMax = overdrawnBytesMax + connectionLimits.frameBytesMax + connectionLimits.sessionWindowBytes;
 
 export class Overdraft {
   #state: 'none' | 'granted' | 'revoking' | 'repaying' = 'none';
@@ -29,8 +39,8 @@ export class Overdraft {
 
   /** The bytes by which the stream may exceed its window. */
   bytesFor(streamId: number): number {
-    if (this.#state === 'granted' || this.isRevoking) return limits.overdraftBytes;
-    return this.#keptFor.has(streamId) && this.#overdrawnBytes <= reachableBytesMax ? limits.overdraftBytes : 0;
+    if (this.#state === 'granted' || this.isRevoking) return overdraftBytes;
+    return this.#keptFor.has(streamId) && this.#overdrawnBytes <= reachableBytesMax ? overdraftBytes : 0;
   }
 
   get isRevoking(): boolean {
@@ -40,18 +50,17 @@ export class Overdraft {
   /** Call when a handler has accepted a whole request that is larger than the first window. */
   needed(): void {
     this.#wasNeeded = true;
-    if (this.#state === 'none' && this.shared.overdraftsCount < limits.overdraftsCountMax)
-      this.shared.overdraftsCount++;
+    if (this.#state === 'none' && this.shared.overdraftsCount < overdraftsCountMax) this.shared.overdraftsCount++;
     // A long request may outlive a revocation, and must not keep the connection narrow.
     else if (this.#state !== 'repaying' || this.#overdrawnBytes > 0) return;
     this.#keptFor.clear();
-    this.#change('granted', limits.overdraftBytes);
+    this.#change('granted', overdraftBytes);
   }
 
   /** Records a change, up or down, of the unconsumed bytes beyond a stream's window. */
   add(bytes: number): void {
     this.#overdrawnBytes += bytes;
-    if (this.#overdrawnBytes > limits.overdrawnBytesMax) this.#revoke();
+    if (this.#overdrawnBytes > overdrawnBytesMax) this.#revoke();
     else this.#releaseIfRepaid();
   }
 
@@ -93,6 +102,6 @@ export class Overdraft {
   #change(state: 'granted' | 'revoking', bytes: number): void {
     this.#state = state;
     this.#unacknowledgedCount++;
-    this.announce(limits.streamWindowBytes + bytes);
+    this.announce(connectionLimits.streamWindowBytes + bytes);
   }
 }

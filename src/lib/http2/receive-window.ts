@@ -1,6 +1,9 @@
 // The receiver's side of a flow-control window (RFC 9113, section 5.2).
 
-import { limits } from '../../base/limits.js';
+import { kib } from '../../base/units.js';
+
+/** Consumed bytes are announced at half a window, or at this many. */
+const unannouncedWindowBytesMax = 512 * kib;
 
 export class ReceiveWindow {
   #size: number;
@@ -28,7 +31,7 @@ export class ReceiveWindow {
   /** Counts consumed bytes. Returns the WINDOW_UPDATE increment to send: 0 until it is worth a frame. */
   take(bytes: number): number {
     this.#unannounced += bytes;
-    return this.#unannounced < Math.min(this.#size / 2, limits.unannouncedWindowBytesMax) ? 0 : this.#announce();
+    return this.#unannounced < Math.min(this.#size / 2, unannouncedWindowBytesMax) ? 0 : this.#announce();
   }
 
   /** Enlarges the window. Returns the WINDOW_UPDATE increment to send. */

@@ -2,8 +2,9 @@
 // round-robin, one frame each, so that a small response does not wait for a large one.
 
 import { nextTurn } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { connectionLimits } from '../../base/limits/connection.js';
 import { TransientMap } from '../../base/transient-map.js';
+import { kib, mib } from '../../base/units.js';
 import type { FloodBudget } from './flood-budget.js';
 import type { FrameWriter } from './frame-writer.js';
 import type { HeaderBlock } from './header-block.js';
@@ -16,6 +17,11 @@ import {
   initialWindowBytes,
   windowBytesMax,
 } from './protocol.js';
+
+/** Largest frame sent, if the peer allows it. */
+const sentFrameBytesMax = 256 * kib;
+/** A socket write takes no more frames once it has this many bytes. The largest read of a blob fits, with the heads of its messages. */
+const socketWriteBytesMax = mib + kib;
 
 interface Piece {
   /** The unsent remainder. */
@@ -62,7 +68,7 @@ export class Sender {
   ) {}
 
   set frameBytesMax(bytes: number) {
-    this.#frameBytesMax = Math.min(bytes, limits.sentFrameBytesMax);
+    this.#frameBytesMax = Math.min(bytes, sentFrameBytesMax);
   }
 
   /** Schedules a flush for the end of this event loop turn. */
@@ -106,7 +112,7 @@ export class Sender {
 
   /** Returns true if it wrote everything that the windows allow. */
   #writeBodies(): boolean {
-    let bytesLeft = limits.socketWriteBytesMax;
+    let bytesLeft = socketWriteBytesMax;
     // A body that is re-added during iteration is visited again, after the others.
     for (const streamId of this.#ready.ids()) {
       const body = this.#ready.get(streamId)!;
@@ -149,7 +155,7 @@ export class Sender {
     body.window -= length;
     body.sentBytes += length;
     this.#window -= length;
-    if (pieces.length === 0 || length >= limits.windowUpdateBytesMin) this.floodBudget.refill();
+    if (pieces.length === 0 || length >= connectionLimits.windowUpdateBytesMin) this.floodBudget.refill();
     return length;
   }
 

@@ -6,9 +6,10 @@
 import type { Socket } from 'node:net';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { connectionLimits } from '../../base/limits/connection.js';
 import { freeBuffer } from '../../base/node/buffers.js';
 import { TransientMap } from '../../base/transient-map.js';
+import { mib } from '../../base/units.js';
 import { FloodBudget } from './flood-budget.js';
 import { FrameReader } from './frame-reader.js';
 import { FrameWriter } from './frame-writer.js';
@@ -34,6 +35,13 @@ import type { ServerStream } from './server-stream.js';
 import { decodeSettings, initialWindowSetting, ownSettings } from './settings.js';
 import { Stream, type StreamOwner } from './stream.js';
 
+/** Backpressure: the session stops reading from a peer that has left this many bytes unread. */
+const unsentSessionBytesMax = 4 * mib;
+/** Interval of the check for an idle session. */
+export const silentSessionMilliseconds = 300_000;
+/** Time that a peer has to acknowledge a graceful GOAWAY. */
+export const goAwayMillisecondsMax = 1000;
+
 export interface SessionDeps {
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
   /** Grants the memory for enlarged stream windows. */
@@ -58,7 +66,7 @@ export class Session {
   readonly #sender: Sender;
   readonly #owner: StreamOwner;
   readonly #streams = new TransientMap<Stream>();
-  readonly #window = new ReceiveWindow(limits.sessionWindowBytes);
+  readonly #window = new ReceiveWindow(connectionLimits.sessionWindowBytes);
   readonly #headerFrames = new HeaderFrames();
   readonly #headerDecoder = new HeaderDecoder();
   readonly #floodBudget: FloodBudget;
@@ -135,7 +143,7 @@ export class Session {
     this.#cancelSettingsTimeout = deps.clock.after(deps.settingsMilliseconds, () => socket.destroy());
     this.#watch();
     this.#writer.frame(frameTypes.settings, 0, 0, ownSettings);
-    this.#writer.windowUpdate(0, limits.sessionWindowBytes - initialWindowBytes);
+    this.#writer.windowUpdate(0, connectionLimits.sessionWindowBytes - initialWindowBytes);
     this.#sender.schedule();
   }
 
@@ -146,7 +154,7 @@ export class Session {
     // New streams may still be in flight. They have all arrived once the peer acknowledges the PING.
     this.#writer.goAway(lastStreamIdMax, errorCodes.noError);
     this.#ping();
-    this.deps.clock.after(limits.goAwayMillisecondsMax, () => this.#refuseStreams());
+    this.deps.clock.after(goAwayMillisecondsMax, () => this.#refuseStreams());
   }
 
   #refuseStreams(): void {
@@ -166,7 +174,7 @@ export class Session {
    * Flushes and half-closes the connection. A full close while the peer is still sending could discard data in flight
    * to it, so the peer is left to close, unless it is silent for `silentMilliseconds`.
    */
-  #end(silentMilliseconds: number = limits.abortGraceMillisecondsMax): void {
+  #end(silentMilliseconds: number = connectionLimits.abortGraceMillisecondsMax): void {
     this.#isOver = true;
     this.#sender.flush();
     this.#writer.send();
@@ -213,7 +221,7 @@ export class Session {
    * resets stalled streams. A silent peer is detected after one to three intervals.
    */
   #watch(): void {
-    this.#cancelWatch = this.deps.clock.after(limits.silentSessionMilliseconds, () => {
+    this.#cancelWatch = this.deps.clock.after(silentSessionMilliseconds, () => {
       for (const stream of this.#streams.values()) stream.resetIfStalled();
       // An idle connection is about to close, and the acknowledgment would count as activity.
       if (this.#hasMoved) this.#owner.overdraft.revokeIfUnused();
@@ -242,7 +250,7 @@ export class Session {
     }
     freeBuffer(chunk);
     // Backpressure: stop reading requests from a peer that does not read its responses.
-    const isHeldUp = this.#writer.isFull && this.#writer.unsentBytes > limits.unsentSessionBytesMax;
+    const isHeldUp = this.#writer.isFull && this.#writer.unsentBytes > unsentSessionBytesMax;
     if (isHeldUp && !this.#isOver) this.#socket.pause();
   }
 
@@ -338,7 +346,7 @@ export class Session {
   #widen(streamId: number, payload: Buffer): void {
     if (payload.length !== 4) throw new ConnectionError(errorCodes.frameSizeError, 'WINDOW_UPDATE must be 4 bytes');
     const bytes = readUint32(payload, 0) & 0x7fffffff;
-    if (bytes < limits.windowUpdateBytesMin) this.#floodBudget.spend();
+    if (bytes < connectionLimits.windowUpdateBytesMin) this.#floodBudget.spend();
     if (streamId === 0) {
       if (bytes === 0) throw new ConnectionError(errorCodes.protocolError, 'WINDOW_UPDATE of 0');
       this.#sender.widen(bytes);
@@ -365,7 +373,7 @@ export class Session {
    * many resets the connection is drained, which harms no other stream. Streams with a complete response do not count.
    */
   #countReset({ isResponseSent }: Stream): void {
-    if (!isResponseSent && ++this.#resetCount === limits.streamResetsCountMax) this.drain();
+    if (!isResponseSent && ++this.#resetCount === connectionLimits.streamResetsCountMax) this.drain();
   }
 
   /** Idempotent. */
@@ -373,7 +381,8 @@ export class Session {
     if (!this.#streams.delete(stream.id)) return;
     this.#close(stream);
     // The peer may still be receiving a whole response, so wait longer.
-    if (this.#isClosing && this.#streams.size === 0 && !this.#isOver) this.#end(limits.lingerSilentMilliseconds);
+    if (this.#isClosing && this.#streams.size === 0 && !this.#isOver)
+      this.#end(connectionLimits.lingerSilentMilliseconds);
   }
 
   #refuseIdle(streamId: number): void {
@@ -450,7 +459,7 @@ export class Session {
     this.#writer.resetStream(streamId, code);
     this.#sender.schedule();
     this.#ownResets.add(streamId);
-    if (this.#ownResets.size <= limits.streamsPerSessionCountMax) return;
+    if (this.#ownResets.size <= connectionLimits.streamsPerSessionCountMax) return;
     const [oldest] = this.#ownResets;
     this.#ownResets.delete(oldest!);
   }

@@ -1,6 +1,6 @@
 // SETTINGS frames (RFC 9113, section 6.5).
 
-import { limits } from '../../base/limits.js';
+import { connectionLimits } from '../../base/limits/connection.js';
 import {
   ConnectionError,
   errorCodes,
@@ -15,9 +15,9 @@ const settingBytes = 6;
 
 /** The server's settings. All others keep their defaults. */
 export const ownSettings = encode([
-  [settingNames.maxConcurrentStreams, limits.streamsPerSessionCountMax],
-  [settingNames.initialWindowSize, limits.streamWindowBytes],
-  [settingNames.maxHeaderListSize, limits.headerListBytesMax],
+  [settingNames.maxConcurrentStreams, connectionLimits.streamsPerSessionCountMax],
+  [settingNames.initialWindowSize, connectionLimits.streamWindowBytes],
+  [settingNames.maxHeaderListSize, connectionLimits.headerListBytesMax],
 ]);
 
 export function initialWindowSetting(bytes: number): Uint8Array {

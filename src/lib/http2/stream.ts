@@ -3,7 +3,9 @@
 import type { Socket } from 'node:net';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { connectionLimits } from '../../base/limits/connection.js';
+import { memoryLimits } from '../../base/limits/memory.js';
+import { mib } from '../../base/units.js';
 import { WindowEstimate } from '../../base/window-estimate.js';
 import type { FrameWriter } from './frame-writer.js';
 import type { HeaderBlock } from './header-block.js';
@@ -13,6 +15,9 @@ import { ReceiveWindow } from './receive-window.js';
 import type { RequestHeaders } from './request-headers.js';
 import { OutgoingBody, type Sender } from './sender.js';
 import type { ServerStream, StreamListener } from './server-stream.js';
+
+/** The share of `streamBudgetBytes` open to windows above the base size, so that other streams can still reach that. */
+const largeWindowsBudgetBytes = 24 * mib;
 
 /** The session, as its streams see it. */
 export interface StreamOwner {
@@ -41,7 +46,7 @@ export class Stream implements ServerStream {
   hasEnded = false;
   readonly #owner: StreamOwner;
   readonly #body: OutgoingBody;
-  readonly #window = new ReceiveWindow(limits.streamWindowBytes);
+  readonly #window = new ReceiveWindow(connectionLimits.streamWindowBytes);
   #estimate: WindowEstimate | undefined;
   /** Remaining bytes according to `content-length`, if the request has one. */
   #announcedBytes: number | undefined;
@@ -95,11 +100,11 @@ export class Stream implements ServerStream {
     // Most requests end before their first WINDOW_UPDATE.
     if (more === 0 && this.#estimate === undefined) return;
     const consumed = this.#estimate === undefined ? more : bytes;
-    this.#estimate ??= new WindowEstimate(clock, limits.baseStreamWindowBytes);
+    this.#estimate ??= new WindowEstimate(clock, connectionLimits.baseStreamWindowBytes);
     this.#estimate.consumed(consumed, roundTripMilliseconds ?? 0);
     // The rest of a request that has its response is discarded, and gets no large window.
     more += this.#grow(
-      Math.min(this.#estimate.bytes, this.#body.end === undefined ? Infinity : limits.baseStreamWindowBytes),
+      Math.min(this.#estimate.bytes, this.#body.end === undefined ? Infinity : connectionLimits.baseStreamWindowBytes),
     );
     if (more === 0) return;
     writer.windowUpdate(this.id, more);
@@ -110,7 +115,8 @@ export class Stream implements ServerStream {
   #grow(bytesMax: number): number {
     let more = 0;
     for (let { size } = this.#window; 2 * size <= bytesMax; size *= 2) {
-      const share = size < limits.baseStreamWindowBytes ? limits.unprovenBudgetBytes : limits.largeWindowsBudgetBytes;
+      const share =
+        size < connectionLimits.baseStreamWindowBytes ? memoryLimits.unprovenBudgetBytes : largeWindowsBudgetBytes;
       if (!this.#owner.budget.take(size, share)) break;
       more += this.#window.widen(size);
     }
@@ -177,7 +183,8 @@ export class Stream implements ServerStream {
     }
     this.hasEnded = true;
     this.#owner.overdraft.ended(this.id);
-    if (this.#receivedBytes > limits.streamWindowBytes && this.#body.end === undefined) this.#owner.overdraft.needed();
+    if (this.#receivedBytes > connectionLimits.streamWindowBytes && this.#body.end === undefined)
+      this.#owner.overdraft.needed();
     this.#notify('end');
     if (this.isResponseSent) this.#owner.forget(this);
   }
@@ -199,7 +206,7 @@ export class Stream implements ServerStream {
     this.isClosed = true;
     this.#addUnconsumed(-this.#unconsumedBytes);
     this.#owner.overdraft.ended(this.id);
-    const grantedBytes = this.#window.size - limits.streamWindowBytes;
+    const grantedBytes = this.#window.size - connectionLimits.streamWindowBytes;
     if (grantedBytes > 0) this.#owner.budget.give(grantedBytes);
     this.#owner.sender.drop(this.#body);
     this.#notify('closed');

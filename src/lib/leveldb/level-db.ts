@@ -12,13 +12,16 @@ import { Level } from 'level';
 import { type Clock, sleep, systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import type { FileWatch } from '../../base/file-watch.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { inheritOwner } from '../../base/node/inherit-owner.js';
 import { systemCode } from '../../base/node/system-error.js';
 import { findDisplacedFile, lockIdentity } from './displaced-files.js';
 import { isPermissionError, levelError } from './level-error.js';
 import { damagedChanges, inheritLevelOwner } from './level-files.js';
 import { type LevelChange, type LevelRows, RefusedRows, requireSpaceToOpen } from './level-recovery.js';
+
+/** How long reopening a LevelDB after a failed write waits for its readers. */
+const levelQuietMillisecondsMax = 1000;
 
 type Snapshot = ReturnType<LevelRows['snapshot']>;
 
@@ -281,14 +284,14 @@ export class LevelDb implements LevelReader {
   async #recoverInBackground(): Promise<void> {
     const trouble = this.#trouble;
     while (this.#trouble === trouble) {
-      await sleep(this.#clock, limits.diskRetryMilliseconds);
+      await sleep(this.#clock, storeLimits.diskRetryMilliseconds);
       if (this.#isClosed) return;
       await this.#inTurn(() => this.#recover()).catch(() => {});
     }
   }
 
   #pause(): void {
-    if (this.#trouble) this.#trouble.pausedUntil = this.#clock.monotonic() + limits.diskRetryMilliseconds;
+    if (this.#trouble) this.#trouble.pausedUntil = this.#clock.monotonic() + storeLimits.diskRetryMilliseconds;
   }
 
   /** Reopens the database after a failed write. If that is impossible, throws that write's error or a newer one. */
@@ -314,7 +317,7 @@ export class LevelDb implements LevelReader {
     if (this.#readers === 0) return;
     const quiet = new AbortController();
     this.#onQuiet = () => quiet.abort();
-    await sleep(this.#clock, limits.levelQuietMillisecondsMax, quiet.signal);
+    await sleep(this.#clock, levelQuietMillisecondsMax, quiet.signal);
   }
 
   async #reopen(rows: RefusedRows): Promise<void> {

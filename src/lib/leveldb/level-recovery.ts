@@ -5,7 +5,7 @@ import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Level } from 'level';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 
 export type LevelRows = Level<Uint8Array, Uint8Array>;
@@ -23,7 +23,7 @@ export interface LevelChange {
 export async function requireSpaceToOpen(directory: string): Promise<void> {
   const names = (await readdir(directory)).filter((name) => /\.log$|^MANIFEST-/.test(name));
   const sizes = await Promise.all(names.map(async (name) => (await stat(join(directory, name))).size));
-  const needed = sizes.reduce((sum, size) => sum + size, limits.levelOpeningBytes);
+  const needed = sizes.reduce((sum, size) => sum + size, storeLimits.levelOpeningBytes);
   const { totalBytes, freeBytes } = await diskSpaceOf(directory);
   if (totalBytes > 0 && freeBytes < needed) {
     throw new CairnError('no_space', `opening ${directory} takes up to ${needed} bytes, and ${freeBytes} are free`, {

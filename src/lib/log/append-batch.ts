@@ -1,9 +1,13 @@
 // Encodes the records of one group commit for one vectored write. Heads, padding and small payloads are coalesced in a
 // reused buffer; larger payloads are written from the caller's memory.
 
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
+import { kib } from '../../base/units.js';
 import { encodeRecordHead, type NewRecord, type RecordPlace, recordBytes, recordHeadBytes } from './record.js';
 import type { Segment } from './segment.js';
+
+/** Payloads up to this size are copied next to their record headers before the write. Larger ones are not copied. */
+export const coalescedPayloadBytesMax = 8 * kib;
 
 /** Receives the outcome of each record, in log order. `index` is the value that was passed to `enqueue`. */
 export interface AppendObserver {
@@ -67,11 +71,11 @@ export class BatchEncoder {
     for (const { length, record } of batch)
       bytes += isCoalesced(record.payload) ? length : length - record.payload.length;
     if (bytes <= this.#coalesced.length) return;
-    this.#coalesced = new Uint8Array(Math.min(2 * bytes, Math.max(bytes, limits.groupCommitBytesMax)));
+    this.#coalesced = new Uint8Array(Math.min(2 * bytes, Math.max(bytes, storeLimits.groupCommitBytesMax)));
     this.#view = new DataView(this.#coalesced.buffer);
   }
 }
 
 function isCoalesced(payload: Uint8Array): boolean {
-  return payload.length <= limits.coalescedPayloadBytesMax;
+  return payload.length <= coalescedPayloadBytesMax;
 }

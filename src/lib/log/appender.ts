@@ -9,13 +9,16 @@ import { join } from 'node:path';
 import type { Durability } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { assert, CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import type { Random } from '../../base/random.js';
 import { type AppendObserver, BatchEncoder, PendingAppend } from './append-batch.js';
 import type { FileSystem } from './file-system.js';
 import { checkNewRecord, type LogPosition, type NewRecord, type RecordPlace } from './record.js';
 import { Segment, segmentFileName } from './segment.js';
 import { encodeSegmentHeader, type SegmentHeader, saltBytes, segmentHeaderAreaBytes } from './segment-header.js';
+
+/** Records per group commit, which bounds the work in one event loop turn. */
+const groupCommitRecordsCountMax = 384;
 
 export interface AppenderDeps {
   readonly fs: FileSystem;
@@ -91,7 +94,7 @@ export class Appender {
   enqueue(record: NewRecord, observer: AppendObserver, index: number): void {
     this.refuseWhenStopped();
     checkNewRecord(record);
-    if (this.#queuedBytes >= limits.appendQueueBytesRefused) {
+    if (this.#queuedBytes >= storeLimits.appendQueueBytesRefused) {
       throw new CairnError('overloaded', `the log's write queue is full (${this.#queuedBytes} bytes)`);
     }
     const pending = new PendingAppend(record, observer, index);
@@ -186,7 +189,7 @@ export class Appender {
   }
 
   #hasSpace(): boolean {
-    return this.#queuedBytes < limits.appendQueueBytesMax || this.#syncFailure !== undefined;
+    return this.#queuedBytes < storeLimits.appendQueueBytesMax || this.#syncFailure !== undefined;
   }
 
   /** The commit begins after this turn of the event loop, so that it takes all records that are appended in this turn. */
@@ -207,7 +210,7 @@ export class Appender {
   /** Admits a few waiters per turn of the event loop, so that their records count before more are admitted. */
   #admit(): void {
     if (this.#isAdmitting || !this.#hasSpace()) return;
-    for (const resolve of this.#waiting.splice(0, limits.appendersWokenCountMax)) resolve();
+    for (const resolve of this.#waiting.splice(0, storeLimits.appendersWokenCountMax)) resolve();
     if (this.#waiting.length === 0) return;
     this.#isAdmitting = true;
     setImmediate(() => {
@@ -237,12 +240,12 @@ export class Appender {
 
   /** Takes records from the front of the queue until the commit or the segment is full, but always at least one. */
   #takeBatch(start: number): { batch: PendingAppend[]; bytes: number } {
-    const bytesMax = Math.min(limits.groupCommitBytesMax, this.deps.segmentBytesTarget - start);
+    const bytesMax = Math.min(storeLimits.groupCommitBytesMax, this.deps.segmentBytesTarget - start);
     let count = 0;
     let bytes = 0;
     for (const { length } of this.#queue) {
-      if (count === limits.groupCommitRecordsCountMax) break;
-      if (count > 0 && (bytes >= bytesMax || bytes + length > limits.groupCommitBytesMax)) break;
+      if (count === groupCommitRecordsCountMax) break;
+      if (count > 0 && (bytes >= bytesMax || bytes + length > storeLimits.groupCommitBytesMax)) break;
       bytes += length;
       count++;
     }

@@ -2,10 +2,10 @@
 // four little-endian bytes per block. Cheap enough to verify on every read.
 
 import { assert, CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { crc32 } from '../../base/node/crc32.js';
 
-const { blockBytes } = limits;
+const { blockBytes } = storeLimits;
 
 export function blockCount(bytes: number): number {
   return Math.ceil(bytes / blockBytes);

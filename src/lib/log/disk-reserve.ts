@@ -6,9 +6,24 @@
 
 import { join } from 'node:path';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import type { Random } from '../../base/random.js';
+import { kib } from '../../base/units.js';
 import type { FileSystem, OpenFile } from './file-system.js';
+
+/** A disk is full when its free space is less than the reserve divided by this: usually 64 KiB. */
+const fullDiskReserveDivisor = 512;
+/** This share of the reserve is kept for deletions when a database needs space. */
+const deletionReserveDivisor = 4;
+/**
+ * Writing the reserve must leave its size divided by `reserveMarginDivisor` free. If `reserveSoonFactor` times its
+ * size is free at startup, writing it is deferred.
+ */
+const reserveMarginDivisor = 4;
+const reserveSoonFactor = 64;
+/** Size of the random pieces that make up the reserve, and pieces written per step. */
+const reservePieceBytes = 64 * kib;
+const reservePiecesCount = 16;
 
 export interface DiskReserveDeps {
   readonly fs: FileSystem;
@@ -46,7 +61,7 @@ export class DiskReserve {
       if (reserve.#heldBytes < usualBytes) reserve.#setFull(true);
     }
     // If the disk has plenty of space, the reserve is written later, so that the start need not wait for it.
-    if (reserve.isFull || freeBytes < limits.reserveSoonFactor * usualBytes) await reserve.refill();
+    if (reserve.isFull || freeBytes < reserveSoonFactor * usualBytes) await reserve.refill();
     return reserve;
   }
 
@@ -96,7 +111,7 @@ export class DiskReserve {
   lendToDatabase(): Promise<void> {
     return this.#inTurn(async () => {
       const { usualBytes, freeBytes } = await this.#space();
-      const restBytes = Math.floor(usualBytes / limits.deletionReserveDivisor);
+      const restBytes = Math.floor(usualBytes / deletionReserveDivisor);
       if (this.#heldBytes >= usualBytes) await this.#release(restBytes);
       else if (!this.#holdsRest || freeBytes > 2 * restBytes) await this.#release(0);
     });
@@ -123,7 +138,7 @@ export class DiskReserve {
       const wantedBytes = this.#heldBytes < usualBytes ? usualBytes : usualBytes + extraBytes;
       const missingBytes = wantedBytes - this.#heldBytes;
       if (missingBytes > 0 && missingBytes <= holdable(freeBytes)) await this.#resize(wantedBytes);
-      const isExhausted = freeBytes < usualBytes / limits.fullDiskReserveDivisor;
+      const isExhausted = freeBytes < usualBytes / fullDiskReserveDivisor;
       if (isExhausted || this.#heldBytes >= usualBytes) this.#setFull(isExhausted);
     });
   }
@@ -148,7 +163,10 @@ export class DiskReserve {
 
   async #space(): Promise<{ usualBytes: number; freeBytes: number }> {
     const { totalBytes, freeBytes } = await this.deps.fs.space(this.deps.directory);
-    return { usualBytes: Math.min(limits.reserveBytes, Math.floor(totalBytes / limits.reserveDiskDivisor)), freeBytes };
+    return {
+      usualBytes: Math.min(storeLimits.reserveBytes, Math.floor(totalBytes / storeLimits.reserveDiskDivisor)),
+      freeBytes,
+    };
   }
 
   #setFull(isFull: boolean): void {
@@ -176,7 +194,6 @@ export class DiskReserve {
 
   /** Random bytes, since some file systems compress data or allocate no blocks for zeros. */
   async #grow(file: OpenFile, bytes: number): Promise<void> {
-    const { reservePieceBytes, reservePiecesCount } = limits;
     const count = Math.min(reservePiecesCount, Math.ceil((bytes - this.#heldBytes) / reservePieceBytes));
     const pieces = Array.from({ length: count }, () => this.deps.random.bytes(reservePieceBytes));
     const noise = Buffer.concat(pieces);
@@ -188,7 +205,7 @@ export class DiskReserve {
 
 /** How much of the free space the reserve may take: holding it must not fill the disk. */
 function holdable(freeBytes: number): number {
-  return Math.floor((freeBytes * limits.reserveMarginDivisor) / (limits.reserveMarginDivisor + 1));
+  return Math.floor((freeBytes * reserveMarginDivisor) / (reserveMarginDivisor + 1));
 }
 
 async function cut(file: OpenFile, bytes: number): Promise<void> {

@@ -8,11 +8,13 @@ import { statSync } from 'node:fs';
 import { rm, symlink } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { type LockAddon, loadLockAddon } from '../../base/node/lock-addon.js';
 import { makeScratchDirectory } from '../../base/node/scratch-directory.js';
 import { levelError } from '../leveldb/level-error.js';
 import type { LockAttempt, OpenFile } from './file-system.js';
+
+/** Longest description of the owner in a lock file. */
+const lockOwnerTextBytesMax = 64;
 
 /** Returns a function that unlocks the file, to be called before it is closed; undefined when another process has locked it. */
 type TryLock = (file: OpenFile) => Promise<(() => Promise<void>) | undefined>;
@@ -109,6 +111,6 @@ async function writeOwnerText(file: OpenFile, ownerText: string): Promise<void> 
 }
 
 async function readOwnerText(file: OpenFile): Promise<string> {
-  const bytes = new Uint8Array(limits.lockOwnerTextBytesMax);
+  const bytes = new Uint8Array(lockOwnerTextBytesMax);
   return Buffer.from(bytes.buffer, 0, await file.read(bytes, 0)).toString('latin1');
 }

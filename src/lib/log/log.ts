@@ -7,7 +7,7 @@ import type { Durability } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { assert, CairnError } from '../../base/errors.js';
 import type { FileWatch } from '../../base/file-watch.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { withBuffer } from '../../base/node/buffers.js';
 import type { Random } from '../../base/random.js';
 import type { AppendObserver } from './append-batch.js';
@@ -150,7 +150,9 @@ export class Log {
     try {
       assert(segment.sealed, 'only a sealed segment is scanned');
       const { onDamage = () => {} } = this.#deps;
-      return await withBuffer(limits.scanWindowBytes, (buffer) => scanSealed(segment, 0, visit, onDamage, { buffer }));
+      return await withBuffer(storeLimits.scanWindowBytes, (buffer) =>
+        scanSealed(segment, 0, visit, onDamage, { buffer }),
+      );
     } finally {
       await segment.release();
     }

@@ -5,7 +5,23 @@
 // the pool's threads too. When the balance goes negative, synchronous reads pause, with exponential backoff.
 
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
+import { kib } from '../../base/units.js';
+
+/** Least credit that a synchronous read earns: the cost of a thread pool hand-off. */
+export const promptReadCreditMicrosecondsMin = 20;
+/** Window of the moving average of the measured hand-off cost, in reads. */
+const promptReadHandOversCount = 16;
+/** Assumed copy speed. A synchronous read is credited its copy time, which the pool would spend too. */
+export const promptReadCopiedBytesPerMicrosecond = 4 * kib;
+/** Most that one slow synchronous read is charged. */
+export const promptReadChargeMillisecondsMax = 5;
+/** After a slower synchronous read, the OS is queried for time spent waiting for a CPU, which is not charged. */
+const promptReadSlowMicroseconds = 200;
+/** Most credit that synchronous reads can accumulate, and the range of the pause when it runs out. */
+export const promptReadCreditMillisecondsMax = 20;
+export const promptReadPauseMillisecondsMin = 10;
+export const promptReadPauseMillisecondsMax = 1000;
 
 export class PromptReads {
   /** What `#waited` returned last. */
@@ -24,17 +40,17 @@ export class PromptReads {
 
   /** Returns the result of `read`. Undefined, without reading, if `bytes` is too large or reads are paused. */
   attempt(bytes: number, read: () => number): number | undefined {
-    if (bytes > limits.promptReadBytesMax) return undefined;
+    if (bytes > storeLimits.promptReadBytesMax) return undefined;
     const start = this.clock.monotonic();
     if (start < this.#resumesAt) return undefined;
     const got = read();
     const end = this.clock.monotonic();
     // Cap the charge: a longer duration means that the process was suspended, not that the disk was slow.
-    const charge = Math.min(this.#timeOf(end - start), limits.promptReadChargeMillisecondsMax);
+    const charge = Math.min(this.#timeOf(end - start), promptReadChargeMillisecondsMax);
     this.#balanceMilliseconds += this.#worthMilliseconds(bytes) - charge;
     if (this.#balanceMilliseconds < 0) this.#pause(end);
-    else if (this.#balanceMilliseconds > limits.promptReadCreditMillisecondsMax) {
-      this.#balanceMilliseconds = limits.promptReadCreditMillisecondsMax;
+    else if (this.#balanceMilliseconds > promptReadCreditMillisecondsMax) {
+      this.#balanceMilliseconds = promptReadCreditMillisecondsMax;
       this.#pauseMilliseconds = 0;
     }
     return got;
@@ -44,14 +60,14 @@ export class PromptReads {
   handOver(read: () => void): void {
     const start = this.clock.monotonic();
     read();
-    const took = Math.min(this.clock.monotonic() - start, limits.promptReadChargeMillisecondsMax);
-    this.#handOverMilliseconds += (took - this.#handOverMilliseconds) / limits.promptReadHandOversCount;
+    const took = Math.min(this.clock.monotonic() - start, promptReadChargeMillisecondsMax);
+    this.#handOverMilliseconds += (took - this.#handOverMilliseconds) / promptReadHandOversCount;
   }
 
   /** What the read would cost on a thread: the hand-over there and back, and the copying. */
   #worthMilliseconds(bytes: number): number {
-    const copying = bytes / limits.promptReadCopiedBytesPerMicrosecond / 1000;
-    return Math.max(limits.promptReadCreditMicrosecondsMin / 1000, this.#handOverMilliseconds) + copying;
+    const copying = bytes / promptReadCopiedBytesPerMicrosecond / 1000;
+    return Math.max(promptReadCreditMicrosecondsMin / 1000, this.#handOverMilliseconds) + copying;
   }
 
   /**
@@ -59,7 +75,7 @@ export class PromptReads {
    * reads are slow, they follow each other closely.
    */
   #timeOf(milliseconds: number): number {
-    if (milliseconds <= limits.promptReadSlowMicroseconds / 1000) return milliseconds;
+    if (milliseconds <= promptReadSlowMicroseconds / 1000) return milliseconds;
     const before = this.#waitedMilliseconds;
     this.#waitedMilliseconds = this.waited();
     return Math.max(0, milliseconds - (this.#waitedMilliseconds - before));
@@ -68,8 +84,8 @@ export class PromptReads {
   #pause(now: number): void {
     this.#balanceMilliseconds = 0;
     this.#pauseMilliseconds = Math.min(
-      Math.max(2 * this.#pauseMilliseconds, limits.promptReadPauseMillisecondsMin),
-      limits.promptReadPauseMillisecondsMax,
+      Math.max(2 * this.#pauseMilliseconds, promptReadPauseMillisecondsMin),
+      promptReadPauseMillisecondsMax,
     );
     this.#resumesAt = now + this.#pauseMilliseconds;
   }

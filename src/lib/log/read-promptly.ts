@@ -1,9 +1,9 @@
 // Reads the blocks of a short range synchronously if the file allows it, and everything else in the thread pool.
 
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import type { OpenFile } from './file-system.js';
 
-const { promptReadBytesMax } = limits;
+const { promptReadBytesMax } = storeLimits;
 
 /** Like `OpenFile.read`. */
 export function readPromptly(

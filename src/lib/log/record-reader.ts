@@ -2,7 +2,7 @@
 // loaded whole with one file read.
 
 import { assert, CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
 import type { ByteRange } from '../../base/range.js';
 import { verifyBlocks } from './block-checksums.js';
@@ -16,7 +16,7 @@ import {
   recordHeaderBytes,
 } from './record.js';
 
-const { blockBytes } = limits;
+const { blockBytes } = storeLimits;
 
 /** A container of records, such as a segment. */
 export interface RecordSource {
@@ -81,7 +81,7 @@ export class RecordReader {
   ): RecordReader | undefined {
     const { saltChecksum, file } = segment;
     const length = firstReadBytes(segment, offset, lengthHint);
-    if (file.readNow === undefined || saltChecksum === undefined || length > limits.promptReadBytesMax)
+    if (file.readNow === undefined || saltChecksum === undefined || length > storeLimits.promptReadBytesMax)
       return undefined;
     const bytes = scratch?.subarray(0, length) ?? takeBuffer(length);
     const lent = scratch === undefined ? bytes : undefined;
@@ -132,7 +132,7 @@ export class RecordReader {
     const length = to - from;
     const bytes = scratch !== undefined && scratch.length >= length ? scratch.subarray(0, length) : newBytes(length);
     const position = this.payloadOffset + from;
-    const isRead = length <= limits.promptReadBytesMax && file.readNow?.(bytes, position) === length;
+    const isRead = length <= storeLimits.promptReadBytesMax && file.readNow?.(bytes, position) === length;
     return isRead ? bytes : bytes.subarray(0, await file.read(bytes, position));
   }
 
@@ -197,7 +197,7 @@ async function readHead(
 }
 
 function firstReadBytes({ end }: RecordSource, offset: number, lengthHint: number): number {
-  return Math.max(recordHeaderBytes, Math.min(lengthHint, limits.recordFirstReadBytesMax, end - offset));
+  return Math.max(recordHeaderBytes, Math.min(lengthHint, storeLimits.recordFirstReadBytesMax, end - offset));
 }
 
 /** The bytes are not zeroed, since a read fills them, and not from Node's shared pool, since callers may keep them. */

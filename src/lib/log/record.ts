@@ -4,9 +4,13 @@
 // segment, and stored data can never be mistaken for a record.
 
 import { assert, CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { crc32, crc32OfRange } from '../../base/node/crc32.js';
+import { kib, mib } from '../../base/units.js';
 import { blockCount, writeChecksums } from './block-checksums.js';
+
+/** Largest metadata and largest payload of a log record. */
+export const recordMetaBytesMax = 4 * kib;
+export const recordPayloadBytesMax = 256 * mib;
 
 export interface LogPosition {
   readonly segment: number;
@@ -51,8 +55,7 @@ export interface ScannedRecord {
 export const recordAlignment = 8;
 export const recordHeaderBytes = 16;
 /** Most bytes before a record's payload. */
-export const recordHeadBytesMax =
-  recordHeaderBytes + limits.recordMetaBytesMax + 4 * blockCount(limits.recordPayloadBytesMax);
+export const recordHeadBytesMax = recordHeaderBytes + recordMetaBytesMax + 4 * blockCount(recordPayloadBytesMax);
 
 const magic = 0xca1e;
 
@@ -79,7 +82,7 @@ export function checkNewRecord(record: NewRecord): void {
   const { type, version, meta, payload } = record;
   assert(Number.isInteger(type) && type >= 1 && type <= 255, 'a record type is 1–255');
   assert(Number.isInteger(version) && version >= 0 && version <= 255, 'a record version is 0–255');
-  if (meta.length > limits.recordMetaBytesMax || payload.length > limits.recordPayloadBytesMax) {
+  if (meta.length > recordMetaBytesMax || payload.length > recordPayloadBytesMax) {
     throw new CairnError('too_large', `a record of ${meta.length} + ${payload.length} bytes is too large for the log`);
   }
 }
@@ -110,7 +113,7 @@ export function decodeRecordHeader(bytes: Uint8Array, at: number): RecordHeader 
   if ((bytes[at + 4]! | (bytes[at + 5]! << 8)) !== magic) return undefined;
   const metaBytes = readUint32(bytes, at + 8);
   const payloadBytes = readUint32(bytes, at + 12);
-  if (metaBytes > limits.recordMetaBytesMax || payloadBytes > limits.recordPayloadBytesMax) return undefined;
+  if (metaBytes > recordMetaBytesMax || payloadBytes > recordPayloadBytesMax) return undefined;
   return { type: bytes[at + 6]!, version: bytes[at + 7]!, metaBytes, payloadBytes };
 }
 

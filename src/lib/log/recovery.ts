@@ -5,12 +5,15 @@
 
 import { join } from 'node:path';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import type { FileSystem, OpenFile } from './file-system.js';
 import type { LogPosition, ScannedRecord } from './record.js';
 import { type DamagedStretch, scanSealed, scanTail } from './scanner.js';
 import { parseSegmentFileName, Segment, segmentFileName } from './segment.js';
 import { decodeSegmentHeader, type SegmentHeader, segmentHeaderAreaBytes } from './segment-header.js';
+
+/** Segment headers read concurrently when a log is opened. */
+const segmentOpensCountMax = 64;
 
 export interface RecoveryDeps {
   readonly fs: FileSystem;
@@ -75,8 +78,8 @@ async function findSegments(deps: RecoveryDeps): Promise<{ found: FoundSegment[]
   ids.sort((a, b) => a - b);
   const found: FoundSegment[] = [];
   try {
-    for (let at = 0; at < ids.length; at += limits.segmentOpensCountMax) {
-      const group = ids.slice(at, at + limits.segmentOpensCountMax);
+    for (let at = 0; at < ids.length; at += segmentOpensCountMax) {
+      const group = ids.slice(at, at + segmentOpensCountMax);
       const opened = await Promise.allSettled(group.map((id) => openSegment(deps, id)));
       for (const result of opened) if (result.status === 'fulfilled' && result.value) found.push(result.value);
       for (const result of opened) if (result.status === 'rejected') throw result.reason;
@@ -176,7 +179,7 @@ async function replayLast(
  * kernel has stopped trying to write, and a sync alone would not persist them.
  */
 async function writeAgain({ file, end }: Segment, start: number): Promise<void> {
-  const buffer = new Uint8Array(Math.min(limits.scanWindowBytes, Math.max(0, end - start)));
+  const buffer = new Uint8Array(Math.min(storeLimits.scanWindowBytes, Math.max(0, end - start)));
   try {
     for (let at = start; at < end; at += buffer.length) {
       const got = await file.read(buffer.subarray(0, Math.min(buffer.length, end - at)), at);

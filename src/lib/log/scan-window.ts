@@ -1,7 +1,7 @@
 // The read buffer of a scan. Sequential reading costs one read per window, and large payloads are skipped without being
 // read.
 
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import type { OpenFile } from './file-system.js';
 
 export class ScanWindow {
@@ -15,7 +15,7 @@ export class ScanWindow {
   /** `buffer` must have `scanWindowBytes`. */
   constructor(file: OpenFile, start: number, end: number, buffer?: Uint8Array) {
     this.#file = file;
-    this.#buffer = buffer ?? new Uint8Array(Math.max(0, Math.min(limits.scanWindowBytes, end - start)));
+    this.#buffer = buffer ?? new Uint8Array(Math.max(0, Math.min(storeLimits.scanWindowBytes, end - start)));
     this.#limit = end;
   }
 

@@ -4,7 +4,7 @@
 // commit, which proves that the damaged bytes were once durable.
 
 import { assert } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { blockMatches } from './block-checksums.js';
 import {
   decodeRecordHeader,
@@ -89,7 +89,7 @@ export async function scanTail(
 ): Promise<number> {
   const wholeUntil = await scanWhole(segment, start, visit);
   if (wholeUntil === segment.end || segment.header?.durability !== 'disk') return wholeUntil;
-  const later = await findRecord(segment, wholeUntil + limits.groupCommitBytesMax);
+  const later = await findRecord(segment, wholeUntil + storeLimits.groupCommitBytesMax);
   if (later === undefined) return wholeUntil;
   await scanSealed(segment, wholeUntil, visit, onDamage, { scanEnd: later });
   return scanTail(segment, later, visit, onDamage);
@@ -143,7 +143,7 @@ function recordAt(window: ScanWindow, segment: Segment, offset: number): Scanned
 
 /** The next offset where a record may start: one with the marks of a header, or the first that the window does not cover. */
 function nextCandidate(window: ScanWindow, from: number, segment: Segment): number {
-  const bytes = window.bytes(from, limits.scanWindowBytes);
+  const bytes = window.bytes(from, storeLimits.scanWindowBytes);
   // The window is this short only at the end of the file.
   if (segment.saltChecksum === undefined || bytes.length < recordHeaderBytes) return segment.end;
   let at = 0;
@@ -160,9 +160,9 @@ async function payloadIsWhole(window: ScanWindow, record: ScannedRecord): Promis
   const inPlace = window.covers(place.offset, place.length);
   const head = window.bytes(place.offset, headBytes);
   const table = inPlace ? head.subarray(tableAt) : head.slice(tableAt);
-  for (let at = 0, index = 0; at < payloadBytes; at += limits.blockBytes, index++) {
+  for (let at = 0, index = 0; at < payloadBytes; at += storeLimits.blockBytes, index++) {
     const position = place.offset + headBytes + at;
-    const length = Math.min(limits.blockBytes, payloadBytes - at);
+    const length = Math.min(storeLimits.blockBytes, payloadBytes - at);
     if (!window.covers(position, length)) await window.moveTo(position);
     const block = window.bytes(position, length);
     if (block.length < length || !blockMatches(block, table, index)) return false;

@@ -3,12 +3,14 @@
 
 import { join } from 'node:path';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import type { FileSystem } from './file-system.js';
 import type { LogPosition } from './record.js';
 import { RecordReader } from './record-reader.js';
 import { Segment, segmentFileName } from './segment.js';
 import { decodeSegmentHeader, segmentHeaderAreaBytes } from './segment-header.js';
+
+/** Segments that each worker thread keeps open for reading. */
+export const sharedSegmentsCountMax = 256;
 
 export class SegmentFiles {
   /** Least recently used first. */
@@ -64,7 +66,7 @@ export class SegmentFiles {
     }
     this.#segments.set(id, opening);
     for (const oldest of this.#segments.keys()) {
-      if (this.#segments.size <= limits.sharedSegmentsCountMax) break;
+      if (this.#segments.size <= sharedSegmentsCountMax) break;
       this.forget(oldest);
     }
     return opening;

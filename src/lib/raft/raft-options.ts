@@ -1,6 +1,7 @@
 // The options of one Raft node. It measures time only in ticks, whose length the host decides.
 
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
+import { mib } from '../../base/units.js';
 import type { GroupState, HardState } from './entry.js';
 import type { NodeId } from './node-id.js';
 import type { LogStart } from './raft-log.js';
@@ -36,14 +37,15 @@ export interface RaftLimits {
 
 /** The production limits. Tests use smaller ones. */
 export const raftLimits: RaftLimits = {
-  proposalBytesMax: limits.raftProposalBytesMax,
-  messageBytesMax: limits.raftMessageBytesMax,
-  inflightMessagesMax: limits.raftInflightMessagesMax,
-  inflightBytesMax: limits.raftInflightBytesMax,
-  uncommittedBytesMax: limits.raftUncommittedBytesMax,
-  unappliedBytesMax: limits.raftUnappliedBytesMax,
-  applyBytesMax: limits.raftApplyBytesMax,
-  waitingReadsMax: limits.raftWaitingReadsMax,
+  // The largest metadata transaction plus framing.
+  proposalBytesMax: 2 * mib,
+  messageBytesMax: metadataLimits.raftMessageBytesMax,
+  inflightMessagesMax: 64,
+  inflightBytesMax: 16 * mib,
+  uncommittedBytesMax: 64 * mib,
+  unappliedBytesMax: 128 * mib,
+  applyBytesMax: 4 * mib,
+  waitingReadsMax: 4096,
 };
 
 /** The state a node starts from. `recoverRaft` makes it from what is on the disk. */

@@ -6,11 +6,13 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Clock } from '../../base/clock.js';
 import { errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { type Random, uniqueName } from '../../base/random.js';
 import type { Span, Tracer } from '../../base/tracer.js';
 import type { Attributes, FinishedSpan } from './finished-span.js';
 import { readTraceContext, type TraceContext, traceHeaders } from './trace-context.js';
+
+/** Spans per call. Further ones are dropped. */
+export const spansPerCallCountMax = 256;
 
 export interface Sampling {
   /** Whether to follow the sampling decision of a caller that is part of a trace. */
@@ -122,7 +124,7 @@ export class CallTracer implements Tracer {
     const call = this.#currentCall.getStore();
     if (call === undefined || call.isFinished) return undefined;
     const { context } = call;
-    if (!context.isSampled || call.spansCount === limits.spansPerCallCountMax) {
+    if (!context.isSampled || call.spansCount === spansPerCallCountMax) {
       return { headers: traceHeaders(context), end() {} };
     }
     call.spansCount++;

@@ -10,11 +10,23 @@ import { fromBinary } from '@bufbuild/protobuf';
 import { backoff } from '../../base/async/backoff.js';
 import { type Clock, parseTime, sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
 import { ExportResponseSchema, type PartialSuccess } from '../../gen/opentelemetry/traces_pb.js';
 import { encodeSpans, type FinishedSpan } from './finished-span.js';
 import type { TraceSettings } from './trace-settings.js';
+
+/** Spans queued for export. Further ones are dropped. */
+export const spansWaitingCountMax = 8192;
+export const spansPerRequestCountMax = 512;
+/** The longest `Retry-After` that is honored, and the longest response that is read. */
+const spansRetryAfterMillisecondsMax = 300_000;
+const spansResponseBytesMax = 16_384;
+/** An idle connection to the collector is closed after this time, before the collector would close it. */
+const spansIdleConnectionMilliseconds = 4000;
+/** Backoff after a failed export. */
+const spansRetryMilliseconds = { first: 1000, most: 30_000 } as const;
+/** Timeout of the final export at shutdown. */
+export const lastSpansMilliseconds = 2000;
 
 export interface SpanExporterDeps {
   readonly settings: Omit<TraceSettings, 'sampling' | 'tlsFiles'>;
@@ -52,7 +64,7 @@ export class SpanExporter {
   constructor(private readonly deps: SpanExporterDeps) {
     const options = {
       keepAlive: true,
-      timeout: limits.spansIdleConnectionMilliseconds,
+      timeout: spansIdleConnectionMilliseconds,
       secureContext: deps.secureContext,
     };
     this.#agent = deps.settings.url.protocol === 'https:' ? new TlsAgent(options) : new Agent(options);
@@ -60,20 +72,20 @@ export class SpanExporter {
 
   readonly add = (span: FinishedSpan): void => {
     const { clock, settings } = this.deps;
-    if (this.#closing.signal.aborted || this.#waiting.length === limits.spansWaitingCountMax) {
+    if (this.#closing.signal.aborted || this.#waiting.length === spansWaitingCountMax) {
       this.#lostCount++;
       return;
     }
     this.#waiting.push(span);
     if (this.#sending !== undefined) return;
     if (this.#waiting.length === 1) this.#cancelDelay = clock.after(settings.delayMilliseconds, () => this.#send());
-    if (this.#waiting.length === limits.spansPerRequestCountMax) this.#send();
+    if (this.#waiting.length === spansPerRequestCountMax) this.#send();
   };
 
   /** Flushes the queued spans, with a short timeout. */
   async close(): Promise<void> {
     this.#closing.abort();
-    const cancel = this.deps.clock.after(limits.lastSpansMilliseconds, () => this.#closed.abort());
+    const cancel = this.deps.clock.after(lastSpansMilliseconds, () => this.#closed.abort());
     this.#send();
     await this.#sending;
     cancel();
@@ -88,7 +100,7 @@ export class SpanExporter {
   async #sendAll(): Promise<void> {
     const { clock, random } = this.deps;
     for (let failures = 0; this.#waiting.length > 0; ) {
-      const spans = this.#waiting.slice(0, limits.spansPerRequestCountMax);
+      const spans = this.#waiting.slice(0, spansPerRequestCountMax);
       const isLast = this.#closing.signal.aborted;
       const outcome = await this.#post(encodeSpans(this.deps.settings.source, this.deps.version, spans));
       const { error, rejectedCount = spans.length, retryAfterMilliseconds = 0 } = outcome;
@@ -101,7 +113,7 @@ export class SpanExporter {
         continue;
       }
       if (isLast) break;
-      const pause = Math.max(backoff(failures++, limits.spansRetryMilliseconds, random), retryAfterMilliseconds);
+      const pause = Math.max(backoff(failures++, spansRetryMilliseconds, random), retryAfterMilliseconds);
       await sleep(clock, pause, this.#closing.signal);
     }
     this.#sending = undefined;
@@ -154,7 +166,7 @@ export class SpanExporter {
       const pause = /^\d+$/.test(after) ? 1000 * Number(after) : parseTime(after) - this.deps.clock.now();
       return {
         error: new CairnError(code, `${host} responded with status ${status}`),
-        retryAfterMilliseconds: Math.min(pause || 0, limits.spansRetryAfterMillisecondsMax),
+        retryAfterMilliseconds: Math.min(pause || 0, spansRetryAfterMillisecondsMax),
       };
     }
     const { rejectedSpans = 0n, errorMessage } = partialSuccessIn(body) ?? {};
@@ -171,7 +183,7 @@ async function readBody(response: IncomingMessage): Promise<Uint8Array> {
   let body = Buffer.alloc(0);
   for await (const piece of response) {
     body = Buffer.concat([body, piece]);
-    if (body.length > limits.spansResponseBytesMax) break;
+    if (body.length > spansResponseBytesMax) break;
   }
   return body;
 }

@@ -3,9 +3,12 @@
 // warning.
 
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import type { Sampling } from './call-tracer.js';
 import type { Attributes } from './finished-span.js';
+
+/** Batching delay and export timeout, unless environment variables override them. */
+const spansDelayMilliseconds = 5000;
+export const spansExportTimeoutMilliseconds = 10_000;
 
 export type Variables = Readonly<Record<string, string | undefined>>;
 
@@ -52,13 +55,13 @@ export function readTraceSettings(variables: Variables, warn: Warn): TraceSettin
     url: readEndpoint(...endpoint),
     headers: readPairs(...(exporter('HEADERS') ?? ['', ''])),
     isCompressed: readChoice(exporter('COMPRESSION'), ['gzip', 'none'], warn) === 'gzip',
-    timeoutMilliseconds: readMilliseconds(exporter('TIMEOUT'), warn) ?? limits.spansExportTimeoutMilliseconds,
+    timeoutMilliseconds: readMilliseconds(exporter('TIMEOUT'), warn) ?? spansExportTimeoutMilliseconds,
     tlsFiles: {
       ca: exporter('CERTIFICATE')?.[1],
       cert: exporter('CLIENT_CERTIFICATE')?.[1],
       key: exporter('CLIENT_KEY')?.[1],
     },
-    delayMilliseconds: readMilliseconds(setting('OTEL_BSP_SCHEDULE_DELAY'), warn) ?? limits.spansDelayMilliseconds,
+    delayMilliseconds: readMilliseconds(setting('OTEL_BSP_SCHEDULE_DELAY'), warn) ?? spansDelayMilliseconds,
     sampling: samplers[sampler]!(() => readShare(setting('OTEL_TRACES_SAMPLER_ARG'), warn) ?? 1),
     source: {
       'service.name': 'cairn',

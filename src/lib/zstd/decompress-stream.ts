@@ -3,8 +3,9 @@
 // A short frame is buffered and decompressed in one call, which needs no window whatever its header asks for. Bazel and
 // Cairn's clients send only short frames. A longer frame is decoded block by block, and its window is charged meanwhile.
 
-import { limits } from '../../base/limits.js';
+import { transferLimits } from '../../base/limits/transfer.js';
 import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
+import { kib } from '../../base/units.js';
 import {
   blockBytesMax,
   decodeBlockHeader,
@@ -17,6 +18,9 @@ import {
 import { type MemoryAccount, StreamInput } from './stream-input.js';
 import { takeTurn } from './take-turn.js';
 import { decompressFrame, zstdEngine } from './zstd.js';
+
+/** Memory of a streaming decoder in addition to its window: its tables, and buffers for four blocks. */
+const zstdDecoderBytes = 640 * kib;
 
 export interface StreamOptions {
   /** The most content that the stream may have. */
@@ -47,7 +51,7 @@ export async function* decompressStream(
     while (await input.has(1)) {
       for await (const _ of decodeFrame(input, output, memory)) {
         // Consumers are faster with a few large pieces than with the content of each small frame.
-        if (output.workBytes < limits.zstdFrameContentBytes && input.unread.length > 0) continue;
+        if (output.workBytes < transferLimits.zstdFrameContentBytes && input.unread.length > 0) continue;
         yield* output.flush(recycles);
       }
     }
@@ -75,7 +79,7 @@ class Output {
   add(bytesMax: number, decode: (target: Uint8Array) => number | undefined): number {
     const end = this.#length + bytesMax;
     if (this.#buffer === undefined || this.#buffer.length < end) {
-      const grown = takeBuffer(Math.max(end, Math.min(2 * this.#length, limits.zstdFrameContentBytes)));
+      const grown = takeBuffer(Math.max(end, Math.min(2 * this.#length, transferLimits.zstdFrameContentBytes)));
       if (this.#buffer !== undefined) {
         grown.set(this.#buffer.subarray(0, this.#length));
         returnBuffer(this.#buffer);
@@ -86,7 +90,7 @@ class Output {
     if (length === undefined || length > this.allowedBytes) throw this.tooLong();
     this.allowedBytes -= length;
     this.#length += length;
-    this.workBytes += Math.max(length, limits.zstdStepBytesMin);
+    this.workBytes += Math.max(length, transferLimits.zstdStepBytesMin);
     return length;
   }
 
@@ -138,7 +142,7 @@ async function takeShortFrame(
     end += block.blockBytes;
     contentBytesMax = Math.min(contentBytesMax + block.contentBytesMax, header.contentBytesMax);
     isLast = block.isLast;
-    const shortBytes = limits.zstdFrameContentBytes;
+    const shortBytes = transferLimits.zstdFrameContentBytes;
     if (Math.min(contentBytesMax, allowedBytes) > shortBytes || end > frameBytesMax(shortBytes)) return undefined;
   }
   return { bytes: await input.take(end + header.trailerBytes), contentBytesMax };
@@ -150,7 +154,7 @@ async function* decodeLongFrame(
   output: Output,
   memory: MemoryAccount,
 ): AsyncGenerator<void> {
-  const heldBytes = header.windowBytes + limits.zstdDecoderBytes;
+  const heldBytes = header.windowBytes + zstdDecoderBytes;
   memory.take(heldBytes);
   const decoder = zstdEngine.openDecoder();
   let contentBytes = 0;

@@ -2,13 +2,14 @@
 // framing here lets Cairn check sizes and windows before an engine allocates anything, and in the same way for all engines.
 
 import { assert, CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 
 const frameMagic = 0xfd2fb528;
 /** The lowest four bits are free. */
 const skippableMagic = 0x184d2a50;
 const blockHeaderBytes = 3;
 const checksumBytes = 4;
+/** Log2 of the largest zstd window: the size that the specification asks every decoder to support. */
+const zstdWindowLogMax = 23;
 /** The most that one block holds, before and after compression. */
 export const blockBytesMax = 128 * 1024;
 
@@ -73,7 +74,7 @@ export function decodeFrameHeader(bytes: Uint8Array, offset: number): FrameHeade
   const declaredBytes = littleEndian(bytes, offset + sizeOffset, sizeFieldBytes) + (sizeFieldBytes === 2 ? 256 : 0);
   const contentBytesMax = sizeFieldBytes === 0 ? Number.POSITIVE_INFINITY : declaredBytes;
   const windowBytes = isSingleSegment ? declaredBytes : decodeWindow(bytes[offset + 5]!);
-  const windowBytesMax = 2 ** limits.zstdWindowLogMax;
+  const windowBytesMax = 2 ** zstdWindowLogMax;
   if (windowBytes > windowBytesMax) {
     throw new CairnError(
       'invalid_argument',

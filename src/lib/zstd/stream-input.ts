@@ -1,7 +1,8 @@
 // The unread bytes of a stream, for a parser that needs a run of them in one piece. A piece of the source is valid only
 // until the next is requested, so the unread rest is copied before that.
 
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
+import { transferLimits } from '../../base/limits/transfer.js';
 import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
 import { cutOff } from './frame-format.js';
 
@@ -91,9 +92,9 @@ export class StreamInput {
   }
 
   #take(neededBytes: number): Uint8Array {
-    const capacity = neededBytes + Math.min(neededBytes, limits.zstdFrameContentBytes);
+    const capacity = neededBytes + Math.min(neededBytes, transferLimits.zstdFrameContentBytes);
     // As with messages, the first bytes are not charged.
-    const chargedBytes = Math.max(0, capacity - limits.fastPathHeldBytesMax);
+    const chargedBytes = Math.max(0, capacity - callLimits.fastPathHeldBytesMax);
     this.memory.take(chargedBytes - this.#chargedBytes);
     this.#chargedBytes = chargedBytes;
     return takeBuffer(capacity);

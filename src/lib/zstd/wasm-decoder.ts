@@ -3,11 +3,14 @@
 // thread share one instance. Its memory cannot shrink, so a large one is dropped when its last decoder closes.
 
 import { assert } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { readPackageFile } from '../../base/node/package-file.js';
 import { compileWasm, instantiateWasm } from '../../base/node/web-assembly.js';
+import { mib } from '../../base/units.js';
 import { blockBytesMax, frameBytesMax } from './frame-format.js';
 import type { FrameDecoder } from './zstd-engine.js';
+
+/** A thread drops its WebAssembly decoders' memory when none is in use, if it has grown beyond this. */
+const zstdIdleMemoryBytesMax = 32 * mib;
 
 type Pointer = number;
 
@@ -66,7 +69,7 @@ export function openWasmDecoder(): FrameDecoder {
     close() {
       library.free(structures);
       library.ZSTD_freeDCtx(context);
-      if (--openCount === 0 && library.memory.buffer.byteLength > limits.zstdIdleMemoryBytesMax) shared = undefined;
+      if (--openCount === 0 && library.memory.buffer.byteLength > zstdIdleMemoryBytesMax) shared = undefined;
     },
   };
 }

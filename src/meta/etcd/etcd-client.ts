@@ -13,9 +13,23 @@ import { type Clock, sleep } from '../../base/clock.js';
 import type { EngineObserver, EngineRequest } from '../../base/engine-request.js';
 import { CairnError, type ErrorCode } from '../../base/errors.js';
 import { failedToConnect } from '../../base/failed-to-connect.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
+import { mib } from '../../base/units.js';
 import { Auth, Cluster, KV, Maintenance, Watch } from '../../gen/etcd/etcdserverpb_pb.js';
 import { SessionManager } from '../session-manager.js';
+
+/** Tokens that one call tries. Each change to etcd's users or roles may invalidate a token. */
+const etcdLoginsCountMax = 3;
+/** Ping timeout for etcd. The ping interval is the usual one, since etcd rejects more than one ping in 5 s. */
+const etcdPingMillisecondsMax = 4000;
+/** Timeout of one etcd request (etcd itself gives up after 7 s), and of a call including its retries. */
+const etcdAttemptMillisecondsMax = 8000;
+const etcdCallMillisecondsMax = 20_000;
+/** Largest page accepted from etcd, which has no limit. Covers `kvPageBytesMax`; larger pages are split. */
+const etcdPageBytesMax = 4 * mib;
+/** Largest transaction response from etcd: a full page for every range that it may contain. */
+const etcdResponseBytesMax = 320 * mib;
 
 export interface EtcdConnection {
   readonly url: string;
@@ -111,12 +125,12 @@ export class EtcdClient {
 
   /** Calls back after the timeout of one attempt, for streams, which have none. Returns a cancel function. */
   afterAttemptTimeout(callback: () => void): () => void {
-    return this.#clock.after(limits.etcdAttemptMillisecondsMax, callback);
+    return this.#clock.after(etcdAttemptMillisecondsMax, callback);
   }
 
   /** Waits before the next attempt, after this many failures. */
   pause(failures: number): Promise<void> {
-    return sleep(this.#clock, backoff(failures, limits.kvRetryMilliseconds));
+    return sleep(this.#clock, backoff(failures, metadataLimits.kvRetryMilliseconds));
   }
 
   refuseWhenClosed(): void {
@@ -149,17 +163,17 @@ export class EtcdClient {
       try {
         return await this.#attempt(call, mayRepeat, login);
       } catch (error) {
-        if (!this.discardIfRejected(login, etcdError(error)) || logins === limits.etcdLoginsCountMax) throw error;
+        if (!this.discardIfRejected(login, etcdError(error)) || logins === etcdLoginsCountMax) throw error;
       }
     }
   }
 
   async #attempt<T>(call: Call<T>, mayRepeat: (error: CairnError) => boolean, headers: EtcdLogin): Promise<T> {
-    const deadline = this.#clock.monotonic() + limits.etcdCallMillisecondsMax;
+    const deadline = this.#clock.monotonic() + etcdCallMillisecondsMax;
     for (let failures = 0; ; failures++) {
       const { connection } = this;
       try {
-        return await call(connection, { timeoutMs: limits.etcdAttemptMillisecondsMax, signal: this.closing, headers });
+        return await call(connection, { timeoutMs: etcdAttemptMillisecondsMax, signal: this.closing, headers });
       } catch (error) {
         this.refuseWhenClosed();
         const failure = etcdError(error);
@@ -200,18 +214,18 @@ function connect(url: string, { secureContext, onEngineRequest }: EtcdAccess, cl
   const sessionManager = new SessionManager(
     url,
     {
-      pingIntervalMs: limits.clientPingIntervalMilliseconds,
-      pingTimeoutMs: limits.etcdPingMillisecondsMax,
+      pingIntervalMs: clientLimits.clientPingIntervalMilliseconds,
+      pingTimeoutMs: etcdPingMillisecondsMax,
     },
     secureContext && { secureContext },
   );
   const transport = (readMaxBytes: number) =>
     createGrpcTransport({ baseUrl: url, sessionManager, readMaxBytes, interceptors });
-  const any = transport(limits.etcdResponseBytesMax);
+  const any = transport(etcdResponseBytesMax);
   return {
     url,
     kv: createClient(KV, any),
-    pages: createClient(KV, transport(limits.etcdPageBytesMax)),
+    pages: createClient(KV, transport(etcdPageBytesMax)),
     watch: createClient(Watch, any),
     cluster: createClient(Cluster, any),
     maintenance: createClient(Maintenance, any),

@@ -7,7 +7,7 @@
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
 import { checkKey, checkRange, checkRangeRead, checkRead, checkRevision, checkTxn, checkWatch } from '../check-txn.js';
 import { textKey } from '../keys.js';
 import type {
@@ -31,6 +31,9 @@ import { etcdCompare, etcdOperation, etcdRead, keyValue, operationResult } from 
 import { etcdStatus } from './etcd-status.js';
 import { watchEtcd } from './etcd-watch.js';
 
+/** Longest prefix for Cairn's keys in etcd. */
+const etcdPrefixBytesMax = 32;
+
 export interface EtcdKvOptions {
   /** Members of one cluster, as `http://HOST:PORT`. The first that responds is used. */
   readonly endpoints: readonly string[];
@@ -47,8 +50,8 @@ export class EtcdKv implements KvStore {
   /** Connects with the first call. Throws `invalid_argument` for an endpoint or a prefix that is not valid. */
   constructor({ endpoints, prefix, clock, access }: EtcdKvOptions) {
     this.#prefix = textKey(prefix);
-    if (prefix === '' || this.#prefix.length > limits.etcdPrefixBytesMax) {
-      throw new CairnError('invalid_argument', `the etcd prefix must be 1 to ${limits.etcdPrefixBytesMax} bytes`);
+    if (prefix === '' || this.#prefix.length > etcdPrefixBytesMax) {
+      throw new CairnError('invalid_argument', `the etcd prefix must be 1 to ${etcdPrefixBytesMax} bytes`);
     }
     this.#client = new EtcdClient(endpoints, clock, access);
   }
@@ -63,7 +66,7 @@ export class EtcdKv implements KvStore {
 
   async range(range: KeyRange, options: RangeOptions = {}): Promise<RangePage> {
     checkRangeRead(range, options);
-    const { limit = limits.kvPageCountMax } = options;
+    const { limit = metadataLimits.kvPageCountMax } = options;
     for (let pageLimit = limit; ; pageLimit = Math.max(1, Math.floor(pageLimit / 8))) {
       const request = etcdRead(this.#prefix, range, { ...options, limit: pageLimit }, options);
       try {
@@ -129,8 +132,8 @@ export class EtcdKv implements KvStore {
     const counts = operations.map(async (operation) =>
       operation.kind === 'delete' && operation.range.end !== undefined ? this.count(operation.range) : 0,
     );
-    if ((await Promise.all(counts)).some((count) => count > limits.kvDeletedCountMax)) {
-      throw new CairnError('too_large', `a delete may remove at most ${limits.kvDeletedCountMax} keys`);
+    if ((await Promise.all(counts)).some((count) => count > metadataLimits.kvDeletedCountMax)) {
+      throw new CairnError('too_large', `a delete may remove at most ${metadataLimits.kvDeletedCountMax} keys`);
     }
   }
 }

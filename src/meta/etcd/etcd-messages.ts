@@ -3,7 +3,7 @@
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import { concatBytes } from '../../base/bytes.js';
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
 import {
   Compare_CompareResult,
   Compare_CompareTarget,
@@ -121,7 +121,7 @@ export function operationResult(prefix: Uint8Array, operation: Operation, { resp
 }
 
 function withLimit(options: PageOptions): PageOptions & { limit: number } {
-  return { ...options, limit: options.limit ?? limits.kvPageCountMax };
+  return { ...options, limit: options.limit ?? metadataLimits.kvPageCountMax };
 }
 
 export function keyValue(

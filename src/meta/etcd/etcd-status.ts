@@ -2,10 +2,12 @@
 // so each member is queried directly. A peer's `matchIndex` is its own Raft index, or 0 if it does not respond.
 
 import type { CallOptions } from '@connectrpc/connect';
-import { limits } from '../../base/limits.js';
 import type { Member, StatusResponse } from '../../gen/etcd/etcdserverpb_pb.js';
 import type { KvStatus, NodeRole, PeerStatus } from '../kv.js';
 import type { EtcdClient } from './etcd-client.js';
+
+/** Timeout of a status request to an etcd member, which blocks other calls. */
+const etcdStatusMillisecondsMax = 2000;
 
 export async function etcdStatus(client: EtcdClient): Promise<KvStatus> {
   const [own, members] = await client.read(async (etcd, call) => {
@@ -28,7 +30,7 @@ export async function etcdStatus(client: EtcdClient): Promise<KvStatus> {
 }
 
 async function peerStatus(client: EtcdClient, member: Member): Promise<PeerStatus> {
-  const call: CallOptions = { timeoutMs: limits.etcdStatusMillisecondsMax, signal: client.closing };
+  const call: CallOptions = { timeoutMs: etcdStatusMillisecondsMax, signal: client.closing };
   const [url] = member.clientURLs;
   const status =
     url === undefined

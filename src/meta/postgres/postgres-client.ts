@@ -9,11 +9,14 @@ import { Listeners } from '../../base/async/listeners.js';
 import { type Clock, sleep } from '../../base/clock.js';
 import type { EngineObserver } from '../../base/engine-request.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
 import { PostgresHost } from './postgres-host.js';
 import type { Functions, State } from './postgres-messages.js';
 import { ensureSchema, raised, schemaFormat } from './postgres-schema.js';
 import type { PostgresSettings } from './postgres-settings.js';
+
+/** The time after which a call makes no further attempt. */
+const postgresCallMillisecondsMax = 20_000;
 
 type Request<Name extends keyof Functions> = Parameters<Functions[Name]>[0];
 type Response<Name extends keyof Functions> = { readonly state: State; readonly result: ReturnType<Functions[Name]> };
@@ -205,13 +208,13 @@ export class PostgresClient {
         failure = error as CairnError;
         if (!mayRepeat(failure)) break;
       }
-      await sleep(this.deps.clock, backoff(failures, limits.kvRetryMilliseconds), this.closing);
+      await sleep(this.deps.clock, backoff(failures, metadataLimits.kvRetryMilliseconds), this.closing);
     }
     throw failure;
   }
 
   #isOverdue(since: number): boolean {
-    return this.deps.clock.monotonic() - since >= limits.postgresCallMillisecondsMax;
+    return this.deps.clock.monotonic() - since >= postgresCallMillisecondsMax;
   }
 }
 

@@ -3,7 +3,7 @@
 import { Socket } from 'node:net';
 import { Client, type ClientConfig, type Connection, Pool, Query, type QueryConfig, type QueryResult } from 'pg';
 import { CairnError, type ErrorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
 import { raised } from './postgres-schema.js';
 import type { PostgresSettings } from './postgres-settings.js';
 
@@ -21,8 +21,8 @@ export class PostgresHost {
     this.#pool = new Pool({
       ...client,
       Client: requiresChannelBinding ? ChannelBindingClient : Client,
-      max: limits.postgresConnectionsCountMax,
-      query_timeout: limits.postgresAttemptMillisecondsMax,
+      max: metadataLimits.postgresConnectionsCountMax,
+      query_timeout: metadataLimits.postgresAttemptMillisecondsMax,
       stream: () => this.#newSocket(),
     });
     // The pool discards an idle connection that fails, and opens another when it needs one.

@@ -7,8 +7,9 @@ import { Semaphore } from '../../base/async/semaphore.js';
 import type { Clock } from '../../base/clock.js';
 import type { EngineObserver } from '../../base/engine-request.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
 import { type Random, uniqueName } from '../../base/random.js';
+import { kib } from '../../base/units.js';
 import {
   checkKey,
   checkRange,
@@ -42,6 +43,11 @@ import { decodeBytes, decodeItem, encodeSpan, encodeTxn, type Outcome, type Span
 import { postgresSettings, type Variables } from './postgres-settings.js';
 import { PostgresWatches } from './postgres-watches.js';
 
+/** Delay between a failed commit and the empty one that checks for recovery. */
+const postgresProbeMilliseconds = 5000;
+/** Bytes that end a group commit in PostgreSQL. All other servers' commits wait for it. */
+const postgresBatchBytesMax = 256 * kib;
+
 export interface PostgresKvOptions extends EngineObserver {
   /** `postgres://USER:PASSWORD@HOST:PORT/DATABASE`. The PG* entries of `variables` supply what it omits. */
   readonly url: string;
@@ -68,11 +74,11 @@ export interface PostgresFailure {
 type Waiting<T> = T & { readonly since: number };
 
 export class PostgresKv implements KvStore {
-  readonly #writes = new WriteQueue<Waiting<{ txn: Txn }>, Outcome>(limits.postgresBatchBytesMax, (batch) =>
+  readonly #writes = new WriteQueue<Waiting<{ txn: Txn }>, Outcome>(postgresBatchBytesMax, (batch) =>
     this.#commit(batch),
   );
   readonly #gets = new Batcher<Waiting<{ span: Span }>, KeyValue | undefined>({
-    select: (queue) => queue.slice(0, limits.kvOperationsCountMax),
+    select: (queue) => queue.slice(0, metadataLimits.kvOperationsCountMax),
     run: async (batch) => {
       const spans = batch.map(({ request }) => request.span);
       const { pages } = await this.#read(spans, undefined, batch.at(-1)!.request.since);
@@ -80,7 +86,7 @@ export class PostgresKv implements KvStore {
     },
   });
   /** Leaves connections for commits, gets and watches. */
-  readonly #scans = new Semaphore(limits.postgresConnectionsCountMax / 2);
+  readonly #scans = new Semaphore(metadataLimits.postgresConnectionsCountMax / 2);
   readonly #watches: PostgresWatches;
   readonly #lastChanges: LastChanges;
   #polling: Promise<void> | undefined;
@@ -151,7 +157,7 @@ export class PostgresKv implements KvStore {
     checkRead(options);
     let { revision } = options;
     for (let total = 0, after: Uint8Array | undefined; ; ) {
-      const request = { revision, ...encodeSpan(range, { after, limit: limits.postgresStepRowsMax }) };
+      const request = { revision, ...encodeSpan(range, { after, limit: metadataLimits.postgresStepRowsMax }) };
       const { state, result } = await this.#scan((since) => this.client.call('count_keys', request, since));
       total += result.count;
       if (result.last === null) return total;
@@ -169,7 +175,7 @@ export class PostgresKv implements KvStore {
     }
     const { succeeded, before, counts } = await this.#writes.add({ txn, since: this.#begin() }, txnBytes(txn));
     if (counts === null)
-      throw new CairnError('too_large', `a delete may remove at most ${limits.kvDeletedCountMax} keys`);
+      throw new CairnError('too_large', `a delete may remove at most ${metadataLimits.kvDeletedCountMax} keys`);
     const branch = succeeded ? success : failure;
     for (const each of branch)
       if (each.kind !== 'range') this.#lastChanges.record(each.kind === 'put' ? each.key : each.range.start);
@@ -239,7 +245,7 @@ export class PostgresKv implements KvStore {
   #scheduleProbe(): void {
     const { clock } = this.options;
     this.#cancelProbe();
-    this.#cancelProbe = clock.after(limits.postgresProbeMilliseconds, () => {
+    this.#cancelProbe = clock.after(postgresProbeMilliseconds, () => {
       // `#commit` records the outcome.
       this.#writes.add({ txn: { success: [] }, since: clock.monotonic() }, 0).catch(() => {});
     });

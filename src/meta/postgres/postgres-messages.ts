@@ -1,6 +1,6 @@
 // The JSON requests and responses of the functions in `postgres-schema.ts`, and their conversion to the metadata's types.
 
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
 import { spanOf } from '../keys.js';
 import type { KeyRange, KeyValue, KvEvent, Operation, PageOptions, Txn, WatchBatch } from '../kv.js';
 
@@ -45,14 +45,17 @@ const encodeBytes = (bytes: Uint8Array): Bytea => `\\x${Buffer.from(bytes).toStr
 
 export const decodeBytes = (text: Bytea): Uint8Array => new Uint8Array(Buffer.from(text.slice(2), 'hex'));
 
-const afterAllKeys = encodeBytes(new Uint8Array(limits.kvKeyBytesMax + 1).fill(0xff));
+const afterAllKeys = encodeBytes(new Uint8Array(metadataLimits.kvKeyBytesMax + 1).fill(0xff));
 
 function encodeBounds(range: KeyRange, after?: Uint8Array) {
   const { start, end } = spanOf(range, after);
   return { low: encodeBytes(start), high: end === undefined ? afterAllKeys : encodeBytes(end) };
 }
 
-export function encodeSpan(range: KeyRange, { after, limit = limits.kvPageCountMax, keysOnly }: PageOptions = {}) {
+export function encodeSpan(
+  range: KeyRange,
+  { after, limit = metadataLimits.kvPageCountMax, keysOnly }: PageOptions = {},
+) {
   return { most: limit, keys_only: keysOnly === true, ...encodeBounds(range, after) };
 }
 

@@ -5,7 +5,10 @@
 // While a snapshot such as `pg_dump`'s is open, PostgreSQL keeps every version of a row, and a lookup by its key visits them
 // all. So a commit updates no shared row, and a key that has just changed is found through the history.
 
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
+
+/** How long a migration of the schema waits for a lock. All requests queue behind it meanwhile. */
+const postgresMigrationLockMillisecondsMax = 500;
 
 /** The version of the functions' requests and responses. A server refuses any other. */
 export const schemaFormat = 1;
@@ -58,7 +61,7 @@ insert into commits select commit_number, commit_id, '[]', now() from state;
 
 /** The options of an entry point. They pin its plans to index scans, which stay fast when the statistics are stale. */
 const entryPoint = `(seen jsonb, request jsonb) returns json language plpgsql
-  set search_path from current set bytea_output = hex set lock_timeout = ${limits.postgresAttemptMillisecondsMax}
+  set search_path from current set bytea_output = hex set lock_timeout = ${metadataLimits.postgresAttemptMillisecondsMax}
   set plan_cache_mode = force_generic_plan set jit = off
   set enable_seqscan = off set enable_bitmapscan = off set enable_sort = off`;
 
@@ -134,7 +137,7 @@ begin
         bool_or(not fits) as more, sum(bytes) filter (where fits) as bytes
       into page from (
         select key, shown as value, create_revision, revision, version, bytes,
-          row_number() over so_far <= span.most and sum(bytes) over so_far - bytes < ${limits.kvPageBytesMax} as fits
+          row_number() over so_far <= span.most and sum(bytes) over so_far - bytes < ${metadataLimits.kvPageBytesMax} as fits
         from keys_at(span.low, span.high, as_of, as_of < head.revision, span.most + 1),
           lateral (select case when span.keys_only then '' else value end as shown) as shown,
           lateral (select length(key) + length(shown) as bytes) as bytes
@@ -143,7 +146,7 @@ begin
     end if;
     pages := pages || json_build_object('items', coalesce(page.items, '[]'), 'more', page.more is true);
     total := total + coalesce(page.bytes, 0);
-    exit when total >= ${limits.kvPageBytesMax};
+    exit when total >= ${metadataLimits.kvPageBytesMax};
   end loop;
   ${respond('pages')};
 end $$;
@@ -175,7 +178,7 @@ begin
     select key, value, create_revision, revision, version from changes where revision > through order by revision, key
   loop
     exit when change.revision > through
-      and (total >= ${limits.kvPageBytesMax} or cardinality(items) >= ${limits.kvPageCountMax});
+      and (total >= ${metadataLimits.kvPageBytesMax} or cardinality(items) >= ${metadataLimits.kvPageCountMax});
     items := items || json_build_array(change.key, change.value, change.create_revision, change.revision, change.version);
     total := total + length(change.key) + coalesce(length(change.value), 0);
     through := change.revision;
@@ -220,7 +223,7 @@ declare
   counts integer[] := '{}';
 begin
   for op in select * from jsonb_to_recordset(writes) as (low bytea, high bytea) where low is not null loop
-    perform from keys where ${isBetween('op.low', 'op.high')} offset ${limits.kvDeletedCountMax} limit 1;
+    perform from keys where ${isBetween('op.low', 'op.high')} offset ${metadataLimits.kvDeletedCountMax} limit 1;
     if found then return null; end if;
   end loop;
   for op in select * from jsonb_to_recordset(writes) as (key bytea, value bytea, low bytea, high bytea) loop
@@ -295,13 +298,13 @@ begin
   if not pg_try_advisory_xact_lock('changes'::regclass::oid::bigint) then ${respond('false')}; end if;
   delete from changes where revision <= (
     select max(revision) from (
-      select revision from changes where revision <= head.compacted order by revision limit ${limits.postgresStepRowsMax}
+      select revision from changes where revision <= head.compacted order by revision limit ${metadataLimits.postgresStepRowsMax}
     ) as oldest
   );
   has_deleted := found;
   delete from commits where number < (
-    select max(number) from (select * from commits order by number limit ${limits.postgresStepRowsMax}) as oldest
-    where committed_at < now() - interval '${limits.kvHistoryMilliseconds} milliseconds'
+    select max(number) from (select * from commits order by number limit ${metadataLimits.postgresStepRowsMax}) as oldest
+    where committed_at < now() - interval '${metadataLimits.kvHistoryMilliseconds} milliseconds'
   );
   ${respond('has_deleted or found')};
 end $$;
@@ -330,7 +333,7 @@ export function ensureSchema(schema: string): string {
       if exists (select from pg_attribute where attrelid = 'changes'::regclass and attname = 'place')
         or not exists (select from state where format = ${schemaFormat}) then return; end if;
       begin
-        set local lock_timeout = ${limits.postgresMigrationLockMillisecondsMax};
+        set local lock_timeout = ${postgresMigrationLockMillisecondsMax};
         perform from state for update;
         alter table changes add column place tid;
         execute functions;

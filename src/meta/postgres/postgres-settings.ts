@@ -5,7 +5,7 @@ import type { ConnectionOptions } from 'node:tls';
 import type { ClientConfig } from 'pg';
 import { parse, toClientConfig } from 'pg-connection-string';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
 
 export type Variables = Readonly<Record<string, string | undefined>>;
 
@@ -62,7 +62,7 @@ export function postgresSettings(url: string, variables: Variables, readPassword
       options,
       password: readPassword ?? password ?? noPassword,
       application_name: given.application_name ?? 'cairn',
-      connectionTimeoutMillis: 1000 * Number(given.connect_timeout) || limits.postgresAttemptMillisecondsMax,
+      connectionTimeoutMillis: 1000 * Number(given.connect_timeout) || metadataLimits.postgresAttemptMillisecondsMax,
       enableChannelBinding: given.channel_binding !== 'disable',
       // Without `host`, Node would check the certificate of an IP address against the name "localhost".
       ssl: sslmode === 'disable' || host.startsWith('/') ? false : { host, ...tlsOptions(sslmode, given) },

@@ -7,11 +7,20 @@ import { Listeners } from '../../base/async/listeners.js';
 import { SingleFlight } from '../../base/async/single-flight.js';
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
 import { isInSpan, spanOf } from '../keys.js';
 import type { KeyRange, KvEvent, WatchBatch, WatchOptions } from '../kv.js';
 import type { PostgresClient } from './postgres-client.js';
 import { decodeChanges } from './postgres-messages.js';
+
+/** Interval between polls for other servers' changes: right after a change, and when the metadata is quiet. */
+const postgresPollMilliseconds = { first: 10, most: 100 } as const;
+/** After this long with no change but heartbeats, the server polls only this often. */
+export const postgresIdleMilliseconds = { after: 30_000, poll: 500 } as const;
+/** A server whose poll has had no response for this long stops relying on its watches, and fails new calls. */
+export const postgresCutOffMilliseconds = 5000;
+/** Pages of changes that stay in memory for the watches that have not read them yet. */
+const postgresRecentPagesCountMax = 8;
 
 /** The changes of consecutive revisions, at least one. */
 type HistoryPage = readonly WatchBatch[];
@@ -42,7 +51,7 @@ export class PostgresWatches {
   /** Polls until the client is closed, more often after a change. Never rejects. */
   async poll(): Promise<void> {
     const { client, clock } = this;
-    const idle = limits.postgresIdleMilliseconds;
+    const idle = postgresIdleMilliseconds;
     this.#activeAt = clock.monotonic();
     let quietPolls = 0;
     client.onState.add(() => {
@@ -52,7 +61,7 @@ export class PostgresWatches {
     while (!client.closing.aborted) {
       await this.#pollUntilResponse();
       const isIdle = clock.monotonic() - this.#activeAt >= idle.after;
-      await sleep(clock, isIdle ? idle.poll : backoff(quietPolls++, limits.postgresPollMilliseconds), client.closing);
+      await sleep(clock, isIdle ? idle.poll : backoff(quietPolls++, postgresPollMilliseconds), client.closing);
     }
     this.#wakers.emit();
   }
@@ -60,7 +69,7 @@ export class PostgresWatches {
   async #pollUntilResponse(): Promise<void> {
     const { client, clock } = this;
     let failure: CairnError | undefined;
-    const cancel = clock.after(limits.postgresCutOffMilliseconds, () => {
+    const cancel = clock.after(postgresCutOffMilliseconds, () => {
       this.#cutOff = failure ?? new CairnError('unavailable', `PostgreSQL at ${client.address} does not respond`);
       this.#wakers.emit();
     });
@@ -73,7 +82,7 @@ export class PostgresWatches {
         this.#cutOff &&= failure;
         this.#wakers.emit();
       }
-      await sleep(clock, backoff(failures, limits.kvRetryMilliseconds), client.closing);
+      await sleep(clock, backoff(failures, metadataLimits.kvRetryMilliseconds), client.closing);
     }
     cancel();
     if (this.#cutOff === undefined) return;
@@ -137,7 +146,7 @@ export class PostgresWatches {
     if (page.at(-1)?.revision !== from + page.length - 1) {
       throw new CairnError('corrupt', `the history in PostgreSQL has a gap after revision ${from - 1}`);
     }
-    if (this.#recent.push(page) > limits.postgresRecentPagesCountMax) this.#recent.shift();
+    if (this.#recent.push(page) > postgresRecentPagesCountMax) this.#recent.shift();
     return page;
   }
 }

@@ -2,7 +2,7 @@
 
 import { sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
 import { joiningGroup } from '../../lib/raft/recovery.js';
 import type { Bootstrap } from './bootstrap.js';
 import { type Group, type Member, refuseDuplicateName, refuseNewer } from './group.js';
@@ -52,7 +52,7 @@ export async function resolveGroup(join: JoinContext): Promise<InitialState> {
   let found = await findGroup(context, bootstrap, joinAddressesOf(options));
   if (found.members.some(({ name, id }) => name === context.self.name && id !== context.self.id)) {
     // The member that has responded may not have applied a removal yet.
-    await sleep(context.clock, limits.raftSilentPeerMilliseconds, context.signal);
+    await sleep(context.clock, metadataLimits.raftSilentPeerMilliseconds, context.signal);
     found = await findGroup(context, bootstrap, joinAddressesOf(options));
   }
   const { groupId, clusterVersion, members } = found;
@@ -88,7 +88,7 @@ export async function requestJoin(
     } catch (error) {
       onRefused(error);
     }
-    await sleep(context.clock, limits.raftJoinMilliseconds);
+    await sleep(context.clock, metadataLimits.raftJoinMilliseconds);
   }
 }
 
@@ -106,6 +106,6 @@ export async function requestRole(
     if ((options.votes ? learners : voters).includes(self.id)) {
       await change([{ kind, member: self, versionMax }]).catch(() => {});
     }
-    await sleep(clock, limits.raftJoinMilliseconds);
+    await sleep(clock, metadataLimits.raftJoinMilliseconds);
   }
 }

@@ -9,7 +9,8 @@
 import { join } from 'node:path';
 import { type Clock, sleep } from '../../base/clock.js';
 import { assert, CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
+import { storeLimits } from '../../base/limits/store.js';
 import type { LevelDbOptions } from '../../lib/leveldb/level-db.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
@@ -129,7 +130,7 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
     done: (error: CairnError | undefined, results: readonly KvOutcome[]) => void,
   ): void {
     // The entries are durable in the log, so on a full disk it is safe to wait and retry.
-    const whenFull = () => sleep(this.#deps.clock, limits.diskRetryMilliseconds);
+    const whenFull = () => sleep(this.#deps.clock, storeLimits.diskRetryMilliseconds);
     this.#apply(batch, known, whenFull).then(
       (outcomes) => done(undefined, outcomes),
       (error: unknown) => done(asCairnError(error), []),
@@ -175,8 +176,8 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
   /** Applies all unapplied entries, committed or not. For disaster recovery. */
   async applyAll(entries: readonly Entry[]): Promise<void> {
     const left = entries.filter(({ index }) => index > this.#group.index);
-    for (let at = 0; at < left.length; at += limits.kvBatchCountMax) {
-      const batch = left.slice(at, at + limits.kvBatchCountMax);
+    for (let at = 0; at < left.length; at += metadataLimits.kvBatchCountMax) {
+      const batch = left.slice(at, at + metadataLimits.kvBatchCountMax);
       await this.#apply({ entries: batch, after: batch.reduce(groupAfter, this.#group) }, () => {});
     }
   }

@@ -1,13 +1,15 @@
 // Membership changes and cluster version upgrades, as run on the leader.
 
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import type { NodeId } from '../../lib/raft/node-id.js';
 import type { RaftDriver } from '../../lib/raft/raft-driver.js';
 import type { KvOutcome } from '../apply-entries.js';
 import { encodeMembers, type Group, newestVersion, refuseDuplicateName, refuseNewer } from './group.js';
 import type { MemberRequest } from './peer-service.js';
 import { noLeader, settled } from './proposal-outcome.js';
+
+/** Entries by which a learner may lag and still be promoted to voter. */
+const raftVoterLagMax = 1000;
 
 type Leader = Pick<RaftDriver<KvOutcome, unknown>, 'status' | 'changeMembers' | 'raiseVersion'>;
 
@@ -27,7 +29,7 @@ export async function changeMembersAsLeader(
     if (kind !== 'remove') refuseNewer(group, member.name, versionMax);
     if (kind !== 'voter') continue;
     const match = peers.find(({ id }) => id === member.id)?.match ?? 0;
-    if (commit - match > limits.raftVoterLagMax) {
+    if (commit - match > raftVoterLagMax) {
       throw new CairnError(
         'failed_precondition',
         `${member.name} has not caught up: it is at index ${match} of ${commit}`,

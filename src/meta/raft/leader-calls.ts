@@ -3,11 +3,14 @@
 import type { CallOptions } from '@connectrpc/connect';
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
 import { type NodeId, noNode } from '../../lib/raft/node-id.js';
 import type { RaftStatus } from '../../lib/raft/raft-core.js';
 import { callPeer, type PeerClient } from './peer-calls.js';
 import { noLeader } from './proposal-outcome.js';
+
+/** Delay between the attempts of a call. */
+const raftRetryMilliseconds = 20;
 
 export interface LeaderCallsDeps {
   readonly clock: Clock;
@@ -30,7 +33,7 @@ export class LeaderCalls {
     isRefused: (response: T) => boolean = () => false,
   ): Promise<T> {
     const { clock, status, clientOf } = this.deps;
-    const deadline = clock.monotonic() + limits.raftCallMillisecondsMax;
+    const deadline = clock.monotonic() + metadataLimits.raftCallMillisecondsMax;
     for (;;) {
       const { role, leader } = status();
       const client = clientOf(leader);
@@ -48,7 +51,7 @@ export class LeaderCalls {
         if (called !== undefined && !isRefused(called.response)) return called.response;
       }
       if (this.#isClosed || clock.monotonic() >= deadline) throw refusal ?? noLeader();
-      await sleep(clock, limits.raftRetryMilliseconds);
+      await sleep(clock, raftRetryMilliseconds);
     }
   }
 

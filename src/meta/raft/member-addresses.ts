@@ -5,11 +5,13 @@
 
 import { sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import type { NodeId } from '../../lib/raft/node-id.js';
 import type { Group } from './group.js';
 import { identify, type PeerContext, requestChange } from './peer-calls.js';
 import type { MemberRequest } from './peer-service.js';
+
+/** How often a leaderless node searches for members at other addresses, and a moved node announces its own. */
+const raftAddressMilliseconds = 500;
 
 export class MemberAddresses {
   /** Each report, with the address on record at the time. A newer record supersedes the report. */
@@ -107,6 +109,6 @@ export async function followAddresses(deps: FollowAddressesDeps): Promise<void> 
         lastFailure = String(err);
       }
     }
-    await sleep(clock, limits.raftAddressMilliseconds, signal);
+    await sleep(clock, raftAddressMilliseconds, signal);
   }
 }

@@ -4,7 +4,7 @@ import { type Client, Code, ConnectError } from '@connectrpc/connect';
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError, type ErrorCode } from '../../base/errors.js';
 import { failedToConnect } from '../../base/failed-to-connect.js';
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
 import {
   ChangeMembersRequest_Change_Kind as ChangeKind,
   type ChangeMembersResponse,
@@ -70,7 +70,7 @@ export async function findGroup(
 }
 
 async function pause({ clock, signal }: PeerContext): Promise<void> {
-  await sleep(clock, limits.raftJoinMilliseconds);
+  await sleep(clock, metadataLimits.raftJoinMilliseconds);
   if (signal.aborted) throw new CairnError('canceled', 'this node is shutting down');
 }
 
@@ -102,7 +102,7 @@ async function hello(
     .clientAt(address)
     .hello(
       { from: memberMessage(self), founders: [...names], members: members.map(memberMessage), hasMetadata },
-      { signal, headers, timeoutMs: limits.raftHelloMillisecondsMax },
+      { signal, headers, timeoutMs: metadataLimits.raftHelloMillisecondsMax },
     );
   if (response.member === undefined) throw new CairnError('unavailable', `${address} did not identify itself`);
   const { groupId, founders: initialNames, clusterVersion } = response;
@@ -124,7 +124,7 @@ export async function identify(
   { links, signal, secret = '' }: PeerContext,
   addresses: Iterable<string>,
 ): Promise<Identified[]> {
-  const options = { signal, headers: { [secretHeader]: secret }, timeoutMs: limits.raftHelloMillisecondsMax };
+  const options = { signal, headers: { [secretHeader]: secret }, timeoutMs: metadataLimits.raftHelloMillisecondsMax };
   const probe = async (at: string): Promise<Identified[]> => {
     const { member, groupId, incarnation, members } = await links.clientAt(at).hello({}, options);
     if (member === undefined || groupId !== secret) return [];
@@ -135,7 +135,7 @@ export async function identify(
 
 /** Whether a member of another group responds at the address. Never rejects. */
 export async function isOtherGroupAt({ links, signal, secret = '' }: PeerContext, address: string): Promise<boolean> {
-  const options = { signal, headers: { [secretHeader]: secret }, timeoutMs: limits.raftHelloMillisecondsMax };
+  const options = { signal, headers: { [secretHeader]: secret }, timeoutMs: metadataLimits.raftHelloMillisecondsMax };
   try {
     const { groupId } = await links.clientAt(address).hello({}, options);
     return groupId !== '' && groupId !== secret;
@@ -155,7 +155,7 @@ export async function requestChange(
   let failure: unknown;
   for (const address of addresses) {
     try {
-      const options = { signal, timeoutMs: limits.raftCallMillisecondsMax };
+      const options = { signal, timeoutMs: metadataLimits.raftCallMillisecondsMax };
       return groupOfResponse(await links.clientAt(address).changeMembers(changeRequest(groupId, changes), options));
     } catch (error) {
       failure = error;

@@ -5,12 +5,18 @@
 import { type Client, type Code, ConnectError, createClient } from '@connectrpc/connect';
 import { createGrpcTransport } from '@connectrpc/connect-node';
 import { type Clock, sleep } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
+import { mib } from '../../base/units.js';
 import { PeerService } from '../../gen/cairn/raft/v1/peer_service_pb.js';
 import { type Message, messageBytes } from '../../lib/raft/message.js';
 import type { NodeId } from '../../lib/raft/node-id.js';
 import { SessionManager } from '../session-manager.js';
 import { raftMessage } from './raft-messages.js';
+
+/** Bytes of messages queued for one peer. Further messages are dropped. */
+const raftPeerQueueBytesMax = 32 * mib;
+/** Delay before reconnecting to a peer. */
+const raftReconnectMilliseconds = 100;
 
 export interface PeerTls {
   readonly ca: string;
@@ -136,13 +142,13 @@ class PeerLink {
 
   /** Whether the stream is open but the peer has been silent so long that it may be dead. */
   get isSilent(): boolean {
-    return this.#isRunning && this.deps.clock.monotonic() - this.#aliveAt > limits.raftSilenceMilliseconds;
+    return this.#isRunning && this.deps.clock.monotonic() - this.#aliveAt > metadataLimits.raftSilenceMilliseconds;
   }
 
   heard(): void {
     this.#aliveAt = this.deps.clock.monotonic();
     if (this.#failure === undefined || this.#ending.signal.aborted) return;
-    if (this.#aliveAt - this.#openedAt < limits.raftHelloMillisecondsMax) return;
+    if (this.#aliveAt - this.#openedAt < metadataLimits.raftHelloMillisecondsMax) return;
     this.#failure = undefined;
     this.deps.onRestored(this.#to);
   }
@@ -156,7 +162,7 @@ class PeerLink {
 
   send(message: Message): void {
     const bytes = messageBytes(message);
-    if (this.#closing.signal.aborted || this.#queuedBytes + bytes > limits.raftPeerQueueBytesMax) return;
+    if (this.#closing.signal.aborted || this.#queuedBytes + bytes > raftPeerQueueBytesMax) return;
     this.#queue.push(message);
     this.#queuedBytes += bytes;
     this.#wake();
@@ -190,7 +196,7 @@ class PeerLink {
         }
       }
       this.#ending.abort();
-      await sleep(this.deps.clock, limits.raftReconnectMilliseconds);
+      await sleep(this.deps.clock, raftReconnectMilliseconds);
     }
     this.#isRunning = false;
   }
@@ -214,7 +220,7 @@ class PeerLink {
   #take(): Message[] {
     let count = 0;
     let bytes = 0;
-    while (count < this.#queue.length && (count === 0 || bytes < limits.raftMessageBytesMax)) {
+    while (count < this.#queue.length && (count === 0 || bytes < metadataLimits.raftMessageBytesMax)) {
       bytes += messageBytes(this.#queue[count++]!);
     }
     this.#queuedBytes -= bytes;

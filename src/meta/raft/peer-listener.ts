@@ -5,11 +5,15 @@ import { createSecureServer, createServer, type Http2Server, type ServerHttp2Ses
 import type { AddressInfo, Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { connectNodeAdapter } from '@connectrpc/connect-node';
-import { limits } from '../../base/limits.js';
+import { connectionLimits } from '../../base/limits/connection.js';
 import { listenFailure } from '../../base/node/listen-failure.js';
+import { mib } from '../../base/units.js';
 import { PeerService } from '../../gen/cairn/raft/v1/peer_service_pb.js';
 import type { PeerTls } from './peer-links.js';
 import { type PeerHost, peerService } from './peer-service.js';
+
+/** Largest message between nodes: the largest entry plus framing. */
+const raftPeerMessageBytesMax = 8 * mib;
 
 export interface PeerListener {
   readonly port: number;
@@ -28,7 +32,7 @@ export interface ListenOptions {
 export async function listenToPeers(host: PeerHost, { listen, tls }: ListenOptions): Promise<PeerListener> {
   const sessions = new Set<ServerHttp2Session>();
   const sockets = new Set<Socket>();
-  const settings = { settings: { maxConcurrentStreams: limits.streamsPerSessionCountMax } };
+  const settings = { settings: { maxConcurrentStreams: connectionLimits.streamsPerSessionCountMax } };
   const secure =
     tls && createSecureServer({ ...tls, ...settings, requestCert: true, rejectUnauthorized: true, allowHTTP1: false });
   const server: Http2Server = secure ?? createServer(settings);
@@ -55,7 +59,7 @@ export async function listenToPeers(host: PeerHost, { listen, tls }: ListenOptio
         // Nodes do not compress, and accepting compression would allow decompression bombs.
         acceptCompression: [],
         binaryOptions: { readUnknownFields: false },
-        readMaxBytes: limits.raftPeerMessageBytesMax,
+        readMaxBytes: raftPeerMessageBytesMax,
       });
       server.on('request', (request, response) => {
         try {

@@ -5,7 +5,8 @@
 import { Code, ConnectError, type ServiceImpl } from '@connectrpc/connect';
 import type { Clock } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
+import { kib } from '../../base/units.js';
 import type {
   ChangeMembersRequest,
   ExchangeRequest,
@@ -22,6 +23,9 @@ import { firstVersion, type Group, type Member } from './group.js';
 import { isSecret, secretHeader, secretRequired } from './group-secret.js';
 import { groupMessage, memberMessage, memberOf, messageOf, safeNumber } from './raft-messages.js';
 import type { SnapshotStore } from './snapshot-store.js';
+
+/** Size of the chunks in which a snapshot is sent. */
+const raftSnapshotPartBytes = 256 * kib;
 
 export interface MemberRequest {
   /** `update` records the member's address, and changes nothing else. */
@@ -120,7 +124,7 @@ export function peerService(host: PeerHost): ServiceImpl<typeof PeerService> {
     let peer = processes.get(id);
     if (peer?.incarnation !== incarnation) {
       // Go by silence, not by open streams: the stream of a machine that lost power never ends.
-      if (peer !== undefined && now - peer.heardAt <= limits.raftSilenceMilliseconds) throw secondProcess(id);
+      if (peer !== undefined && now - peer.heardAt <= metadataLimits.raftSilenceMilliseconds) throw secondProcess(id);
       peer = { id, incarnation, streams: 0, heardAt: now };
       processes.set(id, peer);
     }
@@ -189,7 +193,7 @@ export function peerService(host: PeerHost): ServiceImpl<typeof PeerService> {
       try {
         let position = safeNumber(offset);
         do {
-          const data = new Uint8Array(limits.raftSnapshotPartBytes);
+          const data = new Uint8Array(raftSnapshotPartBytes);
           const got = await file.read(data, position);
           position += got;
           yield { hash: snapshot.hash, bytes: BigInt(snapshot.bytes), data: data.subarray(0, got) };

@@ -7,7 +7,9 @@
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+
+/** How long a node that has bootstrapped a group alone on an empty directory must run before no other group can stop it. */
+export const raftProbationMilliseconds = 3_600_000;
 
 export interface ProbationDeps {
   readonly name: string;
@@ -28,7 +30,7 @@ export class Probation {
   constructor(private readonly deps: ProbationDeps) {}
 
   start(): void {
-    this.#cancel = this.deps.clock.after(limits.raftProbationMilliseconds, () => {
+    this.#cancel = this.deps.clock.after(raftProbationMilliseconds, () => {
       this.close();
       this.deps.onPassed();
     });

@@ -5,7 +5,8 @@
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { sleep } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
+import { mib } from '../../base/units.js';
 import { type LogRecord, LogRecordSchema } from '../../gen/cairn/raft/v1/raft_pb.js';
 import type { AppendObserver } from '../../lib/log/append-batch.js';
 import { Log, type LogDeps } from '../../lib/log/log.js';
@@ -18,6 +19,8 @@ import { entryMessage, entryOf, hardStateMessage, hardStateOf, safeNumber } from
 
 const recordType = 1;
 const recordVersion = 1;
+/** Size of a segment of the Raft log. Space is freed by whole segments. */
+const raftSegmentBytesTarget = 8 * mib;
 
 export interface RaftLogStoreDeps
   extends Omit<LogDeps, 'durability' | 'segmentBytesTarget' | 'isSequence' | 'onDamage'> {
@@ -60,7 +63,7 @@ export class RaftLogStore implements RaftStorage {
       {
         ...deps,
         durability: 'disk',
-        segmentBytesTarget: limits.raftSegmentBytesTarget,
+        segmentBytesTarget: raftSegmentBytesTarget,
         isSequence: true,
         onDamage: ({ segment, start }) => {
           damage ??= new CairnError('corrupt', `segment ${segment} of the Raft log is damaged at ${start}`);
@@ -114,7 +117,7 @@ export class RaftLogStore implements RaftStorage {
     const { clock, makeSpace } = this.deps;
     // If no space can be freed now, some may appear by the next retry.
     await makeSpace?.().catch(() => {});
-    await sleep(clock, limits.diskRetryMilliseconds);
+    await sleep(clock, storeLimits.diskRetryMilliseconds);
     for (const write of this.#delayed.splice(0)) this.#write(write);
   }
 
@@ -192,8 +195,8 @@ async function readRecord(log: Log, { place, type, version, payloadBytes }: Scan
   const reader = await log.openRecord(place, place.length);
   try {
     const pieces: Uint8Array[] = [];
-    for (let start = 0; start < payloadBytes; start += limits.readBytesMax) {
-      pieces.push(await reader.read({ start, end: Math.min(start + limits.readBytesMax, payloadBytes) }));
+    for (let start = 0; start < payloadBytes; start += storeLimits.readBytesMax) {
+      pieces.push(await reader.read({ start, end: Math.min(start + storeLimits.readBytesMax, payloadBytes) }));
     }
     return fromBinary(LogRecordSchema, Buffer.concat(pieces));
   } finally {

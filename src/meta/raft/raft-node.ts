@@ -8,8 +8,9 @@ import { Listeners } from '../../base/async/listeners.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import type { FileWatch } from '../../base/file-watch.js';
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
 import type { Random } from '../../base/random.js';
+import { mib } from '../../base/units.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import { membersOf } from '../../lib/raft/configuration.js';
 import type { Message } from '../../lib/raft/message.js';
@@ -42,6 +43,20 @@ import { RaftLogStore } from './raft-log-store.js';
 import { safeNumber } from './raft-messages.js';
 import type { SnapshotFile } from './snapshot-file.js';
 import { SnapshotStore } from './snapshot-store.js';
+
+/** Pending proposals and reads per node. */
+const raftRequestsMax = 16_384;
+/** Tick length, minimum election timeout, and heartbeat interval. */
+export const raftTickMilliseconds = 50;
+export const raftElectionTicks = 20;
+const raftHeartbeatTicks = 2;
+/** Ticks without a leader after which a node reports that it may be missing changes. Longer than an election. */
+const raftCutOffTicks = 60;
+/** Interval at which a read resends its ReadIndex request. */
+const raftReadRetryTicks = 10;
+/** Bytes of applied entries retained after log compaction, and the maximum while followers are fetching snapshots. */
+const raftLogKeptBytes = 16 * mib;
+const raftLogPinnedBytesMax = 256 * mib;
 
 export interface RaftNodeOptions extends JoinOptions {
   readonly listen: { readonly host: string; readonly port: number };
@@ -292,7 +307,7 @@ export class RaftNode implements PeerHost {
     if (awaited.length > 0 || this.#isWaiting) onWaiting?.(awaited);
     this.#isWaiting = awaited.length > 0;
     this.#heard.clear();
-    clock.after(limits.raftSilentPeerMilliseconds, () => this.#reportWaiting());
+    clock.after(metadataLimits.raftSilentPeerMilliseconds, () => this.#reportWaiting());
   }
 
   #silentPeers(): string[] {
@@ -344,18 +359,18 @@ export class RaftNode implements PeerHost {
       {
         options: {
           id: this.self.id,
-          electionTicks: limits.raftElectionTicks,
-          heartbeatTicks: limits.raftHeartbeatTicks,
+          electionTicks: raftElectionTicks,
+          heartbeatTicks: raftHeartbeatTicks,
           versionMax: this.#versionMax,
           random: (end) => Math.floor((Buffer.from(random.bytes(6)).readUIntBE(0, 6) / 2 ** 48) * end),
           limits: raftLimits,
         },
         driver: {
-          requestTicks: limits.raftRequestTicks,
-          readRetryTicks: limits.raftReadRetryTicks,
-          logKeptBytes: limits.raftLogKeptBytes,
-          logPinnedBytesMax: limits.raftLogPinnedBytesMax,
-          requestsMax: limits.raftRequestsMax,
+          requestTicks: metadataLimits.raftRequestTicks,
+          readRetryTicks: raftReadRetryTicks,
+          logKeptBytes: raftLogKeptBytes,
+          logPinnedBytesMax: raftLogPinnedBytesMax,
+          requestsMax: raftRequestsMax,
         },
         storage: store,
         transport: {
@@ -381,17 +396,17 @@ export class RaftNode implements PeerHost {
       },
       recoverRaft(stored, machine.group),
     );
-    let next = clock.monotonic() + limits.raftTickMilliseconds;
+    let next = clock.monotonic() + raftTickMilliseconds;
     const tick = () => {
       if (this.#closing.signal.aborted) return;
       this.#driver!.tick();
       this.#countLeaderless();
       this.#leader.endOthers(this.#driver!.leader);
       // Compensate for a slightly late timer, but skip missed ticks: a local pause is not silence from the peers.
-      next = Math.max(next + limits.raftTickMilliseconds, clock.monotonic());
+      next = Math.max(next + raftTickMilliseconds, clock.monotonic());
       clock.after(next - clock.monotonic(), tick);
     };
-    clock.after(limits.raftTickMilliseconds, tick);
+    clock.after(raftTickMilliseconds, tick);
   }
 
   /** Identifies this node in its calls to other members. */
@@ -443,13 +458,13 @@ export class RaftNode implements PeerHost {
 
   /** Calls back once leaderless for `raftCutOffTicks`, immediately if already so. Returns an unsubscribe function. */
   onCutOff(listener: () => void): () => void {
-    if (this.#leaderlessTicks >= limits.raftCutOffTicks || this.#refusal !== undefined) listener();
+    if (this.#leaderlessTicks >= raftCutOffTicks || this.#refusal !== undefined) listener();
     return this.#cutOffListeners.add(listener);
   }
 
   #countLeaderless(): void {
     this.#leaderlessTicks = this.#driver!.leader === noNode ? this.#leaderlessTicks + 1 : 0;
-    if (this.#leaderlessTicks === limits.raftCutOffTicks) this.#cutOffListeners.emit();
+    if (this.#leaderlessTicks === raftCutOffTicks) this.#cutOffListeners.emit();
   }
 
   receive(message: Message): void {
@@ -528,7 +543,7 @@ export class RaftNode implements PeerHost {
   async #progressAt(leader: NodeId): Promise<readonly PeerProgress[]> {
     const address = this.#addressOf(leader);
     if (address === undefined) return [];
-    const options = { timeoutMs: limits.raftHelloMillisecondsMax };
+    const options = { timeoutMs: metadataLimits.raftHelloMillisecondsMax };
     const { members } = await this.#links.clientAt(address).progress(this.#caller(), options);
     return members.map(({ id, nextIndex, matchIndex }) => ({
       id: safeNumber(id),

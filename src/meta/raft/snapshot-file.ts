@@ -5,7 +5,8 @@
 import { join } from 'node:path';
 import { type BlobHash, hashesEqual, hashHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
+import { mib } from '../../base/units.js';
 import { createHasher } from '../../lib/blake3/hasher.js';
 import type { FileSystem, OpenFile } from '../../lib/log/file-system.js';
 import type { RowChange, RowDb, RowReader } from '../row-db.js';
@@ -13,6 +14,11 @@ import type { RowChange, RowDb, RowReader } from '../row-db.js';
 const magic = Buffer.from('CAIRNRS1');
 const lengthsBytes = 8;
 const everything = { gte: new Uint8Array(0), lt: Uint8Array.of(0xff) };
+/** Rows per read when a snapshot is written, and bytes per write batch when one is loaded. */
+const snapshotRowsReadCountMax = 256;
+const snapshotBatchBytesMax = mib;
+/** Longest key or value in a snapshot: enough for the largest transaction. */
+const snapshotRowBytesMax = 4 * mib;
 
 export interface SnapshotFile {
   readonly path: string;
@@ -42,7 +48,7 @@ export async function writeSnapshot(
     const cursor = reader.cursor(everything);
     try {
       for (;;) {
-        const rows = await cursor.next(limits.snapshotRowsReadCountMax);
+        const rows = await cursor.next(snapshotRowsReadCountMax);
         if (rows.length === 0) break;
         await write(rows.flatMap(([key, value]) => [lengths(key, value), key, value]));
       }
@@ -90,7 +96,7 @@ export async function loadSnapshot(fs: FileSystem, { path, hash }: SnapshotFile,
       if (key === undefined || value === undefined) throw damaged(path);
       rows.push({ key, value });
       rowsBytes += key.length + value.length;
-      if (rowsBytes < limits.snapshotBatchBytesMax) continue;
+      if (rowsBytes < snapshotBatchBytesMax) continue;
       await db.write(rows);
       rows = [];
       rowsBytes = 0;
@@ -116,9 +122,9 @@ class SnapshotBytes {
 
   /** The next `length` bytes, as a copy. Undefined if fewer are left, or if no row can be that long. */
   async take(length: number): Promise<Buffer | undefined> {
-    if (length > limits.snapshotRowBytesMax) return undefined;
+    if (length > snapshotRowBytesMax) return undefined;
     while (this.#held.length < length) {
-      const piece = Buffer.alloc(limits.readBytesMax);
+      const piece = Buffer.alloc(storeLimits.readBytesMax);
       const got = await this.file.read(piece, this.#position);
       if (got === 0) return undefined;
       this.#position += got;

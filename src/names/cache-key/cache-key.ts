@@ -6,7 +6,7 @@ import { hash } from 'node:crypto';
 import { type BlobHash, type Digest, hashesEqual, hashLength, hashOfKey, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyReadOptions, KeyRecordStore } from '../../base/key-record-store.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { defaultInstanceName, withoutGateway } from '../../base/namespace.js';
 import { smallBytes } from '../../base/small-bytes.js';
 import { decodeWriter, encodeWriter, type Writer } from '../../base/writer.js';
@@ -49,10 +49,10 @@ export function recordKeyOf({ namespace, key }: CacheKeyName): BlobHash {
 /** Throws `invalid_argument` if the record would exceed `keyRecordBytesMax`. */
 export function encodeCacheKey({ blob = nowhere, writtenAt, namespace, key, details, writer }: CacheKey): Uint8Array {
   const text = Buffer.from(JSON.stringify({ namespace, key, details, by: encodeWriter(writer) }));
-  if (headBytes + text.length > limits.keyRecordBytesMax) {
+  if (headBytes + text.length > storeLimits.keyRecordBytesMax) {
     throw new CairnError(
       'invalid_argument',
-      `a key and its attributes must total at most ${limits.keyRecordBytesMax} bytes`,
+      `a key and its attributes must total at most ${storeLimits.keyRecordBytesMax} bytes`,
     );
   }
   const bytes = smallBytes(headBytes + text.length);

@@ -5,7 +5,8 @@
 import type { Clock } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
 import type { ListedKeyRecord } from '../../base/key-record-store.js';
-import { limits } from '../../base/limits.js';
+import { gatewayLimits } from '../../base/limits/gateway.js';
+import { gcLimits } from '../../base/limits/gc.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
 
@@ -46,7 +47,7 @@ export class KeyScan<Listed extends ListedKeyRecord = ListedKeyRecord> {
       name: deps.name,
       intervalMilliseconds: () => {
         const dueAt = Math.min(...Array.from(this.#readers, (reader) => reader.dueAt()));
-        return Math.min(limits.staleKeyRecordsPauseMilliseconds, dueAt - deps.clock.monotonic());
+        return Math.min(gcLimits.staleKeyRecordsPauseMilliseconds, dueAt - deps.clock.monotonic());
       },
       isDue: () => this.#due().length + this.#failures.size > 0,
       run: () => this.#run(),
@@ -119,7 +120,7 @@ export class KeyScan<Listed extends ListedKeyRecord = ListedKeyRecord> {
    * would move every record of a scan to the old generation.
    */
   async #feedPage(visitors: Set<Visitor<Listed>>, after: BlobHash | undefined): Promise<BlobHash | undefined> {
-    const page = await this.deps.list(after, limits.namespacePageCountMax);
+    const page = await this.deps.list(after, gatewayLimits.namespacePageCountMax);
     if (page.length === 0) return undefined;
     for (const visitor of visitors) {
       await visitor.visit(page).catch((error: unknown) => {

@@ -2,11 +2,14 @@
 // the main thread writes it. The first word says whether the filter is complete; until then every ID passes.
 
 import type { BlobHash } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
+import { mib } from '../../base/units.js';
 import { hashWord } from '../../store/gc/hash-set.js';
 
+/** The filter of recorded git-lfs objects. With a million of them, 6 % of other hashes need an exact lookup. */
+const lfsFilterBytes = 2 * mib;
+
 export function shareLfsFilter(): Int32Array {
-  return new Int32Array(new SharedArrayBuffer(limits.lfsFilterBytes));
+  return new Int32Array(new SharedArrayBuffer(lfsFilterBytes));
 }
 
 export class LfsFilter {

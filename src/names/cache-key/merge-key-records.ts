@@ -3,7 +3,7 @@
 import { hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecord, KeyRecordStore } from '../../base/key-record-store.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { decodeCacheKey, isCacheKey, isLater, recordKeyOf } from './cache-key.js';
 import { decodeTarget, isAlias } from './target.js';
 
@@ -27,7 +27,7 @@ export function refuseMalformed(keyRecords: readonly KeyRecord[]): void {
 }
 
 function isWellFormed({ key, bytes }: KeyRecord): boolean {
-  if (bytes.length > limits.keyRecordBytesMax) return false;
+  if (bytes.length > storeLimits.keyRecordBytesMax) return false;
   try {
     const cacheKey = decodeCacheKey(bytes);
     if (cacheKey === undefined) return isAlias(bytes) && decodeTarget(bytes).size >= 0;

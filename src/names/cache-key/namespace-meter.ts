@@ -5,10 +5,14 @@ import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { gatewayLimits } from '../../base/limits/gateway.js';
+import { taskLimits } from '../../base/limits/task.js';
 import type { ForEachPage, KeyReader, KeyScan } from './key-scan.js';
 import type { NamespacesUsage } from './namespace-tally.js';
 import type { Namespaces } from './namespaces.js';
+
+/** The pause between two measurements of the namespaces for the metrics. */
+const namespaceMeasureMilliseconds = 3_600_000;
 
 export interface NamespaceMeterDeps {
   readonly namespaces: Pick<Namespaces, 'measure'>;
@@ -69,7 +73,7 @@ export class NamespaceMeter {
 
   /** Reports the namespace as empty, and makes the next `refresh` measure again, unless one is running. */
   onCleared(namespace: string): void {
-    if (this.#cleared.size < limits.namespacesMeasuredCountMax) this.#cleared.add(namespace);
+    if (this.#cleared.size < gatewayLimits.namespacesMeasuredCountMax) this.#cleared.add(namespace);
     this.#latest &&= withEmpty(this.#latest, new Set([namespace]));
     if (this.#staleAt < Number.POSITIVE_INFINITY) this.#staleAt = Number.NEGATIVE_INFINITY;
   }
@@ -79,9 +83,9 @@ export class NamespaceMeter {
     this.#dueAt = Number.POSITIVE_INFINITY;
     try {
       await this.#measure(forEachPage);
-      this.#staleAt = clock.monotonic() + limits.namespaceMeasureMilliseconds;
+      this.#staleAt = clock.monotonic() + namespaceMeasureMilliseconds;
     } catch (error) {
-      this.#dueAt = clock.monotonic() + limits.taskSlowRetryMilliseconds;
+      this.#dueAt = clock.monotonic() + taskLimits.taskSlowRetryMilliseconds;
       throw error;
     }
   }

@@ -1,7 +1,7 @@
 // Sums the keys and the distinct blobs of each namespace, which may arrive in any order.
 
 import { type BlobHash, toHash } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
+import { gatewayLimits } from '../../base/limits/gateway.js';
 import { HashNumbers, HashSet } from '../../store/gc/hash-set.js';
 
 /** Stands for the namespaces beyond a limit. No gateway uses it, because their namespaces contain a slash. */
@@ -58,7 +58,7 @@ export class NamespaceTally {
   }
 
   #indexOf(given: string): number {
-    const isNamed = this.#indexes.has(given) || this.#rows.length < limits.namespacesMeasuredCountMax;
+    const isNamed = this.#indexes.has(given) || this.#rows.length < gatewayLimits.namespacesMeasuredCountMax;
     const namespace = isNamed ? given : otherNamespaces;
     let index = this.#indexes.get(namespace);
     if (index === undefined) {

@@ -8,7 +8,9 @@ import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, hashHex, toDigest } from '../../base/digest.js';
 import type { KeyRecordStore, ListedKeyRecord } from '../../base/key-record-store.js';
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
+import { gatewayLimits } from '../../base/limits/gateway.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { isWithin } from '../../base/namespace.js';
 import {
   asKeyOf,
@@ -65,8 +67,8 @@ export class Namespaces {
   async blobsOf(cacheKey: LiveCacheKey): Promise<Digest[]> {
     const blobs = [cacheKey.blob];
     const outputs = await this.deps.outputsOf(cacheKey);
-    for (let at = 0; at < outputs.length; at += limits.lookupSliceCountMax) {
-      const slice = outputs.slice(at, at + limits.lookupSliceCountMax);
+    for (let at = 0; at < outputs.length; at += callLimits.lookupSliceCountMax) {
+      const slice = outputs.slice(at, at + callLimits.lookupSliceCountMax);
       const stats = await this.deps.store.stat(slice);
       for (const [index, stat] of stats.entries()) if (stat) blobs.push(toDigest(slice[index]!, stat.size));
     }
@@ -76,7 +78,7 @@ export class Namespaces {
   /** Takes about 80 bytes of memory per blob. `within` limits it to the keys in those namespaces. */
   async measure(forEachPage: ForEachPage, within?: readonly string[]): Promise<NamespacesUsage> {
     const tally = new NamespaceTally();
-    const reads = new Semaphore(limits.namespaceReadsCountMax);
+    const reads = new Semaphore(gatewayLimits.namespaceReadsCountMax);
     const add = async (cacheKey: LiveCacheKey) => {
       tally.addKey(cacheKey.namespace);
       for (const { hash, size } of await this.blobsOf(cacheKey)) tally.addBlob(cacheKey.namespace, hash, size);
@@ -115,10 +117,10 @@ export class Namespaces {
       };
       return { key: recordKeyOf(tombstone), bytes: encodeCacheKey(tombstone) };
     };
-    const writes = new Semaphore(limits.namespaceReadsCountMax);
+    const writes = new Semaphore(gatewayLimits.namespaceReadsCountMax);
     const written: Promise<void>[] = [];
-    for (let at = 0; at < cacheKeys.length; at += limits.keyRecordsInResponseCountMax) {
-      const some = cacheKeys.slice(at, at + limits.keyRecordsInResponseCountMax);
+    for (let at = 0; at < cacheKeys.length; at += protocolLimits.keyRecordsInResponseCountMax) {
+      const some = cacheKeys.slice(at, at + protocolLimits.keyRecordsInResponseCountMax);
       written.push(writes.run(() => keyRecords.write(some.map(tombstoneOf))));
     }
     await allDone(written);
@@ -133,7 +135,7 @@ export class Namespaces {
   async *#pages({ signal }: ScanOptions): AsyncGenerator<readonly ListedKeyRecord[]> {
     for (let after: BlobHash | undefined; ; ) {
       throwIfCanceled(signal);
-      const records = await this.deps.keyRecords.list(after, limits.namespacePageCountMax);
+      const records = await this.deps.keyRecords.list(after, gatewayLimits.namespacePageCountMax);
       if (records.length === 0) return;
       after = records.at(-1)!.key;
       yield records;

@@ -7,11 +7,14 @@
 
 import { type BlobHash, type Digest, hashesEqual, hashKey, hashLength, toHash } from '../../base/digest.js';
 import type { ListableKeyRecords, ListedKeyRecord } from '../../base/key-record-store.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { HashNumbers } from '../../store/gc/hash-set.js';
 import type { Reachability } from '../../store/gc/reachability.js';
 import type { Root } from '../../store/gc/root.js';
 import { type CacheKeyName, decodeCacheKey, isCacheKey, type LiveCacheKey } from './cache-key.js';
+
+/** Cache keys and aliases tracked since the last explicit delete. Beyond this, the next delete reads them all. */
+const cacheKeysRememberedCountMax = 100_000;
 
 type Needed = Pick<Reachability, 'find' | 'findUnreachable'>;
 
@@ -37,7 +40,7 @@ export class ReferencedBlobs {
     if (this.#marked === undefined || !isCacheKey(size)) return;
     this.#unread.set(hashKey(hash), hash);
     // Too many writes without a query: drop the index, and let the next query rebuild it.
-    if (this.#unread.size > limits.cacheKeysRememberedCountMax) this.#forget();
+    if (this.#unread.size > cacheKeysRememberedCountMax) this.#forget();
   }
 
   #forget(): void {
@@ -100,7 +103,7 @@ export class ReferencedBlobs {
     // Set this before the scan, so that concurrent writes are tracked.
     this.#marked = marked;
     try {
-      for await (const record of this.#list(undefined, limits.keyRecordsListedCountMax)) addMark(marked, record);
+      for await (const record of this.#list(undefined, storeLimits.keyRecordsListedCountMax)) addMark(marked, record);
     } catch (error) {
       this.#forget();
       throw error;

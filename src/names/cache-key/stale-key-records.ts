@@ -4,7 +4,8 @@
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
 import type { FoundKeyRecord, LocalKeyRecordStore } from '../../base/key-record-store.js';
-import { limits } from '../../base/limits.js';
+import { gcLimits } from '../../base/limits/gc.js';
+import { storeLimits } from '../../base/limits/store.js';
 import type { StoreTrust } from '../../store/trust/store-trust.js';
 import { deletedAt, timeOf } from './cache-key.js';
 import type { ForEachPage, KeyScan } from './key-scan.js';
@@ -12,6 +13,8 @@ import { decodeTarget } from './target.js';
 
 /** A scan is due when the deletions since the last one exceed this fraction of the key records. */
 const deletedFractionMin = 0.25;
+/** How long the tombstone of a deleted key is kept, in case a node missed the delete. */
+export const deletedKeyMilliseconds = 7 * 24 * 3_600_000;
 
 /** A key record and its target blob, which is undefined if the record is damaged. */
 export interface NamingKeyRecord extends FoundKeyRecord {
@@ -42,7 +45,7 @@ export class StaleKeyRecords {
   /** Scans wait while the store is not trusted, because a missing blob may come back. */
   start(trust: Pick<StoreTrust, 'state'>): void {
     const { clock, scan, keyRecords, deletedCount, mayScan = () => true } = this.deps;
-    const afterPause = () => clock.monotonic() + limits.staleKeyRecordsPauseMilliseconds;
+    const afterPause = () => clock.monotonic() + gcLimits.staleKeyRecordsPauseMilliseconds;
     const hasWork = () =>
       keyRecords.count > 0 && deletedCount() - this.#deletedAtLastScan > deletedFractionMin * keyRecords.count;
     let restedAt = afterPause();
@@ -58,20 +61,20 @@ export class StaleKeyRecords {
   async #dropAll(forEachPage: ForEachPage<FoundKeyRecord>, trust: Pick<StoreTrust, 'state'>): Promise<void> {
     const { dropStale, isDropCheap, deletedCount, clock } = this.deps;
     const now = clock.now();
-    const deletedBefore = now - limits.deletedKeyMilliseconds;
+    const deletedBefore = now - deletedKeyMilliseconds;
     // Keep a tombstone until all replicas must have seen it, or an older value could reappear. Keep a record dated in
     // the future by a fast clock, because a writer must read it to supersede it.
     const isOld = (record: Uint8Array) => timeOf(record) <= (deletedAt(record) === undefined ? now : deletedBefore);
     // Several pages share a drop, which may cost a two-phase delete.
     const old: FoundKeyRecord[] = [];
     const dropBatch = async () => {
-      const batch = old.splice(0, limits.keyRecordsListedCountMax);
+      const batch = old.splice(0, storeLimits.keyRecordsListedCountMax);
       if (trust.state !== 'trusted') return;
       await dropStale(batch.map((record) => ({ ...record, blob: record.bytes && decodeTarget(record.bytes).hash })));
     };
     await forEachPage(async (page) => {
       old.push(...page.filter(({ bytes }) => bytes === undefined || isOld(bytes)));
-      if (isDropCheap || old.length >= limits.keyRecordsListedCountMax) await dropBatch();
+      if (isDropCheap || old.length >= storeLimits.keyRecordsListedCountMax) await dropBatch();
     });
     await dropBatch();
     // On a disk the count includes the drops above, so its value at the start would make another scan due.

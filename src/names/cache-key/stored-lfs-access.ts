@@ -5,7 +5,7 @@ import { Semaphore } from '../../base/async/semaphore.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, hashesEqual } from '../../base/digest.js';
 import type { LfsAccess, LfsReaders } from '../../base/lfs-access.js';
-import { limits } from '../../base/limits.js';
+import { gatewayLimits } from '../../base/limits/gateway.js';
 import type { Random } from '../../base/random.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
 import { unchanged } from '../../meta/keys.js';
@@ -14,6 +14,9 @@ import type { LfsFilter } from './lfs-filter.js';
 import type { LfsIndex } from './lfs-index.js';
 import { decodeUploaders, encodeUploaders, lfsKeys } from './lfs-rows.js';
 import { emptySha256 } from './sha256-store.js';
+
+/** Remembered uploaders per git-lfs object. The oldest must upload it again. */
+const lfsUploadersCountMax = 64;
 
 export interface StoredLfsAccessDeps {
   readonly kv: KvStore;
@@ -25,7 +28,7 @@ export interface StoredLfsAccessDeps {
 
 export function storedLfsAccess(deps: StoredLfsAccessDeps): LfsAccess {
   const { kv, index, filter } = deps;
-  const lookups = new Semaphore(limits.lfsLookupsCountMax);
+  const lookups = new Semaphore(gatewayLimits.lfsLookupsCountMax);
   const readersOf = async (oid: BlobHash, repositories: readonly string[]): Promise<LfsReaders | undefined> => {
     // Build tools never upload the empty blob.
     if (repositories.length === 0 || hashesEqual(oid, emptySha256)) return undefined;
@@ -43,7 +46,7 @@ export function storedLfsAccess(deps: StoredLfsAccessDeps): LfsAccess {
         const row = await kv.get(key);
         const known = decodeUploaders(row);
         if (known.includes(uploader)) return true;
-        const value = encodeUploaders([...known, uploader].slice(-limits.lfsUploadersCountMax));
+        const value = encodeUploaders([...known, uploader].slice(-lfsUploadersCountMax));
         const { succeeded } = await kv.txn({ compares: [unchanged(key, row)], success: [{ kind: 'put', key, value }] });
         return succeeded || undefined;
       });

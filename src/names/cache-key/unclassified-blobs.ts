@@ -7,13 +7,15 @@
 import type { Clock } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
 import type { ListedKeyRecord } from '../../base/key-record-store.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { textKey } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
 import { HashSet } from '../../store/gc/hash-set.js';
 import { decodeTarget, isUnclassifiedAlias } from './target.js';
 
 const evictableKey = textKey('retain/evict-unclassified');
+/** The pause between a cache's scans of all aliases is at least this multiple of a scan's duration. */
+const aliasScanPauseFactorMin = 16;
 
 export interface UnclassifiedBlobsDeps {
   readonly kv: Pick<KvStore, 'get' | 'txn'>;
@@ -64,7 +66,7 @@ export class UnclassifiedBlobs {
     const startedAt = clock.monotonic();
     const found = new HashSet();
     let total = 0;
-    const pageAfter = (after?: BlobHash) => listNotes(after, limits.keyRecordsListedCountMax);
+    const pageAfter = (after?: BlobHash) => listNotes(after, storeLimits.keyRecordsListedCountMax);
     for (let page = await pageAfter(); page.length > 0; page = await pageAfter(page.at(-1)!.key)) {
       for (const { bytes } of page) {
         if (bytes === undefined || !isUnclassifiedAlias(bytes)) continue;
@@ -73,7 +75,7 @@ export class UnclassifiedBlobs {
         total += size;
       }
     }
-    const pause = limits.aliasScanPauseFactorMin * (clock.monotonic() - startedAt);
+    const pause = aliasScanPauseFactorMin * (clock.monotonic() - startedAt);
     this.#validUntil = startedAt + Math.max(1000 * leaseSeconds, pause);
     this.#bytes = total;
     return found;

@@ -2,10 +2,13 @@
 // `bufferedChunkBytesMin` is charged to a shared budget.
 
 import type { ByteBudget } from '../../base/async/byte-budget.js';
-import { limits } from '../../base/limits.js';
+import { fileLimits } from '../../base/limits/file.js';
 import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
+import { kib } from '../../base/units.js';
 
 const noBytes = new Uint8Array(0);
+/** Bytes of a chunk that an upload may buffer without a grant from the memory budget. */
+const bufferedChunkBytesMin = 64 * kib;
 
 export class ChunkBuffer {
   #buffer: Uint8Array = noBytes;
@@ -28,10 +31,10 @@ export class ChunkBuffer {
   }
 
   #grow(needed: number): boolean {
-    const { bufferedChunkBytesMin: free, bufferedChunkBytesMax: most } = limits;
+    const { bufferedChunkBytesMax: most } = fileLimits;
     if (needed > most) return false;
     const size = Math.min(Math.max(needed, 2 * this.#buffer.length), most);
-    const more = Math.max(0, size - free) - this.#taken;
+    const more = Math.max(0, size - bufferedChunkBytesMin) - this.#taken;
     if (!this.budget.take(more)) return false;
     this.#taken += more;
     const grown = takeBuffer(size);

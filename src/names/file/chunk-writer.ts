@@ -6,7 +6,8 @@ import { createHash, type Hash } from 'node:crypto';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import { assert } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { fileLimits } from '../../base/limits/file.js';
+import { storeLimits } from '../../base/limits/store.js';
 import type { Chunk } from '../../format/chunk/chunk.js';
 import { digestChunk } from '../../format/chunk/chunk.js';
 import { type Chunking, createCutter } from '../../format/chunk/chunking.js';
@@ -14,6 +15,9 @@ import { StreamCutter } from '../../format/chunk/cutter.js';
 import { type Manifest, ManifestBuilder } from '../../format/chunk/manifest-builder.js';
 import { ChunkBuffer } from './chunk-buffer.js';
 import type { ChunkSpill } from './chunk-spill.js';
+
+/** Chunk writes in flight per upload while the next chunk is received. */
+const chunkWritesInFlightCountMax = 4;
 
 export interface ChunkWriterDeps {
   readonly store: Pick<BlobStore, 'stat' | 'write'>;
@@ -112,7 +116,7 @@ export class ChunkWriter {
     while (open.spill === undefined) {
       if (open.buffer.append(bytes)) return;
       if (this.#idleBuffer !== undefined) this.#releaseIdleBuffer();
-      else if (this.#writes.length > 0 && open.size <= limits.bufferedChunkBytesMax) await this.#writes.shift();
+      else if (this.#writes.length > 0 && open.size <= fileLimits.bufferedChunkBytesMax) await this.#writes.shift();
       else await this.#spill(open);
     }
     await open.spill.append(bytes);
@@ -138,7 +142,7 @@ export class ChunkWriter {
 
   async #endChunk(): Promise<void> {
     const open = this.#open!;
-    const isFull = this.#writes.length >= limits.chunkWritesInFlightCountMax;
+    const isFull = this.#writes.length >= chunkWritesInFlightCountMax;
     if (open.spill === undefined && isFull) await this.#writes.shift();
     // From here on `discard` must not release the buffer, since it is still being written.
     this.#open = undefined;
@@ -159,7 +163,7 @@ export class ChunkWriter {
     const { store } = this.deps;
     try {
       // Skip the lookup for a small chunk: the store deduplicates the write anyway.
-      const isSmall = digest.size <= limits.packedBlobBytesMax;
+      const isSmall = digest.size <= storeLimits.packedBlobBytesMax;
       const [held] = isSmall ? [] : await store.stat([digest.hash], { intent: 'hold', precedesWrite: true });
       if (held === undefined) await store.write(buffer.bytes, { expect: digest, isVerified: true, collectable: true });
     } finally {

@@ -5,7 +5,7 @@
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { checkKeepRule, type KeepRule, type PruneVersionsOptions, versionsToPrune } from '../../base/keep-rule.js';
-import { limits } from '../../base/limits.js';
+import { fileLimits } from '../../base/limits/file.js';
 import { overwriteRefusal, rowCost, type Within, type WriteRules } from '../../base/namespace.js';
 import { prefixRange, unchanged } from '../../meta/keys.js';
 import type { KeyValue } from '../../meta/kv.js';
@@ -170,7 +170,7 @@ export class FileCatalog {
 
   /** Yields the versions numbered `from` and below. */
   async *#newestFirst(fileId: string, from: number): AsyncGenerator<VersionRow> {
-    const step = limits.filesPageCountMax;
+    const step = fileLimits.filesPageCountMax;
     for (let newest = from; newest > 0; newest -= step) {
       const oldest = Math.max(1, newest - step + 1);
       const range = { start: fileKeys.version(fileId, oldest), end: fileKeys.version(fileId, newest + 1) };

@@ -8,7 +8,6 @@ import { Semaphore } from '../../base/async/semaphore.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import { type Digest, emptyDigest, toDigest } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { createHasher } from '../../lib/blake3/hasher.js';
 import { unchanged } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
@@ -17,6 +16,9 @@ import { decodeVersionRow, encodeVersionRow, fileKeys } from './file-rows.js';
 import { listChunks } from './list-chunks.js';
 import { hasAllChunks } from './missing-chunks.js';
 import type { OpenFile } from './open-file.js';
+
+/** Pieces that the whole server reads concurrently for digests. */
+const fileDigestReadsConcurrencyMax = 4;
 
 export interface FileDigestsDeps {
   readonly store: BlobStore;
@@ -30,7 +32,7 @@ export class FileDigests {
   /** Concurrent requests for a version wait for the first, and then find its result. */
   readonly #versions = new NameLocks();
   /** Taken for each piece, so that a huge file does not keep others waiting. */
-  readonly #reads = new Semaphore(limits.fileDigestReadsConcurrencyMax);
+  readonly #reads = new Semaphore(fileDigestReadsConcurrencyMax);
 
   constructor(private readonly deps: FileDigestsDeps) {}
 

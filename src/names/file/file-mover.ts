@@ -6,7 +6,6 @@ import { allDone } from '../../base/async/all-done.js';
 import { inBatches } from '../../base/async/in-batches.js';
 import { yieldTurn } from '../../base/async/interruptible.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { rowCost, type WriteRules } from '../../base/namespace.js';
 import { absent, prefixRange, unchanged } from '../../meta/keys.js';
 import type { KvStore, Operation } from '../../meta/kv.js';
@@ -18,6 +17,9 @@ import { encodeCounts, encodeFileRow, fileInfo, fileKeys } from './file-rows.js'
 import { folderNotFound } from './folder-files.js';
 import { type FoundFile, foundFile } from './put-versions.js';
 import type { Condition, VersionAdder } from './version-adder.js';
+
+/** Files moved per transaction. Each uses three of `kvOperationsCountMax`. */
+export const filesMovedPerTxnCountMax = 40;
 
 export interface FileMoverDeps {
   readonly kv: KvStore;
@@ -67,7 +69,7 @@ export class FileMover {
     const range = prefixRange(fileKeys.byName(move.from));
     for (let after: Uint8Array | undefined, more = true; more; ) {
       await yieldTurn(move.signal);
-      const options = { after, limit: limits.filesMovedPerTxnCountMax };
+      const options = { after, limit: filesMovedPerTxnCountMax };
       const moved = await adder.change(async () => {
         const page = await kv.range(range, options);
         const moves = page.items.map((item) => moveOf(foundFile(item)!, move));
@@ -87,10 +89,7 @@ export class FileMover {
     if (to !== '') await this.#checkDestination(from, to);
     const isMerge = (await kv.range(prefixRange(fileKeys.byName(to)), { limit: 1, keysOnly: true })).items.length > 0;
     let [count, bytes] = [0, 0];
-    for await (const items of inBatches(
-      rowsIn(kv, prefixRange(fileKeys.byName(from))),
-      limits.filesMovedPerTxnCountMax,
-    )) {
+    for await (const items of inBatches(rowsIn(kv, prefixRange(fileKeys.byName(from))), filesMovedPerTxnCountMax)) {
       await yieldTurn(signal);
       const moves = items.map((item) => moveOf(foundFile(item)!, move));
       if (isMerge) {

@@ -2,7 +2,7 @@
 // names. Names are compared by their UTF-8 bytes, without Unicode normalization.
 
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { fileLimits } from '../../base/limits/file.js';
 
 /** Throws `invalid_argument` if the name is empty or too long, or contains NUL or an unpaired surrogate. */
 export function checkFileName(name: string, parameter = 'file_name'): void {
@@ -10,8 +10,8 @@ export function checkFileName(name: string, parameter = 'file_name'): void {
   if (name.includes('\0')) throw refusal(parameter, `${parameter} must not contain NUL`);
   if (/\p{Cs}/u.test(name)) throw refusal(parameter, `${parameter} must not contain unpaired surrogates`);
   const bytes = Buffer.byteLength(name);
-  if (bytes > limits.fileNameBytesMax) {
-    throw refusal(parameter, `${parameter} must be at most ${limits.fileNameBytesMax} bytes, got ${bytes}`);
+  if (bytes > fileLimits.fileNameBytesMax) {
+    throw refusal(parameter, `${parameter} must be at most ${fileLimits.fileNameBytesMax} bytes, got ${bytes}`);
   }
 }
 

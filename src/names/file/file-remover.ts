@@ -5,13 +5,16 @@
 // deletion is retried alone, so that one frequently changing file cannot fail the others.
 
 import type { BlobHash } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
 import { nextKey, prefixRange, unchanged } from '../../meta/keys.js';
 import type { KeyValue, KvStore, Operation } from '../../meta/kv.js';
 import { hasNegativeCount, readCounts, sumCounts } from './file-counts.js';
 import { countsRowOf, decodeVersionRow, encodeCounts, type FileRow, fileInfo, fileKeys } from './file-rows.js';
 import type { FoundFile } from './put-versions.js';
 import type { Condition, VersionAdder } from './version-adder.js';
+
+/** Files deleted per transaction. Each uses three of `kvOperationsCountMax`. */
+const filesDeletedPerTxnCountMax = 32;
 
 export interface FileRemoverDeps {
   readonly kv: KvStore;
@@ -68,7 +71,7 @@ export class FileRemover {
       let taken: Removal[] = [];
       try {
         await this.deps.adder.change(async () => {
-          taken = take(waiting, taken.length === 0 ? limits.filesDeletedPerTxnCountMax : 1);
+          taken = take(waiting, taken.length === 0 ? filesDeletedPerTxnCountMax : 1);
           return (await this.#remove(await this.#readAllowed(taken))) || undefined;
         });
       } catch (error) {
@@ -93,7 +96,7 @@ export class FileRemover {
     let versions = 0;
     return (await Promise.all(removals.map(read))).flat().filter(({ row }, at) => {
       versions += row.versions;
-      return at === 0 || versions <= limits.kvDeletedCountMax;
+      return at === 0 || versions <= metadataLimits.kvDeletedCountMax;
     });
   }
 
@@ -157,7 +160,7 @@ function take(waiting: Iterable<Removal>, countMax: number): Removal[] {
 
 /** Whether one transaction can delete all versions of the file. */
 function fitsOneTxn({ versions }: FileRow): boolean {
-  return versions <= limits.kvDeletedCountMax;
+  return versions <= metadataLimits.kvDeletedCountMax;
 }
 
 function deletesOf(row: FileRow): Operation[] {

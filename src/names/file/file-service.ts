@@ -11,7 +11,8 @@ import type { Clock } from '../../base/clock.js';
 import { type BlobHash, hashOfKey } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeepRule, PruneVersionsOptions } from '../../base/keep-rule.js';
-import { limits } from '../../base/limits.js';
+import { fileLimits } from '../../base/limits/file.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { type QuotaReservation, rowCost, type Within, type WriteRules } from '../../base/namespace.js';
 import type { Random } from '../../base/random.js';
 import type { Writer } from '../../base/writer.js';
@@ -102,7 +103,7 @@ export class FileService {
     this.#catalog = deps.catalog ?? new FileCatalog(deps);
     this.mover = this.#catalog.mover;
     this.digests = new FileDigests({ ...deps, open: (info) => this.openVersion(info) });
-    this.#wholeBytesMax = Math.min(uncutBytesMax(deps.chunking), limits.packedBlobBytesMax);
+    this.#wholeBytesMax = Math.min(uncutBytesMax(deps.chunking), storeLimits.packedBlobBytesMax);
   }
 
   /**
@@ -335,9 +336,9 @@ async function* piecesOf(source: Uint8Array | AsyncIterable<Uint8Array>): AsyncG
     return;
   }
   // Slice a large array, so that processing it does not block the event loop.
-  for (let at = 0; at < source.length; at += limits.uploadSliceBytes) {
+  for (let at = 0; at < source.length; at += fileLimits.uploadSliceBytes) {
     if (at > 0) await nextTurn();
-    yield source.subarray(at, at + limits.uploadSliceBytes);
+    yield source.subarray(at, at + fileLimits.uploadSliceBytes);
   }
 }
 

@@ -1,20 +1,20 @@
 // Paginates a manifest's chunks. The default and maximum page size is `uploadChunksListedCountMax`.
 
 import type { BlobStore } from '../../base/blob-store.js';
-import { limits } from '../../base/limits.js';
+import { fileLimits } from '../../base/limits/file.js';
 import type { Manifest, ManifestBuilder } from '../../format/chunk/manifest-builder.js';
 import { ManifestReader, type PlacedChunk } from '../../format/chunk/manifest-reader.js';
 import type { PageRequest } from './file-info.js';
 import { type ResolvedPage, resolvePage } from './page.js';
 
 export function chunksPage(request: PageRequest): ResolvedPage {
-  const most = limits.uploadChunksListedCountMax;
+  const most = fileLimits.uploadChunksListedCountMax;
   return resolvePage(request, { pageSize: most, pageSizeMax: most });
 }
 
 /** Returns the chunks that an upload response lists. */
 export function firstChunks(store: Pick<BlobStore, 'open'>, manifest: Manifest): Promise<PlacedChunk[]> {
-  return listChunks(store, manifest, 0, limits.uploadChunksListedCountMax);
+  return listChunks(store, manifest, 0, fileLimits.uploadChunksListedCountMax);
 }
 
 /** Like `firstChunks`, but takes a small manifest's chunks from the builder that has just finished it. */

@@ -1,8 +1,10 @@
 // Caches the cursors of file listings, so that reading the next page does not rescan the earlier ones. Every file
 // change advances the revision of the counters, and the cache is valid for one such revision.
 
-import { limits } from '../../base/limits.js';
 import type { RangeCursor } from './page.js';
+
+/** Cached start positions of file list pages, valid until a file changes. */
+export const listMarksCountMax = 4096;
 
 interface Cursors {
   /** How many names have the prefix. */
@@ -38,7 +40,7 @@ export class ListCursors {
   /** Does nothing if the cache has moved to another revision since the page was read. */
   remember(revision: number, prefix: string, total: number, passed: number, last: Uint8Array | undefined): void {
     if (revision !== this.#revision) return;
-    if (this.#marked >= limits.listMarksCountMax) this.#forget();
+    if (this.#marked >= listMarksCountMax) this.#forget();
     const cursors = this.#cursors.get(prefix) ?? { total, keys: new Map() };
     cursors.total = total;
     this.#cursors.set(prefix, cursors);

@@ -3,11 +3,15 @@
 // among large subfolders, and long among files.
 
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { fileLimits } from '../../base/limits/file.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
 import { compareKeys, nextKey, prefixRange } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { FileInfo } from './file-info.js';
 import { decodeFileRow, fileInfo, fileKeys } from './file-rows.js';
+
+/** Rows of a subfolder that a folder listing reads through. Beyond about this many, a new seek is cheaper. */
+const folderRowsPerSeekCount = 8;
 
 export interface FolderRequest {
   /** For example, `photos/` lists the folder `photos`. */
@@ -38,7 +42,7 @@ export async function listFolder(
   const { end } = prefixRange(fileKeys.byName(prefix));
   let start = after === '' ? fileKeys.byName(prefix) : keyAfter(after, after.length > prefix.length);
   const entries: FolderEntry[] = [];
-  let rowsCount: number = limits.filesPageCountMax + 1;
+  let rowsCount: number = fileLimits.filesPageCountMax + 1;
   for (let isMore = true; isMore && entries.length <= limit; ) {
     const before = entries.length;
     // Fetch one extra entry to detect a next page.
@@ -53,7 +57,7 @@ export async function listFolder(
       start = keyAfter(name, isInFolder);
     }
     isMore = page.more;
-    rowsCount = Math.min(limits.kvPageCountMax, limits.folderRowsPerSeekCount * (entries.length - before));
+    rowsCount = Math.min(metadataLimits.kvPageCountMax, folderRowsPerSeekCount * (entries.length - before));
   }
   return { entries: entries.slice(0, limit), more: entries.length > limit };
 }

@@ -1,7 +1,9 @@
 // Offset pagination for the listings of files, versions, chunks and uploads.
 
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { fileLimits } from '../../base/limits/file.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import type { KeyRange, KeyValue, KvStore } from '../../meta/kv.js';
 import type { PageRequest } from './file-info.js';
 
@@ -12,7 +14,7 @@ export interface ResolvedPage {
   readonly skip: number;
 }
 
-const usual = { pageSize: limits.filesPageCountDefault, pageSizeMax: limits.filesPageCountMax };
+const usual = { pageSize: fileLimits.filesPageCountDefault, pageSizeMax: fileLimits.filesPageCountMax };
 
 /** Throws `invalid_argument` unless the page number and size are positive integers. */
 export function resolvePage(
@@ -30,7 +32,7 @@ export function resolvePage(
 
 /** The page size of a listing that has a cursor. */
 export function cursorPageSize(pageSize: number | undefined): number {
-  return resolvePage({ pageSize }, { ...usual, pageSizeMax: limits.filesCursorPageCountMax }).pageSize;
+  return resolvePage({ pageSize }, { ...usual, pageSizeMax: protocolLimits.filesCursorPageCountMax }).pageSize;
 }
 
 function checkPositiveInteger(parameter: string, value: number): void {
@@ -55,7 +57,7 @@ export async function readPage(
 ): Promise<readonly KeyValue[]> {
   let after = from;
   for (let left = skip - passed; left > 0; ) {
-    const limit = Math.min(left, limits.kvPageCountMax);
+    const limit = Math.min(left, metadataLimits.kvPageCountMax);
     const { items, more } = await kv.range(range, { after, limit, keysOnly: true });
     if (!more) return [];
     left -= items.length;

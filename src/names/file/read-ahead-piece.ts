@@ -2,7 +2,7 @@
 // stalled readers do not each pin a large buffer.
 
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { memoryLimits } from '../../base/limits/memory.js';
 
 export interface CutPiece {
   readonly bytes: Uint8Array;
@@ -21,7 +21,7 @@ export class ReadAheadPiece {
     // `take` reports a failed read. Until then, avoid an unhandled rejection.
     this.#result.catch(() => {});
     let cancelled = false;
-    const cancelTimer = clock.after(limits.stalledPieceMilliseconds, () => {
+    const cancelTimer = clock.after(memoryLimits.stalledPieceMilliseconds, () => {
       this.#result?.then(
         (result) => {
           if (cancelled || result.done) return;

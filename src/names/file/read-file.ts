@@ -5,7 +5,8 @@ import type { ByteBudget } from '../../base/async/byte-budget.js';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import type { BlobHandle, BlobStore, Prefetch } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { memoryLimits } from '../../base/limits/memory.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { BufferPair } from '../../base/node/buffer-pair.js';
 import { BufferScope } from '../../base/node/buffer-scope.js';
 import { PieceSize } from '../../base/piece-size.js';
@@ -34,7 +35,7 @@ export interface ReadFileDeps {
 /** Pieces start at 64 KiB and grow to 1 MiB if the budget allows. The caller owns them unless `recycles` is set. */
 export function readFile(deps: ReadFileDeps): AsyncGenerator<Uint8Array> {
   const { chunkCount, bytes } = deps.manifest;
-  return chunkCount === 1 && bytes <= limits.firstReadBytes ? readOnlyPiece(deps) : readPieces(deps);
+  return chunkCount === 1 && bytes <= memoryLimits.firstReadBytes ? readOnlyPiece(deps) : readPieces(deps);
 }
 
 /** The fast path for a small file, which has nothing to read ahead. */
@@ -76,7 +77,7 @@ async function* readPieces(deps: ReadFileDeps): AsyncGenerator<Uint8Array> {
 }
 
 function prefetchOf({ store, manifest, range }: ReadFileDeps): Prefetch | undefined {
-  const isShort = manifest.bytes <= limits.readBytesMax || range.end - range.start <= limits.firstReadBytes;
+  const isShort = manifest.bytes <= storeLimits.readBytesMax || range.end - range.start <= memoryLimits.firstReadBytes;
   return isShort ? undefined : store.prefetch?.(range, new ManifestReader(store, manifest).chunksIn(range));
 }
 
@@ -94,7 +95,7 @@ async function* cutPieces(
     for (let start = Math.max(0, range.start - chunk.offset); start < end; ) {
       throwIfCanceled(signal);
       // Align pieces to the blob's blocks, so that no block is read twice.
-      const aligned = start + size.bytes - ((start + size.bytes) % limits.blockBytes);
+      const aligned = start + size.bytes - ((start + size.bytes) % storeLimits.blockBytes);
       const piece = { start, end: Math.min(aligned, end) };
       if (prefetch) await prefetch.advance({ start: chunk.offset + piece.start, end: chunk.offset + piece.end });
       const bytes = await readPiece(handle, piece, buffers?.scratchFor(piece, chunk.digest.size));
@@ -106,7 +107,7 @@ async function* cutPieces(
 }
 
 async function* chunksOf({ store, manifest, range }: ReadFileDeps): AsyncGenerator<LocatedChunk> {
-  const isRandomRead = range.start > 0 && range.end - range.start <= limits.readBytesMax;
+  const isRandomRead = range.start > 0 && range.end - range.start <= storeLimits.readBytesMax;
   yield* isRandomRead
     ? await locateChunks(store, manifest, range)
     : new ManifestReader(store, manifest).chunksIn(range);

@@ -4,11 +4,15 @@
 import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, formatHash, hashKey } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { gib } from '../../base/units.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import type { ManifestNode } from '../../format/chunk/manifest-node.js';
 import { manifestNodes } from '../../format/chunk/manifest-nodes.js';
 import { loadManifestNode } from '../../format/chunk/manifest-reader.js';
+
+/** Largest file that a client-built manifest may describe: 64 TiB, in chunks of the default average size. */
+const storedFileChunksCountMax = 512 ** 3;
+const storedFileBytesMax = 64 * 1024 * gib;
 
 type Store = Pick<BlobStore, 'open' | 'stat'>;
 
@@ -64,8 +68,8 @@ async function loadRoot(store: Store, root: BlobHash): Promise<ManifestNode> {
       `manifest root ${formatHash(root)} is a branch with fewer than two children`,
     );
   }
-  if (node.chunkCount > limits.storedFileChunksCountMax || node.bytes > limits.storedFileBytesMax) {
-    const most = `${limits.storedFileChunksCountMax} chunks and ${limits.storedFileBytesMax} bytes`;
+  if (node.chunkCount > storedFileChunksCountMax || node.bytes > storedFileBytesMax) {
+    const most = `${storedFileChunksCountMax} chunks and ${storedFileBytesMax} bytes`;
     throw new CairnError(
       'too_large',
       `the manifest lists ${node.chunkCount} chunks of ${node.bytes} bytes in all; the limits are ${most}`,

@@ -13,7 +13,7 @@ import { type Clock, nextTurn } from '../../base/clock.js';
 import { hashesEqual, toHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { nextVersionTime } from '../../base/keep-rule.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import type { Random } from '../../base/random.js';
 import type { Writer } from '../../base/writer.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
@@ -25,6 +25,11 @@ import type { FileInfo } from './file-info.js';
 import { countsRowOf, type FileRow, fileInfo, fileKeys, type VersionRow } from './file-rows.js';
 import { refuseMissingChunks } from './missing-chunks.js';
 import { type AddedVersion, type ExtraTxn, type FoundFile, foundFile, putVersions } from './put-versions.js';
+
+/** Versions added per transaction, each to a different file. Each uses up to four of `kvOperationsCountMax`. */
+const versionsPerTxnCountMax = 32;
+/** Versions in all concurrent transactions. */
+const versionsInFlightCountMax = 512;
 
 export interface VersionAdderDeps {
   readonly store: Pick<BlobStore, 'open' | 'stat' | 'write'>;
@@ -79,7 +84,7 @@ export class VersionAdder {
   /** Creates a file, or a new version if the name exists. Throws `conflict` if one of its blobs was deleted. */
   async add(added: NewVersion): Promise<FileInfo> {
     // Checking the blobs of a large file can be slow, and must not delay a batch.
-    const isLarge = added.manifest.chunkCount > limits.manifestRowsCountMax;
+    const isLarge = added.manifest.chunkCount > protocolLimits.manifestRowsCountMax;
     // These options need the existing file, which a batch does not read.
     const needsFile = added.when !== undefined || added.extra !== undefined || added.skipsIfEqualAfter !== undefined;
     if (isLarge || needsFile) return this.#addAlone(added);
@@ -99,9 +104,9 @@ export class VersionAdder {
     const transactions: Promise<void>[] = [];
     // The new files of one transaction share a counter shard, and each transaction uses a different one.
     let countsRow = this.deps.random.bytes(1)[0]!;
-    for (let at = 0; at < batch.length; at += limits.versionsPerTxnCountMax) {
+    for (let at = 0; at < batch.length; at += versionsPerTxnCountMax) {
       const idStart = toHex(Uint8Array.of(countsRow++));
-      transactions.push(this.#addInOneTxn(batch.slice(at, at + limits.versionsPerTxnCountMax), idStart));
+      transactions.push(this.#addInOneTxn(batch.slice(at, at + versionsPerTxnCountMax), idStart));
     }
     await Promise.all(transactions);
   }
@@ -226,7 +231,7 @@ export class VersionAdder {
 function distinctNames(queue: readonly Waiting[]): Waiting[] {
   const byName = new Map<string, Waiting>();
   for (const waiting of queue) {
-    if (byName.size === limits.versionsInFlightCountMax) break;
+    if (byName.size === versionsInFlightCountMax) break;
     if (!byName.has(waiting.request.name)) byName.set(waiting.request.name, waiting);
   }
   return [...byName.values()];

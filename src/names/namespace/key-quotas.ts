@@ -8,7 +8,9 @@
 import type { BlobSizes, SizedBlob } from '../../base/blob-sizes.js';
 import type { Clock } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
+import { accessLimits } from '../../base/limits/access.js';
+import { gatewayLimits } from '../../base/limits/gateway.js';
+import { taskLimits } from '../../base/limits/task.js';
 import {
   covers,
   type NamespaceQuota,
@@ -22,6 +24,19 @@ import type { ForEachPage, KeyReader, KeyScan } from '../cache-key/key-scan.js';
 import type { Namespaces } from '../cache-key/namespaces.js';
 import type { NameQuotas } from './name-quotas.js';
 import type { NamespaceCatalog } from './namespace-catalog.js';
+
+/** The least that a cache key counts in a quota. */
+const quotaKeyBytesMin = 128;
+/** The share of a quota above which names count as crowding out the cache keys. */
+const quotaCrowdedFraction = 0.9;
+/** After a pass over the cache keys, the next one waits this many times as long as it took. */
+const quotaPassPauseFactor = 2;
+/** A namespace over its quota keeps cache keys for this share of it, so that the next write does not exceed it again. */
+const quotaTrimFraction = 0.9;
+/** The share of a cache that all quotas together can reserve. */
+const quotaReservedFraction = 0.8;
+/** Writes of cache keys whose outputs are being counted. Further ones are left to the next count. */
+const quotaPendingKeysCountMax = 1024;
 
 export interface KeyQuotasDeps {
   readonly catalog: Pick<NamespaceCatalog, 'all'>;
@@ -97,9 +112,9 @@ export class KeyQuotas {
     const quotas = quotasOf(this.deps.catalog.all, nameOfKey(cacheKey));
     if (quotas.length === 0) return;
     // A value may have no lease, so it is reserved before its writer's hold ends. The outputs that it names follow.
-    for (const quota of quotas) this.#shareOf(quota).add([this.#valueOf(cacheKey)], limits.quotaKeyBytesMin);
+    for (const quota of quotas) this.#shareOf(quota).add([this.#valueOf(cacheKey)], quotaKeyBytesMin);
     if (!this.#isPassing) this.#add(cacheKey);
-    else if ((this.#overlapping?.push(cacheKey) ?? 0) > limits.quotaPendingKeysCountMax) this.#overlapping = undefined;
+    else if ((this.#overlapping?.push(cacheKey) ?? 0) > quotaPendingKeysCountMax) this.#overlapping = undefined;
     if (this.#isOld()) this.#request();
   }
 
@@ -151,11 +166,11 @@ export class KeyQuotas {
   }
 
   #isOld(): boolean {
-    return !this.#isPassing && this.deps.clock.monotonic() - this.#passedAt > limits.quotaCountMilliseconds;
+    return !this.#isPassing && this.deps.clock.monotonic() - this.#passedAt > accessLimits.quotaCountMilliseconds;
   }
 
   #add(cacheKey: LiveCacheKey): void {
-    if (this.#pendingCount >= limits.quotaPendingKeysCountMax) {
+    if (this.#pendingCount >= quotaPendingKeysCountMax) {
       this.#request();
       return;
     }
@@ -188,12 +203,12 @@ export class KeyQuotas {
     try {
       await this.#pass(forEachPage, pause);
     } catch (error) {
-      this.#wantedAt = Math.min(this.#wantedAt, clock.monotonic() + limits.taskRetryMilliseconds);
+      this.#wantedAt = Math.min(this.#wantedAt, clock.monotonic() + taskLimits.taskRetryMilliseconds);
       throw error;
     } finally {
       this.#isPassing = false;
       this.#passedAt = clock.monotonic();
-      this.#restedAt = this.#passedAt + limits.quotaPassPauseFactor * (this.#passedAt - start);
+      this.#restedAt = this.#passedAt + quotaPassPauseFactor * (this.#passedAt - start);
       if (this.#overlapping === undefined) this.#request();
       else for (const cacheKey of this.#overlapping) this.#add(cacheKey);
     }
@@ -206,7 +221,7 @@ export class KeyQuotas {
     const isOutermost = (name: string) =>
       !quotas.some(({ namespace }) => namespace !== name && covers(namespace, name));
     const totalBytes = quotas.reduce((sum, each) => sum + (isOutermost(each.namespace) ? each.quotaBytes! : 0), 0);
-    const reservedFraction = Math.min(1, (limits.quotaReservedFraction * cacheBytesMax) / totalBytes);
+    const reservedFraction = Math.min(1, (quotaReservedFraction * cacheBytesMax) / totalBytes);
     const found = this.#byLastUse(await keys.find((key) => quotasOf(all, nameOfKey(key)).length > 0, forEachPage));
     const shares = new Map<string, Share>();
     const failures: unknown[] = [];
@@ -220,14 +235,14 @@ export class KeyQuotas {
         this.#fill(new Share(quotaBytes, isConfigured ? reservedFraction * quotaBytes : 0), own, limit, pause);
       let { share, left } = await fill(bytesMax);
       if (left.length > 0) {
-        ({ share, left } = await fill(limits.quotaTrimFraction * bytesMax));
+        ({ share, left } = await fill(quotaTrimFraction * bytesMax));
         // A failure must not cost any namespace its reservation.
         const trimmed = await this.#trim(namespace, left).catch((error: unknown) => void failures.push(error));
         for (const key of trimmed ?? []) deleted.add(key);
         if (!isConfigured) this.#evicted.delete(namespace);
       }
       const hasLostKeys = left.length > 0 || this.#crowded.includes(namespace);
-      if (isConfigured && hasLostKeys && namedBytes > limits.quotaCrowdedFraction * quotaBytes) crowded.push(namespace);
+      if (isConfigured && hasLostKeys && namedBytes > quotaCrowdedFraction * quotaBytes) crowded.push(namespace);
       shares.set(namespace, share);
     }
     this.#shares = shares;
@@ -272,11 +287,11 @@ export class KeyQuotas {
   /** Adds keys in order until one does not fit, and returns that one and the rest. */
   async #fill(share: Share, keys: readonly LiveCacheKey[], limit: number, pause: () => Promise<void>) {
     const left: LiveCacheKey[] = [];
-    for (let at = 0; at < keys.length; at += limits.namespaceReadsCountMax) {
+    for (let at = 0; at < keys.length; at += gatewayLimits.namespaceReadsCountMax) {
       await pause();
-      const some = keys.slice(at, at + limits.namespaceReadsCountMax);
+      const some = keys.slice(at, at + gatewayLimits.namespaceReadsCountMax);
       for (const [index, blobs] of (await Promise.all(some.map((key) => this.#blobsOf(key)))).entries()) {
-        if (share.add(blobs, limits.quotaKeyBytesMin, limit)) continue;
+        if (share.add(blobs, quotaKeyBytesMin, limit)) continue;
         // A key that could never fit must not take all older ones with it.
         if (blobs.reduce((sum, { size }) => sum + size, 0) > limit) left.push(some[index]!);
         else return { share, left: left.concat(keys.slice(at + index)) };

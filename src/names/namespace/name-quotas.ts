@@ -4,10 +4,15 @@
 
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { accessLimits } from '../../base/limits/access.js';
 import { covers, type NamespaceQuota, type QuotaReservation, quotasOf, type WriteRules } from '../../base/namespace.js';
 import { formatBytes } from '../../base/quantities.js';
 import type { NamespaceCatalog } from './namespace-catalog.js';
+
+/** Namespaces whose bytes a server remembers, apart from those with writes in flight. A quota with `*` has many. */
+const quotaTalliesCountMax = 10_000;
+/** After a count, the next one waits this many times as long as it took. */
+const quotaCountPauseFactor = 4;
 
 export interface NameQuotasDeps {
   readonly catalog: Pick<NamespaceCatalog, 'all' | 'isWriteOnce'>;
@@ -85,7 +90,7 @@ export class NameQuotas implements WriteRules {
         const age = this.deps.clock.monotonic() - tally.countedAt;
         if (!Number.isFinite(age) || isOver(quota, index)) await this.#recount(quota.namespace, tally);
         // The next write retries a count that fails.
-        else if (age > limits.quotaCountMilliseconds) this.#recount(quota.namespace, tally)?.catch(() => {});
+        else if (age > accessLimits.quotaCountMilliseconds) this.#recount(quota.namespace, tally)?.catch(() => {});
       }
       const index = quotas.findLastIndex(isOver);
       if (index >= 0) {
@@ -136,7 +141,7 @@ export class NameQuotas implements WriteRules {
         tally.countedBytes = bytes;
         tally.bytes = bytes + tally.writtenBytes - writtenBytes;
         tally.countedAt = clock.monotonic();
-        tally.pausedUntil = tally.countedAt + limits.quotaCountPauseFactor * (tally.countedAt - start);
+        tally.pausedUntil = tally.countedAt + quotaCountPauseFactor * (tally.countedAt - start);
       })
       .finally(() => {
         tally.counting = undefined;
@@ -149,7 +154,7 @@ export class NameQuotas implements WriteRules {
     const tally = this.#tallies.get(namespace) ?? new Tally();
     this.#tallies.delete(namespace);
     for (const [other, { pendingBytes, counting }] of this.#tallies) {
-      if (this.#tallies.size < limits.quotaTalliesCountMax) break;
+      if (this.#tallies.size < quotaTalliesCountMax) break;
       if (pendingBytes === 0 && counting === undefined) this.#tallies.delete(other);
     }
     this.#tallies.set(namespace, tally);

@@ -3,7 +3,6 @@
 
 import { resultWithin } from '../../base/async/result-within.js';
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import { prefixRange } from '../../meta/keys.js';
@@ -11,6 +10,10 @@ import type { KvStore } from '../../meta/kv.js';
 import { rowsIn } from '../../meta/within-ranges.js';
 import { decodeFileRow, fileKeys } from '../file/file-rows.js';
 import { decodeVersion, treeNameKeys } from '../tree/tree-name-rows.js';
+
+/** How long a response waits for a new count of the named bytes, and the share of the time in which counts run. */
+const nameCountWaitMillisecondsMax = 500;
+export const nameCountTimeFractionMax = 0.02;
 
 export interface NamedTotalDeps {
   readonly kv: Pick<KvStore, 'range'>;
@@ -35,9 +38,7 @@ export class NamedTotal {
     const { clock } = this.deps;
     if (clock.monotonic() >= this.#dueAt) {
       this.#dueAt = Number.POSITIVE_INFINITY;
-      this.#waiting = this.#task.hurry(() =>
-        resultWithin(clock, limits.nameCountWaitMillisecondsMax, this.#task.runNow()),
-      );
+      this.#waiting = this.#task.hurry(() => resultWithin(clock, nameCountWaitMillisecondsMax, this.#task.runNow()));
     }
     await this.#waiting;
     return this.#bytes;
@@ -60,6 +61,6 @@ export class NamedTotal {
     };
     const ofFiles = await sum(fileKeys.byName(''), (row) => decodeFileRow(row).bytes);
     this.#bytes = ofFiles + (await sum(treeNameKeys.allVersions(), (row) => decodeVersion(row).fileBytes));
-    this.#dueAt = startedAt + (clock.monotonic() - startedAt) / limits.nameCountTimeFractionMax;
+    this.#dueAt = startedAt + (clock.monotonic() - startedAt) / nameCountTimeFractionMax;
   }
 }

@@ -4,7 +4,6 @@ import { Type } from '@sinclair/typebox';
 import { Value } from '@sinclair/typebox/value';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { checkNamespace, covers, isWriteOnceIn, type NamespaceSettings } from '../../base/namespace.js';
 import type { Random } from '../../base/random.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
@@ -12,6 +11,9 @@ import type { FollowedRows } from '../../meta/followed-rows.js';
 import { prefixRange, textKey, unchanged } from '../../meta/keys.js';
 import type { KeyValue, KvStore, Operation } from '../../meta/kv.js';
 import { rowsIn } from '../../meta/within-ranges.js';
+
+/** Namespaces that have settings. Every server keeps them in memory. */
+const configuredNamespacesCountMax = 1000;
 
 export const namespacesPrefix = 'namespace/settings/';
 
@@ -71,7 +73,7 @@ export class NamespaceCatalog {
       const { namespace, ...row } = settings;
       const isEmpty = Object.values(row).every((value) => value === undefined);
       if (item === undefined && isEmpty) return settings;
-      if (item === undefined && this.#all.length >= limits.configuredNamespacesCountMax) {
+      if (item === undefined && this.#all.length >= configuredNamespacesCountMax) {
         throw new CairnError('no_space', `the limit of ${this.#all.length} namespaces with settings is reached`);
       }
       const operation: Operation = isEmpty

@@ -4,7 +4,7 @@
 import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, formatHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { decodeManifestNode } from '../../format/chunk/manifest-node.js';
 import { decodeNode } from '../../format/tree/tree-node.js';
 
@@ -16,7 +16,7 @@ export async function pinnedKind(store: Pick<BlobStore, 'open'>, hash: BlobHash)
   if (handle === undefined) throw new CairnError('not_found', `blob ${formatHash(hash)} not found`);
   try {
     const { size } = handle.digest;
-    if (size > Math.max(limits.treeNodeBytesMax, limits.manifestNodeBytesMax)) return 'blob';
+    if (size > Math.max(protocolLimits.treeNodeBytesMax, protocolLimits.manifestNodeBytesMax)) return 'blob';
     const bytes = await handle.read({ start: 0, end: size });
     if (isDecoded(() => decodeNode(bytes))) return 'tree';
     return isDecoded(() => decodeManifestNode(bytes)) ? 'file' : 'blob';

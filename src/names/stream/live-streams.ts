@@ -4,7 +4,7 @@
 import { setMaxListeners } from 'node:events';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { streamLimits } from '../../base/limits/stream.js';
 import type { Within } from '../../base/namespace.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
@@ -26,6 +26,11 @@ import { checkRecord, type StreamRecord } from './stream-record.js';
 import type { StreamRow, StreamTail } from './stream-rows.js';
 import { type KnownTail, StreamTails } from './stream-tails.js';
 import { StreamWriter } from './stream-writer.js';
+
+/** Interval of the scan for ended streams that have no blob yet, and for deleted streams that still have pieces. */
+const streamSweepMilliseconds = 30_000;
+/** Delay before retrying to store an ended stream as a blob after running out of space. */
+export const streamNoSpaceRetryMilliseconds = 600_000;
 
 export interface LiveStreamsDeps extends StreamCatalogDeps, Omit<AppendDeps, 'pieces'>, Pick<SettleDeps, 'diskSpace'> {
   /** The rows under `streamKeys.tailsPrefix`. Closed with the streams. */
@@ -69,8 +74,8 @@ export class LiveStreams {
   constructor(private readonly deps: LiveStreamsDeps) {
     this.#sweeps = deps.tasks.add({
       name: 'stream-merge',
-      intervalMilliseconds: limits.streamSweepMilliseconds,
-      retryMilliseconds: limits.streamSweepMilliseconds,
+      intervalMilliseconds: streamSweepMilliseconds,
+      retryMilliseconds: streamSweepMilliseconds,
       backlog: () => this.#settling.size + this.#stuck.size,
       run: () => this.#sweep(),
     });
@@ -118,8 +123,8 @@ export class LiveStreams {
   ): Promise<StreamTail> {
     for (const record of records) checkRecord(record);
     const bytes = records.reduce((sum, record) => sum + record.bytes.length, 0);
-    if (records.length > limits.pieceRecordsCountMax || bytes > limits.pieceBytesMax) {
-      const most = `${limits.pieceRecordsCountMax} records, and ${limits.pieceBytesMax} bytes`;
+    if (records.length > streamLimits.pieceRecordsCountMax || bytes > streamLimits.pieceBytesMax) {
+      const most = `${streamLimits.pieceRecordsCountMax} records, and ${streamLimits.pieceBytesMax} bytes`;
       throw new CairnError('too_large', `one call can append at most ${most}`);
     }
     const { tail } = await untilCommitted(this.deps, async (): Promise<KnownTail | undefined> => {
@@ -275,7 +280,7 @@ export class LiveStreams {
     for (const { id, state, nodeId: last } of this.#tails.all()) {
       if (state === 'live' || (last !== nodeId && !standsInFor(last))) continue;
       const since = this.#stuck.get(id)?.since;
-      if (since === undefined || clock.now() - since >= limits.streamNoSpaceRetryMilliseconds) this.#settle(id);
+      if (since === undefined || clock.now() - since >= streamNoSpaceRetryMilliseconds) this.#settle(id);
     }
   }
 

@@ -2,7 +2,10 @@
 // sixteen pieces of one level at its end are merged, as part of an append, into one piece of the next level, up to a
 // size limit. Each byte is thus rewritten only a few times, and few pieces stay small.
 
-import { limits } from '../../base/limits.js';
+import { streamLimits } from '../../base/limits/stream.js';
+
+/** This many consecutive small pieces are merged into one. */
+const joinedPiecesCount = 16;
 
 /** Consecutive pieces of one level. */
 export interface Run {
@@ -26,13 +29,14 @@ export function joinRuns(runs: readonly Run[], end: number, newEnd: number, reco
   for (let level = 0; ; level++) {
     const run = after[level] ?? { start, pieces: 0, records: 0 };
     const pieces = run.pieces + 1;
-    if (pieces < limits.joinedPiecesCount) {
+    if (pieces < joinedPiecesCount) {
       after[level] = { start: run.start, pieces, records: run.records + joined };
       return { start, runs: after };
     }
     joined += run.records;
     // The merged piece would be too large. Leave this run and all earlier ones as they are for good.
-    if (newEnd - run.start > limits.pieceBytesMax || joined > limits.pieceRecordsCountMax) return { start, runs: [] };
+    if (newEnd - run.start > streamLimits.pieceBytesMax || joined > streamLimits.pieceRecordsCountMax)
+      return { start, runs: [] };
     start = run.start;
     after[level] = { start: newEnd, pieces: 0, records: 0 };
   }

@@ -2,8 +2,12 @@
 // that a stalled reader pins one block rather than a whole piece.
 
 import { concatBytes } from '../../base/bytes.js';
-import { limits } from '../../base/limits.js';
+import { streamLimits } from '../../base/limits/stream.js';
+import { mib } from '../../base/units.js';
 import type { StreamPiece } from './stream-rows.js';
+
+/** Size of the cache of the newest pieces of all streams, which most readers want. */
+export const recentPiecesBytesMax = 64 * mib;
 
 interface RecentPiece extends StreamPiece {
   readonly id: string;
@@ -12,7 +16,7 @@ interface RecentPiece extends StreamPiece {
   readonly memory: number;
 }
 
-const blockBytes = limits.followedBytesMax;
+const blockBytes = streamLimits.followedBytesMax;
 
 export class RecentPieces {
   /** The pieces of each stream, sorted by offset and not overlapping. */
@@ -25,14 +29,14 @@ export class RecentPieces {
   add(id: string, piece: StreamPiece, bytes: Uint8Array): void {
     const pieces = this.#ofStream.get(id) ?? [];
     if (piece.start < (pieces.at(-1)?.end ?? 0)) return;
-    const memory = bytes.length + (1 + piece.marks.length) * limits.streamRecordHeadBytes;
+    const memory = bytes.length + (1 + piece.marks.length) * streamLimits.streamRecordHeadBytes;
     const recent = { ...piece, id, blocks: blocksOf(bytes), memory };
     this.#ofStream.set(id, pieces);
     pieces.push(recent);
     this.#all.add(recent);
     this.#memory += memory;
     for (const oldest of this.#all) {
-      if (this.#memory <= limits.recentPiecesBytesMax) break;
+      if (this.#memory <= recentPiecesBytesMax) break;
       this.#drop(oldest);
     }
   }

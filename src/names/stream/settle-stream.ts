@@ -3,7 +3,7 @@
 
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import type { DiskSpace } from '../../base/node/disk-space.js';
 import { prefixRange, unchanged } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
@@ -79,7 +79,7 @@ async function joinPieces(deps: SettleDeps, known: KnownTail, signal: AbortSigna
 /** Fails early instead of filling the disk. The pieces remain readable. */
 async function checkFreeSpace({ diskSpace }: SettleDeps, { key, end }: StreamTail): Promise<void> {
   const name = JSON.stringify(key);
-  if (end > limits.blobBytesMax) {
+  if (end > protocolLimits.blobBytesMax) {
     throw new CairnError(
       'too_large',
       `cannot merge stream ${name} into one blob: ${end} bytes exceed the maximum blob size`,

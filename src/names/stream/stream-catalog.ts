@@ -2,7 +2,6 @@
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { rowCost, type Within, type WriteRules } from '../../base/namespace.js';
 import { type Random, uniqueName } from '../../base/random.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
@@ -21,6 +20,11 @@ import {
   streamKeys,
 } from './stream-rows.js';
 import { type KnownTail, tailUnchanged } from './stream-tails.js';
+
+/** Longest stream key, in UTF-8. */
+const streamKeyBytesMax = 1024;
+/** Longest name by which a publisher identifies itself. */
+const publisherNameBytesMax = 64;
 
 export interface StreamCatalogDeps {
   readonly kv: KvStore;
@@ -70,8 +74,8 @@ export class StreamCatalog {
   /** Like `open`, but also fences off the previous publisher. */
   takeOver(key: string, options: PublishOptions): Promise<KnownTail> {
     const { id, publisher } = options;
-    if (publisher !== undefined && Buffer.byteLength(publisher) > limits.publisherNameBytesMax) {
-      const most = limits.publisherNameBytesMax;
+    if (publisher !== undefined && Buffer.byteLength(publisher) > publisherNameBytesMax) {
+      const most = publisherNameBytesMax;
       throw new CairnError('invalid_argument', `publisher name must be at most ${most} bytes`);
     }
     return this.#open(key, options, (known) => {
@@ -227,11 +231,8 @@ function checkStreamKey(key: string): void {
   if (key === '' || /[\p{Cc}\p{Cs}]/u.test(key)) {
     throw new CairnError('invalid_argument', 'stream key must be non-empty text without control characters');
   }
-  if (bytes <= limits.streamKeyBytesMax) return;
-  throw new CairnError(
-    'invalid_argument',
-    `stream key must be at most ${limits.streamKeyBytesMax} bytes, got ${bytes}`,
-  );
+  if (bytes <= streamKeyBytesMax) return;
+  throw new CairnError('invalid_argument', `stream key must be at most ${streamKeyBytesMax} bytes, got ${bytes}`);
 }
 
 function checkContentType(contentType: string): void {

@@ -6,12 +6,16 @@ import type { BlobHandle, BlobStore } from '../../base/blob-store.js';
 import { concatBytes } from '../../base/bytes.js';
 import { type BlobHash, formatHash, hashesEqual } from '../../base/digest.js';
 import { damagedContent, lostContent } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
+import { mib } from '../../base/units.js';
 import { nextKey, prefixRange } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
 import { RecentPieces } from './recent-pieces.js';
 import { marksAfter } from './stream-record.js';
 import { decodePiece, type StreamPiece, streamKeys } from './stream-rows.js';
+
+/** A reader within this many bytes of a stream's end shares the pieces that it loads with other readers. */
+const sharedPieceBytesMax = 4 * mib;
 
 export interface StreamPiecesDeps {
   readonly store: Pick<BlobStore, 'open'>;
@@ -34,7 +38,7 @@ export class StreamPieces {
   async find(id: string, offset: number, end: number): Promise<StreamPiece> {
     const recent = this.#recent.find(id, offset);
     if (recent !== undefined) return recent;
-    if (end - offset > limits.sharedPieceBytesMax) return this.stored(id, offset, true);
+    if (end - offset > sharedPieceBytesMax) return this.stored(id, offset, true);
     return this.#loading.run(`${id}/${offset}`, () => this.#load(id, offset));
   }
 
@@ -92,8 +96,8 @@ export class PieceSource {
     if (recent !== undefined) return recent;
     const { handle, blobStart } = await this.#open(piece, start);
     const read: Uint8Array[] = [];
-    for (let at = start; at < end; at += limits.readBytesMax) {
-      const range = { start: at - blobStart, end: Math.min(at + limits.readBytesMax, end) - blobStart };
+    for (let at = start; at < end; at += storeLimits.readBytesMax) {
+      const range = { start: at - blobStart, end: Math.min(at + storeLimits.readBytesMax, end) - blobStart };
       read.push(await handle.read(range));
     }
     return concatBytes(read);

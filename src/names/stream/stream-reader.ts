@@ -3,7 +3,7 @@
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { streamLimits } from '../../base/limits/stream.js';
 import { PieceSource, type StreamPieces } from './stream-pieces.js';
 import { marksAfter, type RecordMark, type StreamRecord } from './stream-record.js';
 import type { StreamPiece, StreamRow } from './stream-rows.js';
@@ -51,7 +51,7 @@ export class StreamReader {
     const piece = await this.#ahead();
     if (piece === undefined) return undefined;
     const { end = piece.end } = this.#range;
-    return this.#read(piece, Math.min(limits.followedBytesMax, piece.end - this.#at, end - this.#at));
+    return this.#read(piece, Math.min(streamLimits.followedBytesMax, piece.end - this.#at, end - this.#at));
   }
 
   /** Waits for at least one record. Returns undefined at the end. */
@@ -59,7 +59,7 @@ export class StreamReader {
     const piece = await this.#ahead();
     if (piece === undefined) return undefined;
     const { end = piece.end } = this.#range;
-    const most = Math.min(limits.followedBytesMax, end - this.#at);
+    const most = Math.min(streamLimits.followedBytesMax, end - this.#at);
     const marks: RecordMark[] = [];
     let length = 0;
     for (const mark of marksAfter(piece.marks, this.#at - piece.start)) {

@@ -1,7 +1,10 @@
 // Stream records, and their descriptions without the payload.
 
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { mib } from '../../base/units.js';
+
+/** Largest record. A response with one record and its position still fits `responseBytesMax`. */
+const streamRecordBytesMax = 3 * mib - 128;
 
 export interface StreamRecord {
   /** Marks data that a reader needs before any other, such as a video header. */
@@ -40,8 +43,8 @@ export function marksAfter(marks: readonly RecordMark[], bytes: number): readonl
 /** Throws `invalid_argument` or `too_large` for an invalid record. */
 export function checkRecord({ timestamp, bytes: { length } }: StreamRecord): void {
   if (length === 0) throw new CairnError('invalid_argument', 'a record must not be empty');
-  if (length > limits.streamRecordBytesMax) {
-    throw new CairnError('too_large', `a record must be at most ${limits.streamRecordBytesMax} bytes, got ${length}`);
+  if (length > streamRecordBytesMax) {
+    throw new CairnError('too_large', `a record must be at most ${streamRecordBytesMax} bytes, got ${length}`);
   }
   // Half the safe integer range, so that differences between timestamps are exact too.
   if (Number.isInteger(timestamp) && Math.abs(timestamp) < 2 ** 52) return;

@@ -2,13 +2,17 @@
 // next piece, which is stored while the previous one is committed. Once another client writes to the stream or stops
 // it, the writer fails and appends nothing more.
 
-import { limits } from '../../base/limits.js';
+import { streamLimits } from '../../base/limits/stream.js';
 import type { WriteRules } from '../../base/namespace.js';
+import { mib } from '../../base/units.js';
 import { type AppendDeps, type StoredRecords, storeRecords } from './append-records.js';
 import { takenOver } from './stream-catalog.js';
 import { checkRecord, type StreamRecord } from './stream-record.js';
 import type { StreamTail } from './stream-rows.js';
 import type { KnownTail } from './stream-tails.js';
+
+/** Backpressure: the server stops reading from a publisher that has this many bytes waiting to be stored. */
+const publishedBytesWaitingMax = 4 * mib;
 
 export interface StreamWriterDeps extends AppendDeps {
   /** Aborts with a `CairnError` when this server stops, so that the publisher resumes on another. */
@@ -68,7 +72,7 @@ export class StreamWriter {
     for (const record of records) this.#waitingBytes += memoryOf(record);
     this.#waiting.push(...records);
     this.#awaken();
-    await this.#until(() => this.#waitingBytes < limits.publishedBytesWaitingMax || this.#isOver);
+    await this.#until(() => this.#waitingBytes < publishedBytesWaitingMax || this.#isOver);
   }
 
   /** Commits the queued records, yielding the stream's size after each piece. Throws `conflict` after a takeover. */
@@ -127,7 +131,7 @@ export class StreamWriter {
     let count = 0;
     for (const record of this.#waiting) {
       bytes += record.bytes.length;
-      if (count === limits.pieceRecordsCountMax || bytes > limits.pieceBytesMax) break;
+      if (count === streamLimits.pieceRecordsCountMax || bytes > streamLimits.pieceBytesMax) break;
       count += 1;
     }
     const records = this.#waiting.splice(0, count);
@@ -148,5 +152,5 @@ export class StreamWriter {
 }
 
 function memoryOf({ bytes }: StreamRecord): number {
-  return bytes.length + limits.streamRecordHeadBytes;
+  return bytes.length + streamLimits.streamRecordHeadBytes;
 }

@@ -13,7 +13,8 @@ import {
   type PruneVersionsOptions,
   versionsToPrune,
 } from '../../base/keep-rule.js';
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { overwriteRefusal, rowCost, type Within, type WriteRules } from '../../base/namespace.js';
 import type { Random } from '../../base/random.js';
 import { coversOmissions, mergeOmissions, omissionsFit } from '../../base/tree-omissions.js';
@@ -78,7 +79,7 @@ export class TreeNames {
     checkTreeName(added.name);
     checkHost(added.host);
     if (added.omissions !== undefined && !omissionsFit(added.omissions)) {
-      const message = `the exclude patterns and omitted paths must be at most ${limits.treeOmissionsBytesMax} bytes`;
+      const message = `the exclude patterns and omitted paths must be at most ${protocolLimits.treeOmissionsBytesMax} bytes`;
       throw new CairnError('invalid_argument', message);
     }
     return this.deps.retention.commitRoot(checkBlobs, (writer) => this.#set(added, writer));
@@ -221,8 +222,8 @@ export class TreeNames {
     const { kv } = this.deps;
     // If one transaction cannot delete all versions, start with the oldest, so that an interruption keeps the newest.
     let from = 1;
-    for (; last - from >= limits.kvDeletedCountMax; from += limits.kvDeletedCountMax) {
-      const range = rangeOfVersions(name, from, from + limits.kvDeletedCountMax - 1);
+    for (; last - from >= metadataLimits.kvDeletedCountMax; from += metadataLimits.kvDeletedCountMax) {
+      const range = rangeOfVersions(name, from, from + metadataLimits.kvDeletedCountMax - 1);
       const trees = await this.#treesIn(range);
       await kv.txn({ success: [{ kind: 'delete', range }] });
       this.#release(trees);

@@ -4,9 +4,12 @@
 import { formatTime, parseTime } from '../../base/clock.js';
 import { isHashText } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { prefixRange, textKey } from '../../meta/keys.js';
 import type { KeyRange } from '../../meta/kv.js';
+
+/** Longest tree name, and longest name of its source host, in UTF-8. */
+const namedTreeNameBytesMax = 255;
+const namedTreeHostBytesMax = 255;
 
 export interface TreeReference {
   readonly name: string;
@@ -48,7 +51,7 @@ export function checkName(kind: 'tree' | 'pin', name: string): void {
   if (name.includes('/') && name.split('/').some((segment) => ['', '.', '..'].includes(segment))) {
     throw refusal(`${what} must not have an empty, "." or ".." segment, got ${JSON.stringify(name)}`);
   }
-  refuseUnprintable(name, what, limits.namedTreeNameBytesMax);
+  refuseUnprintable(name, what, namedTreeNameBytesMax);
 }
 
 /**
@@ -66,7 +69,7 @@ export function segmentRanges(prefix: string, namespace: string): KeyRange[] {
 
 /** Throws `invalid_argument` for an invalid host name. Clients may leave it empty. */
 export function checkHost(host: string): void {
-  refuseUnprintable(host, 'host name', limits.namedTreeHostBytesMax);
+  refuseUnprintable(host, 'host name', namedTreeHostBytesMax);
 }
 
 /** Rejects characters that are invisible, or unsafe in a terminal or a header. */

@@ -1,7 +1,7 @@
 // The backend of servers that share a bucket. The local disk holds only caches.
 
 import { BatchingStore } from '../../base/batching-store.js';
-import { limits } from '../../base/limits.js';
+import { bucketLimits } from '../../base/limits/bucket.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import { dropStaleLocally } from '../../names/cache-key/stale-key-records.js';
 import type { SavingsBackend } from '../../savings/savings-backend.js';
@@ -13,6 +13,11 @@ import { bucketInventoryCheck, indexLoadCheck, sortedRunsCheck } from '../health
 import { type Backend, type BackendDeps, keyRecordsOf, type Scrubbing } from './backend.js';
 import { bucketDirectory } from './data-directory.js';
 import type { OpenedBucket } from './open-bucket.js';
+
+/** The free space reported for a bucket, whose real capacity is unknown. */
+const bucketCapacityBytes = 2 ** 50;
+/** Blobs that a pass compresses in memory for one commit. */
+const bucketCompressionsCountMax = 256;
 
 export function bucketBackend(deps: BackendDeps, { store, knownMetadata }: OpenedBucket): Backend {
   const { config, serving } = deps;
@@ -53,7 +58,7 @@ export function bucketBackend(deps: BackendDeps, { store, knownMetadata }: Opene
     label: () => 'bucket',
     hasPeers: () => engineOf(config).isShared,
     mayHaveSession: isStateless(config) ? (nodeId) => store.mayHaveSession(nodeId) : undefined,
-    freeBytes: async () => limits.bucketCapacityBytes,
+    freeBytes: async () => bucketCapacityBytes,
     outboards: { directory: bucketDirectory(config.data), local: undefined },
     openScrubber: async () => ({ scrubber: onDemandScrubber(store), damaged: store }),
   };
@@ -68,8 +73,8 @@ export function bucketSavings(store: BucketStore): SavingsBackend {
     obstacle: () => encodings.obstacle,
     untilVerified: () => store.untilCurrent(),
     compressionBatch: {
-      countMax: limits.bucketCompressionsCountMax,
-      blobBytesMax: limits.bucketCompressedInMemoryBytesMax,
+      countMax: bucketCompressionsCountMax,
+      blobBytesMax: bucketLimits.bucketCompressedInMemoryBytesMax,
     },
     writerStatus: (writer) => (encodings.isPeer(writer) ? 'peer' : 'own'),
     worksInBackground: () => encodings.isCoordinator && store.isCurrent,

@@ -4,7 +4,8 @@ import { existsSync } from 'node:fs';
 import { access, constants } from 'node:fs/promises';
 import { join } from 'node:path';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
+import { mib } from '../../base/units.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import { nodeFileSystem, privateFileSystem } from '../../lib/log/node-file-system.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
@@ -15,6 +16,9 @@ import { levelIndexHome } from '../../store/cas/rows/level-index.js';
 import { readReachedRevision } from '../../store/trust/metadata-progress.js';
 import type { ServerConfig } from '../config/config.js';
 import type { Runtime } from '../config/runtime.js';
+
+/** A log segment is sealed when it reaches this size. */
+export const segmentBytesTarget = 256 * mib;
 
 export interface DataDirectoryDeps
   extends Runtime,
@@ -72,8 +76,8 @@ export function openDataDirectory({ config, logger, adaptIndex, fs, ...deps }: D
     }),
     durability: config.durability,
     indexMemoryBytes: config.indexMemoryBytes,
-    tableSaveChangesMin: limits.tableSaveChangesMin,
-    segmentBytesTarget: limits.segmentBytesTarget,
+    tableSaveChangesMin: storeLimits.tableSaveChangesMin,
+    segmentBytesTarget,
     maintenanceIntervalMilliseconds: config.maintenanceIntervalMilliseconds,
     report: (level, message, details) => logger[level](details, message),
   });

@@ -9,7 +9,7 @@ import { resultWithin } from '../../base/async/result-within.js';
 import { decodeText } from '../../base/decode-text.js';
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { bucketLimits } from '../../base/limits/bucket.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import { systemCode } from '../../base/node/system-error.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
@@ -33,6 +33,9 @@ import { bucketDirectory, hasLog } from './data-directory.js';
 import { type OpenedMetadata, openMetadata } from './open-metadata.js';
 import type { OpenStoresDeps } from './open-stores.js';
 import type { Rollback } from './rollback.js';
+
+/** At shutdown the bucket gets this much longer, so that a database that is down cannot prevent the last objects. */
+export const shutdownBucketMilliseconds = 2000;
 
 export interface OpenBucketDeps extends Omit<OpenStoresDeps, 'quota'> {
   readonly bucket: BucketConfig;
@@ -69,7 +72,7 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
     let cancelDisconnect = () => {};
     closers.add(() => cancelDisconnect());
     shutdownDeadline?.addEventListener('abort', () => {
-      cancelDisconnect = clock.after(limits.shutdownBucketMilliseconds, () => void objects.close());
+      cancelDisconnect = clock.after(shutdownBucketMilliseconds, () => void objects.close());
     });
     await refuseBackups(objects);
     if (await hasLog(data)) {
@@ -133,9 +136,11 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
     deps.monitor?.add(check);
     const knownMetadata = knownMetadataObject(objects, clock);
     const rolledBack = metadata.rolledBack?.then(async (rollback) => {
-      await resultWithin(clock, limits.bucketTimeoutMilliseconds, recordRollback(rollback, store, knownMetadata)).catch(
-        (err: unknown) => logger.warn({ err }, 'recording the loss in the bucket failed'),
-      );
+      await resultWithin(
+        clock,
+        bucketLimits.bucketTimeoutMilliseconds,
+        recordRollback(rollback, store, knownMetadata),
+      ).catch((err: unknown) => logger.warn({ err }, 'recording the loss in the bucket failed'));
       return rollback;
     });
     return {

@@ -1,6 +1,6 @@
 // Sets up what makes the server a cache: leases, and LRU eviction.
 
-import { limits } from '../../base/limits.js';
+import { gcLimits } from '../../base/limits/gc.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import type { DiskEviction } from '../../base/quota.js';
 import type { BlobUse } from '../../store/bucket/delete/blob-use.js';
@@ -13,6 +13,11 @@ import { Leases, type SharedLeases, shareLeases, type Unrecord } from '../../sto
 import { idleLeasesFile, readLeases, saveLeases } from '../../store/gc/leases-file.js';
 import { engineOf, type ServerConfig } from '../config/config.js';
 import type { MainRuntime } from '../config/runtime.js';
+
+/** The table of uses has a chain, of 4 bytes, for this much of a cache's size limit. */
+const cacheBytesPerUseChain = 1024;
+/** The leases of read-only callers cover at most this share of a cache's size. */
+const readerLeasesDivisor = 4;
 
 export interface Cache {
   readonly evictor: Evictor;
@@ -44,11 +49,11 @@ export function openCache({ config, logger, clock, random, tasks }: CacheDeps): 
   const { isShared } = engineOf(config);
   if (cache === undefined) return undefined;
   const { keepSeconds, bytesMax, whenFull } = cache;
-  if (bytesMax < limits.plausibleCacheBytesMin) {
+  if (bytesMax < gcLimits.plausibleCacheBytesMin) {
     logger.warn(`--cache or --max-size is only ${bytesMax} bytes: add a unit, as in 200GiB`);
   }
   // Readers can hold twice their budget: what they may lease immediately, and what they earn within one period.
-  const budgetBytes = bytesMax / limits.readerLeasesDivisor / 2 / (isShared ? usualReplicasCount : 1);
+  const budgetBytes = bytesMax / readerLeasesDivisor / 2 / (isShared ? usualReplicasCount : 1);
   // The leases that a tier reports are its upstream's.
   const readerBytes = config.upstream === undefined ? budgetBytes : 0;
   const shared = shareLeases(keepSeconds, chainsCountFor(bytesMax), {
@@ -108,6 +113,6 @@ export function openCache({ config, logger, clock, random, tasks }: CacheDeps): 
 }
 
 function chainsCountFor(bytesMax: number): number {
-  const wanted = 2 ** Math.ceil(Math.log2(bytesMax / limits.cacheBytesPerUseChain));
-  return Math.min(limits.useChainsCountMax, Math.max(limits.useChainsCountMin, wanted));
+  const wanted = 2 ** Math.ceil(Math.log2(bytesMax / cacheBytesPerUseChain));
+  return Math.min(gcLimits.useChainsCountMax, Math.max(gcLimits.useChainsCountMin, wanted));
 }

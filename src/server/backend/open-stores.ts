@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { refuseUnfinishedRestore } from '../../backup/unfinished-restore.js';
 import { closingOnFailure } from '../../base/async/closers.js';
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { commandName } from '../../base/node/command-name.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import type { Quota } from '../../base/quota.js';
@@ -93,7 +93,7 @@ export async function openStores(deps: OpenStoresDeps): Promise<OpenedStores> {
       'the disk is full: starting without the index, which will be rebuilt when there is free space',
     );
     // Until there is enough space for the index, the remaining space is kept for deletions.
-    const hasSpace = async () => (await diskSpaceOf(deps.config.data)).freeBytes >= limits.levelOpeningBytes;
+    const hasSpace = async () => (await diskSpaceOf(deps.config.data)).freeBytes >= storeLimits.levelOpeningBytes;
     return open(deps, (home) => lateIndexHome(home, async () => isOpen && hasSpace()));
   });
   isOpen = true;

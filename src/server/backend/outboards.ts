@@ -2,7 +2,6 @@
 
 import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
 import { nodeFileSystem as fs } from '../../lib/log/node-file-system.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
 import { outboardPath } from '../../store/cas/outboards/outboard-paths.js';
@@ -10,6 +9,9 @@ import { OutboardScanner } from '../../store/cas/outboards/outboard-scanner.js';
 import { OutboardSweeper } from '../../store/cas/outboards/outboard-sweeper.js';
 import { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { MainRuntime } from '../config/runtime.js';
+
+/** Pause between the sweeps of outboard files. */
+const outboardSweepMilliseconds = 5 * 60_000;
 
 export interface OutboardsLocation {
   /** The directory that contains `outboards/` and `temp/`. */
@@ -38,7 +40,7 @@ export function openOutboards(
   const sweeper = new OutboardSweeper({ fs, directory, blobs, isLocal });
   const sweeps = tasks.add({
     name: 'outboard-sweep',
-    intervalMilliseconds: limits.outboardSweepMilliseconds,
+    intervalMilliseconds: outboardSweepMilliseconds,
     run: (task) => sweeper.sweep(task),
   });
   sweeps.wake();

@@ -1,6 +1,5 @@
 // Runs the placement controller on this node's view of the cluster. It acts only while this node is the coordinator.
 
-import { limits } from '../../base/limits.js';
 import type { ClusterMember } from '../../cluster/cluster-member.js';
 import { settingsIn } from '../../cluster/settings.js';
 import type { KvStore } from '../../meta/kv.js';
@@ -14,6 +13,11 @@ import type { ReplicaRebalancing } from '../../store/replicated/repair/replica-r
 import type { ServerConfig } from '../config/config.js';
 import type { MainRuntime } from '../config/runtime.js';
 import type { NodeView } from './follow-nodes.js';
+
+/** Partitions queued for backfill on one node, so that it never idles waiting for a placement update. */
+const backfillsAssignedCountMax = 24;
+/** How long a new cluster's first placement waits for all initial members. */
+const bootstrapMillisecondsMax = 10_000;
 
 export interface PlacementControlDeps extends Pick<MainRuntime, 'clock' | 'tasks'> {
   readonly config: Pick<ServerConfig, 'raft'>;
@@ -30,7 +34,7 @@ export function placementControl(deps: PlacementControlDeps, map: FollowedMap, r
   const awaitsInitialMembers = () =>
     rows.get(placementKey) === undefined &&
     nodes.list().length < config.raft.initialMembers.length &&
-    clock.monotonic() - openedAt < limits.bootstrapMillisecondsMax;
+    clock.monotonic() - openedAt < bootstrapMillisecondsMax;
 
   let controller: PlacementController | undefined;
   const stateFor = (term: number | undefined): PlacementState | undefined => {
@@ -78,6 +82,6 @@ export function placementTargetOf(
     nodes: candidates,
     replicationFactor: settings.replicas,
     isStale: (nodeId, partition) => map.isStale(nodeId, partition),
-    backfillsPerNodeMax: limits.backfillsAssignedCountMax,
+    backfillsPerNodeMax: backfillsAssignedCountMax,
   };
 }

@@ -3,7 +3,7 @@
 import type { AgentDeps } from '../../api/rpc/services/agent-service.js';
 import { Semaphore } from '../../base/async/semaphore.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clusterLimits } from '../../base/limits/cluster.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { RecoveryDeps } from '../../cluster/recovery.js';
 import type { KvStore } from '../../meta/kv.js';
@@ -86,7 +86,7 @@ export function replicaMoves(deps: ReplicaMovesDeps): ReplicaMoves {
     hasPreexistingBlobs,
     keyRecords: clusterKeyRecords.partitions,
     throttle: (...bytes) => rateLimiter.take(...bytes),
-    transfers: new Semaphore(limits.copiesConcurrencyMax),
+    transfers: new Semaphore(clusterLimits.copiesConcurrencyMax),
     readMany: (nodeId, digests) => stores.call(nodeId, () => peers.storeOf(nodeId).readMany(digests)),
     isExpected: (nodeId) =>
       dataNodes(nodes.list(), clock.now()).some((node) => node.nodeId === nodeId && node.use !== 'lost'),

@@ -6,7 +6,6 @@ import type { AgentDeps } from '../../api/rpc/services/agent-service.js';
 import { untilTrue } from '../../base/async/until-true.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
 import type { DiskEviction } from '../../base/quota.js';
 import type { AgentClient } from '../../client/services/agent-client.js';
 import type { Cluster, LocatedReplica } from '../../cluster/cluster.js';
@@ -44,6 +43,9 @@ import type { ReplicaMoves } from './replica-moves.js';
 import { replicaMoves } from './replica-moves.js';
 import type { ThisNode } from './this-node.js';
 import { throttledRebalancing } from './throttled-rebalancing.js';
+
+/** How long a starting node waits for the cluster's first placement. */
+const firstPlacementMillisecondsMax = 15_000;
 
 export interface ReplicationDeps extends MainRuntime {
   readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'raft' | 'cache' | 'compressionAtRest'>;
@@ -242,7 +244,7 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
       const keepSeconds = config.cache?.keepSeconds;
       await checkCacheSettings({ self, keepSeconds, nodes, known: () => member.known(), clock });
       const isPlaced = () => map.placement.partitions.every(({ replicas }) => replicas.length > 0);
-      await untilTrue(isPlaced, (listener) => map.onChange(listener), clock, limits.firstPlacementMillisecondsMax);
+      await untilTrue(isPlaced, (listener) => map.onChange(listener), clock, firstPlacementMillisecondsMax);
     },
     async close() {
       unsubscribe();

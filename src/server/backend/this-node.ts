@@ -2,7 +2,7 @@
 
 import { NodeToken, type NodeTokenDeps } from '../../api/auth/node-tokens.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { healthLimits } from '../../base/limits/health.js';
 import type { Tracer } from '../../base/tracer.js';
 import { transportOver } from '../../client/grpc/connect-transport.js';
 import { ClusterClient } from '../../client/services/cluster-client.js';
@@ -73,7 +73,7 @@ export async function openThisNode(deps: ThisNodeDeps): Promise<ThisNode> {
 async function refuseDuplicateNode(deps: FollowNodesDeps, nodeId: string): Promise<void> {
   const { nodes, peers, close } = await followNodes(deps);
   const timeout = new AbortController();
-  const cancel = deps.clock.after(limits.healthPeerMillisecondsMax, () => timeout.abort());
+  const cancel = deps.clock.after(healthLimits.healthPeerMillisecondsMax, () => timeout.abort());
   try {
     const node = nodes.find(nodeId);
     if (!node?.isOnline) return;

@@ -3,7 +3,6 @@
 import type { ClusterDeps } from '../../api/rpc/services/cluster-service.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
 import { transportOver } from '../../client/grpc/connect-transport.js';
 import { ClusterClient } from '../../client/services/cluster-client.js';
@@ -24,6 +23,9 @@ import type { Replication } from '../backend/replication.js';
 import { engineOf, type ServerConfig } from '../config/config.js';
 import { membershipCheck } from '../health/metadata-checks.js';
 import type { Foundation } from './foundation.js';
+
+/** Timeout for querying other nodes for their reader counts. */
+const readersQueryMillisecondsMax = 1000;
 
 export interface ClusterComposeDeps extends Foundation, Pick<MemberClusterDeps, 'stats' | 'chunkCount'> {
   readonly replication: Replication | undefined;
@@ -150,7 +152,7 @@ export function readersElsewhere({ nodeView, nodeId, clock, random }: RemoteRead
     const others = nodeView.nodes.list().filter((node) => node.isOnline && node.nodeId !== nodeId);
     if (others.length === 0) return 0;
     const late = new AbortController();
-    const cancel = clock.after(limits.readersQueryMillisecondsMax, () => late.abort());
+    const cancel = clock.after(readersQueryMillisecondsMax, () => late.abort());
     const counts = others.map(async ({ url }) => {
       const streams = new StreamClient({ transport: transportOver(nodeView.peers.transportTo(url)), clock, random });
       return (await streams.status(key, { signal: late.signal })).readers;

@@ -16,9 +16,10 @@ import { AllUploads, OpenUploads } from '../../api/uploads/open-uploads.js';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { NamedBlobs } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { WholeBlobs } from '../../base/node/whole-blobs.js';
 import { uniqueName } from '../../base/random.js';
+import { mib } from '../../base/units.js';
 import { ensureClusterId } from '../../cluster/cluster-id.js';
 import { defaultChunking } from '../../format/chunk/chunking.js';
 import { CacheKeyWriter, type CacheKeyWriterDeps } from '../../names/cache-key/cache-key-writer.js';
@@ -35,6 +36,10 @@ import type { ServerConfig } from '../config/config.js';
 import type { SharedGateways } from '../threads/worker-services.js';
 import type { Foundation } from './foundation.js';
 import { olderNodes } from './savings.js';
+
+/** Temporary space for the interrupted uploads of all threads, and its limit as a part of a cache's size. */
+const idleUploadsBytesMax = 16_384 * mib;
+const idleUploadsCacheFraction = 0.05;
 
 /** The capability of a node whose GC retains collectable blobs that cache keys reference. */
 export const keepsKeyValues = 'keeps-key-values';
@@ -67,8 +72,8 @@ export function gatewayBlobs(deps: Sha256StoreDeps, wholeBlobs: WholeBlobs): Pic
 
 /** Each thread has an equal share of the space for interrupted uploads. */
 export function openUploads({ cache, workers }: Pick<ServerConfig, 'cache' | 'workers'>, clock: Clock): OpenUploads {
-  const ofCache = limits.idleUploadsCacheFraction * (cache?.bytesMax ?? Number.POSITIVE_INFINITY);
-  return new OpenUploads(clock, Math.min(limits.idleUploadsBytesMax, ofCache) / Math.max(1, workers));
+  const ofCache = idleUploadsCacheFraction * (cache?.bytesMax ?? Number.POSITIVE_INFINITY);
+  return new OpenUploads(clock, Math.min(idleUploadsBytesMax, ofCache) / Math.max(1, workers));
 }
 
 export function composeGateways(deps: GatewaysDeps): Gateways {
@@ -124,11 +129,11 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     // A tier also passes on the blobs that it cannot copy.
     blobBytesMax:
       backend.hasOnlyCopies || config.cache === undefined
-        ? limits.blobBytesMax
+        ? protocolLimits.blobBytesMax
         : Math.min(
-            limits.blobBytesMax,
+            protocolLimits.blobBytesMax,
             capacityOf(config.cache.bytesMax),
-            config.cache.blobBytesMax ?? limits.blobBytesMax,
+            config.cache.blobBytesMax ?? protocolLimits.blobBytesMax,
           ),
     cacheBytesMax: config.cache?.bytesMax,
     usage: async () => (backend.isUsageUnknown?.() ? undefined : backend.nodeStore.usage()),

@@ -36,9 +36,10 @@ import { CompleteTrees } from '../../api/trees/complete-trees.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import type { BlobHash } from '../../base/digest.js';
 import type { History } from '../../base/history.js';
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
 import type { DiskEviction } from '../../base/quota.js';
+import { mib } from '../../base/units.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import type { KeyQuotas } from '../../names/namespace/key-quotas.js';
 import type { Scrubbing } from '../backend/backend.js';
@@ -56,6 +57,9 @@ import { agentDepsOf, composeNodeCalls } from './node-calls.js';
 import { callObservers } from './observers.js';
 import type { RetentionComposition } from './retention.js';
 import { keptUntil } from './store-stack.js';
+
+/** Memory budget shared by all LMOF requests. */
+export const lmofHeldBytesMax = 256 * mib;
 
 export interface HandlersDeps extends Foundation {
   readonly tracer: CallTracer | undefined;
@@ -136,7 +140,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     clock,
     logger,
     authorizer: tier?.guard.lmof(authorizer) ?? authorizer,
-    budget: new ByteBudget(limits.lmofHeldBytesMax),
+    budget: new ByteBudget(lmofHeldBytesMax),
   });
   const { catalog, rules: nameQuotas } = deps.namespaces;
   const keyUsage = async () => deps.keyQuotas.usage();
@@ -241,7 +245,7 @@ function rpcDepsOf(deps: HandlersDeps) {
     readersElsewhere: readersElsewhere({ nodeView: deps.nodeView, nodeId, clock, random }),
     cluster: cluster.service,
     events: { ...cluster.service, kv, clock, random, files, tasks: cluster.tasks },
-    lookups: new TurnBudget(limits.lookupSliceCountMax),
+    lookups: new TurnBudget(callLimits.lookupSliceCountMax),
     completeTrees: soleStore && new CompleteTrees(() => soleStore.deletedCount),
   };
 }

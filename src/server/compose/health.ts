@@ -10,7 +10,7 @@ import type { BlobStore } from '../../base/blob-store.js';
 import type { ErrorCode } from '../../base/errors.js';
 import { FileWatch } from '../../base/file-watch.js';
 import type { History } from '../../base/history.js';
-import { limits } from '../../base/limits.js';
+import { healthLimits } from '../../base/limits/health.js';
 import { transportOver } from '../../client/grpc/connect-transport.js';
 import { ClusterClient } from '../../client/services/cluster-client.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
@@ -117,7 +117,7 @@ export async function composeHistory(
   const usageOf = async (store: BlobStore) => {
     if (backend.isUsageUnknown?.()) return undefined;
     // The health checks report a store that fails.
-    return resultWithin(clock, limits.historyWaitMillisecondsMax, store.usage()).catch(() => undefined);
+    return resultWithin(clock, healthLimits.historyWaitMillisecondsMax, store.usage()).catch(() => undefined);
   };
   const recorder = await HistoryRecorder.open({
     clock,

@@ -1,7 +1,6 @@
 // Builds compression at rest and chunk sharing over the backend, and decides when the server may use them.
 
 import type { BlobStore } from '../../base/blob-store.js';
-import { limits } from '../../base/limits.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import { Savings } from '../../savings/savings.js';
 import type { SavingsBackend } from '../../savings/savings-backend.js';
@@ -9,6 +8,12 @@ import type { RetainingStore } from '../../store/gc/retaining-store.js';
 import type { StoreTrust } from '../../store/trust/store-trust.js';
 import { engineOf } from '../config/config.js';
 import type { Foundation } from './foundation.js';
+
+/** In a cache that evicts for every write, a conversion may always take this fraction of the size limit. */
+const cacheWorkingFraction = 1 / 16;
+/** Space is short above this fraction of a cache's size, or below this fraction of free disk space. */
+const shortSpaceCacheFraction = 0.6;
+const shortSpaceDiskFraction = 0.1;
 
 /** The capability of a node that reads compressed and chunked blobs, and whose collector knows chunk claims. */
 export const encodesBlobs = 'encodes-blobs';
@@ -61,11 +66,11 @@ function obstacleFinder(deps: Foundation): () => Promise<string | undefined> {
 async function spaceOf({ config, backend }: Foundation, storedBytes: number) {
   const { freeBytes, totalBytes } = await diskSpaceOf(config.data);
   const cacheBytes = config.cache?.bytesMax ?? Number.POSITIVE_INFINITY;
-  const evictableBytes = config.cache?.whenFull === 'evict' ? limits.cacheWorkingFraction * cacheBytes : 0;
+  const evictableBytes = config.cache?.whenFull === 'evict' ? cacheWorkingFraction * cacheBytes : 0;
   const isDiskShort =
-    backend.disk !== undefined && freeBytes < Math.min(storedBytes, limits.shortSpaceDiskFraction * totalBytes);
+    backend.disk !== undefined && freeBytes < Math.min(storedBytes, shortSpaceDiskFraction * totalBytes);
   return {
-    isShort: isDiskShort || storedBytes > limits.shortSpaceCacheFraction * cacheBytes,
+    isShort: isDiskShort || storedBytes > shortSpaceCacheFraction * cacheBytes,
     workingBytes: Math.min(freeBytes / 2, Math.max((cacheBytes - storedBytes) / 2, evictableBytes)),
   };
 }

@@ -41,7 +41,8 @@ import { involvesTransportToken } from '../../api/rpc/token-admission.js';
 import { fastReadValue } from '../../api/tier/read-value.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import type { BlobStore } from '../../base/blob-store.js';
-import { limits } from '../../base/limits.js';
+import { accessLimits } from '../../base/limits/access.js';
+import { callLimits } from '../../base/limits/call.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
 import { WholeBlobs } from '../../base/node/whole-blobs.js';
 import type { DiskEviction } from '../../base/quota.js';
@@ -159,7 +160,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     admit,
     shutdown: shutdown.signal,
     negotiateConcurrency: config.negotiateConcurrency,
-    lookups: new TurnBudget(limits.lookupSliceCountMax),
+    lookups: new TurnBudget(callLimits.lookupSliceCountMax),
     messageBudget: new ByteBudget(config.messageBudgetBytes, numbers.messageBytes, shares.messageBytes),
   };
   const stackOver = (backend: BlobStore, refuseWrites?: () => void) =>
@@ -347,7 +348,7 @@ function mainThreadAdmission(
       .proxy('auth')
       .admitCall(method, headers, caller, state?.id)
       .then((principal) => {
-        if (state !== undefined && state.seen.size < limits.tokensPerSessionCountMax) state.seen.add(presented);
+        if (state !== undefined && state.seen.size < accessLimits.tokensPerSessionCountMax) state.seen.add(presented);
         return principal;
       });
   };

@@ -8,9 +8,12 @@ import type { Certificates } from '../../api/listener/tls-server.js';
 import { type Clock, parseTime } from '../../base/clock.js';
 import { decodeText } from '../../base/decode-text.js';
 import { CairnError, isError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { accessLimits } from '../../base/limits/access.js';
 import type { TlsFiles } from './config.js';
 import type { createLogger } from './logger.js';
+
+/** How often certificate files are checked for changes. */
+const certificatesPollMilliseconds = 10_000;
 
 export interface CertificateFilesDeps {
   readonly files: TlsFiles;
@@ -78,12 +81,12 @@ export class CertificateFiles {
     const { clock, files, logger } = this.deps;
     const { validFrom, validTo } = new X509Certificate(cert);
     this.#validity = { from: parseTime(validFrom), to: parseTime(validTo), toText: validTo };
-    if (this.#validity.to - clock.now() > limits.certificateExpiryWarningMilliseconds) return;
+    if (this.#validity.to - clock.now() > accessLimits.certificateExpiryWarningMilliseconds) return;
     logger.warn({ certificate: files.cert, validTo }, 'the certificate has expired or expires soon');
   }
 
   #schedulePoll(): void {
-    this.#cancelPoll = this.deps.clock.after(limits.certificatesPollMilliseconds, () => void this.#poll());
+    this.#cancelPoll = this.deps.clock.after(certificatesPollMilliseconds, () => void this.#poll());
   }
 
   async #poll(): Promise<void> {

@@ -8,7 +8,8 @@ import type { IssuerSettings } from '../../api/auth/oidc/issuer-settings.js';
 import type { Role } from '../../api/auth/principal.js';
 import type { GatewayName } from '../../api/gateway/gateway-deps.js';
 import type { Durability } from '../../base/blob-store.js';
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
+import { memoryLimits } from '../../base/limits/memory.js';
 import { type Chunking, defaultChunking } from '../../format/chunk/chunking.js';
 import type { ObjectStore } from '../../lib/object-store/object-store.js';
 
@@ -238,9 +239,9 @@ export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig
     compressionAtRest: true,
     chunkSharing: true,
     coldAfterSeconds: 3600,
-    indexMemoryBytes: limits.defaultIndexMemoryBytes,
-    messageBudgetBytes: limits.messageBudgetBytes,
-    streamBudgetBytes: limits.streamBudgetBytes,
+    indexMemoryBytes: memoryLimits.defaultIndexMemoryBytes,
+    messageBudgetBytes: callLimits.messageBudgetBytes,
+    streamBudgetBytes: memoryLimits.streamBudgetBytes,
     cache: undefined,
     gateways: [],
     maintenanceIntervalMilliseconds: 5000,

@@ -4,9 +4,22 @@
 import { readFileSync } from 'node:fs';
 import { availableParallelism, totalmem } from 'node:os';
 import { dirname, join } from 'node:path';
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
+import { memoryLimits } from '../../base/limits/memory.js';
+import { mib } from '../../base/units.js';
 import { canPassSockets } from '../threads/socket-pipe.js';
 import type { ServerConfig } from './config.js';
+
+/** Upper bound on the default number of worker threads. */
+const defaultWorkersCountMax = 4;
+/** Within a container's memory limit: the memory for each default worker, and the shares of the index, messages and streams. */
+const memoryPerDefaultWorkerBytes = 512 * mib;
+const indexMemoryDivisor = 4;
+const messageBudgetMemoryDivisor = 8;
+const messageBudgetBytesMin = 64 * mib;
+const streamBudgetMemoryDivisor = 8;
+/** Above `largeWindowsBudgetBytes`, so that a few streams cannot take it all. */
+const streamBudgetBytesMin = 32 * mib;
 
 export interface ContainerLimits {
   /** The processors that this process can keep busy, rounded up. */
@@ -27,17 +40,17 @@ export function defaultsWithin(
 ): FittedSettings {
   // The main thread of a cache needs a processor of its own, for commits, eviction and compaction.
   const others = isCache ? processors - 1 : processors;
-  const fitting = Math.floor(memoryBytes / limits.memoryPerDefaultWorkerBytes);
-  const workers = Math.min(others, fitting, limits.defaultWorkersCountMax);
+  const fitting = Math.floor(memoryBytes / memoryPerDefaultWorkerBytes);
+  const workers = Math.min(others, fitting, defaultWorkersCountMax);
   // A single worker would only move a cache's requests to another thread, for more CPU time and memory.
   const hasWorkers = processors > 1 && canPassSockets() && (workers > 1 || !isCache);
-  const messageShare = Math.floor(memoryBytes / limits.messageBudgetMemoryDivisor);
-  const streamShare = Math.floor(memoryBytes / limits.streamBudgetMemoryDivisor);
+  const messageShare = Math.floor(memoryBytes / messageBudgetMemoryDivisor);
+  const streamShare = Math.floor(memoryBytes / streamBudgetMemoryDivisor);
   return {
     workers: hasWorkers ? workers : 0,
-    indexMemoryBytes: Math.min(limits.defaultIndexMemoryBytes, Math.floor(memoryBytes / limits.indexMemoryDivisor)),
-    messageBudgetBytes: Math.min(limits.messageBudgetBytes, Math.max(messageShare, limits.messageBudgetBytesMin)),
-    streamBudgetBytes: Math.min(limits.streamBudgetBytes, Math.max(streamShare, limits.streamBudgetBytesMin)),
+    indexMemoryBytes: Math.min(memoryLimits.defaultIndexMemoryBytes, Math.floor(memoryBytes / indexMemoryDivisor)),
+    messageBudgetBytes: Math.min(callLimits.messageBudgetBytes, Math.max(messageShare, messageBudgetBytesMin)),
+    streamBudgetBytes: Math.min(memoryLimits.streamBudgetBytes, Math.max(streamShare, streamBudgetBytesMin)),
   };
 }
 

@@ -5,11 +5,14 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Accounts } from '../../api/auth/accounts.js';
 import type { IssuerSettings } from '../../api/auth/oidc/issuer-settings.js';
 import { sleep } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
 import type { Task } from '../../base/tasks/task.js';
 import { accessWarnings } from './access-warnings.js';
 import type { ServerConfig } from './config.js';
 import type { MainRuntime } from './runtime.js';
+
+/** How often the file of `--oidc` is read, and how long a change must last before it applies. */
+const issuersPollMilliseconds = 5000;
+const issuersSettleMilliseconds = 500;
 
 /** Throws if the settings are invalid. */
 export type ReadIssuers = () => readonly IssuerSettings[];
@@ -26,7 +29,7 @@ export function followIssuers({ config, accounts, tasks, clock, logger }: Follow
     const issuers = read();
     if (isDeepStrictEqual(issuers, applied)) return;
     // A half-written file can be valid, and lack the claim that narrows its last rule.
-    await sleep(clock, limits.issuersSettleMilliseconds, task.signal);
+    await sleep(clock, issuersSettleMilliseconds, task.signal);
     if (task.isClosed || !isDeepStrictEqual(issuers, read())) return task.wake();
     applied = issuers;
     accounts.issuers.replace(issuers);
@@ -34,7 +37,7 @@ export function followIssuers({ config, accounts, tasks, clock, logger }: Follow
     logger.info('OIDC rules reloaded');
     for (const warning of accessWarnings({ issuers, registrationRole: undefined })) logger.warn(warning);
   };
-  const intervalMilliseconds = limits.issuersPollMilliseconds;
+  const intervalMilliseconds = issuersPollMilliseconds;
   return tasks
     .add({ name: 'oidc-reload', run, intervalMilliseconds, hasFailureCondition: true, logLevel: 'error' })
     .start();

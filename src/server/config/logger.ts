@@ -5,13 +5,17 @@
 import { isatty } from 'node:tty';
 import { destination, type Logger, pino } from 'pino';
 import { type Clock, systemClock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { kib } from '../../base/units.js';
 import type { LogLevel } from './config.js';
 import { logText } from './log-text.js';
 
+/** Bytes of log lines buffered while the server's log is not writable, and the retry interval. */
+export const logHeldBytesMax = 64 * kib;
+const logRetryMilliseconds = 1000;
+
 export function createLogger(level: LogLevel, fd = 2, clock: Pick<Clock, 'after'> = systemClock): Logger {
   // A stalled reader must not block the server either.
-  const stream = destination({ fd, sync: true, maxLength: limits.logHeldBytesMax, retryEAGAIN: () => false });
+  const stream = destination({ fd, sync: true, maxLength: logHeldBytesMax, retryEAGAIN: () => false });
   const lines = isatty(fd) ? { write: (line: string) => stream.write(logText(line)) } : stream;
   const logger = pino({ level, base: null }, lines);
   let lostLines = 0;
@@ -21,7 +25,7 @@ export function createLogger(level: LogLevel, fd = 2, clock: Pick<Clock, 'after'
   stream.on('error', () => {
     if (isWaiting) return;
     isWaiting = true;
-    clock.after(limits.logRetryMilliseconds, () => {
+    clock.after(logRetryMilliseconds, () => {
       isWaiting = false;
       stream.write('');
     });

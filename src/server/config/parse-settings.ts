@@ -2,7 +2,7 @@
 
 import { type GatewayName, gatewayNames } from '../../api/gateway/gateway-deps.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clusterLimits } from '../../base/limits/cluster.js';
 import { type Chunking, createCutter, defaultChunking } from '../../format/chunk/chunking.js';
 import type { ListenAddress, PeerAddress, RaftConfig } from './config.js';
 
@@ -78,7 +78,7 @@ export function parseNodeName(text: string): string {
 }
 
 export function parseZone(text: string): string {
-  if (/^[\w.-]+$/.test(text) && text.length <= limits.nodeTextCharactersMax) return text;
+  if (/^[\w.-]+$/.test(text) && text.length <= clusterLimits.nodeTextCharactersMax) return text;
   throw invalidSetting(text, 'zone name: expected letters, digits, "-", "_" and "."');
 }
 

@@ -4,7 +4,7 @@ import type { AuditLog } from '../../api/audit/audit-log.js';
 import type { Accounts } from '../../api/auth/accounts.js';
 import type { FailedLogins } from '../../api/auth/failed-logins.js';
 import type { Issuers } from '../../api/auth/oidc/issuers.js';
-import { limits } from '../../base/limits.js';
+import { healthLimits } from '../../base/limits/health.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { Finding, HealthCheck } from './health-monitor.js';
 
@@ -76,7 +76,7 @@ export function issuersReloadCheck(reload: Pick<Task, 'isRetrying'>): HealthChec
 export function credentialsCheck(accounts: Pick<Accounts, 'exist' | 'authenticator'>): HealthCheck {
   return {
     part: 'metadata',
-    everyMilliseconds: limits.healthCheckMilliseconds,
+    everyMilliseconds: healthLimits.healthCheckMilliseconds,
     read() {
       if (!accounts.exist() || !accounts.authenticator.isCutOff) return [];
       const message = 'the metadata is unavailable, and the server cannot authenticate callers without it';

@@ -2,7 +2,7 @@
 // certificate, so without this check nothing would show until the next restart or partition.
 
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { accessLimits } from '../../base/limits/access.js';
 import type { CertificateFiles } from '../config/certificate-files.js';
 import type { HealthCheck } from './health-monitor.js';
 
@@ -21,7 +21,7 @@ export function peerCertificateCheck(
         return [{ code: 'peer_certificate_expired', state: 'failing', message, advice }];
       }
       // Renewal tools replace a certificate after two thirds of its life, so a short-lived one is overdue only later.
-      const notice = Math.min(limits.certificateExpiryWarningMilliseconds, (validity.to - validity.from) / 4);
+      const notice = Math.min(accessLimits.certificateExpiryWarningMilliseconds, (validity.to - validity.from) / 4);
       if (validity.to - clock.now() > notice) return [];
       const message = `the peer certificate expires on ${validity.toText}`;
       return [{ code: 'peer_certificate_expires', state: 'degraded', message, advice }];

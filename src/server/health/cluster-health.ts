@@ -6,7 +6,7 @@ import { invalidTokenMessage } from '../../api/auth/signed-tokens.js';
 import type { Clock } from '../../base/clock.js';
 import { errorCode } from '../../base/errors.js';
 import { type Condition, type HealthPart, type HealthReport, healthReport } from '../../base/health.js';
-import { limits } from '../../base/limits.js';
+import { healthLimits } from '../../base/limits/health.js';
 import { shellWord } from '../../base/shell-word.js';
 import type { ClusterHealthSource } from '../../cluster/cluster.js';
 import type { ClusterNode } from '../../cluster/node-rows.js';
@@ -18,6 +18,10 @@ import { placementKey } from '../../store/replicated/placement/placement.js';
 import type { HealthMonitor } from './health-monitor.js';
 import { type ClusterView, nodeConditions, replicaConditions, voterConditions } from './replica-conditions.js';
 import { stopObstacles } from './stop-obstacles.js';
+
+const healthPeersConcurrencyMax = 32;
+/** The timeout for a node that is offline, and so will probably not respond. */
+const healthOfflinePeerMillisecondsMax = 500;
 
 export interface ClusterHealthDeps {
   readonly nodeId: string;
@@ -149,7 +153,7 @@ export class ClusterHealth implements ClusterHealthSource {
     // An offline node would only make every report wait for the timeout.
     const waiting = nodes.list().filter((node) => node.nodeId !== nodeId && (node.isOnline || !rows.isCurrent));
     const timeout = new AbortController();
-    const cancel = clock.after(limits.healthPeerMillisecondsMax, () => timeout.abort());
+    const cancel = clock.after(healthLimits.healthPeerMillisecondsMax, () => timeout.abort());
     const queryEach = async () => {
       for (let node = waiting.shift(); node !== undefined; node = waiting.shift()) {
         const conditions = await this.#queryNode(node, timeout.signal);
@@ -160,7 +164,7 @@ export class ClusterHealth implements ClusterHealthSource {
           );
       }
     };
-    const queries = Array.from({ length: Math.min(waiting.length, limits.healthPeersConcurrencyMax) }, queryEach);
+    const queries = Array.from({ length: Math.min(waiting.length, healthPeersConcurrencyMax) }, queryEach);
     const [own] = await Promise.all([monitor.conditions(true), ...queries]);
     cancel();
     return responses.set(nodeId, own);
@@ -171,8 +175,8 @@ export class ClusterHealth implements ClusterHealthSource {
     const { nodeId, nodes, clock } = this.deps;
     const offline = nodes.list().filter((node) => node.nodeId !== nodeId && !node.isOnline);
     const timeout = new AbortController();
-    const cancel = clock.after(limits.healthOfflinePeerMillisecondsMax, () => timeout.abort());
-    const queries = offline.slice(0, limits.healthPeersConcurrencyMax).map(async (node) => {
+    const cancel = clock.after(healthOfflinePeerMillisecondsMax, () => timeout.abort());
+    const queries = offline.slice(0, healthPeersConcurrencyMax).map(async (node) => {
       const conditions = (await this.#queryNode(node, timeout.signal)) ?? [];
       const causes = conditions.filter(({ code }) => code === 'clock_skew' || code === 'other_cluster');
       return causes.map((cause) => ({ ...cause, node: node.nodeId }));
@@ -195,7 +199,7 @@ export class ClusterHealth implements ClusterHealthSource {
     try {
       const { conditions, time = clock.now() } = await healthAt(node.url, signal);
       const difference = Math.abs(time - clock.now());
-      if (difference <= limits.clockSkewMillisecondsMax) return conditions;
+      if (difference <= healthLimits.clockSkewMillisecondsMax) return conditions;
       return [
         ...conditions,
         { ...skew, message: `its clock differs by ${Math.round(difference / 1000)} s from that of ${nodeId}` },

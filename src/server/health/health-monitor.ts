@@ -5,7 +5,7 @@
 import type { ServingState } from '../../api/common/serving-state.js';
 import { type Clock, sleep } from '../../base/clock.js';
 import type { Condition, HealthPart } from '../../base/health.js';
-import { limits } from '../../base/limits.js';
+import { healthLimits } from '../../base/limits/health.js';
 
 /** A condition as its check reports it. The monitor adds the component (`part`) and the node. */
 export interface Finding extends Omit<Condition, 'part'> {
@@ -70,9 +70,9 @@ export class HealthMonitor {
     const { clock, nodeId } = this.deps;
     const done = new AbortController();
     void Promise.all(this.#sources.map((source) => this.#run(source, isOnDemand))).then(() => done.abort());
-    await sleep(clock, limits.healthWaitMillisecondsMax, done.signal);
+    await sleep(clock, healthLimits.healthWaitMillisecondsMax, done.signal);
     return this.#sources.flatMap(({ check: { part, isShared }, findings, running }) => {
-      const isStale = running !== undefined && clock.monotonic() - running.since > limits.healthStaleMilliseconds;
+      const isStale = running !== undefined && clock.monotonic() - running.since > healthLimits.healthStaleMilliseconds;
       const current = isStale && findings.length === 0 ? [unknown(part, 'timed out')] : findings;
       return current.map(({ refusesReads: _, ...finding }) => ({
         part,

@@ -3,7 +3,7 @@
 import type { ServingState } from '../../api/common/serving-state.js';
 import type { Clock } from '../../base/clock.js';
 import { type CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { healthLimits } from '../../base/limits/health.js';
 import { clusterIdKey } from '../../cluster/cluster-id.js';
 import type { ClusterMember } from '../../cluster/cluster-member.js';
 import type { FollowedRows } from '../../meta/followed-rows.js';
@@ -13,6 +13,10 @@ import type { PostgresFailure, PostgresKv } from '../../meta/postgres/postgres-k
 import type { Finding, HealthCheck } from './health-monitor.js';
 
 const refusal = { state: 'failing', refusesWrites: true } as const;
+/** The etcd probe runs less often than the other checks, since it costs a write to etcd's log. */
+const etcdProbeMilliseconds = 5000;
+/** A node reports it when its heartbeats have failed for this long. A coordinator failover takes less. */
+const heartbeatFailureMilliseconds = 30_000;
 
 const noLeader: Finding = {
   ...refusal,
@@ -49,7 +53,7 @@ export function quorumCheck(
 ): HealthCheck {
   return {
     part: 'metadata',
-    everyMilliseconds: limits.healthCheckMilliseconds,
+    everyMilliseconds: healthLimits.healthCheckMilliseconds,
     read() {
       const cause = stoppedBy?.();
       if (cause !== undefined) return [cause];
@@ -78,7 +82,7 @@ export function etcdCheck(
   } as const;
   return {
     part: 'metadata',
-    everyMilliseconds: limits.etcdProbeMilliseconds,
+    everyMilliseconds: etcdProbeMilliseconds,
     async read() {
       try {
         const [result] = (await kv.txn(probe)).results;
@@ -116,7 +120,7 @@ const postgresFindings: Record<PostgresFailure['kind'], Pick<Finding, 'code' | '
 export function postgresCheck(kv: Pick<PostgresKv, 'failure'>, rows: Pick<FollowedRows, 'isCurrent'>): HealthCheck {
   return {
     part: 'metadata',
-    everyMilliseconds: limits.healthCheckMilliseconds,
+    everyMilliseconds: healthLimits.healthCheckMilliseconds,
     read() {
       const { failure } = kv;
       if (failure === undefined && rows.isCurrent) return [];
@@ -134,7 +138,7 @@ export function membershipCheck(
 ): HealthCheck {
   return {
     part: 'nodes',
-    everyMilliseconds: limits.healthCheckMilliseconds,
+    everyMilliseconds: healthLimits.healthCheckMilliseconds,
     read() {
       const { trouble } = member;
       if (trouble === undefined || !rows.isCurrent) return [];
@@ -142,7 +146,7 @@ export function membershipCheck(
       if (['failed_precondition', 'already_exists'].includes(errorCode(trouble.error))) {
         return [{ ...refusal, code: 'not_a_member', message, advice: 'stop this node' }];
       }
-      if (clock.monotonic() - trouble.since < limits.heartbeatFailureMilliseconds) return [];
+      if (clock.monotonic() - trouble.since < heartbeatFailureMilliseconds) return [];
       const advice = 'check that the nodes can reach each other at the addresses that `cairn cluster nodes` prints';
       return [{ code: 'heartbeats_fail', state: 'degraded', message: `heartbeats are failing: ${message}`, advice }];
     },

@@ -4,9 +4,10 @@ import type { ServingState } from '../../api/common/serving-state.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import type { ErrorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { taskLimits } from '../../base/limits/task.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import { count, formatBytes } from '../../base/quantities.js';
+import { mib } from '../../base/units.js';
 import type { ScrubState } from '../../store/cas/scrub/scrubber.js';
 import { describeObstacle, type Obstacle } from '../../store/gc/eviction-obstacle.js';
 import type { Evictor } from '../../store/gc/evictor.js';
@@ -14,6 +15,13 @@ import type { Finding, HealthCheck } from './health-monitor.js';
 import { unclassifiedRemedy } from './retention-checks.js';
 
 const freeSpace = 'free space on its file system, or delete unneeded data (`cairn du` shows what uses the space)';
+/** How long a worker thread's crash stays in the health report. */
+export const workerDeathReportedMilliseconds = 15 * 60_000;
+/** A disk is nearly full if its free space is below this size, or below stored plus free bytes over this divisor. */
+const scarceDiskBytes = 1024 * mib;
+const scarceDiskDivisor = 20;
+/** A disk is full below this much free space, since a file chunk may no longer fit. */
+const exhaustedDiskBytes = 2 * mib;
 
 /** Maps the error with which the local store or metadata refuses writes to a finding. */
 export function diskFailure(code: ErrorCode): Finding {
@@ -53,7 +61,7 @@ export function serverCheck(deps: {
         found.push({ code: 'draining', state: 'failing', message: 'the server is stopping', advice: 'start it again' });
       }
       const age = deps.clock.monotonic() - (deps.lastWorkerDeathAt() ?? Number.NEGATIVE_INFINITY);
-      if (age < limits.workerDeathReportedMilliseconds) {
+      if (age < workerDeathReportedMilliseconds) {
         const message = `a worker thread died ${Math.round(age / 1000)} s ago, and its clients had to reconnect`;
         found.push({ code: 'worker_died', state: 'degraded', message, advice: 'report the cause in the log as a bug' });
       }
@@ -73,13 +81,13 @@ export function diskSpaceCheck(
     async read() {
       const [{ freeBytes }, usage] = await Promise.all([diskSpaceOf(directory), store?.usage()]);
       const wanted = Math.max(
-        limits.scarceDiskBytes,
-        ((usage?.storedBytes ?? usage?.bytes ?? 0) + freeBytes) / limits.scarceDiskDivisor,
+        scarceDiskBytes,
+        ((usage?.storedBytes ?? usage?.bytes ?? 0) + freeBytes) / scarceDiskDivisor,
       );
       if (freeBytes >= wanted || serving.reason === 'no_space') return [];
       const message = `the disk is nearly full: ${formatBytes(freeBytes)} are left`;
       // The store keeps accepting small blobs until the disk has no space for them either.
-      const state = freeBytes < limits.exhaustedDiskBytes ? 'failing' : 'degraded';
+      const state = freeBytes < exhaustedDiskBytes ? 'failing' : 'degraded';
       return [{ code: 'little_space', state, message, advice: freeSpace }];
     },
   };
@@ -165,7 +173,7 @@ export function scrubCheck(deps: {
   state(): ScrubState;
 }): HealthCheck {
   const { clock, isInBucket, bucketIntervalSeconds = Number.POSITIVE_INFINITY } = deps;
-  const intervalMilliseconds = isInBucket ? 1000 * bucketIntervalSeconds : limits.scrubRoundMilliseconds;
+  const intervalMilliseconds = isInBucket ? 1000 * bucketIntervalSeconds : taskLimits.scrubRoundMilliseconds;
   return {
     part: 'scrub',
     isShared: isInBucket,

@@ -1,13 +1,15 @@
 // Health checks of conditions that suspend GC and eviction until an operator acts, or that a cache has ended by itself.
 
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
 import type { UnclassifiedBlobs } from '../../names/cache-key/unclassified-blobs.js';
 import type { Collector } from '../../store/gc/collector.js';
 import type { Evictor } from '../../store/gc/evictor.js';
 import type { Reachability } from '../../store/gc/reachability.js';
 import type { StoreTrust } from '../../store/trust/store-trust.js';
 import type { Finding, HealthCheck } from './health-monitor.js';
+
+/** How long a loss that a cache has accepted by itself stays in the health report. */
+export const acceptedLossReportedMilliseconds = 60 * 60_000;
 
 export function trustCheck(trust: Pick<StoreTrust, 'refresh' | 'loss' | 'metadataDoubt'>): HealthCheck {
   return {
@@ -38,7 +40,7 @@ export function acceptedLossCheck(
   { loss, metadataDoubt }: Pick<StoreTrust, 'loss' | 'metadataDoubt'>,
   clock: Pick<Clock, 'monotonic'>,
 ): HealthCheck {
-  const until = clock.monotonic() + limits.acceptedLossReportedMilliseconds;
+  const until = clock.monotonic() + acceptedLossReportedMilliseconds;
   const found = (what: string, advice: string): Finding => ({
     code: 'loss_accepted',
     state: 'degraded',

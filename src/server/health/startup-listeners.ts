@@ -8,11 +8,14 @@ import { createProtocolListener, type ProtocolListener } from '../../api/listene
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
 import { errorCodeHeader } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { memoryLimits } from '../../base/limits/memory.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
 import { originChecksFor } from '../config/origin-checks.js';
 import { type OpenedTls, openTls } from '../config/tls.js';
+
+/** If startup takes longer, the server opens its ports early to report what it is waiting for. */
+export const startingListenMilliseconds = 5000;
 
 export interface StartupListenersDeps {
   readonly config: Pick<ServerConfig, 'listen' | 'tls' | 'allowedHosts' | 'corsOrigins'>;
@@ -31,7 +34,7 @@ export class StartupListeners {
   constructor(private readonly deps: StartupListenersDeps) {}
 
   openLater(): void {
-    this.#cancel = this.deps.clock.after(limits.startingListenMilliseconds, () => {
+    this.#cancel = this.deps.clock.after(startingListenMilliseconds, () => {
       // The server reports a busy address or a bad certificate when it opens its real listeners.
       this.#opening = this.#open().catch((error: Error) =>
         this.deps.logger.warn({ reason: error.message }, 'cannot listen while starting'),
@@ -54,7 +57,7 @@ export class StartupListeners {
   async #open(): Promise<void> {
     const { config, clock, logger } = this.deps;
     this.#tls = config.tls && (await openTls(config.tls, clock, logger));
-    const budget = new ByteBudget(limits.streamBudgetBytes);
+    const budget = new ByteBudget(memoryLimits.streamBudgetBytes);
     // Port 0 is skipped: no client can know a port that the system has yet to choose.
     for (const { host, port } of config.listen.filter(({ port }) => port !== 0)) {
       const originCheck = originChecksFor(config)(host);

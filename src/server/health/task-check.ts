@@ -1,7 +1,7 @@
 // The health check of the background tasks.
 
 import { publicMessageWithCause } from '../../api/common/error-map.js';
-import { limits } from '../../base/limits.js';
+import { taskLimits } from '../../base/limits/task.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import type { TaskStatus } from '../../base/tasks/task-status.js';
 import type { Finding, HealthCheck } from './health-monitor.js';
@@ -25,7 +25,7 @@ function findingOf({ name, state, lastError, backlog, hasFailureCondition }: Tas
     const advice = "check that the server's storage and metadata respond; if they do, restart the server";
     return finding(
       'task_stalled',
-      `has made no progress for ${limits.taskStalledMilliseconds / 60_000} minutes`,
+      `has made no progress for ${taskLimits.taskStalledMilliseconds / 60_000} minutes`,
       advice,
     );
   }

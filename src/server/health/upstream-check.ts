@@ -1,6 +1,6 @@
 // Reports the state of a tier's upstream. A tier whose upstream is away stays ready, since it still serves its copies.
 
-import { limits } from '../../base/limits.js';
+import { tierLimits } from '../../base/limits/tier.js';
 import type { SpaceRefusals } from '../../tier/space-refusals.js';
 import { type Upstream, UpstreamUnusable } from '../../tier/upstream.js';
 import type { HealthCheck } from './health-monitor.js';
@@ -11,7 +11,7 @@ export function upstreamCheck(
 ): HealthCheck {
   return {
     part: 'upstream',
-    everyMilliseconds: limits.upstreamProbePauseMilliseconds,
+    everyMilliseconds: tierLimits.upstreamProbePauseMilliseconds,
     read() {
       const failure = upstream.writeFailure;
       if (failure === undefined) {

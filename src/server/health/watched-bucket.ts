@@ -3,11 +3,16 @@
 
 import { type Clock, sleep } from '../../base/clock.js';
 import { type CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { healthLimits } from '../../base/limits/health.js';
 import { count } from '../../base/quantities.js';
+import { mib } from '../../base/units.js';
 import type { ObjectStore } from '../../lib/object-store/object-store.js';
 import type { BucketStore } from '../../store/bucket/bucket-store.js';
 import type { Finding, HealthCheck } from './health-monitor.js';
+
+/** A report probes the bucket after this long without a good write, at the failed write's size up to this. */
+export const bucketProbeMilliseconds = 10_000;
+const bucketProbeBytesMax = mib;
 
 type Access = 'writes' | 'reads' | 'deletes';
 
@@ -42,7 +47,7 @@ export function watchBucket(objects: ObjectStore, clock: Clock): WatchedBucket {
       writtenAt = clock.monotonic();
     } catch (error) {
       // A bucket near its quota accepts small objects and rejects large ones, so the probe must be as large.
-      probeBytes = Math.min(2 ** Math.ceil(Math.log2(Math.max(1, sizeBytes))), limits.bucketProbeBytesMax);
+      probeBytes = Math.min(2 ** Math.ceil(Math.log2(Math.max(1, sizeBytes))), bucketProbeBytesMax);
       throw error;
     }
   }
@@ -83,9 +88,9 @@ export function watchBucket(objects: ObjectStore, clock: Clock): WatchedBucket {
     },
     check: {
       part: 'bucket',
-      everyMilliseconds: limits.healthCheckMilliseconds,
+      everyMilliseconds: healthLimits.healthCheckMilliseconds,
       async read(isOnDemand) {
-        const isOld = clock.monotonic() - writtenAt > limits.bucketProbeMilliseconds;
+        const isOld = clock.monotonic() - writtenAt > bucketProbeMilliseconds;
         // Missing delete permission is a lasting state, which is not worth a probe every second.
         const isBroken = failures.has('writes') || failures.has('reads');
         if (isBroken || (isOnDemand && (isOld || failures.size > 0))) {
@@ -93,7 +98,7 @@ export function watchBucket(objects: ObjectStore, clock: Clock): WatchedBucket {
             probing = undefined;
           });
           // Probing an unreachable bucket is slow, and must not delay the report of known failures.
-          await Promise.race([probing, sleep(clock, limits.healthWaitMillisecondsMax / 2)]);
+          await Promise.race([probing, sleep(clock, healthLimits.healthWaitMillisecondsMax / 2)]);
         }
         if (failures.size === 0 && probing !== undefined) await probing;
         return [...failures].map(([access, error]) => accessFinding(access, error));
@@ -122,7 +127,7 @@ function accessFinding(access: Access, error: CairnError): Finding {
 export function indexLoadCheck(store: Pick<BucketStore, 'loadedFraction' | 'isReloading'>): HealthCheck {
   return {
     part: 'bucket',
-    everyMilliseconds: limits.healthCheckMilliseconds,
+    everyMilliseconds: healthLimits.healthCheckMilliseconds,
     read() {
       const { loadedFraction } = store;
       const advice = 'wait until the load has finished';
@@ -163,7 +168,7 @@ export function bucketInventoryCheck(
   return {
     part: 'bucket',
     isShared: true,
-    everyMilliseconds: limits.healthCheckMilliseconds,
+    everyMilliseconds: healthLimits.healthCheckMilliseconds,
     read() {
       const { forgotten, missing } = store.difference;
       if (store.isRecovering) {

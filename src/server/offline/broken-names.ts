@@ -2,7 +2,6 @@
 
 import { systemClock } from '../../base/clock.js';
 import { emptyDigest, hashesEqual, hashLength, toHash } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { BucketStore } from '../../store/bucket/bucket-store.js';
 import { CallbackMarks } from '../../store/gc/marks.js';
@@ -11,6 +10,8 @@ import { dataKinds } from '../data-kinds.js';
 
 /** No entry has this hash, so the description has no path. */
 const noBlob = toHash(new Uint8Array(hashLength));
+/** Broken names that a rebuild lists. */
+const brokenNamesCountMax = 10_000;
 
 /** Returns their descriptions, at most `brokenNamesCountMax`. Reads the tree nodes and manifests, but no content. */
 export async function findBrokenNames(store: Pick<BucketStore, 'open' | 'hasIntact'>, kv: KvStore): Promise<string[]> {
@@ -24,7 +25,7 @@ export async function findBrokenNames(store: Pick<BucketStore, 'open' | 'hasInta
   let marks = newMarks();
   for await (const root of new Reachability({ kv, clock: systemClock, kinds }).roots()) {
     if ((await root.mark(marks)) && !lacksBlob) continue;
-    if (broken.add(await root.describe(noBlob)).size === limits.brokenNamesCountMax) break;
+    if (broken.add(await root.describe(noBlob)).size === brokenNamesCountMax) break;
     // Marks skip the nodes that they have entered, and another root may share the broken one.
     [marks, lacksBlob] = [newMarks(), false];
   }

@@ -10,7 +10,7 @@ import { passwordCost } from '../../api/auth/password-hasher.js';
 import { unrestrictedPrincipal } from '../../api/auth/principal.js';
 import { systemClock } from '../../base/clock.js';
 import { CairnError, errorCode, withMessage } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
 import { systemRandom } from '../../base/random.js';
 import type {
   AccountAdmin,
@@ -87,9 +87,9 @@ class OfflineAccounts implements AccountAdmin {
 
   async *accounts(): AsyncGenerator<AccountInfo> {
     for (let after: string | undefined; ; ) {
-      const page: Account[] = await this.deps.accountStore.list({ after, limit: limits.kvPageCountMax });
+      const page: Account[] = await this.deps.accountStore.list({ after, limit: metadataLimits.kvPageCountMax });
       yield* page;
-      if (page.length < limits.kvPageCountMax) return;
+      if (page.length < metadataLimits.kvPageCountMax) return;
       after = page.at(-1)!.name;
     }
   }

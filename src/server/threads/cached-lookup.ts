@@ -4,7 +4,10 @@
 
 import { boundedMap } from '../../base/bounded-map.js';
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+
+/** Size and TTL of each of a worker's caches of names and links. The TTL covers a failed write that commits later. */
+const cachedLookupsCountMax = 4096;
+export const cachedLookupMilliseconds = 60_000;
 
 export interface LookupCacheDeps {
   /** The counter. Undefined if the main thread does not learn of every change in time; then nothing is cached. */
@@ -25,7 +28,7 @@ export function cachedLookup<Result>(
   validUntil: (result: Result) => number = () => Number.POSITIVE_INFINITY,
 ): (key: string) => Promise<Result> {
   if (counter === undefined) return lookUp;
-  const entries = boundedMap<string, Entry<Result>>(limits.cachedLookupsCountMax);
+  const entries = boundedMap<string, Entry<Result>>(cachedLookupsCountMax);
   return (key) => {
     // Read before the call, so that a change during the call voids its result.
     const generation = Atomics.load(counter, 0);
@@ -33,7 +36,7 @@ export function cachedLookup<Result>(
     if (entry?.generation === generation && clock.now() < entry.expiresAt) return entry.result;
     const result: Promise<Result> = lookUp(key).then((found) => {
       if (found === undefined) return found;
-      const expiresAt = Math.min(validUntil(found), clock.now() + limits.cachedLookupMilliseconds);
+      const expiresAt = Math.min(validUntil(found), clock.now() + cachedLookupMilliseconds);
       entries.set(key, { result, generation, expiresAt });
       return found;
     });

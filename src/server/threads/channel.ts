@@ -10,8 +10,10 @@
 import type { MessagePort } from 'node:worker_threads';
 import { type Deferred, deferred } from '../../base/async/deferred.js';
 import { CairnError, type ErrorCode, type ErrorReason, type ErrorSubject, isError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { TransientMap } from '../../base/transient-map.js';
+
+/** Distinct lookups of one turn that a worker's later requests can join. */
+const coalescedCallsCountMax = 16;
 
 /** A service as its caller sees it: every method is asynchronous. */
 export type Remote<Service> = {
@@ -104,7 +106,7 @@ export class Channel<Local, Peer> {
       if (same !== undefined) return same.result;
       if (unsent.length === 0) this.beforeSend(forget);
       const result = read(...args);
-      if (unsent.length < limits.coalescedCallsCountMax) unsent.push({ args, result });
+      if (unsent.length < coalescedCallsCountMax) unsent.push({ args, result });
       return result;
     };
   }

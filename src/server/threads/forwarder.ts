@@ -20,7 +20,7 @@ import type { Http2Request, Http2Response } from '../../api/common/http2-request
 import { lingerOver } from '../../api/common/linger.js';
 import type { NodeRequest, NodeResponse } from '../../api/common/request-listener.js';
 import { type Clock, nextTurn } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { connectionLimits } from '../../base/limits/connection.js';
 import type { Logger } from '../../base/logger.js';
 import { freeBuffer } from '../../base/node/buffers.js';
 import { connectToMainThread } from './forwarding-sockets.js';
@@ -115,15 +115,15 @@ export class Forwarder {
       createConnection: () => connectToMainThread(this.deps.path, client),
       settings: {
         enablePush: false,
-        initialWindowSize: limits.baseStreamWindowBytes,
-        maxFrameSize: limits.frameBytesMax,
+        initialWindowSize: connectionLimits.baseStreamWindowBytes,
+        maxFrameSize: connectionLimits.frameBytesMax,
       },
-      maxSessionMemory: limits.sessionMemoryMebibytesMax,
+      maxSessionMemory: connectionLimits.sessionMemoryMebibytesMax,
     });
     session.on('error', () => {});
     session.once('connect', () => {
       // Node emits `connect` also for a session that has been destroyed meanwhile.
-      if (!session.destroyed) session.setLocalWindowSize(limits.sessionWindowBytes);
+      if (!session.destroyed) session.setLocalWindowSize(connectionLimits.sessionWindowBytes);
     });
     client.once('close', () => session.destroy());
     this.#sessions.set(client, session);
@@ -157,7 +157,7 @@ export class Forwarder {
   #agentFor(client: Socket): Agent {
     let agent = this.#agents.get(client);
     if (agent === undefined) {
-      const timeout = this.deps.idleMilliseconds ?? limits.idleConnectionMillisecondsMax / 2;
+      const timeout = this.deps.idleMilliseconds ?? connectionLimits.idleConnectionMillisecondsMax / 2;
       const made = new Agent({ keepAlive: true, maxSockets: 1, timeout });
       // The agent opens connections through this method, which its types do not declare.
       Object.assign(made, { createConnection: () => connectToMainThread(this.deps.path, client) });
@@ -231,7 +231,7 @@ function forwardResponse(reply: IncomingMessage, response: ServerResponse): void
   response.writeHead(reply.statusCode!, reply.statusMessage, headers);
   forwardBody(reply, response);
   // The main thread's timeout does not cover bytes that it has already sent to the worker.
-  response.setTimeout(limits.stalledBodyMillisecondsMax, () => {
+  response.setTimeout(connectionLimits.stalledBodyMillisecondsMax, () => {
     if (response.writableLength > 0) response.destroy();
   });
   // The first byte of a live stream may take long, so flush the headers unless they went out with the body.

@@ -11,8 +11,10 @@ import { connect, createServer, type Socket } from 'node:net';
 import { dirname, join } from 'node:path';
 import { certificateName, type PeerSocket, setCertificateAccount } from '../../api/auth/connection.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { makeSocketDirectory } from './socket-directory.js';
+
+/** Longest preamble that passes the peer address of a forwarded connection to the main thread. */
+const forwardingPreambleBytesMax = 4096;
 
 /** The endpoints of a client's connection. */
 interface Preamble {
@@ -114,7 +116,7 @@ function readPreamble(socket: Socket, done: (preamble: Preamble) => void): void 
     for (let piece = socket.read(); piece !== null; piece = socket.read()) {
       line = Buffer.concat([line, piece as Buffer]);
       const end = line.indexOf('\n');
-      if (end < 0 && line.length < limits.forwardingPreambleBytesMax) continue;
+      if (end < 0 && line.length < forwardingPreambleBytesMax) continue;
       socket.off('readable', onReadable).off('end', onEnd);
       if (end < 0) {
         socket.destroy();

@@ -8,7 +8,6 @@ import { operationOf } from '../../api/auth/principal.js';
 import { gatewayNames } from '../../api/gateway/gateway-deps.js';
 import type { KeptUntil } from '../../api/rpc/blobs/missing-digests.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { uniqueName } from '../../base/random.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { tierDirectoryName } from '../../store/cas/store-file.js';
@@ -19,6 +18,9 @@ import { connectUpstream } from './connect-upstream.js';
 import { readTierFile, tierFileWriter } from './tier-file.js';
 import { TierGuard } from './tier-guard.js';
 import { exceedsTier, UpstreamCallers } from './upstream-callers.js';
+
+/** The interval at which a tier saves the time of its last contact. */
+const tierSaveMilliseconds = 60_000;
 
 export interface Tier {
   readonly id: string;
@@ -75,7 +77,7 @@ export async function openTier(given: ServerConfig, settings: UpstreamConfig, ru
     const hasChanged = state !== reported || JSON.stringify(contact.info) !== JSON.stringify(written.info);
     reported = state;
     void callers.recheck();
-    if (hasChanged || contact.at - written.at >= limits.tierSaveMilliseconds) void save();
+    if (hasChanged || contact.at - written.at >= tierSaveMilliseconds) void save();
   };
   upstream.probed.add(onProbed);
   onProbed();

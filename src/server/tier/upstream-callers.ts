@@ -12,9 +12,17 @@ import { SingleFlight } from '../../base/async/single-flight.js';
 import { boundedMap } from '../../base/bounded-map.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { accessLimits } from '../../base/limits/access.js';
+import { tierLimits } from '../../base/limits/tier.js';
 import type { UpstreamCaller } from '../../client/services/tier-client.js';
 import { isUndecided, type Upstream, UpstreamUnusable } from '../../tier/upstream.js';
+
+/** Callers whose permissions a tier remembers. */
+const tierCallersCountMax = 4096;
+/** Concurrent checks of remembered callers, after accounts have changed. */
+const tierCallerRechecksCountMax = 8;
+/** How long after its last contact with the upstream a tier still admits the callers that it remembers. */
+export const tierOfflineAccessMilliseconds = 24 * 3_600_000;
 
 /** A caller as the tier saves it. `key` is the SHA-256 of the credentials. */
 export interface SavedCaller {
@@ -53,10 +61,10 @@ export class UnknownCaller extends CairnError {
 
 export class UpstreamCallers {
   /** Evicts the least recently checked caller. */
-  readonly #entries = boundedMap<string, Entry>(limits.tierCallersCountMax);
+  readonly #entries = boundedMap<string, Entry>(tierCallersCountMax);
   readonly #keys = new WeakMap<Principal, string>();
   readonly #checks = new SingleFlight<Principal>();
-  readonly #rechecks = new Semaphore(limits.tierCallerRechecksCountMax);
+  readonly #rechecks = new Semaphore(tierCallerRechecksCountMax);
   #isRechecking = false;
 
   constructor(private readonly deps: UpstreamCallersDeps) {
@@ -72,7 +80,7 @@ export class UpstreamCallers {
   /** Throws `unauthenticated` as the upstream would, and `UnknownCaller` while it is away. */
   authenticate({ authorization = '' }: Pick<Caller, 'authorization'>): Principal | Promise<Principal> {
     if (authorization === '' && !this.deps.upstream.contact.info.hasPublicNamespaces) throw noCredentials();
-    if (authorization.length > limits.credentialCharactersMax) {
+    if (authorization.length > accessLimits.credentialCharactersMax) {
       throw new CairnError('unauthenticated', 'the Authorization header is too long');
     }
     const key = createHash('sha256').update(authorization).digest('base64');
@@ -122,8 +130,8 @@ export class UpstreamCallers {
     }
     const until =
       failure === undefined
-        ? (entry.checked?.at ?? 0) + limits.tierCallerRecheckMilliseconds
-        : contact.at + limits.tierOfflineAccessMilliseconds;
+        ? (entry.checked?.at ?? 0) + tierLimits.tierCallerRecheckMilliseconds
+        : contact.at + tierOfflineAccessMilliseconds;
     return now < until ? entry.principal : undefined;
   }
 

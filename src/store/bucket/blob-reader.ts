@@ -6,8 +6,10 @@ import type { BlobHandle, BlobStore, Prefetch } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { memoryLimits } from '../../base/limits/memory.js';
+import { storeLimits } from '../../base/limits/store.js';
 import type { ByteRange } from '../../base/range.js';
+import { kib } from '../../base/units.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { ManifestReader } from '../../format/chunk/manifest-reader.js';
 import { RecordReader } from '../../lib/log/record-reader.js';
@@ -29,6 +31,9 @@ import { objectChecksum } from './format/log-object.js';
 import type { LogObject, ObjectRows } from './log/object-rows.js';
 import { type Locate, PrefetchWindow } from './read-cache/prefetch-window.js';
 import { alignExtent, type Extent, type ReadCache } from './read-cache/read-cache.js';
+
+/** The first read of a long record. A longer head takes a second read. */
+const cacheRecordHeadBytes = kib;
 
 /** The part of `Placed` that a reader needs. */
 export interface RecordLocation {
@@ -85,7 +90,7 @@ export async function openAtRow(deps: OpenAtRowDeps, hash: BlobHash, placed: Rec
     }),
     willRead(range) {
       ahead?.close();
-      ahead = range.end - range.start > limits.firstReadBytes ? prefetch?.(range) : undefined;
+      ahead = range.end - range.start > memoryLimits.firstReadBytes ? prefetch?.(range) : undefined;
     },
     close() {
       ahead?.close();
@@ -121,7 +126,7 @@ export function locateLarge(cache: ReadCache, record: RecordReader): Locate {
   return async (range, fetch) => {
     const { start, end } = frames === undefined ? range : await frames.locate(range);
     // A read verifies whole blocks.
-    fetch(alignExtent({ name, objectBytes, start, end }, limits.blockBytes));
+    fetch(alignExtent({ name, objectBytes, start, end }, storeLimits.blockBytes));
   };
 }
 
@@ -159,8 +164,8 @@ export function recordExtent({ object, row }: RecordLocation): Extent {
 /** What `openRecord` reads first: all of a short record, or the head of a long one. */
 export function firstExtentOf(placed: RecordLocation): Extent {
   const whole = recordExtent(placed);
-  const isShort = whole.end - whole.start <= limits.recordFirstReadBytesMax;
-  return isShort ? whole : { ...whole, end: whole.start + limits.cacheRecordHeadBytes };
+  const isShort = whole.end - whole.start <= storeLimits.recordFirstReadBytesMax;
+  return isShort ? whole : { ...whole, end: whole.start + cacheRecordHeadBytes };
 }
 
 /** The manifest in a chunked blob's record. Undefined if the record is unreadable. */

@@ -26,7 +26,7 @@ import type { DeletionCause } from '../../base/deletion-cause.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import type { ListableKeyRecords, LocalKeyRecordStore } from '../../base/key-record-store.js';
-import { limits } from '../../base/limits.js';
+import { bucketLimits } from '../../base/limits/bucket.js';
 import type { ByteRange } from '../../base/range.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import type { Scrubbed, ScrubOptions } from '../cas/scrub/scrubber.js';
@@ -85,7 +85,7 @@ export class BucketStore implements BlobStore {
   /** Retries transient failures, so that startup survives the loss of a metadata member. */
   async #begin(): Promise<LiveSession> {
     const { clock, random, report } = this.deps;
-    const end = clock.monotonic() + limits.bucketTimeoutMilliseconds;
+    const end = clock.monotonic() + bucketLimits.bucketTimeoutMilliseconds;
     for (let failures = 0; ; failures++) {
       try {
         return await this.#join();
@@ -94,7 +94,7 @@ export class BucketStore implements BlobStore {
         if (!isTransient || clock.monotonic() >= end) throw err;
         report('warn', 'cannot open a bucket session yet; retrying', { err });
       }
-      await sleep(clock, backoff(failures, limits.bucketRetryMilliseconds, random));
+      await sleep(clock, backoff(failures, bucketLimits.bucketRetryMilliseconds, random));
     }
   }
 
@@ -135,7 +135,7 @@ export class BucketStore implements BlobStore {
         return session;
       } catch (err) {
         report('warn', 'cannot open a bucket session; retrying', { err });
-        await sleep(clock, limits.bucketRetryMilliseconds.most);
+        await sleep(clock, bucketLimits.bucketRetryMilliseconds.most);
       }
     }
   }
@@ -162,7 +162,7 @@ export class BucketStore implements BlobStore {
   async #joined(): Promise<LiveSession> {
     const { clock } = this.deps;
     const timeout = new AbortController();
-    const late = sleep(clock, limits.bucketTimeoutMilliseconds, timeout.signal).then(() => {
+    const late = sleep(clock, bucketLimits.bucketTimeoutMilliseconds, timeout.signal).then(() => {
       throw new CairnError('unavailable', 'this node has no bucket session yet; try again');
     });
     late.catch(() => {});

@@ -2,7 +2,7 @@
 
 import type { Collectable } from '../../base/blob-store.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { bucketLimits } from '../../base/limits/bucket.js';
 import { blockCount } from '../../lib/log/block-checksums.js';
 import { FrameTable } from '../cas/encoding/frame-table.js';
 import { emptyHandle } from '../cas/files/blob-handles.js';
@@ -22,7 +22,10 @@ export async function framesItem(
   const { digest } = spooled;
   const { hash, size } = digest;
   const verifiedFrames = framesIn(spooled);
-  if (size > limits.bucketCompressedInMemoryBytesMax || spooledSize(spooled) > limits.sharedObjectBlobBytesMax) {
+  if (
+    size > bucketLimits.bucketCompressedInMemoryBytesMax ||
+    spooledSize(spooled) > bucketLimits.sharedObjectBlobBytesMax
+  ) {
     const source = { ...emptyHandle(digest), verifiedFrames };
     return (await items.compressLarge(source, collectable, async () => {}))!;
   }

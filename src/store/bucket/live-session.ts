@@ -6,7 +6,8 @@ import type { ListOptions } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { bucketLimits } from '../../base/limits/bucket.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { type Random, uniqueName } from '../../base/random.js';
 import { TaskRunner } from '../../base/tasks/task-runner.js';
 import type { ObjectStore } from '../../lib/object-store/object-store.js';
@@ -66,6 +67,9 @@ import { SessionStore } from './session-store.js';
 import { BlobItems } from './write/blob-items.js';
 import { EncodedFormat } from './write/encoded-format.js';
 import { SessionCommits } from './write/session-commits.js';
+
+/** Accumulated records of deleted or relocated blobs that trigger a scan for obsolete ones. */
+const bucketRemarksCountMin = 10_000;
 
 export interface LiveSessionDeps {
   readonly kv: KvStore;
@@ -169,7 +173,7 @@ export class LiveSession {
       index,
       usage,
       indexedTo: revision < 0 ? undefined : { segment: revision, offset: 0 },
-      saveChangesMin: limits.tableSaveChangesMin,
+      saveChangesMin: storeLimits.tableSaveChangesMin,
       // Commit log entries are durable in the bucket and the metadata before any node applies them.
       log: { end: () => ({ segment: this.#commitLog.applied, offset: 0 }), makeDurable: async () => {} },
     });
@@ -350,7 +354,7 @@ export class LiveSession {
       deletions: this.deletions,
     });
     const background = { ...found, changes, deadObjects, reads, session: id, clock, random, report, signal };
-    const sizes = deps.runSizes ?? limits.sortedRuns;
+    const sizes = deps.runSizes ?? bucketLimits.sortedRuns;
     const runWriter = new RunWriter({ ...background, sizes });
     this.#indexLoad = new IndexLoad({
       ...background,
@@ -375,7 +379,7 @@ export class LiveSession {
       runWriter: usesRuns ? runWriter : undefined,
       tasks,
       mergesFullCommits: usesRuns,
-      remarksMin: deps.remarksMin ?? limits.bucketRemarksCountMin,
+      remarksMin: deps.remarksMin ?? bucketRemarksCountMin,
       intervalMilliseconds: deps.maintenanceIntervalMilliseconds,
       scrubIntervalSeconds: deps.scrubIntervalSeconds,
     });
@@ -526,13 +530,14 @@ export class LiveSession {
     if (this.#writer.count === 0) return;
     const name = logName(this.#id, 'end', confirmed);
     const { bytes } = encodeLogObject(name, { revision: this.#commitLog.applied, replaces: [] }, []);
-    await this.#putLast(name, bytes, limits.bucketHeartbeatMilliseconds);
+    await this.#putLast(name, bytes, bucketLimits.bucketHeartbeatMilliseconds);
   }
 
   /** Hands this node's leases to the other nodes; see `BlobUse`. */
   async #handOverLeases(): Promise<void> {
     const left = this.#commitLog.servers.length > 1 ? this.deps.use?.leave() : undefined;
-    if (left !== undefined) await this.#putLast(leaseHandOverName(this.#id), left, limits.bucketLeaseMilliseconds);
+    if (left !== undefined)
+      await this.#putLast(leaseHandOverName(this.#id), left, bucketLimits.bucketLeaseMilliseconds);
   }
 
   /** Best effort, with a timeout so that it cannot delay shutdown. */

@@ -4,11 +4,14 @@
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { ChunkAt } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
+import { bucketLimits } from '../../base/limits/bucket.js';
 import type { ByteRange } from '../../base/range.js';
 import { locateLarge, openRecord, type RecordLocation, recordExtent } from './blob-reader.js';
 import type { Locate } from './read-cache/prefetch-window.js';
 import type { Extent, ReadCache } from './read-cache/read-cache.js';
+
+/** Chunks that are prefetched per span. */
+const prefetchChunksCountMax = 4096;
 
 /** Returns the location of each blob's record, in order. A result may be stale. */
 export type FindRecords = (hashes: readonly BlobHash[]) => Promise<(RecordLocation | undefined)[]>;
@@ -23,7 +26,7 @@ export function locateChunks(cache: ReadCache, findRecords: FindRecords, chunks:
       const next = await chunks.next();
       if (next.done) break;
       last = next.value;
-      if (endOf(last) > start && found.length < limits.prefetchChunksCountMax) found.push(last);
+      if (endOf(last) > start && found.length < prefetchChunksCountMax) found.push(last);
     }
     return isReleased() ? [] : found;
   };
@@ -55,7 +58,7 @@ function coalesce(extents: readonly Extent[]): Extent[] {
   for (const extent of extents.toSorted((a, b) => a.start - b.start)) {
     const merged = byObject.get(extent.name)!;
     const before = merged.at(-1);
-    if (before === undefined || extent.start > before.end + limits.cachePageBytes) merged.push(extent);
+    if (before === undefined || extent.start > before.end + bucketLimits.cachePageBytes) merged.push(extent);
     else merged[merged.length - 1] = { ...before, end: Math.max(before.end, extent.end) };
   }
   return [...byObject.values()].flat();

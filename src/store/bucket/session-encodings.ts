@@ -7,7 +7,7 @@ import type { BlobHandle } from '../../base/blob-store.js';
 import { concatBytes } from '../../base/bytes.js';
 import { type BlobHash, type Digest, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { bucketLimits } from '../../base/limits/bucket.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { isCompressibleSize } from '../cas/encoding/compress-blob.js';
 import type { ChunkedWrite, Pause } from '../cas/encoding/encodable-store.js';
@@ -34,6 +34,9 @@ import { type BlobItems, chunkedItem } from './write/blob-items.js';
 import { CommitGroup } from './write/commit-group.js';
 import type { EncodedFormat } from './write/encoded-format.js';
 import type { SessionCommits } from './write/session-commits.js';
+
+/** Blobs of one commit that are read and compressed concurrently. */
+const bucketCompressionsConcurrencyMax = 8;
 
 export interface SessionEncodingsDeps {
   readonly session: string;
@@ -63,7 +66,7 @@ export class SessionEncodings {
   readonly writer: string;
   readonly reclaim: () => Promise<void>;
   readonly #group = new CommitGroup();
-  readonly #inMemory = new Semaphore(limits.bucketCompressionsConcurrencyMax);
+  readonly #inMemory = new Semaphore(bucketCompressionsConcurrencyMax);
 
   constructor(private readonly deps: SessionEncodingsDeps) {
     this.writer = deps.session;
@@ -202,7 +205,7 @@ function isCompressible(row: BlobRow | undefined): row is BlobRow {
 
 /** Reading such a blob whole takes fewer requests than sampling it. */
 function isInMemory({ size }: BlobRow): boolean {
-  return size <= limits.bucketCompressedInMemoryBytesMax;
+  return size <= bucketLimits.bucketCompressedInMemoryBytesMax;
 }
 
 async function readAll(handle: BlobHandle): Promise<Uint8Array> {

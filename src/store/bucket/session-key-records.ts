@@ -15,7 +15,8 @@ import {
   type KeyRecordStore,
   writeMissing,
 } from '../../base/key-record-store.js';
-import { limits } from '../../base/limits.js';
+import { bucketLimits } from '../../base/limits/bucket.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { RecentKeyRecords } from '../cas/key-records/recent-key-records.js';
 import { encodeKeyRecord } from '../cas/rows/blob-records.js';
 import type { CommitQueue } from '../cas/writes/commit-queue.js';
@@ -26,6 +27,9 @@ import type { CommitWriter } from './log/commit-writer.js';
 import type { GenerationFence } from './log/generation-fence.js';
 import type { ObjectRows, Placed } from './log/object-rows.js';
 import type { SessionStore } from './session-store.js';
+
+/** Concurrent reads per call of key records that the key index lacks. */
+const bucketKeyRecordsConcurrencyMax = 32;
 
 export interface SessionKeyRecordsDeps {
   readonly commitLog: CommitLog;
@@ -77,9 +81,9 @@ export class SessionKeyRecords implements KeyRecordStore {
     if (!keys.every(isPresent)) await store.catchUp();
     const values = new Array<Uint8Array | undefined>(keys.length).fill(undefined);
     const missed: Lookup[] = [];
-    for (let start = 0; start < keys.length; start += limits.keyRecordsPerTurnCountMax) {
+    for (let start = 0; start < keys.length; start += storeLimits.keyRecordsPerTurnCountMax) {
       const lookups: Lookup[] = [];
-      for (let at = start; at < Math.min(keys.length, start + limits.keyRecordsPerTurnCountMax); at++) {
+      for (let at = start; at < Math.min(keys.length, start + storeLimits.keyRecordsPerTurnCountMax); at++) {
         if (!isPresent(keys[at]!)) continue;
         const row = rows.catalog.find(keys[at]!)!;
         values[at] = this.#recent.get(row);
@@ -90,7 +94,7 @@ export class SessionKeyRecords implements KeyRecordStore {
     }
     // In this order, neighbors share requests.
     missed.sort((a, b) => a.row.segment - b.row.segment || a.row.offset - b.row.offset);
-    await concurrently(missed, limits.bucketKeyRecordsConcurrencyMax, undefined, async ({ at, row }) => {
+    await concurrently(missed, bucketKeyRecordsConcurrencyMax, undefined, async ({ at, row }) => {
       values[at] = await this.#readObject(keys[at]!, row);
     });
     return values;
@@ -129,7 +133,7 @@ export class SessionKeyRecords implements KeyRecordStore {
   async write(keyRecords: readonly KeyRecord[]): Promise<void> {
     const { writer, commits, twoPhaseDelete } = this.deps;
     const append = async ({ key, bytes }: KeyRecord) => {
-      assert(bytes.length <= limits.keyRecordBytesMax, 'the key record is within keyRecordBytesMax');
+      assert(bytes.length <= storeLimits.keyRecordBytesMax, 'the key record is within keyRecordBytesMax');
       await twoPhaseDelete.untilReleased([key], 'rely');
       await writer.waitForSpace();
       const entry = { kind: 'keyRecord', hash: key, size: bytes.length, collectable: undefined } as const;
@@ -193,7 +197,7 @@ export class SessionKeyRecords implements KeyRecordStore {
   /** See `LocalKeyRecordStore.drop`. Drops nothing unless `mayDrop`. */
   async drop(keyRecords: readonly FoundKeyRecord[], isHeld: (key: BlobHash) => boolean): Promise<number> {
     const { commitLog, twoPhaseDelete } = this.deps;
-    assert(keyRecords.length <= limits.bucketDeleteBatchCountMax, 'the key records fit in one delete');
+    assert(keyRecords.length <= bucketLimits.bucketDeleteBatchCountMax, 'the key records fit in one delete');
     if (!(await commitLog.recheckLostObjects())) return 0;
     const versions = new Map(keyRecords.map(({ key, version }) => [hashKey(key), version]));
     const isStale = (key: BlobHash) =>

@@ -24,7 +24,8 @@ import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, emptyDigest, formatHash, toDigest, toHash } from '../../base/digest.js';
 import { assert, CairnError, damagedContent, errorCode } from '../../base/errors.js';
 import { checkExpected } from '../../base/expected-blob.js';
-import { limits } from '../../base/limits.js';
+import { bucketLimits } from '../../base/limits/bucket.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
 import type { ByteRange } from '../../base/range.js';
 import { refuseMoreReplicas } from '../../base/replicas-min.js';
@@ -92,7 +93,7 @@ export interface HeldRecord {
 export type RecordOpener<T> = (record: HeldRecord) => Promise<T>;
 
 export class SessionStore implements Omit<BlobStore, 'close'> {
-  readonly #turns = new TurnBudget(limits.writeSliceCountMax);
+  readonly #turns = new TurnBudget(storeLimits.writeSliceCountMax);
   readonly committer: Committer;
 
   constructor(private readonly deps: SessionStoreDeps) {
@@ -280,7 +281,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   async #write(source: BlobSource, options: WriteOptions, isVerified: boolean): Promise<WriteResult> {
     refuseMoreReplicas(1, options);
     const isChunk = options.collectable === 'chunk';
-    const inMemoryMax = isChunk ? limits.bucketCompressedInMemoryBytesMax : limits.sharedObjectBlobBytesMax;
+    const inMemoryMax = isChunk ? bucketLimits.bucketCompressedInMemoryBytesMax : bucketLimits.sharedObjectBlobBytesMax;
     if (!(source instanceof Uint8Array) || source.length > inMemoryMax) {
       return writeBlob(this.committer, this.deps.temporary, source, options);
     }
@@ -298,7 +299,11 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     const slices: Promise<(WriteResult | CairnError)[]>[] = [];
     for (let start = 0; start < blobs.length; ) {
       let [end, bytes] = [start, 0];
-      while (end < blobs.length && end - start < limits.writeSliceCountMax && bytes < limits.writeSliceBytesMax) {
+      while (
+        end < blobs.length &&
+        end - start < storeLimits.writeSliceCountMax &&
+        bytes < storeLimits.writeSliceBytesMax
+      ) {
         bytes += blobs[end++]!.bytes.length;
       }
       await this.#turns.take(end - start);

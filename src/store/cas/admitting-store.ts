@@ -13,11 +13,14 @@ import type {
 } from '../../base/blob-store.js';
 import { CairnError } from '../../base/errors.js';
 import { ForwardingStore } from '../../base/forwarding-store.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import type { NamespaceQuota } from '../../base/namespace.js';
 import type { DiskSpace } from '../../base/node/disk-space.js';
 import { formatBytes } from '../../base/quantities.js';
 import type { DiskEviction } from '../../base/quota.js';
+
+/** An upload measures the disk as it grows, unless the free space is this multiple of its size. */
+const ampleDiskFactor = 16;
 
 /** What one server can receive. */
 export interface WriteSpace {
@@ -53,7 +56,7 @@ export class AdmittingStore extends ForwardingStore {
     const size = options.isFrames ? undefined : (expect ?? options).size;
     const space = this.space();
     const refusal = size === undefined ? undefined : boundsRefusal(size, space, quota, bytesMax);
-    if (size !== undefined && size <= limits.admissionStepBytes && !refusal) return super.write(source, options);
+    if (size !== undefined && size <= storeLimits.admissionStepBytes && !refusal) return super.write(source, options);
     return this.#writeLarge(source, size, refusal, { space, bytesMax }, options);
   }
 
@@ -70,7 +73,7 @@ export class AdmittingStore extends ForwardingStore {
     const freeBytes = known ? 0 : await freeBytesOf(space);
     const refusal = known ?? (size <= freeBytes || (await mayEvictFor(size, space)) ? undefined : diskIsTooFull());
     if (refusal === undefined) {
-      const isTight = space?.eviction !== undefined && freeBytes < limits.ampleDiskFactor * size;
+      const isTight = space?.eviction !== undefined && freeBytes < ampleDiskFactor * size;
       return super.write(isTight ? bounded(source, refuse, space, size) : source, options);
     }
     // A blob that is already stored needs no space.
@@ -122,7 +125,7 @@ export function sizeRefusal(
 /** Leaves one step out, so that small writes continue. A disk that cannot be measured refuses nothing. */
 async function freeBytesOf(space: WriteSpace | undefined): Promise<number> {
   const disk = await space?.diskSpace().catch(() => undefined);
-  return disk?.totalBytes ? disk.freeBytes - limits.admissionStepBytes : Number.POSITIVE_INFINITY;
+  return disk?.totalBytes ? disk.freeBytes - storeLimits.admissionStepBytes : Number.POSITIVE_INFINITY;
 }
 
 async function mayEvictFor(size: number, space: WriteSpace | undefined): Promise<boolean> {
@@ -137,7 +140,7 @@ function diskIsTooFull(): CairnError {
 async function fitsDisk(bytes: number, space: WriteSpace | undefined, unadmittedBytes: number | undefined) {
   if (bytes <= (await freeBytesOf(space))) return true;
   if (unadmittedBytes !== undefined && !(await mayEvictFor(unadmittedBytes, space))) return false;
-  await space?.eviction?.makeFree(bytes + limits.admissionStepBytes);
+  await space?.eviction?.makeFree(bytes + storeLimits.admissionStepBytes);
   return bytes <= (await freeBytesOf(space));
 }
 
@@ -153,7 +156,7 @@ function bounded(
       const pieces = source[Symbol.asyncIterator]();
       const close = async () => (await pieces.return?.()) ?? ({ done: true, value: undefined } as const);
       let bytes = 0;
-      let admittedBytes = size === undefined ? limits.admissionStepBytes : 0;
+      let admittedBytes = size === undefined ? storeLimits.admissionStepBytes : 0;
       return {
         return: close,
         async next() {
@@ -162,8 +165,9 @@ function bounded(
           bytes += step.value.length;
           let refusal = refuse(bytes);
           if (refusal === undefined && bytes > admittedBytes) {
-            admittedBytes = bytes + limits.admissionStepBytes;
-            const nextBytes = step.value.length + Math.min(limits.admissionStepBytes, (size ?? admittedBytes) - bytes);
+            admittedBytes = bytes + storeLimits.admissionStepBytes;
+            const nextBytes =
+              step.value.length + Math.min(storeLimits.admissionStepBytes, (size ?? admittedBytes) - bytes);
             if (!(await fitsDisk(nextBytes, space, size === undefined ? bytes : undefined))) refusal = diskIsTooFull();
           }
           if (refusal === undefined) return step;

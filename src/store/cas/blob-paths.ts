@@ -8,7 +8,7 @@ import type { BlobHandle } from '../../base/blob-store.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
 import { assert } from '../../base/errors.js';
 import { checkExpected } from '../../base/expected-blob.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { type BlobLocator, isSameRow, openBlob } from './files/open-blob.js';
 import { isPathKnown, isPlainFile, storedSizeOf } from './rows/table-slot.js';
 import type { BlobCommits, BlobCommitsDeps } from './writes/blob-commits.js';
@@ -47,7 +47,7 @@ export class BlobPaths {
     const { catalog, locator } = this.deps;
     for (;;) {
       const row = catalog.find(hash);
-      if (row === undefined || row.damaged || row.size <= limits.packedBlobBytesMax) return undefined;
+      if (row === undefined || row.damaged || row.size <= storeLimits.packedBlobBytesMax) return undefined;
       if (isPlainFile(row) && row.isMovable) {
         await this.#setMovable(hash, undefined);
         continue;

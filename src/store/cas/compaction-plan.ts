@@ -1,7 +1,7 @@
 // Decides which segments of the log are worth compacting. Copying is bounded by what it gains: the more the space is
 // needed, the smaller the dead fraction that justifies it.
 
-import { limits } from '../../base/limits.js';
+import { savingsLimits } from '../../base/limits/savings.js';
 import type { SegmentInfo } from '../../lib/log/segment.js';
 
 export interface MeasuredSegment extends SegmentInfo {
@@ -12,7 +12,7 @@ export interface MeasuredSegment extends SegmentInfo {
 /** The dead fraction that a segment must exceed, by how much its space is needed. */
 const deadFractionMin = {
   usual: 0.5,
-  thorough: limits.thoroughCompactionDeadFraction,
+  thorough: savingsLimits.thoroughCompactionDeadFraction,
   /** A cache would otherwise refuse writes. */
   exhausted: 0.05,
   'full-disk': 0,

@@ -11,9 +11,10 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { allDone } from '../../base/async/all-done.js';
 import { type BlobHash, formatHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
 import type { Quota } from '../../base/quota.js';
+import { mib } from '../../base/units.js';
 import type { DiskReserve } from '../../lib/log/disk-reserve.js';
 import type { Log } from '../../lib/log/log.js';
 import type { LogPosition, NewRecord, ScannedRecord } from '../../lib/log/record.js';
@@ -39,6 +40,9 @@ import type { CommitQueue } from './writes/commit-queue.js';
 const copiedFractionMax = 0.75;
 /** The oldest segment is compacted when tombstones exceed this fraction of the bytes of live blob records. */
 const tombstoneFractionMax = 0.25;
+/** Concurrent appends during compaction, and their payloads. */
+const compactionAppendsMax = 256;
+const compactionAppendBytesMax = 2 * mib;
 
 export interface CompactorDeps {
   readonly log: Log;
@@ -182,7 +186,7 @@ export class Compactor {
     const blob = this.#stopped ? undefined : decodeBlobRecord(record);
     const isDead = blob === undefined || ('digest' in blob && !this.#pointsTo(blob.digest.hash, record.place));
     // Records are mostly read synchronously, so a long run of them would block the event loop.
-    const turn = ++this.#scannedCount % limits.compactionStepRecordsMax === 0 ? nextTurn() : undefined;
+    const turn = ++this.#scannedCount % storeLimits.compactionStepRecordsMax === 0 ? nextTurn() : undefined;
     return isDead ? turn : this.#move(record, blob, appends, turn);
   }
 
@@ -230,7 +234,7 @@ export class Compactor {
   async #readCopy(record: ScannedRecord, blob: PlacedBlob, buffer: Uint8Array): Promise<NewRecord> {
     const { log } = this.deps;
     const { place, type, version, meta, payloadBytes } = record;
-    const firstBytes = place.length <= limits.promptReadBytesMax ? place.length : limits.recordHeadReadBytes;
+    const firstBytes = place.length <= storeLimits.promptReadBytesMax ? place.length : storeLimits.recordHeadReadBytes;
     const reader = log.openRecordNow(place, firstBytes) ?? (await log.openRecord(place, firstBytes));
     try {
       const payload = await reader.read({ start: 0, end: payloadBytes }, buffer);
@@ -272,8 +276,7 @@ class AppendWindow {
   }
 
   async waitForSpace(): Promise<void> {
-    if (this.#pending.length >= limits.compactionAppendsMax || this.#bytes >= limits.compactionAppendBytesMax)
-      await this.settle();
+    if (this.#pending.length >= compactionAppendsMax || this.#bytes >= compactionAppendBytesMax) await this.settle();
   }
 
   /** Resolves when all appends are durable. Rejects with the first error, when the others have ended too. */

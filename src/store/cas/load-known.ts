@@ -3,7 +3,7 @@
 
 import { basename, join } from 'node:path';
 import { errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import type { Random } from '../../base/random.js';
 import type { DiskReserve } from '../../lib/log/disk-reserve.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
@@ -142,8 +142,8 @@ async function memoryOf(
     // These blobs were moved or deleted after the checkpoint. Compaction may have removed those records too, so use the
     // index's rows.
     const hashes = table.hashesInto(shard, isGone);
-    for (let start = 0; start < hashes.length; start += limits.indexStepRowsMax) {
-      const step = hashes.slice(start, start + limits.indexStepRowsMax);
+    for (let start = 0; start < hashes.length; start += storeLimits.indexStepRowsMax) {
+      const step = hashes.slice(start, start + storeLimits.indexStepRowsMax);
       for (const [i, row] of (await index.rows(step)).entries()) {
         if (row === undefined) table.delete(step[i]!);
         else table.set(step[i]!, row);

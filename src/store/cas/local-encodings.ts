@@ -6,7 +6,7 @@ import { Listeners } from '../../base/async/listeners.js';
 import type { BlobHandle } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, hashesEqual } from '../../base/digest.js';
 import { assert, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import type { OpenFile } from '../../lib/log/file-system.js';
 import { compressBlob, isCompressibleSize } from './encoding/compress-blob.js';
@@ -91,7 +91,7 @@ export class LocalEncodings implements EncodableStore {
       reserve.refuseWhenFull();
       const handle = await this.openStored(hash);
       if (handle === undefined) return;
-      const isSmall = handle.digest.size <= limits.packedBlobBytesMax;
+      const isSmall = handle.digest.size <= storeLimits.packedBlobBytesMax;
       const compressing = isSmall ? this.#compressPacked(handle, pause) : this.#compressFile(handle, pause);
       const shrinks = await compressing.finally(() => handle.close());
       const row = catalog.find(hash);
@@ -142,7 +142,7 @@ export class LocalEncodings implements EncodableStore {
 
   storeChunked(digest: Digest, manifest: Manifest, { creates, collectable }: ChunkedWrite): Promise<boolean> {
     const { commits, catalog, quota, allow, run } = this.deps;
-    assert(digest.size > limits.packedBlobBytesMax, 'a chunked blob is large');
+    assert(digest.size > storeLimits.packedBlobBytesMax, 'a chunked blob is large');
     assert(manifest.chunkCount > 1, 'a blob is not its own chunk');
     return run(async () => {
       await allow('encoded');

@@ -23,7 +23,7 @@ import { storeUsage } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, toDigest } from '../../base/digest.js';
 import { assert, CairnError } from '../../base/errors.js';
 import { filesAreDisplaced } from '../../base/file-watch.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
 import { refuseMoreReplicas } from '../../base/replicas-min.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
@@ -131,7 +131,7 @@ export class LocalStore implements BlobStore {
     };
     this.#batchDeps = {
       committer: this.#committer,
-      turns: new TurnBudget(limits.writeSliceCountMax),
+      turns: new TurnBudget(storeLimits.writeSliceCountMax),
       write: (bytes, options) => this.#write(bytes, options),
     };
     this.keyRecords = new LocalKeyRecords({

@@ -7,11 +7,13 @@
 
 import { join } from 'node:path';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import type { LogPosition } from '../../lib/log/record.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
 import { readSmallFile } from '../../lib/log/small-file.js';
+
+/** After a loss, the log skips this many segment ids: the lost part may have had segments that the index never saw. */
+const segmentsSkippedAfterLossCount = 256;
 
 export const logLossFile = 'log-lost';
 const acceptedFile = 'log-accepted';
@@ -27,7 +29,7 @@ export interface Loss {
 
 /** The first segment for the records that follow a loss. */
 export function resumedAt({ end }: Loss): number {
-  return end.segment + limits.segmentsSkippedAfterLossCount;
+  return end.segment + segmentsSkippedAfterLossCount;
 }
 
 export class LogLoss {

@@ -3,9 +3,11 @@
 
 import { join } from 'node:path';
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
 import { ProgressFile, readProgress } from '../../lib/log/progress-file.js';
 import type { LogPosition } from '../../lib/log/record.js';
+
+/** How far the record of the log's end may lag. */
+const logProgressMilliseconds = 10;
 
 export const logProgressFile = 'log-reached';
 
@@ -43,7 +45,7 @@ export function logProgress({ directory, clock, mode, isLogGone, onFailed }: Log
   return {
     read: () => readLogProgress(directory) ?? (isLogGone ? { segment: 1, offset: 0 } : undefined),
     record(end) {
-      if (unwritten === undefined) clock.after(limits.logProgressMilliseconds, write);
+      if (unwritten === undefined) clock.after(logProgressMilliseconds, write);
       unwritten = end;
     },
     close() {

@@ -3,7 +3,7 @@
 
 import { type BlobHash, formatHash } from '../../base/digest.js';
 import { CairnError, errorCode, lostContent } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { ManifestReader } from '../../format/chunk/manifest-reader.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import type { ChunkSource } from './encoding/encodable-store.js';
@@ -14,6 +14,9 @@ import { type QuarantineDeps, quarantine } from './quarantine.js';
 import type { BlobRow } from './rows/blob-table.js';
 import { usesFiles } from './rows/table-slot.js';
 
+/** The large blobs whose files a start looks for. */
+const startFileSampleCount = 16;
+
 export interface MissingFilesDeps extends QuarantineDeps {
   readonly fs: FileSystem;
   readonly files: LargeFiles;
@@ -23,7 +26,7 @@ export interface MissingFilesDeps extends QuarantineDeps {
 export async function quarantineWithoutFile(deps: MissingFilesDeps): Promise<void> {
   const { catalog } = deps;
   for (let after: BlobHash | undefined; ; ) {
-    const hashes = (await catalog.list({ after, limit: limits.indexStepRowsMax })).map(({ hash }) => hash);
+    const hashes = (await catalog.list({ after, limit: storeLimits.indexStepRowsMax })).map(({ hash }) => hash);
     if (hashes.length === 0) return;
     for (const [index, row] of (await catalog.rows(hashes)).entries()) {
       if (row?.large && (await hasFile(deps, hashes[index]!, row).catch(unlessMoved)) !== true)
@@ -35,7 +38,7 @@ export async function quarantineWithoutFile(deps: MissingFilesDeps): Promise<voi
 
 /** Checks a few large blobs, and all of them if one lacks its file, as after a copy without `large/`. */
 export async function sampleFiles(deps: MissingFilesDeps): Promise<void> {
-  for (const { hash, row } of deps.catalog.table.sampleLarge(limits.startFileSampleCount)) {
+  for (const { hash, row } of deps.catalog.table.sampleLarge(startFileSampleCount)) {
     // A disk that cannot read one blob must not prevent a start.
     if ((await hasFile(deps, hash, row).catch(() => true)) === false) return quarantineWithoutFile(deps);
   }

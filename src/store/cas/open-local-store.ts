@@ -7,10 +7,10 @@ import type { Durability } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type CairnError, errorCode } from '../../base/errors.js';
 import { type FileWatch, filesAreDisplaced } from '../../base/file-watch.js';
-import { limits } from '../../base/limits.js';
 import type { Quota } from '../../base/quota.js';
 import type { Random } from '../../base/random.js';
 import { TaskRunner } from '../../base/tasks/task-runner.js';
+import { kib, mib } from '../../base/units.js';
 import { DiskReserve } from '../../lib/log/disk-reserve.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import type { DamagedStretch } from '../../lib/log/scanner.js';
@@ -31,6 +31,16 @@ import { type NewerRecords, openStoreFile } from './store-file.js';
 import type { StoreReport } from './store-report.js';
 import { SyncFailure } from './sync-failure.js';
 import { Upkeep } from './upkeep.js';
+
+/** On a full disk, a segment less than half dead is still compacted if that frees this many bytes. */
+const compactionGainBytesMin = 64 * kib;
+/** On a small disk, a segment is the disk size divided by this, but at least `segmentBytesMin`. */
+const segmentDiskDivisor = 64;
+const segmentBytesMin = mib;
+/** Likewise for the size limit of a cache, which leaves compaction a hundredth of it. */
+const segmentCacheDivisor = 256;
+/** The most memory for the cache of short key records, as a part of the index's. */
+const recentKeyRecordsMemoryFraction = 1 / 4;
 
 export interface LocalStoreOptions {
   readonly directory: string;
@@ -124,8 +134,8 @@ export async function openLocalStore(options: LocalStoreOptions): Promise<LocalS
 async function segmentBytesFor({ fs, directory, segmentBytesTarget, quota }: LocalStoreOptions): Promise<number> {
   const diskBytes = (await fs.space(directory)).totalBytes || Number.POSITIVE_INFINITY;
   const cacheBytes = quota?.bytesMax ?? Number.POSITIVE_INFINITY;
-  const bytes = Math.floor(Math.min(diskBytes / limits.segmentDiskDivisor, cacheBytes / limits.segmentCacheDivisor));
-  return Math.min(segmentBytesTarget, Math.max(limits.segmentBytesMin, bytes));
+  const bytes = Math.floor(Math.min(diskBytes / segmentDiskDivisor, cacheBytes / segmentCacheDivisor));
+  return Math.min(segmentBytesTarget, Math.max(segmentBytesMin, bytes));
 }
 
 function logDirectory(directory: string): string {
@@ -208,12 +218,12 @@ function assemble(options: LocalStoreOptions, assembly: Assembly): LocalStore {
     id,
     uses: new BlobUses(),
     recentKeyRecords: new RecentKeyRecords(
-      shareRecentKeyRecords(limits.recentKeyRecordsMemoryFraction * options.indexMemoryBytes, catalog.usage.keyRecords),
+      shareRecentKeyRecords(recentKeyRecordsMemoryFraction * options.indexMemoryBytes, catalog.usage.keyRecords),
     ),
     shutDown,
   });
   // Scale the threshold down for small segments, which could never reach it.
-  const gainBytesMin = Math.min(limits.compactionGainBytesMin, options.segmentBytesTarget / 16);
+  const gainBytesMin = Math.min(compactionGainBytesMin, options.segmentBytesTarget / 16);
   const compactor = new Compactor({
     log,
     catalog,

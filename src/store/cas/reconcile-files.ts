@@ -4,7 +4,7 @@
 
 import { type BlobHash, type Digest, formatHash } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import type { DiskReserve } from '../../lib/log/disk-reserve.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import type { Log, RecordReader } from '../../lib/log/log.js';
@@ -48,8 +48,8 @@ async function readAll(files: LargeFiles, name: LargeFileName, digest: Digest, r
     const file = await files.acquire(name, digest);
     const large = new LargeFile({ digest, file, record, closeFile: () => files.release(file) });
     opened = large;
-    for (let start = 0; start < digest.size; start += limits.readBytesMax) {
-      await large.read({ start, end: Math.min(start + limits.readBytesMax, digest.size) }, undefined);
+    for (let start = 0; start < digest.size; start += storeLimits.readBytesMax) {
+      await large.read({ start, end: Math.min(start + storeLimits.readBytesMax, digest.size) }, undefined);
     }
   } finally {
     await opened.close();
@@ -96,7 +96,7 @@ export async function adoptFiles(deps: ReconcileDeps): Promise<void> {
     const blob = decodeBlobRecord({ ...record, payloadBytes: record.payload.length }) as PlacedBlob;
     await files.sync(name);
     await reserve.spend(() => log.append(record, (place) => catalog.place(hash, rowOf(blob, place))));
-    if (++adopted % limits.indexLagRowsMax === 0) await catalog.keepUp();
+    if (++adopted % storeLimits.indexLagRowsMax === 0) await catalog.keepUp();
   }
   if (adopted > 0) report('warn', 'adopted large blobs whose records were lost', { adopted });
 }

@@ -11,7 +11,7 @@
 
 import { type BlobHash, type Digest, formatHash, hashKey } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { Log } from '../../lib/log/log.js';
 import { isBefore, isSamePosition, type LogPosition, type ScannedRecord } from '../../lib/log/record.js';
 import type { DamagedStretch } from '../../lib/log/scanner.js';
@@ -195,7 +195,7 @@ async function replay(deps: RecoveryDeps, known: Known): Promise<Recovered> {
       // The index must not advance past unverified large files or into the last segment: after another crash, recovery
       // would skip them.
       const isUnsure = segment === lastSegment || inMemory.size > 0;
-      if (catalog.changedCount < limits.indexLagRowsMax || isUnsure) return take(record);
+      if (catalog.changedCount < storeLimits.indexLagRowsMax || isUnsure) return take(record);
       appliedTo = { segment, offset };
       return keepUp().then(() => take(record));
     });

@@ -5,10 +5,12 @@
 import { join } from 'node:path';
 import { type BlobHash, hashHex, parseHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
 import { checksumCodec } from '../../lib/log/small-file.js';
+
+/** Largest scrub checkpoint file. */
+const scrubFileBytesMax = 16 * 1024;
 
 export const scrubRangeCount = 256;
 
@@ -51,7 +53,7 @@ export function scrubFile(fs: FileSystem, directory: string): ScrubRecordStorage
       const file = await fs.open(path, 'read');
       if (file === undefined) return undefined;
       try {
-        const bytes = Buffer.alloc(limits.scrubFileBytesMax);
+        const bytes = Buffer.alloc(scrubFileBytesMax);
         return decode(bytes.subarray(0, await file.read(bytes, 0)), path);
       } finally {
         await file.close();

@@ -9,12 +9,14 @@
 import { join, resolve } from 'node:path';
 import type { Collectable } from '../../base/blob-store.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { systemCode } from '../../base/node/system-error.js';
 import { type Random, uniqueName } from '../../base/random.js';
 import type { FileLock, FileSystem } from '../../lib/log/file-system.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
 import { checkedLines } from '../../lib/log/small-file.js';
+
+/** Largest CAIRN file in a data directory. */
+const storeFileBytesMax = 4096;
 
 export interface StoreFileDeps {
   readonly fs: FileSystem;
@@ -172,7 +174,7 @@ async function readText(fs: FileSystem, path: string): Promise<string | undefine
   const file = await fs.open(path, 'read');
   if (file === undefined) return undefined;
   try {
-    const bytes = new Uint8Array(limits.storeFileBytesMax + 1);
+    const bytes = new Uint8Array(storeFileBytesMax + 1);
     const length = await file.read(bytes, 0);
     return Buffer.from(bytes.buffer, 0, length).toString('latin1');
   } catch (error) {
@@ -200,7 +202,7 @@ function parseStoreText(text: string, path: string): string {
   const damaged = () => new CairnError('corrupt', `${path} is damaged: it should begin with "${firstLine}"`);
   const newer = () => new CairnError('failed_precondition', `${path} was written by a newer Cairn`);
   const body = checkedLines.decode(Buffer.from(text, 'latin1'));
-  if (text.length > limits.storeFileBytesMax || !body?.startsWith(`${firstLine}\n`)) throw damaged();
+  if (text.length > storeFileBytesMax || !body?.startsWith(`${firstLine}\n`)) throw damaged();
   const field = (key: string, shape: string): string => {
     const value = new RegExp(`\\n${key} (${shape})\\n`).exec(body)?.[1];
     if (value === undefined) throw damaged();

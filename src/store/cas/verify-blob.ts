@@ -4,12 +4,15 @@
 import type { BlobHandle, BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { withBuffer } from '../../base/node/buffers.js';
 import type { ByteRange } from '../../base/range.js';
 import { createHasher } from '../../lib/blake3/hasher.js';
 import { type BlobLocator, isSameRow, openBlob } from './files/open-blob.js';
 import type { BlobRow } from './rows/blob-table.js';
+
+/** Damaged ranges reported per blob. */
+const damagedRangesCountMax = 100;
 
 export type BlobCondition = 'whole' | 'damaged' | 'absent';
 
@@ -59,9 +62,9 @@ async function hashOf(locator: BlobLocator, hash: BlobHash, onRead: OnRead): Pro
 
 async function readAll(handle: BlobHandle, take: (bytes: Uint8Array) => Promise<void>): Promise<void> {
   const { size } = handle.digest;
-  await withBuffer(Math.min(size, limits.readBytesMax), async (scratch) => {
-    for (let start = 0; start < size; start += limits.readBytesMax) {
-      await take(await handle.read({ start, end: Math.min(start + limits.readBytesMax, size) }, scratch));
+  await withBuffer(Math.min(size, storeLimits.readBytesMax), async (scratch) => {
+    for (let start = 0; start < size; start += storeLimits.readBytesMax) {
+      await take(await handle.read({ start, end: Math.min(start + storeLimits.readBytesMax, size) }, scratch));
     }
   });
 }
@@ -72,12 +75,12 @@ export async function damagedRanges(store: Pick<BlobStore, 'open'>, { hash, size
   const handle = await unlessCorrupt(store.open(hash));
   if (handle === 'corrupt') return [{ start: 0, end: size }];
   try {
-    for (let start = 0; handle !== undefined && start < size; start += limits.blockBytes) {
-      const end = Math.min(start + limits.blockBytes, size);
+    for (let start = 0; handle !== undefined && start < size; start += storeLimits.blockBytes) {
+      const end = Math.min(start + storeLimits.blockBytes, size);
       if ((await unlessCorrupt(handle.read({ start, end }))) !== 'corrupt') continue;
       const last = found.at(-1);
       if (last?.end === start) last.end = end;
-      else if (found.length < limits.damagedRangesCountMax) found.push({ start, end });
+      else if (found.length < damagedRangesCountMax) found.push({ start, end });
       else break;
     }
   } finally {

@@ -21,7 +21,7 @@ import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, emptyDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecordStore } from '../../base/key-record-store.js';
-import { limits } from '../../base/limits.js';
+import { storeLimits } from '../../base/limits/store.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
 import type { Random } from '../../base/random.js';
 import { refuseMoreReplicas } from '../../base/replicas-min.js';
@@ -75,7 +75,7 @@ export abstract class WorkerStore<Deps extends WorkerStoreDeps = WorkerStoreDeps
       whenStored: (hash, callback) => {
         let stop: AbortController | undefined;
         // Delay the call to the main thread, since most uploads finish first.
-        const cancel = clock.after(limits.sharedStoredPollMilliseconds, () => {
+        const cancel = clock.after(storeLimits.sharedStoredPollMilliseconds, () => {
           stop = new AbortController();
           const { signal } = stop;
           // If the call fails, the write just continues with its own upload.
@@ -93,7 +93,7 @@ export abstract class WorkerStore<Deps extends WorkerStoreDeps = WorkerStoreDeps
     };
     this.#batchDeps = {
       committer: this.#committer,
-      turns: new TurnBudget(limits.writeSliceCountMax),
+      turns: new TurnBudget(storeLimits.writeSliceCountMax),
       write: (bytes, options) => this.spoolAndCommit(bytes, options),
     };
   }

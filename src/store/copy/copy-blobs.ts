@@ -12,7 +12,7 @@ import type { Collectable } from '../../base/blob-store.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { hashKey } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { manifestNodes } from '../../format/chunk/manifest-nodes.js';
 import type { TransferDeps } from './copy-content.js';
@@ -20,6 +20,12 @@ import { copyCompressed, copyPlain } from './copy-content.js';
 import type { CopySource, Loss } from './copy-source.js';
 import { lossIn } from './copy-source.js';
 import type { StoredForm } from './stored-forms.js';
+
+/** Blobs that a copy looks up with one call, and the batches that it transfers concurrently. */
+const copyPageCountMax = 1024;
+const copyBatchesConcurrencyMax = 4;
+/** How often a copy replaces damaged chunks of a blob, before it copies the blob plain. */
+const chunkedCopyRoundsCountMax = 4;
 
 export interface CopyDeps extends TransferDeps {
   /** Stores the blobs as collectable rather than standalone. */
@@ -50,11 +56,11 @@ interface Batch {
 
 export async function copyBlobs(deps: CopyDeps, digests: AsyncIterable<Digest> | Iterable<Digest>): Promise<Copied> {
   const total = { blobs: 0, bytes: 0 };
-  const copies = new TaskGroup(limits.copyBatchesConcurrencyMax);
+  const copies = new TaskGroup(copyBatchesConcurrencyMax);
   // Versions of a blob take turns, so that their common chunks are transferred once.
   const chunksLock = new Semaphore(1);
   try {
-    for await (const page of inBatches(digests, limits.copyPageCountMax)) {
+    for await (const page of inBatches(digests, copyPageCountMax)) {
       throwIfCanceled(deps.signal);
       const missing = await findMissing(deps, page);
       const batches = batchesOf(deps, missing, missing.length === 0 ? [] : await deps.from.forms?.describe(missing));
@@ -101,7 +107,7 @@ function batchesOf(
     const manifest = deps.to.storeChunked && form?.manifest;
     const name = `${collectable} ${isCompressed}`;
     let batch = manifest === undefined ? open.get(name) : undefined;
-    if (batch === undefined || batch.bytes + digest.size > limits.batchReadBytesMax) {
+    if (batch === undefined || batch.bytes + digest.size > clientLimits.batchReadBytesMax) {
       batch = { digests: [], collectable, isCompressed, manifest, bytes: 0 };
       batches.push(batch);
       if (manifest === undefined) open.set(name, batch);
@@ -124,7 +130,7 @@ async function copyChunked(deps: CopyDeps, { digests, manifest, collectable }: B
   const digest = digests[0]!;
   const losses = new Map<Digest, Loss>();
   // The verification may find chunks of the target damaged. They then count as missing, and the next round copies them.
-  for (let round = 0; round < (to.hasChunks ? 1 : limits.chunkedCopyRoundsCountMax); round++) {
+  for (let round = 0; round < (to.hasChunks ? 1 : chunkedCopyRoundsCountMax); round++) {
     throwIfCanceled(signal);
     const onLost = (loss: Loss) => void losses.set(digest, losses.get(digest) ?? loss);
     const parts = { ...deps, collectable: true, onLost: (_: Digest, loss: Loss) => onLost(loss) } as const;

@@ -4,7 +4,8 @@
 import type { Collectable, NamedBlob } from '../../base/blob-store.js';
 import type { Digest } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { storeLimits } from '../../base/limits/store.js';
 import type { CopySource, Loss } from './copy-source.js';
 import { lossIn, readBatch } from './copy-source.js';
 import type { CopyTarget, FramedBlob } from './copy-target.js';
@@ -27,7 +28,7 @@ type Losses = Map<Digest, Loss>;
 export async function copyPlain(deps: TransferDeps, batch: readonly Digest[], earlier?: Losses): Promise<void> {
   const [first] = batch;
   if (first === undefined) return;
-  const isStreamed = batch.length === 1 && first.size > limits.packedBlobBytesMax;
+  const isStreamed = batch.length === 1 && first.size > storeLimits.packedBlobBytesMax;
   const lost = await (isStreamed ? copyStream(deps, first, () => deps.from.read(first)) : copyBytes(deps, batch));
   for (const [digest, loss] of lost) deps.onLost(digest, loss ?? earlier?.get(digest));
 }
@@ -35,7 +36,7 @@ export async function copyPlain(deps: TransferDeps, batch: readonly Digest[], ea
 /** Requires `from.forms` and `to.writeFramed`. */
 export async function copyCompressed(deps: TransferDeps, batch: readonly Digest[]): Promise<void> {
   const first = batch[0]!;
-  const isStreamed = first.size > limits.batchReadBytesMax;
+  const isStreamed = first.size > clientLimits.batchReadBytesMax;
   const copying = isStreamed ? copyStream(deps, first, () => framesOf(deps, first), true) : copyFramed(deps, batch);
   const left = await copying.catch((error: unknown): Losses => {
     if (errorCode(error) !== 'digest_mismatch') throw error;
@@ -106,5 +107,5 @@ async function* framesOf({ from }: TransferDeps, digest: Digest): AsyncGenerator
 }
 
 function* piecesOf(digest: Digest): Generator<BlobPiece> {
-  for (let start = 0; start < digest.size; start += limits.readBytesMax) yield { digest, start };
+  for (let start = 0; start < digest.size; start += storeLimits.readBytesMax) yield { digest, start };
 }

@@ -4,8 +4,10 @@ import { concurrently } from '../../base/async/concurrently.js';
 import type { BlobStore, Collectable, NamedBlob, WriteOptions } from '../../base/blob-store.js';
 import type { Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
+
+/** Compressed blobs of one batch that are written concurrently. They share a group commit. */
+const framedWritesConcurrencyMax = 128;
 
 /** A blob as one zstd frame for each block. */
 export interface FramedBlob {
@@ -40,7 +42,7 @@ export async function writeFramed(
   async function* streamOf({ frames }: FramedBlob) {
     yield* frames;
   }
-  await concurrently(blobs, limits.framedWritesConcurrencyMax, undefined, (blob) =>
+  await concurrently(blobs, framedWritesConcurrencyMax, undefined, (blob) =>
     store.write(streamOf(blob), { expect: blob.digest, collectable, isFrames: true }),
   );
 }

@@ -2,7 +2,7 @@
 
 import { concurrently } from '../../base/async/concurrently.js';
 import type { BlobStore } from '../../base/blob-store.js';
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
 import type { BufferScope } from '../../base/node/buffer-scope.js';
 import { splitFrames } from '../../lib/zstd/frame-format.js';
 import type { EncodableStore } from '../cas/encoding/encodable-store.js';
@@ -17,7 +17,7 @@ export function localForms(store: Pick<BlobStore, 'stat'>, records: FormRecords)
     async describe(digests) {
       // Makes a bucket load the rows, and catch up with other servers.
       await store.stat(digests.map(({ hash }) => hash));
-      return concurrently(digests, limits.batchConcurrencyMax, undefined, async ({ hash }) => {
+      return concurrently(digests, callLimits.batchConcurrencyMax, undefined, async ({ hash }) => {
         const blob = records.findStored(hash);
         if (blob === undefined) return undefined;
         // An unreadable record is reported when the blob is read.
@@ -29,7 +29,7 @@ export function localForms(store: Pick<BlobStore, 'stat'>, records: FormRecords)
       });
     },
     readFrames: (pieces, buffers) =>
-      concurrently(pieces, limits.batchConcurrencyMax, undefined, (piece) =>
+      concurrently(pieces, callLimits.batchConcurrencyMax, undefined, (piece) =>
         readPiece(records, piece, buffers).catch(lossIn),
       ),
   };

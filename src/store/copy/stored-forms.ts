@@ -6,7 +6,8 @@ import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
 import { errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
+import { storeLimits } from '../../base/limits/store.js';
 import type { BufferScope } from '../../base/node/buffer-scope.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 
@@ -35,7 +36,7 @@ export interface StoredForms {
 }
 
 export function pieceEnd({ digest, start }: BlobPiece): number {
-  return Math.min(digest.size, start + limits.readBytesMax);
+  return Math.min(digest.size, start + storeLimits.readBytesMax);
 }
 
 /** The forms of a server of release 0.3.0, which sends no frames. Its manifests are known from its chunk claims. */
@@ -47,9 +48,9 @@ export function inferredForms(
     async describe(digests) {
       const hashes = digests.map(({ hash }) => hash);
       const stats = await store.stat(hashes, { withoutChunks: true });
-      return concurrently(digests, limits.batchConcurrencyMax, undefined, async ({ hash, size }, at) => {
+      return concurrently(digests, callLimits.batchConcurrencyMax, undefined, async ({ hash, size }, at) => {
         const isChunk = stats[at] === undefined;
-        const manifest = isChunk || size <= limits.packedBlobBytesMax ? undefined : await claimedManifest(hash);
+        const manifest = isChunk || size <= storeLimits.packedBlobBytesMax ? undefined : await claimedManifest(hash);
         return { isCompressed: false, isChunk, manifest };
       });
     },

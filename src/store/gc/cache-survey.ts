@@ -4,7 +4,7 @@
 import { yieldTurn } from '../../base/async/interruptible.js';
 import { type PagedStore, readPage } from '../../base/blob-page.js';
 import { type BlobHash, type Digest, hashKey } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
+import { gcLimits } from '../../base/limits/gc.js';
 import type { HashSet } from './hash-set.js';
 import type { Leases } from './leases.js';
 
@@ -42,12 +42,12 @@ export class CacheSurvey {
     const survey = new CacheSurvey(deps.store.liveBytes);
     survey.next = start;
     for (let left = countMax; left > 0; ) {
-      const limit = Math.min(left, limits.gcBatchCountMax);
+      const limit = Math.min(left, gcLimits.gcBatchCountMax);
       const until = survey.hasWrapped ? start : undefined;
       const { blobs, next } = await readPage(deps.store, { after: survey.next, until, limit });
       await survey.#add(deps, blobs);
       // A page from memory has waited for nothing.
-      if (blobs.length >= limits.gcBatchCountMax) await yieldTurn();
+      if (blobs.length >= gcLimits.gcBatchCountMax) await yieldTurn();
       left -= blobs.length;
       survey.next = next;
       if (survey.next !== undefined) continue;

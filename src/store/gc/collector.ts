@@ -11,13 +11,23 @@ import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, hashKey } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { gcLimits } from '../../base/limits/gc.js';
 import type { Task, Urgency } from '../../base/tasks/task.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import type { StoreTrust } from '../trust/store-trust.js';
 import { CallbackMarks } from './marks.js';
 import type { RetainingStore, SweepOptions } from './retaining-store.js';
 import type { Referrer } from './root.js';
+
+/** Delay from releasing a GC root to collecting its blobs, so that roots released close together share one run. */
+export const gcDelayMilliseconds = 2000;
+/** GC that keeps failing this long is reported, even if the error is usually transient. */
+export const gcOutageMilliseconds = 10 * 60_000;
+/** Delay from startup to the first full GC, which avoids the startup load, and the interval after that. */
+export const firstFullGcMilliseconds = 60_000;
+const fullGcMilliseconds = 24 * 3_600_000;
+/** Released roots tracked for incremental GC. Beyond this, a full GC runs. */
+const releasedRootsCountMax = 100_000;
 
 export interface Collected {
   readonly blobs: number;
@@ -70,7 +80,7 @@ export class Collector {
     this.#task = deps.tasks.add({
       name: 'gc',
       intervalMilliseconds: () => this.#periodicScanAt - deps.clock.monotonic(),
-      retryMilliseconds: limits.gcRetryMilliseconds,
+      retryMilliseconds: gcLimits.gcRetryMilliseconds,
       backlog: () => this.#released.length,
       hasFailureCondition: true,
       run: () => this.#runInBackground(),
@@ -83,8 +93,8 @@ export class Collector {
   }
 
   start(): void {
-    this.#periodicScanAt = this.deps.clock.monotonic() + limits.firstFullGcMilliseconds;
-    this.#task.wake(limits.firstFullGcMilliseconds);
+    this.#periodicScanAt = this.deps.clock.monotonic() + firstFullGcMilliseconds;
+    this.#task.wake(firstFullGcMilliseconds);
   }
 
   /** Computes the marks, so that this server's first deletion does not have to. */
@@ -99,13 +109,13 @@ export class Collector {
   /** Schedules an incremental run over the blobs that the referrer used to reference. */
   release(referrer: Referrer): void {
     if (this.#task.isClosed) return;
-    if (this.#released.length < limits.releasedRootsCountMax) this.#released.push(referrer);
+    if (this.#released.length < releasedRootsCountMax) this.#released.push(referrer);
     else this.#isFullScanDue = true;
     this.#scheduleRun();
   }
 
   #scheduleRun(): void {
-    this.#task.wake(this.#task.isRetrying ? limits.gcRetryMilliseconds : limits.gcDelayMilliseconds);
+    this.#task.wake(this.#task.isRetrying ? gcLimits.gcRetryMilliseconds : gcDelayMilliseconds);
   }
 
   /** Runs a full scan now, unthrottled. Fails with `failed_precondition` if reachability cannot be determined. */
@@ -160,7 +170,7 @@ export class Collector {
       this.#failures.clear();
       this.#task.warn(error);
     } finally {
-      if (isPeriodic) this.#periodicScanAt = clock.monotonic() + limits.fullGcMilliseconds;
+      if (isPeriodic) this.#periodicScanAt = clock.monotonic() + fullGcMilliseconds;
     }
   }
 
@@ -187,10 +197,10 @@ export class Collector {
     try {
       for (let candidates = new Map<string, BlobHash>(), next = 0; next < released.length; candidates = new Map()) {
         const marks = new CallbackMarks((hash) => {
-          if (candidates.size < limits.gcCandidatesCountMax) candidates.set(hashKey(hash), hash);
+          if (candidates.size < gcLimits.gcCandidatesCountMax) candidates.set(hashKey(hash), hash);
           else this.#isFullScanDue = true;
         });
-        while (next < released.length && candidates.size < limits.gcBatchCountMax) {
+        while (next < released.length && candidates.size < gcLimits.gcBatchCountMax) {
           const isWhole = await released[next++]!.mark(marks);
           // Only a full scan finds the blobs below a missing tree node. If the running scan has just deleted that node,
           // it may already have passed those blobs, so another scan is due.
@@ -200,7 +210,7 @@ export class Collector {
       }
       return collected;
     } catch (error) {
-      this.#released = [...released, ...this.#released].slice(0, limits.releasedRootsCountMax);
+      this.#released = [...released, ...this.#released].slice(0, releasedRootsCountMax);
       throw error;
     }
   }
@@ -232,7 +242,7 @@ export class Collector {
     let collected = nothing;
     let after: BlobHash | undefined;
     for (let more = true; more; ) {
-      const limit = limits.gcBatchCountMax;
+      const limit = gcLimits.gcBatchCountMax;
       const candidates = await listCandidates({ collectableOnly: true, after, limit });
       collected = sum(collected, await this.#sweep(candidates, pause));
       // A full scan of a large store is slow, and must not delay freeing the space of fresh deletes.
@@ -246,8 +256,8 @@ export class Collector {
 
   async #collect(hashes: readonly BlobHash[], pause: Pause): Promise<Collected> {
     let collected = nothing;
-    for (let at = 0; at < hashes.length; at += limits.gcBatchCountMax) {
-      const step = hashes.slice(at, at + limits.gcBatchCountMax);
+    for (let at = 0; at < hashes.length; at += gcLimits.gcBatchCountMax) {
+      const step = hashes.slice(at, at + gcLimits.gcBatchCountMax);
       const stats = await this.deps.store.stat(step);
       const candidates = step.map((hash, index) => ({ hash, size: stats[index]?.size ?? 0 }));
       collected = sum(collected, await this.#sweep(candidates, pause));
@@ -305,8 +315,8 @@ class CollectionFailures {
     const isPermanent = permanentCodes.includes(errorCode(error));
     const permanentSince = isPermanent ? (this.#streak?.permanentSince ?? now) : undefined;
     this.#streak = { since, permanentSince };
-    const isConfirmed = now - (permanentSince ?? now) >= limits.gcRetryMilliseconds;
-    if (isConfirmed || now - since >= limits.gcOutageMilliseconds) this.#persistent = error;
+    const isConfirmed = now - (permanentSince ?? now) >= gcLimits.gcRetryMilliseconds;
+    if (isConfirmed || now - since >= gcOutageMilliseconds) this.#persistent = error;
   }
 
   clear(): void {

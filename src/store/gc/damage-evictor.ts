@@ -6,10 +6,13 @@
 import type { BlobStore, ListOptions } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
+import { gcLimits } from '../../base/limits/gc.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import type { EvictionStores } from './eviction-scan.js';
+
+/** How often a cache checks again whether it may delete the damaged blobs that it has had to keep. */
+const keptDamageRetryMilliseconds = { first: 2000, most: 3_600_000 } as const;
 
 export interface DamagedStore {
   readonly damagedCount: number;
@@ -39,8 +42,8 @@ export function evictDamaged(deps: DamageEvictorDeps): Task {
   let kept = { count: 0, pause: 0, retryAt: 0 };
   const task = tasks.add({
     name: 'damage-eviction',
-    intervalMilliseconds: limits.evictionCheckMilliseconds,
-    retryMilliseconds: limits.gcRetryMilliseconds,
+    intervalMilliseconds: gcLimits.evictionCheckMilliseconds,
+    retryMilliseconds: gcLimits.gcRetryMilliseconds,
     backlog: () => store.damagedCount,
     hasFailureCondition: true,
     isDue() {
@@ -49,7 +52,7 @@ export function evictDamaged(deps: DamageEvictorDeps): Task {
       return damagedCount > kept.count || (damagedCount > 0 && clock.monotonic() >= kept.retryAt);
     },
     async run(running) {
-      const { first, most } = limits.keptDamageRetryMilliseconds;
+      const { first, most } = keptDamageRetryMilliseconds;
       const pause = store.damagedCount > kept.count ? first : Math.min(most, 2 * kept.pause);
       const count = await evictAll(deps, running);
       kept = { count, pause, retryAt: clock.monotonic() + pause };
@@ -62,7 +65,7 @@ export function evictDamaged(deps: DamageEvictorDeps): Task {
 async function evictAll(deps: DamageEvictorDeps, task: Task): Promise<number> {
   const { store, protectedBlobs, onEvicted } = deps;
   const isProtected = await protectedBlobs();
-  const limit = limits.gcBatchCountMax;
+  const limit = gcLimits.gcBatchCountMax;
   let [keptCount, evictedCount] = [0, 0];
   for (let after: BlobHash | undefined, more = true; more; task.progress()) {
     task.throwIfStopped();
@@ -86,7 +89,7 @@ async function evict(deps: DamageEvictorDeps, damaged: readonly BlobHash[]): Pro
   const remove = store.deleteDamaged?.bind(store);
   if (remove === undefined || !isShared()) {
     // On a bucket this is a usual eviction, except that the read which has found the damage does not veto it.
-    const cause = { unusedSeconds: -leaseSeconds - limits.evictionPauseSeconds };
+    const cause = { unusedSeconds: -leaseSeconds - gcLimits.evictionPauseSeconds };
     return (await retaining.sweep(damaged, { evicts: true, remove, cause })).length;
   }
   // Each node drops its own replica, unless it can repair that from another.

@@ -1,7 +1,8 @@
 // Frees the disk of a cache for an upload that does not fit there, although it fits the size limit.
 
 import { Semaphore } from '../../base/async/semaphore.js';
-import { limits } from '../../base/limits.js';
+import { gcLimits } from '../../base/limits/gc.js';
+import { storeLimits } from '../../base/limits/store.js';
 import type { DiskSpace } from '../../base/node/disk-space.js';
 import type { DiskEviction } from '../../base/quota.js';
 import type { Evictor } from './evictor.js';
@@ -17,10 +18,10 @@ export function diskEviction(
     makeFree: (bytes) =>
       turns.run(async () => {
         // An eviction may free nothing yet, as while a download has the file open.
-        for (let tries = 0; tries < limits.evictionTriesCountMax; tries++) {
+        for (let tries = 0; tries < gcLimits.evictionTriesCountMax; tries++) {
           const { freeBytes } = await diskSpace();
           if (freeBytes >= bytes) return;
-          await evictor.shrinkBy(bytes - freeBytes + limits.admissionStepBytes);
+          await evictor.shrinkBy(bytes - freeBytes + storeLimits.admissionStepBytes);
         }
       }),
   };

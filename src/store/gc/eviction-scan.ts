@@ -6,7 +6,7 @@ import type { PagedStore } from '../../base/blob-page.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, hashKey, hashLength, hashOfKey, toDigest, toHash } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { gcLimits } from '../../base/limits/gc.js';
 import type { Random } from '../../base/random.js';
 import { CacheSurvey, type SurveyedBlob } from './cache-survey.js';
 import type { EvictionCounts } from './eviction-counts.js';
@@ -16,6 +16,10 @@ import type { RetainingStore, SweepOptions } from './retaining-store.js';
 
 /** The lease clocks of two servers tick at different times, so their ranks for one use differ. */
 const rankSkewSeconds = 1;
+/** The oldest fraction of each run of listed blobs, which is evicted. */
+const evictionRunFraction = 1 / 8;
+/** A large blob is evicted as if it had been unused for longer, by this fraction. */
+const evictionLargeAgingFraction = 0.5;
 
 export interface EvictableStore extends PagedStore, Pick<BlobStore, 'stat'> {
   readonly liveBytes: number;
@@ -87,7 +91,7 @@ export class EvictionScan {
   }
 
   /** Surveys the next run, without moving on to it. */
-  survey(countMax: number = limits.evictionSampleBlobsCount): Promise<CacheSurvey> {
+  survey(countMax: number = gcLimits.evictionSampleBlobsCount): Promise<CacheSurvey> {
     const findEvictable = (blobs: readonly BlobHash[]) =>
       this.deps.retaining.findEvictable(blobs.filter((hash) => !this.#reserved?.has(hash)));
     return CacheSurvey.take({ ...this.deps, findEvictable, unclassified: this.#protected }, this.#cursor, countMax);
@@ -103,10 +107,10 @@ export class EvictionScan {
       if (excessBytes() <= 0) return 'reached';
       if (counts.blobs > evictedBefore) return 'unfinished';
       if (hasSeenAll) return 'exhausted';
-      const { evictable, next, hasWrapped } = await this.survey(limits.evictionRunBlobsCount);
+      const { evictable, next, hasWrapped } = await this.survey(gcLimits.evictionRunBlobsCount);
       this.#queue = evictable.filter((blob) => this.#isCandidate(blob));
-      this.#allowance = Math.ceil(limits.evictionRunFraction * evictable.length);
-      this.isSparse = next !== undefined && this.#queue.length < limits.evictionBatchCountMax;
+      this.#allowance = Math.ceil(evictionRunFraction * evictable.length);
+      this.isSparse = next !== undefined && this.#queue.length < gcLimits.evictionBatchCountMax;
       this.#cursor = next ?? start;
       this.#cutoff = 0;
       if (hasWrapped) wrapsCount++;
@@ -142,7 +146,7 @@ export class EvictionScan {
       const wantedCount = countThatFrees(queue, excessBytes());
       if (wantedCount === 0) break;
       // Batches grow with the vetoes, so that a run of vetoed blobs takes few two-phase deletes.
-      const count = Math.min(Math.max(wantedCount, vetoed.length >> 2), limits.evictionBatchCountMax);
+      const count = Math.min(Math.max(wantedCount, vetoed.length >> 2), gcLimits.evictionBatchCountMax);
       for (const { rank } of queue.slice(0, Math.max(count, this.#allowance)))
         this.#cutoff = Math.max(this.#cutoff, rank);
       const batch = queue.splice(0, count).filter((blob) => this.#isCandidate(blob));
@@ -196,7 +200,7 @@ export class EvictionScan {
  */
 function evictionOrder({ now, latestExpiry }: Leases) {
   const ageOf = ({ size, rank }: SurveyedBlob) =>
-    (latestExpiry - rank) * (size > limits.evictionLargeBlobBytes ? 1 + limits.evictionLargeAgingFraction : 1);
+    (latestExpiry - rank) * (size > gcLimits.evictionLargeBlobBytes ? 1 + evictionLargeAgingFraction : 1);
   return (a: SurveyedBlob, b: SurveyedBlob) => Number(a.rank > now) - Number(b.rank > now) || ageOf(b) - ageOf(a);
 }
 

@@ -8,7 +8,7 @@
 
 import { type BlobHash, emptyDigest } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { gcLimits } from '../../base/limits/gc.js';
 import type { Quota } from '../../base/quota.js';
 import type { Random } from '../../base/random.js';
 import type { Task } from '../../base/tasks/task.js';
@@ -21,6 +21,13 @@ import { type Obstacle, refusalFor, secondsUntilRetry } from './eviction-obstacl
 import { type EvictionOutcome, EvictionScan, type EvictionStores } from './eviction-scan.js';
 import type { Leases } from './leases.js';
 import { Reservations, type WaitingWrite } from './reservations.js';
+
+/** How long a cache reports that it is full after it has refused a write. */
+const refusalReportedSecondsMax = 300;
+/** How long a cache reports that it has evicted a blob within one lease period of its last use. */
+export const earlyEvictionReportedSeconds = 900;
+/** In a large store, the pause after a pass that found too little to evict is at least this multiple of the pass. */
+const evictionPauseFactor = 4;
 
 /** The size of the largest blob that a cache of this size accepts. */
 export function capacityOf(bytesMax: number): number {
@@ -78,7 +85,7 @@ export class Evictor implements Quota {
     });
     this.#ticks = deps.tasks.add({
       name: 'lease-clock',
-      intervalMilliseconds: limits.evictionCheckMilliseconds,
+      intervalMilliseconds: gcLimits.evictionCheckMilliseconds,
       run: () => {
         deps.leases.advanceClock();
         this.#space.measureDisk().catch((error: unknown) => this.#ticks.warn(error));
@@ -141,7 +148,7 @@ export class Evictor implements Quota {
     const survey = await CacheSurvey.take(
       { ...this.deps, ...this.#started, findEvictable: async (blobs) => blobs },
       emptyDigest.hash,
-      limits.evictionSampleBlobsCount,
+      gcLimits.evictionSampleBlobsCount,
     );
     return Math.round(survey.leasedBytes(this.deps.leases.now));
   }
@@ -200,7 +207,7 @@ export class Evictor implements Quota {
     do {
       await Promise.race([write.admission.promise, this.#rounds.join()]);
       if (write.isAdmitted) return this.#forgetRefusal(bytes);
-    } while (write.failedTries < limits.evictionTriesCountMax && this.#mayEvictionHelp(bytes));
+    } while (write.failedTries < gcLimits.evictionTriesCountMax && this.#mayEvictionHelp(bytes));
     this.#reservations.dequeue(write);
     this.take(bytes);
   }
@@ -237,7 +244,7 @@ export class Evictor implements Quota {
 
   #refuse(bytes: number): CairnError {
     const obstacle = this.#obstacleTo(bytes);
-    const seconds = Math.min(limits.refusalReportedSecondsMax, secondsUntilRetry(obstacle));
+    const seconds = Math.min(refusalReportedSecondsMax, secondsUntilRetry(obstacle));
     this.#refused = { bytes, until: this.deps.leases.now + seconds };
     this.counts.refusedWrites++;
     return refusalFor(obstacle, this.#started?.obstacle?.());
@@ -265,7 +272,7 @@ export class Evictor implements Quota {
     const { leases, onEvicted } = this.deps;
     const { blobs, bytes, recentBlobs, leasedBlobs } = this.counts;
     const continues = await this.#evict(this.#started!).catch((error: unknown) => this.#fail(error as Error));
-    const until = leases.now + limits.earlyEvictionReportedSeconds;
+    const until = leases.now + earlyEvictionReportedSeconds;
     if (this.counts.recentBlobs > recentBlobs) this.#reportedUntil.recent = until;
     if (this.counts.leasedBlobs > leasedBlobs) this.#reportedUntil.leased = until;
     if (this.counts.blobs > blobs) onEvicted({ blobs: this.counts.blobs - blobs, bytes: this.counts.bytes - bytes });
@@ -279,8 +286,9 @@ export class Evictor implements Quota {
     this.#rounds.fail(error);
     this.#pausedUntil = leases.now + 1;
     // The metadata may be electing a leader, so the writes keep waiting for a while.
-    const mayPass = errorCode(error) === 'unavailable' && leases.now < this.#failingSince + limits.evictionPauseSeconds;
-    if (mayPass) await this.#rounds.rest(0, limits.evictionCheckMilliseconds).catch(() => {});
+    const mayPass =
+      errorCode(error) === 'unavailable' && leases.now < this.#failingSince + gcLimits.evictionPauseSeconds;
+    if (mayPass) await this.#rounds.rest(0, gcLimits.evictionCheckMilliseconds).catch(() => {});
     else this.#shortage = { bytes: 0, until: this.#pausedUntil };
     return false;
   }
@@ -304,10 +312,7 @@ export class Evictor implements Quota {
     });
     [this.#failure, this.#shortage] = [undefined, undefined];
     // A long search for a few blobs is worth repeating only for a write that waits.
-    const pauseSeconds = Math.max(
-      this.#pauseSeconds,
-      scan.isSparse ? limits.evictionPauseFactor * (leases.now - begunAt) : 0,
-    );
+    const pauseSeconds = Math.max(this.#pauseSeconds, scan.isSparse ? evictionPauseFactor * (leases.now - begunAt) : 0);
     const rests = outcome === 'exhausted' || (outcome === 'unfinished' && scan.isSparse && this.hasSpace(0));
     this.#pausedUntil = rests ? leases.now + pauseSeconds : 0;
     if (outcome === 'unfinished') return !rests;
@@ -317,7 +322,7 @@ export class Evictor implements Quota {
   }
 
   get #pauseSeconds(): number {
-    return Math.min(limits.evictionPauseSeconds, this.deps.leases.seconds);
+    return Math.min(gcLimits.evictionPauseSeconds, this.deps.leases.seconds);
   }
 
   /** The most that eviction could make space for. */
@@ -350,7 +355,7 @@ export class Evictor implements Quota {
     if (bytes === undefined) return;
     const obstacle = this.#obstacleTo(bytes);
     const isPassing = obstacle.cause === 'use' || obstacle.cause === 'compaction';
-    if (isPassing && waiting.some(({ failedTries }) => failedTries < limits.evictionTriesCountMax)) return;
+    if (isPassing && waiting.some(({ failedTries }) => failedTries < gcLimits.evictionTriesCountMax)) return;
     this.#shortage = { bytes, until: this.deps.leases.now + Math.min(pauseSeconds, secondsUntilRetry(obstacle)) };
   }
 }

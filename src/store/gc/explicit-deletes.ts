@@ -6,12 +6,16 @@ import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, emptyDigest, formatHash, hashesEqual, hashKey } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import type { DeletionEpoch } from './deletion-epoch.js';
 import type { GcBarrier } from './gc-barrier.js';
 import type { Reachability } from './reachability.js';
 import type { Root } from './root.js';
 import { commitUnreachable, type SharedBlobs } from './shared-blobs.js';
+
+/** Attempts at an explicit delete that races with writes of the same blobs, or with unresponsive servers. */
+export const deletionTriesCountMax = 3;
 
 interface DeleteRequest {
   readonly hashes: readonly BlobHash[];
@@ -121,7 +125,7 @@ export class ExplicitDeletes {
     const goneByNow = new Set([...gone, ...(earlier?.gone ?? [])]);
     const triesCount = 1 + (earlier?.triesCount ?? 0);
     if (left === undefined) resolve(hashes.map((hash) => goneByNow.has(hashKey(hash))));
-    else if (triesCount < limits.deletionTriesCountMax) {
+    else if (triesCount < deletionTriesCountMax) {
       this.#waiting.push({ ...deletion, earlier: { triesCount, gone: goneByNow } });
     } else
       reject(
@@ -136,7 +140,7 @@ export class ExplicitDeletes {
     let blobs = 0;
     const end = this.#waiting.findIndex(({ hashes }, at) => {
       blobs += hashes.length;
-      return at > 0 && blobs > limits.batchItemsCountMax;
+      return at > 0 && blobs > protocolLimits.batchItemsCountMax;
     });
     return this.#waiting.splice(0, end < 0 ? this.#waiting.length : end);
   }
@@ -197,7 +201,7 @@ export class ExplicitDeletes {
   scheduleRefresh(): void {
     this.#cancelRefresh();
     if (this.#isClosed) return;
-    this.#cancelRefresh = this.deps.clock.after(limits.kvHistoryMilliseconds / 2, () => {
+    this.#cancelRefresh = this.deps.clock.after(metadataLimits.kvHistoryMilliseconds / 2, () => {
       this.submit({ hashes: [], force: false, isDryRun: false }).catch(() => {});
     });
   }

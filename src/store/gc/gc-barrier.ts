@@ -5,7 +5,7 @@
 
 import { deferred } from '../../base/async/deferred.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
+import { gcLimits } from '../../base/limits/gc.js';
 import { type DeletionEpoch, EpochChanged, type RootWriter } from './deletion-epoch.js';
 
 export class GcBarrier {
@@ -76,7 +76,7 @@ export class GcBarrier {
   veto(blobs: readonly BlobHash[]): boolean {
     if (this.#vetoesCount === 0) return false;
     // The next full scan finds the blobs beyond the limit.
-    const capacity = limits.gcCandidatesCountMax - this.#vetoed.size;
+    const capacity = gcLimits.gcCandidatesCountMax - this.#vetoed.size;
     for (const hash of blobs.slice(0, capacity)) this.#vetoed.set(hashKey(hash), hash);
     return true;
   }

@@ -7,7 +7,7 @@
 // before it reads the cell.
 
 import { type BlobHash, hashKey, hashOfKey } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
+import { gcLimits } from '../../base/limits/gc.js';
 import type { Referrer } from './root.js';
 import { cellOf, raise, type SharedCells } from './shared-cells.js';
 
@@ -19,7 +19,7 @@ export interface SharedHolds {
 }
 
 /** The cells use little physical memory until there are holds. */
-export function shareHolds(cellsCount: number = limits.leaseCellsCount): SharedHolds {
+export function shareHolds(cellsCount: number = gcLimits.leaseCellsCount): SharedHolds {
   const latest = new Int32Array(new SharedArrayBuffer(4));
   return { latest, cells: new Uint32Array(new SharedArrayBuffer(4 * cellsCount)) };
 }
@@ -67,7 +67,7 @@ export class Holds {
     if (oldest === undefined) return false;
     if (this.#ofAll.size === 0 && Atomics.load(cells, cellOf(collectable, cells)) < oldest) return false;
     // The next full scan finds the blobs beyond the limit.
-    if (this.#skipped.size < limits.gcCandidatesCountMax) this.#skipped.add(hashKey(collectable));
+    if (this.#skipped.size < gcLimits.gcCandidatesCountMax) this.#skipped.add(hashKey(collectable));
     return true;
   }
 

@@ -13,13 +13,26 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { taskLimits } from '../../base/limits/task.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import { takeCensus } from './lease-census.js';
 import { Leases, type SharedLeases } from './leases.js';
 import { copyEntry, restoreLeases, type SavedLeases, savedBlobWords } from './saved-leases.js';
 import { field, flag } from './use-table.js';
+
+/** Entries of the table of uses that background work visits in one event loop turn. */
+const useEntriesPerTurn = 8192;
+/** The entries of deleted blobs are removed when the table has grown by this fraction. */
+const leaseCensusGrowthFraction = 0.5;
+/** A cache that may break leases saves its LRU order, at 16 bytes for each blob, at most this often and this fast. */
+const useCheckpointSecondsMin = 10;
+const useCheckpointBlobsPerSecond = 2000;
+/** A lease is idle once this share of it has passed without a renewal. Only idle leases are recorded durably. */
+const idleLeaseDivisor = 4;
+/** The interval of the checkpoints of idle leases: this share of the lease duration, up to a maximum. */
+const leaseCheckpointDivisor = 16;
+const leaseCheckpointSecondsMax = 600;
 
 /** Each change is durable when it resolves. Calls do not overlap. */
 export interface IdleLeaseStorage {
@@ -59,7 +72,7 @@ export class IdleLeases {
       name: 'lease-checkpoint',
       // A very large store must not take most of the time.
       intervalMilliseconds: () =>
-        Math.max(1000, 1000 * this.#intervalSeconds, limits.backgroundTimeDivisor * (clock.monotonic() - begunAt)),
+        Math.max(1000, 1000 * this.#intervalSeconds, taskLimits.backgroundTimeDivisor * (clock.monotonic() - begunAt)),
       run: () => {
         begunAt = clock.monotonic();
         return this.checkpoint(this.#store!);
@@ -69,8 +82,8 @@ export class IdleLeases {
 
   get #intervalSeconds(): number {
     const { breaksLeases, seconds, table } = this.#leases;
-    if (breaksLeases) return Math.max(limits.useCheckpointSecondsMin, table.count / limits.useCheckpointBlobsPerSecond);
-    return Math.min(limits.leaseCheckpointSecondsMax, seconds / limits.leaseCheckpointDivisor);
+    if (breaksLeases) return Math.max(useCheckpointSecondsMin, table.count / useCheckpointBlobsPerSecond);
+    return Math.min(leaseCheckpointSecondsMax, seconds / leaseCheckpointDivisor);
   }
 
   /** Loads what the storage has from the previous process. Must precede all leases. */
@@ -103,7 +116,7 @@ export class IdleLeases {
     } finally {
       const isRemovable = (entry: number) => isUnneeded(entry) && !table.has(entry, flag.recorded);
       await inSteps(table.last, (start, end) => table.remove(start, end, isRemovable));
-      this.#censusCount = Math.min(table.capacity, (1 + limits.leaseCensusGrowthFraction) * table.count + 1);
+      this.#censusCount = Math.min(table.capacity, (1 + leaseCensusGrowthFraction) * table.count + 1);
     }
   }
 
@@ -111,7 +124,7 @@ export class IdleLeases {
     const leases = this.#leases;
     const { table, now, seconds, breaksLeases, latestExpiry: assumed } = leases;
     const { last } = table;
-    const idleUntil = now + seconds - Math.ceil(seconds / limits.idleLeaseDivisor);
+    const idleUntil = now + seconds - Math.ceil(seconds / idleLeaseDivisor);
     const blobs = new Int32Array(savedBlobWords * last);
     const isRecorded = new Uint8Array(last + 1);
     let [at, ranksSum] = [0, 0];
@@ -191,8 +204,8 @@ export class IdleLeases {
 
 /** Covers the entries from 1 to `last`, with one call in each event loop turn. */
 async function inSteps(last: number, step: (start: number, end: number) => void): Promise<void> {
-  for (let start = 1; start <= last; start += limits.useEntriesPerTurn) {
+  for (let start = 1; start <= last; start += useEntriesPerTurn) {
     if (start > 1) await nextTurn();
-    step(start, Math.min(last + 1, start + limits.useEntriesPerTurn));
+    step(start, Math.min(last + 1, start + useEntriesPerTurn));
   }
 }

@@ -3,7 +3,7 @@
 
 import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
+import { gcLimits } from '../../base/limits/gc.js';
 import type { Leases } from './leases.js';
 import { field, highKey, lowKey } from './use-table.js';
 
@@ -16,14 +16,14 @@ export async function takeCensus(
   const { table, shared, latestExpiry } = leases;
   const isListed = new Uint8Array(table.last + 1);
   for (let after: BlobHash | undefined; ; await pause()) {
-    const page = await store.list({ after, limit: limits.gcBatchCountMax });
+    const page = await store.list({ after, limit: gcLimits.gcBatchCountMax });
     for (const { hash } of page) {
       const [low, high] = [lowKey(hash), highKey(hash)];
       const entry = table.find(low, high) || leases.raise(low, high, field.use, leases.rankAt(0, low));
       if (entry === 0) leases.raiseCell(low, shared.assumed[0]!);
       else if (entry < isListed.length) isListed[entry] = 1;
     }
-    if (page.length < limits.gcBatchCountMax) break;
+    if (page.length < gcLimits.gcBatchCountMax) break;
     after = page.at(-1)!.hash;
   }
   Atomics.store(shared.assumed, 0, 0);

@@ -5,7 +5,7 @@
 import { endianness } from 'node:os';
 import { join } from 'node:path';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { gcLimits } from '../../base/limits/gc.js';
 import { crc32 } from '../../base/node/crc32.js';
 import { nodeFileSystem as fs } from '../../lib/log/node-file-system.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
@@ -17,7 +17,7 @@ import { cellsAbove, copyLeases, type SavedLeases, savedBlobWords } from './save
 const versions = { cells: 1, idleCells: 2, complete: 3, checkpoint: 4 };
 
 /** A blob takes 16 bytes in the checkpoint, and at most as many in a removal. */
-const fileBytesMax = 32 * limits.useEntriesPerChain * limits.useChainsCountMax + 8 * limits.leaseCellsCount;
+const fileBytesMax = 32 * gcLimits.useEntriesPerChain * gcLimits.useChainsCountMax + 8 * gcLimits.leaseCellsCount;
 
 const pathIn = (directory: string) => join(directory, 'promises');
 
@@ -71,7 +71,7 @@ export function encodeLeases({ now, assumed, blobs, cells, session }: SavedLease
 /** Returns undefined if the bytes are damaged. */
 export function decodeLeases(encoded: Uint8Array): SavedLeases | undefined {
   const bytes = Buffer.from(encoded.buffer, encoded.byteOffset, encoded.byteLength);
-  if (bytes.length === 12 + 4 * limits.leaseCellsCount && bytes.readUInt32LE(0) === versions.cells) {
+  if (bytes.length === 12 + 4 * gcLimits.leaseCellsCount && bytes.readUInt32LE(0) === versions.cells) {
     if (crc32(bytes.subarray(0, -4)) !== bytes.readUInt32LE(bytes.length - 4)) return undefined;
     return fromCells(bytes.readUInt32LE(4), decodeWords(bytes.subarray(8, -4)));
   }
@@ -103,7 +103,7 @@ function applyRemovals({ blobs, assumed }: SavedLeases, removals: readonly Int32
 }
 
 function idleCells(assumed: number, pairs: Int32Array, removals: readonly Int32Array[]): Int32Array {
-  const cells = new Int32Array(limits.leaseCellsCount).fill(assumed);
+  const cells = new Int32Array(gcLimits.leaseCellsCount).fill(assumed);
   for (let at = 0; at < pairs.length; at += 2) cells[pairs[at]!] = pairs[at + 1]!;
   for (const removal of removals) for (const cell of removal) cells[cell] = assumed;
   return cells;

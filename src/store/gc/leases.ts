@@ -11,7 +11,7 @@
 // misses the blob.
 
 import type { BlobHash } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
+import { gcLimits } from '../../base/limits/gc.js';
 import { raiseAt } from './shared-cells.js';
 import { field, flag, highKey, lowKey, type SharedUseTable, shareUseTable, shareWords, UseTable } from './use-table.js';
 
@@ -41,7 +41,7 @@ export interface SharedLeases extends LeasePolicy {
 /** Every blob starts with one full lease, because the leases of the previous process are unknown. */
 export function shareLeases(
   seconds: number,
-  chainsCount: number = limits.useChainsCountMin,
+  chainsCount: number = gcLimits.useChainsCountMin,
   { breaksLeases = false, readerBytes = Number.POSITIVE_INFINITY }: Partial<LeasePolicy> = {},
 ): SharedLeases {
   return {
@@ -51,7 +51,7 @@ export function shareLeases(
     now: shareWords(1),
     table: shareUseTable(chainsCount),
     assumed: shareWords(1).fill(Math.min(seconds, timeMax)),
-    cells: shareWords(limits.leaseCellsCount),
+    cells: shareWords(gcLimits.leaseCellsCount),
     useCells: shareWords(chainsCount),
     hasCells: shareWords(1),
     readersPaidUntil: new BigInt64Array(new SharedArrayBuffer(8)),

@@ -8,7 +8,6 @@ import { endianness } from 'node:os';
 import { join } from 'node:path';
 import { unlessCanceled } from '../../base/async/interruptible.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { type Random, uniqueName } from '../../base/random.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import { type NextFrame, readFrames, writeFrames } from '../../lib/log/frame-file.js';
@@ -24,6 +23,8 @@ const format = 2;
 const stampsPrefix = 'retain/marks/';
 /** A stamp is written twice. An import writes each row once, so it cannot reproduce one even at the same revision. */
 const stampVersion = 2;
+/** The marks are saved only if they take at most this share of the free disk space. */
+const savedMarksSpaceDivisor = 4;
 
 interface Header {
   readonly layout: string;
@@ -75,7 +76,7 @@ export class MarksFile implements MarksStorage {
   async save({ marked, revision }: MarksAt, signal?: AbortSignal): Promise<number> {
     const { fs, directory, kinds } = this.deps;
     const { totalBytes, freeBytes } = await fs.space(directory);
-    if (totalBytes > 0 && marked.bytes > freeBytes / limits.savedMarksSpaceDivisor)
+    if (totalBytes > 0 && marked.bytes > freeBytes / savedMarksSpaceDivisor)
       throw new CairnError('no_space', 'the disk has too little free space');
     const stamp = await unlessCanceled(this.#writeStamp(), signal);
     const changesCount = stamp.revision - stampVersion - revision;

@@ -3,10 +3,18 @@
 
 import { deferred } from '../../base/async/deferred.js';
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
+import { taskLimits } from '../../base/limits/task.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import type { Reachability } from './reachability.js';
+
+/** Fewer GC marks than this are computed quickly, and are not saved. */
+export const savedMarksCountMin = 10_000;
+/** How often a server checks whether it has marks to save, and the interval once it has tried to. */
+export const marksCheckMilliseconds = 60_000;
+const marksSaveMilliseconds = 3_600_000;
+/** How long a shutdown waits for the metadata to store the stamp of the marks. */
+export const marksStampMilliseconds = 10_000;
 
 export interface MarksSaverDeps {
   readonly reachability: Pick<Reachability, 'marksCount' | 'staleGroups' | 'refresh' | 'save'>;
@@ -24,28 +32,28 @@ export class MarksSaver {
   constructor(private readonly deps: MarksSaverDeps) {
     this.#task = deps.tasks.add({
       name: 'gc-marks',
-      intervalMilliseconds: () => (this.#isWorthSaving ? limits.marksSaveMilliseconds : limits.marksCheckMilliseconds),
-      retryMilliseconds: limits.taskSlowRetryMilliseconds,
-      retryMillisecondsMax: limits.taskRetryMillisecondsMax,
+      intervalMilliseconds: () => (this.#isWorthSaving ? marksSaveMilliseconds : marksCheckMilliseconds),
+      retryMilliseconds: taskLimits.taskSlowRetryMilliseconds,
+      retryMillisecondsMax: taskLimits.taskRetryMillisecondsMax,
       isDue: () => this.#isWorthSaving,
       run: () => this.#refreshAndSave(),
     });
   }
 
   start(): void {
-    this.#task.wake(limits.marksCheckMilliseconds);
+    this.#task.wake(marksCheckMilliseconds);
   }
 
   /** Never rejects: without saved marks, the next start only takes longer. */
   async close(): Promise<void> {
-    const cancel = this.deps.clock.after(limits.marksStampMilliseconds, () => this.#deadline.abort());
+    const cancel = this.deps.clock.after(marksStampMilliseconds, () => this.#deadline.abort());
     await this.#task.close();
     await this.#save().catch((error: unknown) => this.#task.warn(error));
     cancel();
   }
 
   get #isWorthSaving(): boolean {
-    return this.deps.reachability.marksCount >= limits.savedMarksCountMin;
+    return this.deps.reachability.marksCount >= savedMarksCountMin;
   }
 
   async #refreshAndSave(): Promise<void> {

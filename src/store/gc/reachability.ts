@@ -8,7 +8,8 @@
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, emptyDigest, hashKey } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { fileLimits } from '../../base/limits/file.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
 import { changesBetween } from '../../meta/changes-between.js';
 import { currentRevision } from '../../meta/current-revision.js';
 import { keyText } from '../../meta/keys.js';
@@ -17,6 +18,9 @@ import { MarkedGroups } from './marked-groups.js';
 import { CallbackMarks } from './marks.js';
 import type { Root, RootKind } from './root.js';
 import { type RootRowsOptions, rootRows } from './root-rows.js';
+
+/** Changes that GC replays concurrently. On a bucket, each new root may cost a request. */
+const replayedChangesCountMax = 256;
 
 export interface MarksAt {
   readonly marked: MarkedGroups;
@@ -207,7 +211,7 @@ export class Reachability {
       const events: KvEvent[] = [];
       for await (const batch of changesBetween(this.deps.kv, this.deps.clock, last + 1, revision)) {
         for (const event of batch.events) {
-          if (events.push(event) === limits.replayedChangesCountMax) await this.#apply(events.splice(0));
+          if (events.push(event) === replayedChangesCountMax) await this.#apply(events.splice(0));
         }
         reached = batch.revision;
       }
@@ -251,7 +255,7 @@ export class Reachability {
       }
       while (isConsistent && changed.length > 0) {
         const rows = await Promise.all(
-          changed.splice(0, limits.rootsPerTurnCountMax).map((key) => this.deps.kv.get(key)),
+          changed.splice(0, fileLimits.rootsPerTurnCountMax).map((key) => this.deps.kv.get(key)),
         );
         await Promise.all(rows.map((row) => row && this.#mark(row)));
         await pause?.();
@@ -272,7 +276,7 @@ export class Reachability {
       for await (const items of rootRows(this.deps.kv, prefix, options)) {
         await visit(items);
         // Catch up before the history is compacted.
-        if (this.deps.clock.monotonic() - followedAt < limits.kvHistoryMilliseconds / 2) continue;
+        if (this.deps.clock.monotonic() - followedAt < metadataLimits.kvHistoryMilliseconds / 2) continue;
         reached = await this.#follow(reached, await currentRevision(this.deps.kv));
         if (reached === undefined) return undefined;
         followedAt = this.deps.clock.monotonic();

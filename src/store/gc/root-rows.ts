@@ -1,7 +1,8 @@
 // Pages through the GC roots in the metadata.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { limits } from '../../base/limits.js';
+import { fileLimits } from '../../base/limits/file.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
 import { prefixRange, textKey } from '../../meta/keys.js';
 import type { KeyValue, KvStore } from '../../meta/kv.js';
 
@@ -20,7 +21,7 @@ export async function* rootRows(
   prefix: string,
   { revision, keysOnly, pause = nextTurn }: RootRowsOptions = {},
 ): AsyncGenerator<readonly KeyValue[]> {
-  const step = keysOnly ? limits.kvPageCountMax : limits.rootsPerTurnCountMax;
+  const step = keysOnly ? metadataLimits.kvPageCountMax : fileLimits.rootsPerTurnCountMax;
   let after: Uint8Array | undefined;
   for (let more = true; more; ) {
     const page = await kv.range(prefixRange(textKey(prefix)), { after, revision, keysOnly });

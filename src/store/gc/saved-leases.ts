@@ -1,6 +1,6 @@
 // Copies leases and times of last use out of a process, and into another. Main thread only.
 
-import { limits } from '../../base/limits.js';
+import { gcLimits } from '../../base/limits/gc.js';
 import { type Leases, timeMax } from './leases.js';
 import { field, flag } from './use-table.js';
 
@@ -45,9 +45,9 @@ export function copyLeases(leases: Leases): SavedLeases {
 /** Bounds the size of a copy for `mergeLeases`. The blobs beyond the limit keep only their active leases, in cells. */
 export function boundedCopy(saved: SavedLeases): SavedLeases {
   const { now, blobs } = saved;
-  const end = savedBlobWords * limits.handedOverBlobsCountMax;
+  const end = savedBlobWords * gcLimits.handedOverBlobsCountMax;
   if (blobs.length <= end) return saved;
-  const cells = new Int32Array(limits.leaseCellsCount);
+  const cells = new Int32Array(gcLimits.leaseCellsCount);
   for (let at = 0; at < saved.cells.length; at += 2) cells[saved.cells[at]!] = saved.cells[at + 1]!;
   for (let at = end; at < blobs.length; at += savedBlobWords) {
     const cell = blobs[at]! & (cells.length - 1);

@@ -6,7 +6,7 @@ import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, hashesEqual } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
+import { callLimits } from '../../base/limits/call.js';
 import { isWithin, type Within } from '../../base/namespace.js';
 import type { KvStore } from '../../meta/kv.js';
 import { HashNumbers } from './hash-set.js';
@@ -117,8 +117,8 @@ class UsageTally {
   async settle(): Promise<void> {
     const blobs = this.#unsized;
     this.#unsized = [];
-    for (let at = 0; at < blobs.length; at += limits.lookupSliceCountMax) {
-      const slice = blobs.slice(at, at + limits.lookupSliceCountMax);
+    for (let at = 0; at < blobs.length; at += callLimits.lookupSliceCountMax) {
+      const slice = blobs.slice(at, at + callLimits.lookupSliceCountMax);
       const stats = await this.store.stat(slice);
       for (const [i, blob] of slice.entries()) this.#count(blob, stats[i]?.size ?? 0);
     }

@@ -5,8 +5,13 @@
 // removes entries, under the mutex and a seqlock: other threads repeat what they did during a removal (`consistently`).
 
 import type { BlobHash } from '../../base/digest.js';
-import { limits } from '../../base/limits.js';
+import { gcLimits } from '../../base/limits/gc.js';
 import { raiseAt } from './shared-cells.js';
+
+/** Entries in one chain. Further blobs share cells. */
+const useChainLengthMax = 64;
+/** How long a thread waits for the table's mutex. */
+const useTableLockMilliseconds = 2000;
 
 type Words = Int32Array<SharedArrayBuffer>;
 
@@ -43,7 +48,7 @@ export const highKey = (hash: BlobHash): number => wordAt(hash, 13);
 export const shareWords = (count: number): Words => new Int32Array(new SharedArrayBuffer(4 * count));
 
 export function shareUseTable(chainsCount: number): SharedUseTable {
-  const count = 1 + limits.useEntriesPerChain * chainsCount;
+  const count = 1 + gcLimits.useEntriesPerChain * chainsCount;
   return {
     state: shareWords(countAt + 1),
     chains: shareWords(chainsCount),
@@ -86,7 +91,7 @@ export class UseTable {
   find(low: number, high: number): number {
     const { chains, entries } = this.shared;
     let entry = Atomics.load(chains, low & (chains.length - 1));
-    for (let left = limits.useChainLengthMax; entry !== 0 && left > 0; left--) {
+    for (let left = useChainLengthMax; entry !== 0 && left > 0; left--) {
       const at = entryWords * entry;
       if (entries[at + field.low] === low && entries[at + field.high] === high) return entry;
       entry = entries[at + field.next]!;
@@ -109,7 +114,7 @@ export class UseTable {
     let length = 0;
     for (let each = chains[chain]!; each !== 0; each = entries[entryWords * each + field.next]!) length++;
     const entry = state[freeAt] || state[lastAt]! + 1;
-    if (entry === flags.length || length === limits.useChainLengthMax) return 0;
+    if (entry === flags.length || length === useChainLengthMax) return 0;
     const at = entryWords * entry;
     if (entry === state[freeAt]) state[freeAt] = entries[at + field.next]!;
     else state[lastAt] = entry;
@@ -156,7 +161,7 @@ export class UseTable {
       const seen = Atomics.compareExchange(state, mutexAt, unlocked, taken);
       if (seen === unlocked || seen === stalled) return seen === unlocked;
       Atomics.compareExchange(state, mutexAt, locked, awaited);
-      if (Atomics.wait(state, mutexAt, awaited, limits.useTableLockMilliseconds) === 'timed-out') {
+      if (Atomics.wait(state, mutexAt, awaited, useTableLockMilliseconds) === 'timed-out') {
         Atomics.compareExchange(state, mutexAt, awaited, stalled);
       }
     }

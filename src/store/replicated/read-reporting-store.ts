@@ -6,7 +6,10 @@ import type { BlobHandle, BlobStore, OpenOptions } from '../../base/blob-store.j
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
 import { ForwardingStore } from '../../base/forwarding-store.js';
-import { limits } from '../../base/limits.js';
+
+/** How often the nodes of a cache report reads to each other for LRU eviction, and blobs per report. */
+const readReportMilliseconds = 10_000;
+const readReportCountMax = 16_384;
 
 export class ReadReportingStore extends ForwardingStore {
   /** By `hashKey`. */
@@ -32,8 +35,8 @@ export class ReadReportingStore extends ForwardingStore {
 
   #record(hash: BlobHash): void {
     // A blob that is dropped from a full batch will probably be read again.
-    if (this.#used.size < limits.readReportCountMax) this.#used.set(hashKey(hash), hash);
-    this.#cancel ??= this.clock.after(limits.readReportMilliseconds, () => this.#flush());
+    if (this.#used.size < readReportCountMax) this.#used.set(hashKey(hash), hash);
+    this.#cancel ??= this.clock.after(readReportMilliseconds, () => this.#flush());
   }
 
   #flush(): void {

@@ -27,7 +27,7 @@ import { storeUsage } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, hashKey, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { clusterLimits } from '../../base/limits/cluster.js';
 import { deleteReplicas } from './delete/delete-replicas.js';
 import { Hedges } from './peers/hedges.js';
 import type { NodeStores } from './peers/node-stores.js';
@@ -146,7 +146,7 @@ export class ReplicatedStore implements BlobStore {
     const { map, clock, changes } = this.#deps;
     const isKnown = () => this.#isClosed || map.placementRevision >= placementRevision;
     const onChange = (listener: () => void) => map.onChange(listener);
-    if (!(await untilTrue(isKnown, onChange, clock, limits.placementLagMilliseconds))) {
+    if (!(await untilTrue(isKnown, onChange, clock, clusterLimits.placementLagMilliseconds))) {
       throw new CairnError('unavailable', `${map.self} has not received the current placement yet`);
     }
     const matching = new Set(blobs.map(hashKey));

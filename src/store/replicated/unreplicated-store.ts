@@ -14,7 +14,7 @@ import type {
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { ForwardingStore } from '../../base/forwarding-store.js';
-import { limits } from '../../base/limits.js';
+import { clusterLimits } from '../../base/limits/cluster.js';
 import type { ReplicatedStore } from './replicated-store.js';
 
 export interface UnreplicatedStoreDeps {
@@ -45,7 +45,7 @@ export class UnreplicatedStore extends ForwardingStore {
   ): Promise<(WriteResult | CairnError)[]> {
     const results = await super.writeMany(blobs, options);
     if (!this.#isReplicated()) return results;
-    const semaphore = new Semaphore(limits.copiesConcurrencyMax);
+    const semaphore = new Semaphore(clusterLimits.copiesConcurrencyMax);
     const { collectable, signal } = options;
     const spread = async (written: WriteResult) => {
       try {

@@ -4,10 +4,16 @@
 import { basename } from 'node:path';
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { systemCode } from '../../base/node/system-error.js';
 import { damagedTable, damageOfTable, type LevelFlaw, tablesIn } from '../../lib/leveldb/level-files.js';
 import type { KnownMetadataStorage } from './known-metadata.js';
+
+/** How often the metadata's LevelDB tables are reread to detect corruption on disk. */
+export const tableCheckMilliseconds = 24 * 3_600_000;
+/** The newest tables of the metadata are verified at each start, up to this size. */
+const tableCheckAtStartBytesMax = 2 ** 25;
+/** Delay before rereading a LevelDB table that looks damaged, since it may still be being written. */
+export const tableRecheckMilliseconds = 1000;
 
 export interface CheckedTablesDeps {
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
@@ -27,7 +33,7 @@ export class CheckedTables {
     for (const directory of await directories()) {
       for (const path of await tablesIn(directory)) {
         const last = this.#checkedAt.get(path) ?? Number.NEGATIVE_INFINITY;
-        const isDue = clock.monotonic() - last >= limits.tableCheckMilliseconds;
+        const isDue = clock.monotonic() - last >= tableCheckMilliseconds;
         if (isDue) {
           await this.#refuse(path);
           // Recorded now, so that a retry after a later damaged table does not read this one again.
@@ -43,7 +49,7 @@ export class CheckedTables {
   async #refuse(path: string): Promise<void> {
     try {
       if ((await damageOfTable(path)) === undefined) return;
-      await sleep(this.deps.clock, limits.tableRecheckMilliseconds);
+      await sleep(this.deps.clock, tableRecheckMilliseconds);
       const damage = await damageOfTable(path);
       if (damage === undefined) return;
       const advice = 'stop the server and run `cairn fsck`';
@@ -57,7 +63,7 @@ export class CheckedTables {
 
 /** Checks the newest tables of a closed database. Missing files are left to LevelDB, which reports them when it opens. */
 export function findDamagedTable(directory: string): Promise<LevelFlaw | undefined> {
-  return damagedTable(directory, limits.tableCheckAtStartBytesMax).catch((error: unknown) => {
+  return damagedTable(directory, tableCheckAtStartBytesMax).catch((error: unknown) => {
     if (systemCode(error) === undefined) throw error;
     return undefined;
   });

@@ -4,12 +4,14 @@
 import { join } from 'node:path';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
 import { checkedLines, readSmallFile } from '../../lib/log/small-file.js';
 import type { ObjectStore } from '../../lib/object-store/object-store.js';
 import { evidenceFiles, writeEvidence } from './evidence-files.js';
+
+/** How often the metadata's current revision is recorded in the bucket. */
+export const bucketRevisionMarkerMilliseconds = 3_600_000;
 
 export interface KnownMetadata {
   /** The cluster id. */
@@ -99,7 +101,7 @@ export function knownMetadataObject(
     async advance(known) {
       const follows = known.id === written?.known.id && encodeRevision(known) >= encodeRevision(written.known);
       // Requests cost money, and a revision that is an hour old is recent enough.
-      if (!follows || clock.monotonic() - written!.at >= limits.bucketRevisionMarkerMilliseconds) await write(known);
+      if (!follows || clock.monotonic() - written!.at >= bucketRevisionMarkerMilliseconds) await write(known);
     },
   };
 }

@@ -7,7 +7,6 @@
 // row that only this server writes, its generation, which stays old until the server is back.
 
 import { join } from 'node:path';
-import { limits } from '../../base/limits.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { ProgressFile, readProgress } from '../../lib/log/progress-file.js';
@@ -16,6 +15,9 @@ import { compareKeys } from '../../meta/keys.js';
 import type { KvStore, Operation } from '../../meta/kv.js';
 import { evidenceFiles } from './evidence-files.js';
 import { distrustMetadata, knownMetadataFile } from './known-metadata.js';
+
+/** How often a server records the revision of an external database, to notice a restore of it. */
+const reachedRevisionMilliseconds = 1000;
 
 const reachedPaths = (data: string) => evidenceFiles('metadata-reached').map((file) => join(data, file));
 const writtenPath = (data: string) => join(data, 'metadata-written');
@@ -85,7 +87,7 @@ export async function trackProgress(deps: ProgressDeps): Promise<{ readonly kv: 
   // Lets whichever server starts first after a restore notice it, even one that had no writes of its own.
   const recording = tasks.add({
     name: 'metadata-progress',
-    intervalMilliseconds: limits.reachedRevisionMilliseconds,
+    intervalMilliseconds: reachedRevisionMilliseconds,
     hasFailureCondition: true,
     run: async () => record(await currentRevision(kv)),
   });

@@ -1,7 +1,7 @@
 // The fields of a form that edit a list of grants.
 
 import { useRef } from 'preact/hooks';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import type { GrantInfo } from '../../client/services/account-client.js';
 import { useTexts } from '../state/preferences.js';
 import { useSession } from '../state/session.js';
@@ -67,7 +67,7 @@ export function GrantFields({ grants, onChange }: GrantFieldsProps) {
         type="button"
         class="link"
         ref={addButton}
-        disabled={grants.length >= limits.grantsCountMax}
+        disabled={grants.length >= protocolLimits.grantsCountMax}
         onClick={() => onChange([...grants, newGrant])}
       >
         {texts.accounts.addGrant}

@@ -2,7 +2,7 @@
 
 import { useState } from 'preact/hooks';
 import { errorCode } from '../../base/errors.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import type { CairnError } from '../../client/browser.js';
 import { Failure } from '../components/failure.js';
 import { submitted } from '../components/form.js';
@@ -62,7 +62,7 @@ export function PasswordForm({ account }: { readonly account: string }) {
             type="password"
             autocomplete="new-password"
             placeholder={texts.passwordAdvice}
-            minLength={limits.passwordCharactersMin}
+            minLength={protocolLimits.passwordCharactersMin}
             required
           />
         </label>

@@ -2,7 +2,7 @@
 // measure the namespaces, so they are not polled.
 
 import { hitRate } from '../../base/history.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import type { CacheUsage } from '../../client/services/retention-client.js';
 import { Failure } from '../components/failure.js';
 import { PageHead } from '../components/page-head.js';
@@ -19,7 +19,7 @@ import { QuotaList } from './quota-list.js';
 export function CacheView() {
   const texts = useTexts();
   const { blobs } = useSession();
-  const history = useHistory(limits.historyMinutesMax);
+  const history = useHistory(protocolLimits.historyMinutesMax);
   const { value, error, reload } = useLoaded(
     async (signal) => {
       // This call may delete keys that exceed a quota, so it comes first.

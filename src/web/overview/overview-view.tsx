@@ -2,7 +2,7 @@
 
 import { useState } from 'preact/hooks';
 import { type History, hitRate, sumOf } from '../../base/history.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { HealthSummary } from '../cluster/health-summary.js';
 import { Choice } from '../components/choice.js';
 import { Failure } from '../components/failure.js';
@@ -18,13 +18,13 @@ import { StorageTiles } from '../store/storage-tiles.js';
 import { HistoryCharts } from './history-charts.js';
 
 const healthPollMilliseconds = 5000;
-const periodsMinutes = [15, 60, 360, limits.historyMinutesMax];
+const periodsMinutes = [15, 60, 360, protocolLimits.historyMinutesMax];
 
 export function OverviewView() {
   const texts = useTexts();
   const format = useFormat();
   const { blobs, may } = useSession();
-  const [minutes, setMinutes] = useState<number>(limits.historyMinutesMax);
+  const [minutes, setMinutes] = useState<number>(protocolLimits.historyMinutesMax);
   const health = useLoaded(async (signal) => (await blobs.cluster()).info(signal), [blobs], healthPollMilliseconds);
   const { value: history, error = health.error, reload } = useHistory(minutes);
   const retry = () => {

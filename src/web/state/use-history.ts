@@ -1,7 +1,7 @@
 // A hook that polls the recent history of the server that serves this UI.
 
 import type { History } from '../../base/history.js';
-import { limits } from '../../base/limits.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { type Loaded, useLoaded } from './loaded.js';
 import { readText, useSession } from './session.js';
 
@@ -14,6 +14,6 @@ export function useHistory(minutes: number): Loaded<History | undefined> {
       return JSON.parse(await readText(session, `metrics/history?minutes=${minutes}`, signal)) as History;
     },
     [session, minutes],
-    limits.historySampleMilliseconds,
+    protocolLimits.historySampleMilliseconds,
   );
 }

@@ -1,7 +1,11 @@
 import { expect, it } from 'vitest';
 import type { AuditEntry } from '../../../src/api/audit/audit-entry.js';
-import { AuditLog } from '../../../src/api/audit/audit-log.js';
-import { limits } from '../../../src/base/limits.js';
+import {
+  AuditLog,
+  auditBurstCountMax,
+  auditRepeatsCountMax,
+  auditTextCharactersMax,
+} from '../../../src/api/audit/audit-log.js';
 import { HeldClock } from '../../support/accounts.js';
 
 const refusal: AuditEntry = {
@@ -37,11 +41,11 @@ it('counts what it drops of a flood, and still takes the other kinds', async () 
   log.record({ ...refusal, event: 'delete', outcome: 'ok' });
   clock.pass(1000);
   log.record(refusal);
-  expect((await close()).slice(limits.auditBurstCountMax)).toMatchObject([
+  expect((await close()).slice(auditBurstCountMax)).toMatchObject([
     { account: 'ann' },
     { event: 'delete' },
     { event: 'refused' },
-    { event: 'dropped', kind: 'refused anonymous', count: 5000 - limits.auditBurstCountMax },
+    { event: 'dropped', kind: 'refused anonymous', count: 5000 - auditBurstCountMax },
   ]);
 });
 
@@ -51,9 +55,9 @@ it('gives each account a budget, which its links and revoked tokens do not share
   for (let count = 0; count < 2000; count++) log.record({ ...denied, address: `::${count + 2}` });
   const others = [{ account: 'ann' }, { credential: 'link:1' }, { outcome: 'unauthenticated' }];
   for (const other of others) log.record({ ...denied, ...other });
-  expect((await close()).slice(limits.auditBurstCountMax)).toMatchObject([
+  expect((await close()).slice(auditBurstCountMax)).toMatchObject([
     ...others,
-    { event: 'dropped', kind: 'refused', account: 'ci', count: 2000 - limits.auditBurstCountMax },
+    { event: 'dropped', kind: 'refused', account: 'ci', count: 2000 - auditBurstCountMax },
   ]);
 });
 
@@ -62,9 +66,9 @@ it('counts repeated refusals in one line', async () => {
   const caller = { account: 'ci', credential: 'token:1' };
   for (let key = 0; key < 2000; key++) log.record({ ...refusal, ...caller, details: { path: `/${key}` } });
   log.record({ ...refusal, ...caller, method: 'DELETE /' });
-  expect((await close()).slice(limits.auditRepeatsCountMax)).toMatchObject([
+  expect((await close()).slice(auditRepeatsCountMax)).toMatchObject([
     { method: 'DELETE /' },
-    { event: 'refused', ...caller, method: 'GET /', count: 2000 - limits.auditRepeatsCountMax },
+    { event: 'refused', ...caller, method: 'GET /', count: 2000 - auditRepeatsCountMax },
   ]);
 });
 
@@ -72,7 +76,7 @@ it('shortens long texts and lists', async () => {
   const { log, close } = open();
   log.record({ ...refusal, details: { path: 'x'.repeat(9000), hashes: Array(100).fill('a') } });
   const [{ path, hashes }] = await close();
-  expect([path.length, hashes.at(-1)]).toEqual([limits.auditTextCharactersMax + 1, 'and 36 more']);
+  expect([path.length, hashes.at(-1)]).toEqual([auditTextCharactersMax + 1, 'and 36 more']);
 });
 
 it('reports the lines that the disk refused, once it takes lines again', async () => {

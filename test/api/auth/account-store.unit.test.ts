@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { tokensPerAccountCountMax } from '../../../src/api/auth/account-store.js';
 import type { Role } from '../../../src/api/auth/principal.js';
-import { limits } from '../../../src/base/limits.js';
 import { everyKey } from '../../../src/meta/keys.js';
 import { password, type TestAccounts, testAccounts } from '../../support/accounts.js';
 
@@ -160,7 +160,7 @@ describe('long-lived tokens', () => {
   it('are bounded in number', async () => {
     const { accountStore } = test.accounts;
     const make = () => accountStore.createToken('root', { label: '', operations: [], expiresAt: undefined });
-    for (let i = 0; i < limits.tokensPerAccountCountMax; i++) await make();
+    for (let i = 0; i < tokensPerAccountCountMax; i++) await make();
     await expect(make()).rejects.toEqual(coded('no_space'));
   });
 });

@@ -1,9 +1,11 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { signingKeyKey } from '../../../src/api/auth/account-records.js';
 import type { Caller } from '../../../src/api/auth/credentials.js';
+import { failedLoginByNameMilliseconds } from '../../../src/api/auth/failed-logins.js';
+import { passwordHashesConcurrencyMax, passwordHashesWaitingCountMax } from '../../../src/api/auth/password-hasher.js';
 import type { Operation, Permission } from '../../../src/api/auth/principal.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { accessLimits } from '../../../src/base/limits/access.js';
 import { basic, HeldClock, memoryKv, password, type TestAccounts, testAccounts } from '../../support/accounts.js';
 
 let test: TestAccounts;
@@ -87,7 +89,7 @@ describe('authenticate', () => {
   });
 
   it('hashes a password once for concurrent requests', async () => {
-    const most = limits.passwordHashesConcurrencyMax + limits.passwordHashesWaitingCountMax;
+    const most = passwordHashesConcurrencyMax + passwordHashesWaitingCountMax;
     const requested = Array.from({ length: 3 * most }, () => nameOf(test, basic('ann')));
     expect(new Set(await Promise.all(requested))).toEqual(new Set(['ann']));
   });
@@ -97,9 +99,9 @@ describe('authenticate', () => {
     const { text } = await lasting('ann', ['read']);
     // The same credentials, presented differently.
     const presented = (i: number) => caller(`Bearer${' '.repeat(i)}${text.slice(7)}`);
-    const spellings = Math.floor(limits.credentialCharactersMax / 2);
+    const spellings = Math.floor(accessLimits.credentialCharactersMax / 2);
     const more = (await lasting('ann', ['read'])).text;
-    for (let i = 0; i < limits.credentialCacheCountMax; i++) {
+    for (let i = 0; i < accessLimits.credentialCacheCountMax; i++) {
       const authorization = i < spellings ? presented(i + 1) : caller(`${more}${' '.repeat(i - spellings)}`);
       await authenticator.authenticate(authorization);
     }
@@ -213,7 +215,7 @@ describe('revocation takes effect immediately', () => {
         test.accounts.accountStore.setPassword('ann', await test.accounts.hasher.hash(next)),
       ]);
       expect(await outcome(test, credentials)).toBe('unauthenticated');
-      test.clock.pass(limits.failedLoginByNameMilliseconds);
+      test.clock.pass(failedLoginByNameMilliseconds);
       await test.accounts.accountStore.setPassword('ann', await test.accounts.hasher.hash(password));
     }
   });

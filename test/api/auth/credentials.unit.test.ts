@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { parseAuthorization } from '../../../src/api/auth/credentials.js';
-import { limits } from '../../../src/base/limits.js';
+import { accessLimits } from '../../../src/base/limits/access.js';
 
 const base64 = (text: string) => Buffer.from(text).toString('base64');
 
@@ -25,7 +25,7 @@ describe('parseAuthorization', () => {
     `Basic ${base64('no colon')}`,
     'Digest username="ann"',
     'abc',
-    `Bearer ${'x'.repeat(limits.credentialCharactersMax)}`,
+    `Bearer ${'x'.repeat(accessLimits.credentialCharactersMax)}`,
   ])('refuses %j', (text) => {
     expect(() => parseAuthorization(text)).toThrow(expect.objectContaining({ code: 'unauthenticated' }));
   });

@@ -1,10 +1,16 @@
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { type CheckOutcome, FailedLogins } from '../../../src/api/auth/failed-logins.js';
-import { limits } from '../../../src/base/limits.js';
+import {
+  failedLoginsByAddressCountMax as byAddress,
+  failedLoginsByNameCountMax as byName,
+  type CheckOutcome,
+  FailedLogins,
+  failedLoginByNameMilliseconds,
+  lockoutReportedMilliseconds,
+  loginsWaitingCountMax,
+} from '../../../src/api/auth/failed-logins.js';
+import { accessLimits } from '../../../src/base/limits/access.js';
 import { HeldClock } from '../../support/accounts.js';
-
-const { failedLoginsByNameCountMax: byName, failedLoginsByAddressCountMax: byAddress } = limits;
 
 function setUp() {
   const clock = new HeldClock();
@@ -26,12 +32,12 @@ describe('FailedLogins', () => {
     for (let i = 0; i < byName; i++) expect(await attempt('ann', `10.0.${i}.1`)).not.toBe(overloaded);
     expect(await attempt('ann', '10.1.0.1')).toBe(overloaded);
     expect(await attempt('bob', '10.1.0.1')).not.toBe(overloaded);
-    clock.pass(limits.failedLoginByNameMilliseconds - 1);
+    clock.pass(failedLoginByNameMilliseconds - 1);
     expect(await attempt('ann', '10.1.0.1')).toBe(overloaded);
     clock.pass(1);
     expect(await attempt('ann', '10.1.0.1')).not.toBe(overloaded);
     expect(await attempt('ann', '10.1.0.1')).toBe(overloaded);
-    clock.pass(byName * limits.failedLoginByNameMilliseconds);
+    clock.pass(byName * failedLoginByNameMilliseconds);
     for (let i = 0; i < byName; i++) expect(await attempt('ann', '10.2.0.1')).not.toBe(overloaded);
   });
 
@@ -53,12 +59,12 @@ describe('FailedLogins', () => {
     expect(failures.lockouts()).toEqual([]);
     await attempt('ann', '192.0.2.1');
     for (let i = 0; i < byAddress; i++) await attempt(`u${i}`, '192.0.2.3');
-    clock.pass(limits.failedLoginByNameMilliseconds);
+    clock.pass(failedLoginByNameMilliseconds);
     const lockouts = [{ account: 'ann', address: '192.0.2.1' }, { address: '192.0.2.3' }];
     expect(failures.lockouts().reverse()).toEqual(lockouts);
     await attempt('ann', '192.0.2.1');
     expect(logged).toEqual(lockouts);
-    clock.pass(limits.lockoutReportedMilliseconds);
+    clock.pass(lockoutReportedMilliseconds);
     expect(failures.lockouts()).toEqual([]);
   });
 
@@ -90,7 +96,7 @@ describe('FailedLogins', () => {
 
   it('counts all invalid names as one, without storing them', async () => {
     const { attempt } = setUp();
-    const name = (i: number) => `${'A'.repeat(limits.credentialCharactersMax)}${i}`;
+    const name = (i: number) => `${'A'.repeat(accessLimits.credentialCharactersMax)}${i}`;
     for (let i = 0; i < byName; i++) expect(await attempt(name(i), `10.0.${i}.1`)).not.toBe(overloaded);
     expect(await attempt(name(byName), '10.1.0.1')).toBe(overloaded);
     expect(await attempt('ann', '10.1.0.1')).not.toBe(overloaded);
@@ -115,13 +121,14 @@ describe('FailedLogins', () => {
 
   it('rejects logins when the wait queue is full', async () => {
     const { failures, attempt } = setUp();
-    for (let i = 0; i < byName + limits.loginsWaitingCountMax; i++) void failures.attempt('ann', '192.0.2.1');
+    for (let i = 0; i < byName + loginsWaitingCountMax; i++) void failures.attempt('ann', '192.0.2.1');
     expect(await attempt('ann', '192.0.2.1')).toBe(overloaded);
   });
 
   it('tracks a bounded number of buckets, evicting the oldest', async () => {
     const { attempt } = setUp();
-    for (let i = 0; i < limits.failedLoginsRememberedCountMax; i++) await attempt(`u${i}`, `10.${i >> 8}.${i & 255}.1`);
+    for (let i = 0; i < accessLimits.failedLoginsRememberedCountMax; i++)
+      await attempt(`u${i}`, `10.${i >> 8}.${i & 255}.1`);
     for (let i = 0; i < byName; i++) await attempt('ann', `11.0.${i}.1`);
     for (let i = 0; i < 1000; i++) await attempt(`v${i}`, `12.${i >> 8}.${i & 255}.1`);
     expect(await attempt('ann', '13.0.0.1')).toBe(overloaded);

@@ -3,11 +3,12 @@
 import { Code, ConnectError, createClient, createRouterTransport } from '@connectrpc/connect';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { childrenPrefix, loginKey, tokenKey } from '../../../src/api/auth/account-records.js';
+import { failedLoginsByNameCountMax } from '../../../src/api/auth/failed-logins.js';
 import { permissionOfMethod } from '../../../src/api/auth/method-permissions.js';
+import { freshLoginSeconds } from '../../../src/api/auth/mint-token.js';
 import { callerKey, principalKey } from '../../../src/api/rpc/call/call-state.js';
 import { accountService } from '../../../src/api/rpc/services/account-service.js';
 import { errorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
 import { AccountService, Operation } from '../../../src/gen/cairn/v1/account_service_pb.js';
 import { prefixRange } from '../../../src/meta/keys.js';
 import { basic, password, type TestAccounts, testAccounts } from '../../support/accounts.js';
@@ -173,7 +174,7 @@ describe.each([
     ['a new password', () => as(basic('ann')).setPassword({ password: 'another horse', oldPassword: password })],
   ])('creates tokens that outlive %s only while it is fresh', async (_, end) => {
     const login = await logIn();
-    test.clock.pass(limits.freshLoginSeconds * 1000);
+    test.clock.pass(freshLoginSeconds * 1000);
     const early = await create(await login.bearer());
     // A login created with another login is no fresher than that one.
     const second = await create(await login.bearer(), { label: 'browser', expiresIn: 600n });
@@ -199,7 +200,7 @@ it("sets an admin's own password by a token only with the old one", async () => 
 });
 
 it('accepts many concurrent logins with the right password', async () => {
-  const logins = Array.from({ length: limits.failedLoginsByNameCountMax + 4 }, () =>
+  const logins = Array.from({ length: failedLoginsByNameCountMax + 4 }, () =>
     outcomeOf(as('').login({ username: 'ann', password })),
   );
   expect(new Set(await Promise.all(logins))).toEqual(new Set(['ok']));

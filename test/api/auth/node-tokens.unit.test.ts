@@ -1,7 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { NodeAuthorizer, NodeToken } from '../../../src/api/auth/node-tokens.js';
+import { NodeAuthorizer, NodeToken, nodeTokenSeconds } from '../../../src/api/auth/node-tokens.js';
 import { SignedTokens } from '../../../src/api/auth/signed-tokens.js';
-import { limits } from '../../../src/base/limits.js';
 import { HeldClock } from '../../support/accounts.js';
 
 const refused = { code: 'unauthenticated' };
@@ -40,12 +39,12 @@ describe('node tokens', () => {
   it('are renewed before they expire', async () => {
     const first = await token.text();
     await authorizer.admit(first);
-    clock.pass(limits.nodeTokenSeconds * 500 - 1);
+    clock.pass(nodeTokenSeconds * 500 - 1);
     expect(await token.text()).toBe(first);
     clock.pass(1);
     const second = await token.text();
     expect(second).not.toBe(first);
-    clock.pass(limits.nodeTokenSeconds * 500);
+    clock.pass(nodeTokenSeconds * 500);
     await expect(authorizer.admit(first)).rejects.toMatchObject(refused);
     await authorizer.admit(second);
   });

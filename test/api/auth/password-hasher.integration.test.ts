@@ -1,6 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { PasswordHasher, passwordCost } from '../../../src/api/auth/password-hasher.js';
-import { limits } from '../../../src/base/limits.js';
+import {
+  PasswordHasher,
+  passwordCost,
+  passwordHashesConcurrencyMax,
+  passwordHashesWaitingCountMax,
+} from '../../../src/api/auth/password-hasher.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { cheapCost } from '../../support/cheap-passwords.js';
 
@@ -45,7 +49,7 @@ describe('PasswordHasher', () => {
   });
 
   it('limits concurrency and queue length, and rejects the rest', async () => {
-    const most = limits.passwordHashesConcurrencyMax + limits.passwordHashesWaitingCountMax;
+    const most = passwordHashesConcurrencyMax + passwordHashesWaitingCountMax;
     const outcomes = await Promise.allSettled(Array.from({ length: most + 5 }, () => hasher.hash('crowd')));
     const refused = outcomes.filter((outcome) => outcome.status === 'rejected');
     expect(refused.map(({ reason }) => reason.code)).toEqual(Array(5).fill('overloaded'));

@@ -4,9 +4,13 @@ import { setImmediate } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { mintToken } from '../../../src/api/auth/mint-token.js';
 import { type Principal, unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
-import { type Readmit, RevocationWatch } from '../../../src/api/auth/revocation-watch.js';
+import {
+  credentialsRecheckMilliseconds,
+  type Readmit,
+  RevocationWatch,
+} from '../../../src/api/auth/revocation-watch.js';
+import { accessTokenSeconds } from '../../../src/api/auth/sign-in.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
 import { basic, password, type TestAccounts, testAccounts } from '../../support/accounts.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
@@ -51,7 +55,7 @@ async function admitAll(): Promise<Record<string, Principal>> {
 const all = ['password', 'certificate', 'login', 'token'];
 
 it.each<[string, (admitted: Record<string, Principal>) => unknown, string[]]>([
-  ['the expiry of an access token', () => test.clock.pass(2000 * limits.accessTokenSeconds), []],
+  ['the expiry of an access token', () => test.clock.pass(2000 * accessTokenSeconds), []],
   ['the expiry of a token', () => test.clock.pass(7_200_000), ['token']],
   ['a revocation', ({ token }) => test.accounts.accountStore.revokeToken('ann', token!.session!.id), ['token']],
   ['a logout', ({ login }) => test.signIn.logoutOf(login!), ['login']],
@@ -96,8 +100,8 @@ it('checks a caller once for all its calls, and not after they have ended', () =
   const readmit = vi.fn(async () => {});
   const watch = new RevocationWatch(clock, readmit);
   const stops = [1, 2, 3].map(() => watch.watch(unrestrictedPrincipal, 'read', () => {}));
-  clock.advance(limits.credentialsRecheckMilliseconds);
+  clock.advance(credentialsRecheckMilliseconds);
   for (const stop of stops) stop();
-  clock.advance(limits.credentialsRecheckMilliseconds);
+  clock.advance(credentialsRecheckMilliseconds);
   expect(readmit).toHaveBeenCalledTimes(1);
 });

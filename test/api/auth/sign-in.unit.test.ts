@@ -1,8 +1,17 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { emailCharactersMax } from '../../../src/api/auth/account-store.js';
 import type { Caller } from '../../../src/api/auth/credentials.js';
+import {
+  failedLoginByNameMilliseconds,
+  failedLoginsByAddressCountMax,
+  failedLoginsByNameCountMax,
+} from '../../../src/api/auth/failed-logins.js';
+import { loginsPerAccountCountMax } from '../../../src/api/auth/login-store.js';
 import { passwordCheck } from '../../../src/api/auth/password-check.js';
+import { accessTokenSeconds } from '../../../src/api/auth/sign-in.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { accessLimits } from '../../../src/base/limits/access.js';
+import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { password, type TestAccounts, testAccounts } from '../../support/accounts.js';
 
@@ -24,7 +33,7 @@ const refused = { code: 'unauthenticated' };
 describe('a login', () => {
   it('issues an access token that expires', async () => {
     const { accessToken, expiresIn } = await test.signIn.login('root', password, '');
-    expect(expiresIn).toBe(limits.accessTokenSeconds);
+    expect(expiresIn).toBe(accessTokenSeconds);
     expect(await admit(accessToken)).toBe('root');
     test.clock.pass(expiresIn * 1000 - 1);
     expect(await admit(accessToken)).toBe('root');
@@ -39,7 +48,7 @@ describe('a login', () => {
     ['ROOT', password],
     ['auth/key', password],
     ['', ''],
-    ['root', 'x'.repeat(limits.passwordCharactersMax + 1)],
+    ['root', 'x'.repeat(protocolLimits.passwordCharactersMax + 1)],
   ])('is rejected with the same message: %j', async (name, secret) => {
     const error: Error = await test.signIn.login(name, secret, '192.0.2.1').catch((reason) => reason);
     expect(error).toMatchObject(refused);
@@ -49,13 +58,13 @@ describe('a login', () => {
   it('is rate limited after too many failures, whether or not the account exists', async () => {
     for (const name of ['root', 'unknown']) {
       const codes: string[] = [];
-      for (let i = 0; i <= limits.failedLoginsByNameCountMax; i++) {
+      for (let i = 0; i <= failedLoginsByNameCountMax; i++) {
         codes.push(await test.signIn.login(name, `guess ${i}`, `10.0.0.${i}`).catch(({ code }) => code));
       }
       expect(codes.slice(-2)).toEqual(['unauthenticated', 'overloaded']);
       await expect(test.signIn.login(name, password, '10.9.9.9')).rejects.toMatchObject({ code: 'overloaded' });
     }
-    test.clock.pass(limits.failedLoginByNameMilliseconds);
+    test.clock.pass(failedLoginByNameMilliseconds);
     await test.signIn.login('root', password, '10.9.9.9');
   });
 
@@ -68,7 +77,7 @@ describe('a login', () => {
   it.each(['root', 'unknown'])(
     'counts and hashes a repeated wrong password for %s once, from any address',
     async (name) => {
-      const many = Array.from({ length: 2 * limits.failedLoginsByAddressCountMax }, (_, i) => `10.0.0.${i % 2}`);
+      const many = Array.from({ length: 2 * failedLoginsByAddressCountMax }, (_, i) => `10.0.0.${i % 2}`);
       const outcomes = await Promise.all(many.map((address) => outcomeOf(name, 'old password', address)));
       const verify = vi.spyOn(test.accounts.hasher, 'verify');
       for (const address of many) outcomes.push(await outcomeOf(name, 'old password', address));
@@ -88,7 +97,7 @@ describe('a login', () => {
   });
 
   it('does not reveal to a locked-out caller which passwords were tried before', async () => {
-    for (let i = 0; i < limits.failedLoginsByNameCountMax; i++) await outcomeOf('root', `guess ${i}`, '10.0.0.1');
+    for (let i = 0; i < failedLoginsByNameCountMax; i++) await outcomeOf('root', `guess ${i}`, '10.0.0.1');
     for (const guess of ['guess 0', 'new guess']) expect(await outcomeOf('root', guess, '10.0.0.2')).toBe('overloaded');
   });
 
@@ -99,7 +108,7 @@ describe('a login', () => {
       failures: test.accounts.failures,
       random: systemRandom,
     });
-    for (let i = 0; i <= limits.failedLoginsByAddressCountMax; i++) {
+    for (let i = 0; i <= failedLoginsByAddressCountMax; i++) {
       await expect(checkPassword('root', password, '192.0.2.1')).rejects.toMatchObject({ code: 'unavailable' });
     }
     await test.signIn.login('root', password, '192.0.2.1');
@@ -107,7 +116,7 @@ describe('a login', () => {
 
   it('revokes the oldest login at the limit', async () => {
     const first = await test.signIn.login('root', password, '');
-    for (let i = 1; i < limits.loginsPerAccountCountMax; i++) {
+    for (let i = 1; i < loginsPerAccountCountMax; i++) {
       test.clock.pass(1);
       await test.signIn.login('root', password, '');
     }
@@ -123,7 +132,7 @@ describe('a refresh token', () => {
   it('is exchanged for the next one, repeatedly', async () => {
     let { refreshToken } = await test.signIn.login('root', password, '');
     for (let i = 0; i < 5; i++) {
-      test.clock.pass((limits.refreshTokenSeconds - 1) * 1000);
+      test.clock.pass((accessLimits.refreshTokenSeconds - 1) * 1000);
       const next = await test.signIn.refresh(refreshToken);
       expect(await admit(next.accessToken)).toBe('root');
       ({ refreshToken } = next);
@@ -150,7 +159,7 @@ describe('a refresh token', () => {
 
   it('expires if unused', async () => {
     const { refreshToken } = await test.signIn.login('root', password, '');
-    test.clock.pass(limits.refreshTokenSeconds * 1000);
+    test.clock.pass(accessLimits.refreshTokenSeconds * 1000);
     await expect(test.signIn.refresh(refreshToken)).rejects.toMatchObject(refused);
   });
 
@@ -193,14 +202,14 @@ describe('a registration', () => {
   it.each([
     ['a short password', { ...ann, password: 'short' }],
     ['a bad name', { ...ann, name: 'Ann' }],
-    ['a long address', { ...ann, email: 'x'.repeat(limits.emailCharactersMax + 1) }],
+    ['a long address', { ...ann, email: 'x'.repeat(emailCharactersMax + 1) }],
   ])('is refused for %s', async (_, registration) => {
     await expect(test.signIn.register(registration)).rejects.toMatchObject({ code: 'invalid_argument' });
   });
 
   it('is rate limited per address', async () => {
     const codes: unknown[] = [];
-    for (let i = 0; i <= limits.failedLoginsByAddressCountMax; i++) {
+    for (let i = 0; i <= failedLoginsByAddressCountMax; i++) {
       codes.push(await test.signIn.register({ ...ann, name: `u${i}` }).catch(({ code }) => code));
     }
     expect(codes.filter((code) => code === 'overloaded')).toHaveLength(1);

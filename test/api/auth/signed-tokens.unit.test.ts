@@ -1,7 +1,7 @@
 import { SignJWT } from 'jose';
 import { describe, expect, it } from 'vitest';
 import { SignedTokens, type TokenClaims } from '../../../src/api/auth/signed-tokens.js';
-import { limits } from '../../../src/base/limits.js';
+import { accessLimits } from '../../../src/base/limits/access.js';
 import { HeldClock } from '../../support/accounts.js';
 
 const key = new Uint8Array(32).fill(7);
@@ -68,7 +68,7 @@ describe('SignedTokens', () => {
         return `${part({ alg: 'none' })}.${part({ ...body, iss: 'cairn', sub: 'ann' })}.`;
       },
     },
-    { name: 'an oversized token', text: () => 'x'.repeat(limits.credentialCharactersMax + 1) },
+    { name: 'an oversized token', text: () => 'x'.repeat(accessLimits.credentialCharactersMax + 1) },
   ])('refuses $name', async ({ text }) => {
     await expect(signed.verify(await text(), ['access'])).rejects.toMatchObject(refused);
   });

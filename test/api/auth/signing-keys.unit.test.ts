@@ -3,8 +3,8 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { mintToken } from '../../../src/api/auth/mint-token.js';
 import { unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
+import { signingKeyOverlapSecondsMax, signingKeysEarlierCountMax } from '../../../src/api/auth/signing-keys.js';
 import { CairnError, errorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
 import { prefixRange, textKey } from '../../../src/meta/keys.js';
 import type { KeyRange, KvStore, WatchBatch, WatchOptions } from '../../../src/meta/kv.js';
 import { password, type TestAccounts, testAccounts } from '../../support/accounts.js';
@@ -133,15 +133,13 @@ describe('a new signing key', () => {
 
   it('can be rotated repeatedly, and without an overlap invalidates all earlier keys', async () => {
     const tokens: string[] = [];
-    for (let i = 0; i < limits.signingKeysEarlierCountMax; i++) {
+    for (let i = 0; i < signingKeysEarlierCountMax; i++) {
       tokens.push(await lasting());
       await test.accounts.rotateKey(hour / 1000);
     }
     for (const token of tokens) expect(await outcome(test, token)).toBe('root');
     expect(await test.accounts.rotateKey(hour / 1000).catch(errorCode)).toBe('no_space');
-    expect(await test.accounts.rotateKey(limits.signingKeyOverlapSecondsMax + 1).catch(errorCode)).toBe(
-      'invalid_argument',
-    );
+    expect(await test.accounts.rotateKey(signingKeyOverlapSecondsMax + 1).catch(errorCode)).toBe('invalid_argument');
     expect(await test.accounts.rotateKey(-1).catch(errorCode)).toBe('invalid_argument');
     await test.accounts.rotateKey(0);
     for (const token of tokens) expect(await outcome(test, token)).toBe('unauthenticated');

@@ -2,11 +2,11 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import { expect, it } from 'vitest';
-import { linger, lingerOver } from '../../../src/api/common/linger.js';
-import { limits } from '../../../src/base/limits.js';
+import { linger, lingerBytesMax, lingerMillisecondsMax, lingerOver } from '../../../src/api/common/linger.js';
+import { connectionLimits } from '../../../src/base/limits/connection.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
-const { lingerSilentMilliseconds: silent, lingerMillisecondsMax, lingerBytesMax } = limits;
+const { lingerSilentMilliseconds: silent } = connectionLimits;
 
 it.each([
   { name: 'nothing arrives', bytesPerCheck: 0, want: silent },

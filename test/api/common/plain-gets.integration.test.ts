@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
 import type { Call } from '../../../src/api/common/call-log.js';
+import { plainHeadersBytesMax } from '../../../src/api/common/plain-gets.js';
 import type { ServingStatus } from '../../../src/api/common/serving-state.js';
 import { httpHandler } from '../../../src/api/http/http-handler.js';
 import { createCors } from '../../../src/api/listener/cors.js';
@@ -15,7 +16,7 @@ import { createProtocolListener, type ProtocolListener } from '../../../src/api/
 import { createMetrics } from '../../../src/api/metrics/metrics.js';
 import { hashHex } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { connectionLimits } from '../../../src/base/limits/connection.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { memoryOutboards } from '../../support/memory-outboards.js';
@@ -187,7 +188,7 @@ describe('the response is the same', () => {
     { name: 'to non-ASCII characters', pieces: [`${line}host: localhost\r\na: \u00e4\r\n\r\n`] },
     {
       name: 'to long headers',
-      pieces: [`${line}host: localhost\r\na: ${'b'.repeat(limits.plainHeadersBytesMax)}\r\n\r\n`],
+      pieces: [`${line}host: localhost\r\na: ${'b'.repeat(plainHeadersBytesMax)}\r\n\r\n`],
     },
     { name: 'to garbage after a request', pieces: [get, 'nonsense\r\n\r\n'], fast: 1 },
   ])('$name', async ({ pieces, fast = 0, corsOrigins }) => {
@@ -343,9 +344,9 @@ it('closes a connection that has been idle for the time that its responses annou
   for (const _ of [1, 2, 3]) {
     socket.write(get);
     await Promise.race([once(socket, 'data'), closed]);
-    vi.advanceTimersByTime(limits.idleConnectionMillisecondsMax - 1);
+    vi.advanceTimersByTime(connectionLimits.idleConnectionMillisecondsMax - 1);
   }
   expect(fastPathCount).toBe(3);
-  vi.advanceTimersByTime(limits.idleConnectionMillisecondsMax / 4);
+  vi.advanceTimersByTime(connectionLimits.idleConnectionMillisecondsMax / 4);
   await closed;
 });

@@ -1,15 +1,14 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { BatchBuffers } from '../../../src/api/flow/batch-buffers.js';
+import {
+  BatchBuffers,
+  uploadBatchBytesMin as first,
+  uploadBatchBytesMax as largest,
+  uploadBatchBytesContendedMax as largestBeside,
+} from '../../../src/api/flow/batch-buffers.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
-import { limits } from '../../../src/base/limits.js';
+import { memoryLimits } from '../../../src/base/limits/memory.js';
 import { streamMemory } from '../../support/stream-memory.js';
-
-const {
-  uploadBatchBytesMin: first,
-  uploadBatchBytesMax: largest,
-  uploadBatchBytesContendedMax: largestBeside,
-} = limits;
 
 function newBatches(...args: ConstructorParameters<typeof BatchBuffers>): BatchBuffers {
   const batches = new BatchBuffers(...args);
@@ -37,7 +36,7 @@ function batchesOf(size: number, budget: ByteBudget): { lengths: number[]; bytes
 
 describe('BatchBuffers', () => {
   it('hold all bytes, in batches that double up to the largest', () => {
-    const budget = new ByteBudget(limits.streamBudgetBytes);
+    const budget = new ByteBudget(memoryLimits.streamBudgetBytes);
     const { lengths, bytes, batches } = batchesOf(4_000_003, budget);
     expect(lengths.slice(0, 6)).toEqual([first, 2 * first, 4 * first, 8 * first, 16 * first, largest]);
     expect(bytes.every((byte, at) => byte === (at & 0xff))).toBe(true);
@@ -48,7 +47,7 @@ describe('BatchBuffers', () => {
   });
 
   it('stay smaller while other uploads are active', () => {
-    const budget = new ByteBudget(limits.streamBudgetBytes);
+    const budget = new ByteBudget(memoryLimits.streamBudgetBytes);
     const { batches: other } = batchesOf(3 * largest, budget);
     const { lengths, batches } = batchesOf(4 * largest, budget);
     expect(Math.max(...lengths)).toBe(largestBeside);
@@ -85,7 +84,7 @@ describe('BatchBuffers', () => {
   });
 
   it('are freed when the sender stalls', () => {
-    const budget = new ByteBudget(limits.streamBudgetBytes);
+    const budget = new ByteBudget(memoryLimits.streamBudgetBytes);
     let pass = () => {};
     const clock: Clock = {
       ...systemClock,

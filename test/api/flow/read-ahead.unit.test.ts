@@ -3,13 +3,16 @@ import { ReadAhead, type ReadAheadDeps } from '../../../src/api/flow/read-ahead.
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import type { BlobHandle } from '../../../src/base/blob-store.js';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
-import { limits } from '../../../src/base/limits.js';
+import { memoryLimits } from '../../../src/base/limits/memory.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import { withBuffers } from '../../../src/base/node/buffer-scope.js';
+import { provenReaderBytes, unprovenReadBytesMax } from '../../../src/base/piece-size.js';
 import type { ByteRange } from '../../../src/base/range.js';
 import { freshBlob } from '../../conformance/wire-blobs.js';
 import { streamMemory } from '../../support/stream-memory.js';
 
-const { blockBytes, firstReadBytes, readBytesMax, unprovenReadBytesMax } = limits;
+const { blockBytes, readBytesMax } = storeLimits;
+const { firstReadBytes } = memoryLimits;
 const blob = freshBlob(5 * 1024 * 1024 + 17);
 const running = { aborted: false };
 
@@ -79,7 +82,7 @@ describe('ReadAhead', () => {
     await readAll(refused.handle, whole, { budget: new ByteBudget(0) });
     expect(largest(refused.ranges)).toBe(firstReadBytes);
     const granted = watchedHandle();
-    const budget = new ByteBudget(limits.streamBudgetBytes);
+    const budget = new ByteBudget(memoryLimits.streamBudgetBytes);
     const { blocks } = await readAll(granted.handle, whole, { budget });
     expect(largest(granted.ranges)).toBe(unprovenReadBytesMax);
     expect(budget.takenBytes).toBe(2 * (unprovenReadBytesMax - firstReadBytes));
@@ -89,22 +92,22 @@ describe('ReadAhead', () => {
 
   it("grows further for a reader that has consumed much, using the budget's reserve", async () => {
     const { handle, ranges } = watchedHandle(32 << 20);
-    const budget = new ByteBudget(limits.streamBudgetBytes);
-    budget.take(limits.unprovenBudgetBytes);
+    const budget = new ByteBudget(memoryLimits.streamBudgetBytes);
+    budget.take(memoryLimits.unprovenBudgetBytes);
     await withBuffers((buffers) => readAll(handle, { start: 0, end: handle.digest.size }, { budget, buffers }));
-    const early = ranges.filter(({ start }) => start < limits.provenReaderBytes);
+    const early = ranges.filter(({ start }) => start < provenReaderBytes);
     expect(largest(early)).toBe(firstReadBytes);
     expect(largest(ranges)).toBe(readBytesMax);
   });
 
   it('drops the prefetched piece when the reader stalls, and restarts with small pieces', async () => {
     const { handle, ranges } = watchedHandle();
-    const budget = new ByteBudget(limits.streamBudgetBytes);
+    const budget = new ByteBudget(memoryLimits.streamBudgetBytes);
     let pass = () => {};
     const clock: Clock = {
       ...systemClock,
       after(milliseconds, callback) {
-        expect(milliseconds).toBe(limits.stalledPieceMilliseconds);
+        expect(milliseconds).toBe(memoryLimits.stalledPieceMilliseconds);
         pass = callback;
         return () => {
           pass = () => {};

@@ -1,6 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { RunList } from '../../../src/api/flow/run-list.js';
-import { limits } from '../../../src/base/limits.js';
+import {
+  copiedRunBytesMax,
+  copiedRunsBlockBytes,
+  RunList,
+  uncopiedRunsCountMax,
+} from '../../../src/api/flow/run-list.js';
 import { itRandom } from '../../support/it-random.js';
 import { randomSplit } from '../../support/random.js';
 
@@ -21,9 +25,9 @@ describe('RunList', () => {
 
   it.each([
     { name: 'one byte', lengths: [1] },
-    { name: 'the longest copied run', lengths: [limits.copiedRunBytesMax] },
-    { name: 'alternating short and long', lengths: [1, limits.copiedRunBytesMax + 1] },
-    { name: 'nearly half a block', lengths: [limits.copiedRunBytesMax - 1, 3] },
+    { name: 'the longest copied run', lengths: [copiedRunBytesMax] },
+    { name: 'alternating short and long', lengths: [1, copiedRunBytesMax + 1] },
+    { name: 'nearly half a block', lengths: [copiedRunBytesMax - 1, 3] },
   ])('uses memory in proportion to the bytes, not the runs: $name', ({ lengths }) => {
     const list = new RunList();
     let bytes = 0;
@@ -32,10 +36,10 @@ describe('RunList', () => {
       list.push(run);
       bytes += run.length;
     }
-    const most = limits.uncopiedRunsCountMax + (2 * bytes) / limits.copiedRunBytesMax;
+    const most = uncopiedRunsCountMax + (2 * bytes) / copiedRunBytesMax;
     expect(list.runs.length).toBeLessThan(most);
     const memory = [...new Set(list.runs.map(({ buffer }) => buffer))].reduce((sum, each) => sum + each.byteLength, 0);
-    expect(memory).toBeLessThan(1.2 * bytes + limits.copiedRunsBlockBytes);
+    expect(memory).toBeLessThan(1.2 * bytes + copiedRunsBlockBytes);
   });
 
   it('does not copy the first few runs', () => {

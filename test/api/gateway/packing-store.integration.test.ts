@@ -3,13 +3,13 @@ import { expect, it } from 'vitest';
 import { packingStore } from '../../../src/api/gateway/packing-store.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import type { Digest } from '../../../src/base/digest.js';
-import { limits } from '../../../src/base/limits.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import { WholeBlobs } from '../../../src/base/node/whole-blobs.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
 import { openStoreIn, withDirectory } from '../../support/local-store.js';
 
-const size = limits.packableBlobBytesMax;
+const size = storeLimits.packableBlobBytesMax;
 
 async function* inHalves(bytes: Uint8Array) {
   yield bytes.subarray(0, 1000);

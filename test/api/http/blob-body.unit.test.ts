@@ -2,15 +2,15 @@ import { expect, it } from 'vitest';
 import { blobBody } from '../../../src/api/http/blob-body.js';
 import type { Exchange } from '../../../src/api/http/exchange.js';
 import type { BodyPieces } from '../../../src/api/http/response.js';
-import { limits } from '../../../src/base/limits.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import { freshBlob } from '../../conformance/wire-blobs.js';
 import { streamMemory } from '../../support/stream-memory.js';
 
 it('does not reuse the buffers of a multipart response', async () => {
-  const { digest, bytes } = freshBlob(6 * limits.blockBytes);
+  const { digest, bytes } = freshBlob(6 * storeLimits.blockBytes);
   const ranges = [1, 2, 3, 4, 5].map((block) => ({
-    start: block * limits.blockBytes - 5,
-    end: block * limits.blockBytes + 5,
+    start: block * storeLimits.blockBytes - 5,
+    end: block * storeLimits.blockBytes + 5,
   }));
   const handle = {
     digest,

@@ -1,7 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { contentRange, parseByteRanges, unsatisfiedRange } from '../../../src/api/http/byte-ranges.js';
+import {
+  contentRange,
+  parseByteRanges,
+  rangesPerRequestCountMax,
+  unsatisfiedRange,
+} from '../../../src/api/http/byte-ranges.js';
 import { errorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
 import type { ByteRange } from '../../../src/base/range.js';
 
 describe('parseByteRanges', () => {
@@ -66,8 +70,8 @@ describe('parseByteRanges', () => {
 
   it('accepts ranges up to the limit, and ignores a header with more', () => {
     const apart = (count: number) => `bytes=${Array.from({ length: count }, (_, i) => `${2 * i}-${2 * i}`).join(',')}`;
-    expect(outcome(apart(limits.rangesPerRequestCountMax), 10_000)).toHaveLength(limits.rangesPerRequestCountMax);
-    expect(outcome(apart(limits.rangesPerRequestCountMax + 1), 10_000)).toBe('ignored');
+    expect(outcome(apart(rangesPerRequestCountMax), 10_000)).toHaveLength(rangesPerRequestCountMax);
+    expect(outcome(apart(rangesPerRequestCountMax + 1), 10_000)).toBe('ignored');
   });
 });
 

@@ -10,7 +10,7 @@ import { createProtocolListener, type ProtocolListener } from '../../../src/api/
 import { createMetrics } from '../../../src/api/metrics/metrics.js';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
 import { hashHex } from '../../../src/base/digest.js';
-import { limits } from '../../../src/base/limits.js';
+import { connectionLimits } from '../../../src/base/limits/connection.js';
 import { systemRandom } from '../../../src/base/random.js';
 import type { LiveStreams } from '../../../src/names/stream/live-streams.js';
 import { ask } from '../../support/http-client.js';
@@ -150,7 +150,7 @@ it('a stalled upload times out after one timeout, not two', async () => {
   const { closed, heard, leave } = visit('h1', 'POST', '/blobs', Buffer.from('some bytes'), true);
   await expect.poll(() => manual.waiting).toBeGreaterThan(0);
   // Allow a tenth for detecting the stall, and a tenth for a late piece.
-  for (let tenth = 0; tenth < 12; tenth++) manual.advance(limits.stalledBodyMillisecondsMax / 10);
+  for (let tenth = 0; tenth < 12; tenth++) manual.advance(connectionLimits.stalledBodyMillisecondsMax / 10);
   await expect.poll(heard).toContain(' 504 ');
   leave();
   await closed;
@@ -167,7 +167,7 @@ it('a stream publisher has a longer idle timeout', async () => {
   socket.write('POST /streams/a HTTP/1.1\r\nhost: localhost\r\ncontent-length: 2\r\n\r\n1');
   const size = async () => (await streams.status(await streams.find('a'))).size;
   await expect.poll(() => size().catch(() => 0)).toBe(1);
-  manual.advance(2 * limits.stalledBodyMillisecondsMax);
+  manual.advance(2 * connectionLimits.stalledBodyMillisecondsMax);
   socket.write('2');
   await expect.poll(() => heard).toContain('"size":2');
   socket.destroy();

@@ -1,11 +1,10 @@
 import { expect, it } from 'vitest';
-import { htmlIndex, type IndexEntry } from '../../../src/api/http/html-index.js';
+import { htmlIndex, type IndexEntry, sortedIndexCountMax } from '../../../src/api/http/html-index.js';
 import type { BodyPieces } from '../../../src/api/http/response.js';
-import { limits } from '../../../src/base/limits.js';
 
 it.each([
-  { name: 'sorts numbers by value', count: limits.sortedIndexCountMax, path: '', isSorted: true },
-  { name: 'streams many entries unsorted', count: limits.sortedIndexCountMax + 3, path: '', isSorted: false },
+  { name: 'sorts numbers by value', count: sortedIndexCountMax, path: '', isSorted: true },
+  { name: 'streams many entries unsorted', count: sortedIndexCountMax + 3, path: '', isSorted: false },
   { name: 'streams long paths unsorted', count: 200, path: 'a/'.repeat(2000), isSorted: false },
 ])('$name', async ({ count, path, isSorted }) => {
   const names = Array.from({ length: count }, (_, index) => `f${index}`);

@@ -5,7 +5,7 @@ import { connect as http2Connect } from 'node:http2';
 import { connect } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { hashHex } from '../../../src/base/digest.js';
-import { limits } from '../../../src/base/limits.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { seededRandom } from '../../support/random.js';
 import { type Served, serve, WatchedStore } from '../../support/served.js';
@@ -92,9 +92,9 @@ describe.each(['h1', 'h2'] as const)('downloads over %s', (version) => {
     expect(bytesRead).toBeLessThan(blob.length);
     expect(store.openHandles).toBe(1);
     expect((await download.read()).equals(blob)).toBe(true);
-    expect(largestRead).toBe(limits.readBytesMax);
+    expect(largestRead).toBe(storeLimits.readBytesMax);
     // On a slow machine the client may seem to stall, and the prefetched piece is then read again.
-    expect(bytesRead).toBeLessThanOrEqual(blob.length + 2 * limits.readBytesMax);
+    expect(bytesRead).toBeLessThanOrEqual(blob.length + 2 * storeLimits.readBytesMax);
     await expect.poll(() => store.openHandles).toBe(0);
   });
 

@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { formatHash, hashHex } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { ask, type HttpVersion, type TestRequest } from '../../support/http-client.js';
 import { seededRandom } from '../../support/random.js';
@@ -146,7 +146,7 @@ const put: Row[] = [
   },
   {
     name: 'expects 100 Continue, and is too large',
-    headers: { 'content-length': `${limits.blobBytesMax + 1}`, expect: '100-continue' },
+    headers: { 'content-length': `${protocolLimits.blobBytesMax + 1}`, expect: '100-continue' },
     status: 413,
     code: 'too_large',
     continued: false,

@@ -3,7 +3,7 @@
 import { type ClientHttp2Session, connect, constants } from 'node:http2';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { createProtocolListener, type ProtocolListener } from '../../../src/api/listener/protocol-listener.js';
-import { limits } from '../../../src/base/limits.js';
+import { connectionLimits } from '../../../src/base/limits/connection.js';
 import { listenerDeps } from '../../support/stream-memory.js';
 
 let port: ProtocolListener;
@@ -51,7 +51,7 @@ it('gets a GOAWAY, and loses no other stream', async () => {
   };
   await Promise.race([Promise.all(Array.from({ length: 20 }, resetSome)), failed]);
   expect(await ended).toBe(constants.NGHTTP2_NO_ERROR);
-  expect(resets).toBeGreaterThanOrEqual(limits.streamResetsCountMax);
+  expect(resets).toBeGreaterThanOrEqual(connectionLimits.streamResetsCountMax);
   expect(upload.closed).toBe(false);
   const rest = new Promise((resolve) => upload.once('data', resolve));
   expect(String(await rest)).toBe('beginning');

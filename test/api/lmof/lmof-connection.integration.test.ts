@@ -2,17 +2,23 @@ import { once } from 'node:events';
 import { type AddressInfo, connect as connectTcp, createServer, type Server, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { anonymousPrincipal } from '../../../src/api/auth/principal.js';
-import { type LmofCall, LmofConnection } from '../../../src/api/lmof/lmof-connection.js';
+import {
+  type LmofCall,
+  LmofConnection,
+  lmofIdleMillisecondsMax,
+  lmofRequestsCountMax,
+} from '../../../src/api/lmof/lmof-connection.js';
 import type { AnyRequest, AnyResponse } from '../../../src/api/lmof/lmof-messages.js';
 import { type Action, messageTypes } from '../../../src/api/lmof/message-types.js';
+import { lmofJsonBytesMax, lmofJsonContentBytesMax } from '../../../src/api/lmof/version1.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
 import {
   DeleteRequestSchema,
   DownloadRequestSchema,
   UploadRequestSchema,
 } from '../../../src/gen/cairn/lmof/v2/lmof_pb.js';
+import { lmofHeldBytesMax } from '../../../src/server/compose/handlers.js';
 import { LmofClient } from '../../support/lmof-client.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
@@ -29,7 +35,7 @@ let admit: (action: Action) => void = () => {};
 async function connect(perform: (request: AnyRequest, signal: AbortSignal) => Promise<AnyResponse>): Promise<void> {
   clock = new ManualClock();
   calls = [];
-  budget = new ByteBudget(limits.lmofHeldBytesMax);
+  budget = new ByteBudget(lmofHeldBytesMax);
   server = createServer({ allowHalfOpen: true }, (socket) => {
     connection = new LmofConnection(socket, {
       clock,
@@ -110,7 +116,7 @@ describe('version 1', () => {
   });
 
   it('can return in one response as much as one request can upload', async () => {
-    const content = new Uint8Array((limits.lmofJsonBytesMax / 4) * 3 - 1024);
+    const content = new Uint8Array((lmofJsonBytesMax / 4) * 3 - 1024);
     await connect(async ({ request }) => {
       const length = (request as { content: Uint8Array }).content.length;
       return { action: 'DOWNLOAD', response: { ...file, length, content: pieces() } };
@@ -120,7 +126,7 @@ describe('version 1', () => {
   });
 
   it('does not buffer a large file for a response', async () => {
-    const length = limits.lmofJsonContentBytesMax + 1;
+    const length = lmofJsonContentBytesMax + 1;
     await connect(async () => ({ action: 'DOWNLOAD', response: { ...file, length, content: pieces() } }));
     client.sendJson('DOWNLOAD', 1n, { file_id: 'f' });
     expect(await client.receiveJson()).toMatchObject({ type: 'DOWNLOAD_RESPONSE', code: 1001 });
@@ -139,7 +145,7 @@ describe('version 2', () => {
 
   it('streams content without buffering it', async () => {
     await connect(upload);
-    const fileSize = BigInt(limits.lmofHeldBytesMax);
+    const fileSize = BigInt(lmofHeldBytesMax);
     const piece = Buffer.alloc(1 << 20);
     const message = Buffer.from([0, 0, 0, 6, 0x10, ...varint(fileSize)]);
     client.send(2, messageTypes.UPLOAD_REQUEST, 1n, message, BigInt(message.length) + fileSize);
@@ -256,11 +262,11 @@ describe('a connection', () => {
     });
     client.sendJson('DELETE', 1n, { file_id: 'f' });
     await expect.poll(() => isAsked && clock.waiting).toBe(1);
-    clock.advance(limits.lmofIdleMillisecondsMax);
+    clock.advance(lmofIdleMillisecondsMax);
     await turn();
     response();
     expect(await client.receiveJson()).toMatchObject({ data: {} });
-    clock.advance(limits.lmofIdleMillisecondsMax);
+    clock.advance(lmofIdleMillisecondsMax);
     expect(await client.receive()).toBeUndefined();
     await ended;
   });
@@ -292,15 +298,15 @@ describe('a connection', () => {
     for (let id = 1; id <= count; id++) ids.add((await client.receiveJson()).request_id);
     expect(ids.size).toBe(count);
     expect(most).toBeGreaterThan(1);
-    expect(most).toBeLessThanOrEqual(limits.lmofRequestsCountMax);
+    expect(most).toBeLessThanOrEqual(lmofRequestsCountMax);
   });
 
   it('rejects requests that exceed the memory budget', async () => {
     await connect(nothing);
-    budget.take(limits.lmofHeldBytesMax);
+    budget.take(lmofHeldBytesMax);
     client.sendJson('DELETE', 1n, { file_id: 'f' });
     expect(await client.receiveJson()).toMatchObject({ code: 3001 });
-    budget.give(limits.lmofHeldBytesMax);
+    budget.give(lmofHeldBytesMax);
     client.sendJson('DELETE', 2n, { file_id: 'f' });
     expect(await client.receiveJson()).toMatchObject({ data: {} });
   });

@@ -10,7 +10,6 @@ import { lmofHandler } from '../../../src/api/lmof/lmof-handler.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
 import type { Cluster, NodeInfo } from '../../../src/cluster/cluster.js';
 import {
   AuthRequestSchema,
@@ -21,6 +20,7 @@ import {
   UploadRequestSchema,
 } from '../../../src/gen/cairn/lmof/v2/lmof_pb.js';
 import type { FileService } from '../../../src/names/file/file-service.js';
+import { lmofHeldBytesMax } from '../../../src/server/compose/handlers.js';
 import { withFiles } from '../../support/file-service.js';
 import { LmofClient } from '../../support/lmof-client.js';
 import { openAuthorizer } from '../../support/open-authorizer.js';
@@ -50,7 +50,7 @@ async function serve(
     authorizer,
     anonymous,
     clock: systemClock,
-    budget: new ByteBudget(limits.lmofHeldBytesMax),
+    budget: new ByteBudget(lmofHeldBytesMax),
     logger: { error: () => {}, warn: () => {} },
     nextCallId: () => 'id',
     onCall: (call) => calls.push(call),

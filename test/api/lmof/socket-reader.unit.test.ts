@@ -1,8 +1,12 @@
 import { PassThrough } from 'node:stream';
 import { expect, it } from 'vitest';
-import { SocketReader } from '../../../src/api/lmof/socket-reader.js';
+import { lmofIdleMillisecondsMax as idle } from '../../../src/api/lmof/lmof-connection.js';
+import {
+  lmofProgressBytesMin,
+  SocketReader,
+  lmofProgressMillisecondsMax as timeout,
+} from '../../../src/api/lmof/socket-reader.js';
 import { errorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { randomSplit, seededRandom } from '../../support/random.js';
 
@@ -14,8 +18,6 @@ function setUp() {
 
 /** Lets pending promises and stream events run. */
 const turn = () => new Promise((resolve) => setImmediate(resolve));
-
-const { lmofIdleMillisecondsMax: idle, lmofProgressMillisecondsMax: timeout, lmofProgressBytesMin } = limits;
 
 it('reads the requested bytes, however they were split', async () => {
   const random = seededRandom(1);

@@ -1,8 +1,14 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { HistoryRecorder, type HistoryRecorderDeps } from '../../../src/api/metrics/history-recorder.js';
+import {
+  HistoryRecorder,
+  type HistoryRecorderDeps,
+  historySamplesCountMax,
+  historyStepsCount,
+} from '../../../src/api/metrics/history-recorder.js';
 import { type Sample, sumOf } from '../../../src/base/history.js';
-import { limits } from '../../../src/base/limits.js';
+import { healthLimits } from '../../../src/base/limits/health.js';
+import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { tasksOn } from '../../support/tasks.js';
 
@@ -25,7 +31,7 @@ function machine() {
       ...deps,
     });
     /** Serves one request a second. */
-    const run = async (milliseconds: number, step: number = limits.historySampleMilliseconds) => {
+    const run = async (milliseconds: number, step: number = protocolLimits.historySampleMilliseconds) => {
       for (let left = milliseconds; left > 0; left -= step) {
         requests += step / 1000;
         clock.advance(step);
@@ -48,7 +54,7 @@ it('keeps one day in a bounded number of samples, at the true rate', async () =>
   expect(state.saved.length).toBeLessThanOrEqual(23 * 12 + 62);
   for (const minutes of [60, 1440]) {
     const samples = await recorder.read(minutes);
-    expect(samples.length).toBeLessThanOrEqual(limits.historyStepsCount + 2);
+    expect(samples.length).toBeLessThanOrEqual(historyStepsCount + 2);
     expect(gapsIn(samples)).toEqual([]);
     expect(sumOf(samples).requests / 60 / minutes).toBeCloseTo(1, 2);
     expect(samples.map(({ latency }) => latency)).toEqual(samples.map(({ start, end }) => [0, (end - start) / 1000]));
@@ -71,11 +77,11 @@ it('keeps the gap of a short restart, also after merging', async () => {
 
 it('stays bounded through any number of restarts', async () => {
   const { start, clock, state } = machine();
-  for (let count = 0; count < limits.historySamplesCountMax + 5; count++) {
+  for (let count = 0; count < historySamplesCountMax + 5; count++) {
     await (await start()).recorder.close();
     clock.advance(1000);
   }
-  expect(state.saved).toHaveLength(limits.historySamplesCountMax);
+  expect(state.saved).toHaveLength(historySamplesCountMax);
 });
 
 it.each([
@@ -106,7 +112,7 @@ it('closes although a worker never responds', async () => {
   const { start, clock, state } = machine();
   const { recorder } = await start({ activity: () => new Promise(() => {}) });
   const closing = recorder.close();
-  clock.advance(limits.historyWaitMillisecondsMax);
+  clock.advance(healthLimits.historyWaitMillisecondsMax);
   await closing;
   expect(state.saves).toBe(1);
 });

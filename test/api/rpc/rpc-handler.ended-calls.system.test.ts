@@ -7,7 +7,7 @@ import { Code } from '@connectrpc/connect';
 import { describe, expect, it } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { connectionLimits } from '../../../src/base/limits/connection.js';
 import { DownloadRequestSchema, UploadRequestSchema } from '../../../src/gen/zako/v1/transport/transport_pb.js';
 import { chunkMessage, freshBlob, metadataMessage, sequence, uploadMessages } from '../../conformance/wire-blobs.js';
 import { allProtocols } from '../../conformance/wire-protocols.js';
@@ -224,7 +224,7 @@ describe.each([{ withFastPath: true }, { withFastPath: false }])(
       function heldClock() {
         const alarms: (() => void)[] = [];
         const after = (milliseconds: number, callback: () => void) => {
-          if (milliseconds === limits.lingerSilentMilliseconds) alarms.push(callback);
+          if (milliseconds === connectionLimits.lingerSilentMilliseconds) alarms.push(callback);
           return () => {};
         };
         return { alarms, clock: { ...systemClock, after } };

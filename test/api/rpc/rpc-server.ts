@@ -15,7 +15,8 @@ import { rpcServices, type ServiceDeps } from '../../../src/api/rpc/rpc-services
 import { type AdmissionDeps, admission } from '../../../src/api/rpc/token-admission.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import { systemClock } from '../../../src/base/clock.js';
-import { limits } from '../../../src/base/limits.js';
+import { callLimits } from '../../../src/base/limits/call.js';
+import { memoryLimits } from '../../../src/base/limits/memory.js';
 import { TurnBudget } from '../../../src/base/node/turn-budget.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { memoryOutboards } from '../../support/memory-outboards.js';
@@ -64,9 +65,9 @@ export function testDeps({
     shutdown: new AbortController().signal,
     recommendedConcurrency: 4,
     negotiateConcurrency: 2,
-    lookups: new TurnBudget(limits.lookupSliceCountMax),
-    budget: new ByteBudget(limits.streamBudgetBytes),
-    messageBudget: new ByteBudget(limits.messageBudgetBytes),
+    lookups: new TurnBudget(callLimits.lookupSliceCountMax),
+    budget: new ByteBudget(memoryLimits.streamBudgetBytes),
+    messageBudget: new ByteBudget(callLimits.messageBudgetBytes),
     anonymous: new AnonymousRequests(),
     nextCallId: () => String(++callId),
     onCall: (call) => void calls.push(call),

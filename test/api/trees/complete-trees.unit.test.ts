@@ -1,8 +1,7 @@
 // The cache of complete trees.
 
 import { beforeEach, describe, expect, it } from 'vitest';
-import { CompleteTrees } from '../../../src/api/trees/complete-trees.js';
-import { limits } from '../../../src/base/limits.js';
+import { CompleteTrees, completeTreesCountMax } from '../../../src/api/trees/complete-trees.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 
 const root = (name: string) => digestBlob(Buffer.from(name)).hash;
@@ -58,7 +57,7 @@ describe('CompleteTrees', () => {
   });
 
   it('evicts the oldest entry when full', async () => {
-    for (let i = 0; i <= limits.completeTreesCountMax; i++) await ask(String(i));
+    for (let i = 0; i <= completeTreesCountMax; i++) await ask(String(i));
     const before = looks;
     await ask('1');
     expect(looks).toBe(before);

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { OpenUploads } from '../../../src/api/uploads/open-uploads.js';
-import { limits } from '../../../src/base/limits.js';
+import { OpenUploads, openUploadsCountMax } from '../../../src/api/uploads/open-uploads.js';
+import { fileLimits } from '../../../src/base/limits/file.js';
 import { MemoryStore } from '../../support/memory-store.js';
 import { settle } from '../../support/settle.js';
 
@@ -78,7 +78,7 @@ it('reports a first call that has stalled as interrupted', async () => {
   void begin('silent', new Promise(() => {}));
   await settle();
   expect(await uploads.status('silent')).toEqual({ receivedBytes: 3, wasInterrupted: false });
-  now += limits.uploadStalledMilliseconds;
+  now += fileLimits.uploadStalledMilliseconds;
   expect(await uploads.status('silent')).toEqual({ receivedBytes: 3, wasInterrupted: true });
   await uploads.append('silent', 3, Uint8Array.of(4));
   expect((await uploads.finish('silent')).digest.size).toBe(4);
@@ -86,7 +86,7 @@ it('reports a first call that has stalled as interrupted', async () => {
 
 it('keeps a limited number of uploads open', async () => {
   const { uploads, begin } = setUp();
-  for (let index = 0; index < limits.openUploadsCountMax; index++) await begin(`${index}`);
+  for (let index = 0; index < openUploadsCountMax; index++) await begin(`${index}`);
   expect(begin('one more')).toBeUndefined();
   await uploads.finish('0');
   await expect(begin('one more')).resolves.toBeUndefined();

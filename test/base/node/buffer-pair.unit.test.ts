@@ -1,9 +1,9 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import { BufferPair } from '../../../src/base/node/buffer-pair.js';
 import { BufferScope } from '../../../src/base/node/buffer-scope.js';
 
-const block = limits.blockBytes;
+const block = storeLimits.blockBytes;
 const size = 100 * block + 7;
 
 function newPair(): BufferPair {

@@ -1,9 +1,10 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
+import { memoryLimits } from '../../../src/base/limits/memory.js';
 import { BufferScope } from '../../../src/base/node/buffer-scope.js';
 import {
   abandonBuffer,
   freeBuffer,
+  idleBuffersBytesMax,
   returnBuffer,
   takeBuffer,
   unreturnedBuffers,
@@ -19,7 +20,7 @@ it.each([0, 1, 1024, 1025, 65_536, 65_537, 3 << 20])(
   (length) =>
     withBuffer(length, async (buffer) => {
       expect(buffer.length).toBe(length);
-      if (length >= limits.pooledBufferBytesMin) expect(buffer.buffer.byteLength).toBeLessThan(1.5 * length);
+      if (length >= memoryLimits.pooledBufferBytesMin) expect(buffer.buffer.byteLength).toBeLessThan(1.5 * length);
     }),
 );
 
@@ -57,7 +58,7 @@ it('lists a buffer until it is returned or abandoned, and leaves an abandoned on
 });
 
 it('keeps no more idle memory than its limit', () => {
-  const length = limits.idleBuffersBytesMax / 3;
+  const length = idleBuffersBytesMax / 3;
   const cycleFive = () => {
     for (const buffer of Array.from({ length: 5 }, () => takeBuffer(length))) returnBuffer(buffer);
   };

@@ -3,7 +3,7 @@
 
 import { expect, it } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import { MultipartReader } from '../../../src/base/node/multipart-reader.js';
 import { bytesOf, streamOf } from '../../support/file-service.js';
 import { itRandom } from '../../support/it-random.js';
@@ -72,10 +72,10 @@ it('reads no more of the body than a part needs', async () => {
 });
 
 it('returns only short parts whole, since callers may keep many', async () => {
-  for (const length of [limits.packedBlobBytesMax, limits.packedBlobBytesMax + 1]) {
+  for (const length of [storeLimits.packedBlobBytesMax, storeLimits.packedBlobBytesMax + 1]) {
     const reader = read([Buffer.from(`--b-b\r\n\r\n${'x'.repeat(length)}\r\n--b-b--`)]);
     const part = await reader.next();
-    expect(part!.whole?.length).toBe(length > limits.packedBlobBytesMax ? undefined : length);
+    expect(part!.whole?.length).toBe(length > storeLimits.packedBlobBytesMax ? undefined : length);
     expect((await bytesOf(part!.body)).length).toBe(length);
     expect(await reader.next()).toBeUndefined();
   }

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
-import { BackgroundTime } from '../../../src/base/tasks/background-time.js';
+import { taskLimits } from '../../../src/base/limits/task.js';
+import { BackgroundTime, backgroundRestMillisecondsMax } from '../../../src/base/tasks/background-time.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
-const { backgroundTimeDivisor: parts } = limits;
+const { backgroundTimeDivisor: parts } = taskLimits;
 
 it('gives concurrent tasks together as much time as one', () => {
   const clock = new ManualClock();
@@ -29,5 +29,5 @@ it('caps each pause, however long other tasks have worked', () => {
 it('bounds the rest that tasks with short pauses leave to another', () => {
   const background = new BackgroundTime(new ManualClock());
   for (let slice = 0; slice < 1000; slice++) background.restAfter(100, 200);
-  expect(background.restAfter(4)).toBe(limits.backgroundRestMillisecondsMax);
+  expect(background.restAfter(4)).toBe(backgroundRestMillisecondsMax);
 });

@@ -2,14 +2,21 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { deferred } from '../../../src/base/async/deferred.js';
 import { sleep } from '../../../src/base/clock.js';
-import { limits } from '../../../src/base/limits.js';
-import type { TaskSpec } from '../../../src/base/tasks/task.js';
+import { taskLimits } from '../../../src/base/limits/task.js';
+import {
+  backgroundPauseMillisecondsMax,
+  backgroundShortPauseMillisecondsMax,
+  taskFailingMilliseconds as failing,
+  backgroundSliceMilliseconds as slice,
+  type TaskSpec,
+  taskBehindMilliseconds,
+} from '../../../src/base/tasks/task.js';
 import { TaskRunner } from '../../../src/base/tasks/task-runner.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { tasksOn } from '../../support/tasks.js';
 
-const { taskRetryMilliseconds: retry, taskFailingMilliseconds: failing, taskStalledMilliseconds: stalled } = limits;
-const { backgroundSliceMilliseconds: slice, backgroundTimeDivisor: divisor } = limits;
+const { taskRetryMilliseconds: retry, taskStalledMilliseconds: stalled } = taskLimits;
+const { backgroundTimeDivisor: divisor } = taskLimits;
 
 function open(spec: Partial<TaskSpec>) {
   const clock = new ManualClock();
@@ -113,14 +120,14 @@ it.each([
   };
   const { pass } = open({ intervalMilliseconds: retry, backlog: () => left, backlogMax: 10, isDue: () => isDue, run });
   await pass(retry);
-  expect((await pass(limits.taskBehindMilliseconds, retry)).state).toBe(state);
+  expect((await pass(taskBehindMilliseconds, retry)).state).toBe(state);
 });
 
 it.each([
   { urgency: 'idle', worked: slice, rest: (divisor - 1) * slice },
   { urgency: 'idle', worked: 2 * slice, rest: (divisor - 1) * 2 * slice },
-  { urgency: 'idle', worked: 1000, rest: limits.backgroundPauseMillisecondsMax },
-  { urgency: 'soon', worked: slice, rest: limits.backgroundShortPauseMillisecondsMax },
+  { urgency: 'idle', worked: 1000, rest: backgroundPauseMillisecondsMax },
+  { urgency: 'soon', worked: slice, rest: backgroundShortPauseMillisecondsMax },
   { urgency: 'urgent', worked: slice, rest: slice },
 ] as const)(
   'rests for $rest ms after $worked ms of $urgency work, unless hurried',

@@ -3,8 +3,8 @@
 import { open, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { backupVerifiedBytesMin } from '../../../src/backup/scrub-share.js';
 import { hashHex } from '../../../src/base/digest.js';
-import { limits } from '../../../src/base/limits.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { connect } from '../../../src/client/connect.js';
 import { nodesOf } from '../../../src/format/tree/node-source.js';
@@ -64,7 +64,7 @@ it('finds a missing file outside the share that it rereads', () =>
   withBackup(async ({ work, place, run }) => {
     // Each of these fills a share, so one backup cannot reread both.
     for (const seed of [3, 4]) {
-      await writeFile(join(work, 'large'), seededRandom(seed).bytes(2 * limits.backupVerifiedBytesMin));
+      await writeFile(join(work, 'large'), seededRandom(seed).bytes(2 * backupVerifiedBytesMin));
       await run('put', join(work, 'large'));
     }
     await run('backup', place);

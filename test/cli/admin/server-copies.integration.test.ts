@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { formatHash } from '../../../src/base/digest.js';
-import { limits } from '../../../src/base/limits.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import { sourceAt, targetAt } from '../../../src/cli/admin/server-copies.js';
 import type { CairnClient } from '../../../src/client/cairn-client.js';
 import { digestBlob, hashBytes } from '../../../src/lib/blake3/hasher.js';
@@ -70,7 +70,7 @@ it('sends the same frames with and without the fast path', async () => {
     const pieces = [absent, digests[1]!, digests[2]!, digests[3]!].map((digest) => ({ digest, start: 0 }));
     const found = await (await client.copies()).readFrames([
       ...pieces,
-      { digest: digests[0]!, start: limits.readBytesMax },
+      { digest: digests[0]!, start: storeLimits.readBytesMax },
     ]);
     return found.map((piece) =>
       piece instanceof Error ? piece.code : piece?.map((frame) => formatHash(hashBytes(frame))),
@@ -93,7 +93,7 @@ it('refuses requests that do not fit their blobs or the limits', async () => {
   const digest = digests[0]!;
   const other = digestBlob(new Uint8Array(digest.size));
   const { root } = (await copies.describe([digest]))[0]!.manifest!;
-  const pieces = [0, 1, 2].map((index) => ({ digest, start: index * limits.readBytesMax }));
+  const pieces = [0, 1, 2].map((index) => ({ digest, start: index * storeLimits.readBytesMax }));
   await expect(copies.readFrames(pieces)).rejects.toMatchObject({ code: 'invalid_argument' });
   await expect(copies.readFrames([{ digest, start: 1 }])).rejects.toMatchObject({ code: 'invalid_argument' });
   await expect(copies.writeChunked(other, root, undefined)).rejects.toMatchObject({ code: 'digest_mismatch' });

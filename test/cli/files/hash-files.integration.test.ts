@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { errorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { commandLimits } from '../../../src/base/limits/command.js';
 import { FileHasher, type NamedFile } from '../../../src/cli/files/hash-files.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { seededRandom } from '../../support/random.js';
@@ -63,7 +63,7 @@ describe('FileHasher', () => {
     await writeFile(join(directory, 'one'), 'one');
     await mkdir(join(directory, 'folder'));
     await symlink('one', join(directory, 'link'));
-    const names = Array.from({ length: 3 * limits.hashTaskFilesCountMax + 5 }, (_, i) =>
+    const names = Array.from({ length: 3 * commandLimits.hashTaskFilesCountMax + 5 }, (_, i) =>
       i % 100 === 7 ? 'folder' : i % 100 === 8 ? 'gone' : i % 2 === 0 ? 'one' : 'link',
     );
     const all = await hashAll(names.map(file));

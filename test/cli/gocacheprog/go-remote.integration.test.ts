@@ -5,10 +5,10 @@ import type { AddressInfo } from 'node:net';
 import { Readable } from 'node:stream';
 import { expect, it, onTestFinished } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
-import { limits } from '../../../src/base/limits.js';
+import { commandLimits } from '../../../src/base/limits/command.js';
 import { systemRandom as random } from '../../../src/base/random.js';
 import { GoDirectory } from '../../../src/cli/gocacheprog/go-directory.js';
-import { GoRemote } from '../../../src/cli/gocacheprog/go-remote.js';
+import { GoRemote, goStallsCountMax } from '../../../src/cli/gocacheprog/go-remote.js';
 import { type ConnectOptions, connect } from '../../../src/client/client.js';
 import { lowerLimits } from '../../support/lower-limits.js';
 import { startSlowProxy } from '../../support/slow-proxy.js';
@@ -113,21 +113,21 @@ const stalls = [
 
 it.each(stalls)('takes a slow entry for one miss, if the server $name', async ({ stall }) => {
   const { remote, warnings } = await start(stall);
-  const { goDownloadMillisecondsMax, goStallsCountMax } = limits;
+  const { goDownloadMillisecondsMax } = commandLimits;
   for (let round = 0; round < goStallsCountMax; round++) {
-    lowerLimits({ goDownloadMillisecondsMax: 50 });
+    lowerLimits(commandLimits, { goDownloadMillisecondsMax: 50 });
     const entries = await Promise.all(Array.from({ length: goStallsCountMax }, () => remote.download(slow)));
     expect(entries.filter(Boolean)).toEqual([]);
-    lowerLimits({ goDownloadMillisecondsMax });
+    lowerLimits(commandLimits, { goDownloadMillisecondsMax });
     expect(await remote.download(quick)).toMatchObject({ size: 6 });
   }
   expect(warnings).toEqual([]);
 });
 
 it.each(stalls)('gives up after several silences in a row, if the server $name', async ({ stall }) => {
-  lowerLimits({ goDownloadSilenceMilliseconds: 100 });
+  lowerLimits(commandLimits, { goDownloadSilenceMilliseconds: 100 });
   const { remote, warnings } = await start(stall);
-  for (let count = 0; count < limits.goStallsCountMax; count++) {
+  for (let count = 0; count < goStallsCountMax; count++) {
     expect([[...warnings], await remote.download(slow)]).toEqual([[], undefined]);
   }
   expect([await remote.download(quick), warnings]).toEqual([

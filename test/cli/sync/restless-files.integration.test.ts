@@ -2,8 +2,11 @@ import { mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
-import { RestlessFiles } from '../../../src/cli/sync/restless-files.js';
+import {
+  changingFileMilliseconds,
+  fileStableMilliseconds,
+  RestlessFiles,
+} from '../../../src/cli/sync/restless-files.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
 let directory: string;
@@ -26,14 +29,14 @@ it('skips a constantly written file until a timeout, or until the writing stops'
   files.add('log');
   expect([files.isResting('log', log), files.takeResting(), files.takeResting()]).toEqual([true, true, false]);
 
-  clock.advance(limits.fileStableMilliseconds);
+  clock.advance(fileStableMilliseconds);
   expect(files.isResting('log', log)).toBe(false);
   // The file is not tracked again until it changes during a read.
   write();
   expect(files.isResting('log', log)).toBe(false);
 
   files.add('log');
-  clock.advance(limits.changingFileMilliseconds);
+  clock.advance(changingFileMilliseconds);
   write();
   expect(files.isResting('log', log)).toBe(false);
   files.add('log');

@@ -8,8 +8,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
-import { type KeepInSyncDeps, keepInSync } from '../../../src/cli/sync/sync-watch.js';
+import {
+  type KeepInSyncDeps,
+  keepInSync,
+  watchQuietMilliseconds,
+  watchRescanMilliseconds,
+  watchRetryMilliseconds,
+} from '../../../src/cli/sync/sync-watch.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { walk } from '../../../src/client/sync/walk.js';
 import { finished, runCairn, spawnCairn, startCairnServer } from '../../support/cairn-process.js';
@@ -59,7 +64,7 @@ class Watch {
   /** Resolves when the watch has seen this content and is idle. */
   async sees(text: string): Promise<void> {
     await expect.poll(() => this.seen, { interval: 10 }).toBe(text);
-    await sleep(3 * limits.watchQuietMilliseconds);
+    await sleep(3 * watchQuietMilliseconds);
   }
 
   async stop(): Promise<void> {
@@ -115,7 +120,7 @@ describe('keepInSync', () => {
     await watch.sees('1');
     renameSync(name, `${name}.old`);
     await expect.poll(() => watch.messages).toEqual(['sync failed; retrying: it is gone']);
-    await sleep(3 * limits.watchRetryMilliseconds.first);
+    await sleep(3 * watchRetryMilliseconds.first);
     writeFileSync(`${name}.old/page`, '2');
     renameSync(`${name}.old`, name);
     await watch.sees('2');
@@ -132,7 +137,7 @@ describe('keepInSync', () => {
     await expect.poll(() => watch.seen).toBe('1');
     writeFileSync(join(name, 'page'), '2');
     await expect.poll(() => clock.waiting).toBe(1);
-    clock.advance(limits.watchRescanMilliseconds);
+    clock.advance(watchRescanMilliseconds);
     await expect.poll(() => watch.seen).toBe('2');
     await watch.stop();
   });

@@ -1,7 +1,6 @@
 import { Writable } from 'node:stream';
 import { expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
-import { Output } from '../../../src/cli/terminal/output.js';
+import { Output, outputBytesMax } from '../../../src/cli/terminal/output.js';
 
 /** A reader that consumes data only when `take` is called. */
 function setUp(take: (text: string, done: (error?: Error) => void) => void, isTTY = false) {
@@ -38,7 +37,7 @@ it('waits for a slow reader', async () => {
   const { output } = setUp((_text, done) => {
     read = done;
   });
-  output.line('x'.repeat(limits.outputBytesMax));
+  output.line('x'.repeat(outputBytesMax));
   let hasSpace = false;
   const ready = output.ready().then(() => {
     hasSpace = true;
@@ -57,7 +56,7 @@ it('reports the first failure once, and rejects pending and later waits', async 
   const { output, failures } = setUp((_text, done) => {
     fail = done;
   });
-  output.line('x'.repeat(limits.outputBytesMax));
+  output.line('x'.repeat(outputBytesMax));
   const waiting = [output.ready(), output.bytes(Buffer.from('y'))];
   fail(new Error('no space'));
   for (const wait of [...waiting, output.ready(), output.bytes(Buffer.from('z')), output.flush()]) {

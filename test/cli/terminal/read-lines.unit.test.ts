@@ -1,7 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
-import { type LineOptions, readLines, readText, type TextInput } from '../../../src/cli/terminal/read-lines.js';
+import {
+  type LineOptions,
+  readLines,
+  readText,
+  type TextInput,
+  textLineBytesMax,
+} from '../../../src/cli/terminal/read-lines.js';
 import { all } from '../../support/trees.js';
 
 function input(text: Uint8Array, pieceBytes = text.length): TextInput {
@@ -44,7 +49,7 @@ describe('readLines', () => {
     { what: 'a long line, truncated between words', text: latin1(`ü${' abcdefgh'.repeat(9)}`), names: ['abcdefgh …"'] },
     {
       what: 'an endless line',
-      text: Buffer.alloc(limits.textLineBytesMax + 1, 'x'),
+      text: Buffer.alloc(textLineBytesMax + 1, 'x'),
       names: ['line 1 of list', 'long'],
     },
   ])('rejects $what, and reports its position', async ({ text, names }) => {

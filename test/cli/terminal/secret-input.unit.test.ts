@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events';
 import { describe, expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
+import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import {
   readAccountName,
   readNewPassword,
@@ -94,7 +94,7 @@ describe('readSecret', () => {
   it('rejects an endless line', async () => {
     const { terminal, type } = setUp(false);
     const read = readSecret('Password: ', terminal);
-    type('x'.repeat(limits.passwordCharactersMax + 1));
+    type('x'.repeat(protocolLimits.passwordCharactersMax + 1));
     await expect(read).rejects.toMatchObject({ code: 'invalid_argument' });
   });
 });
@@ -138,7 +138,10 @@ describe('a new password without a terminal', () => {
   });
 
   it('is rejected if it is not valid text, or too long', async () => {
-    for (const bytes of [Buffer.from('Zürich', 'latin1'), Buffer.alloc(limits.passwordCharactersMax + 1, 'x')]) {
+    for (const bytes of [
+      Buffer.from('Zürich', 'latin1'),
+      Buffer.alloc(protocolLimits.passwordCharactersMax + 1, 'x'),
+    ]) {
       await expect(read(bytes)).rejects.toMatchObject({ code: 'invalid_argument' });
     }
   });

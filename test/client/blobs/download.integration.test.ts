@@ -4,7 +4,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
 import { type Digest, hashHex } from '../../../src/base/digest.js';
 import { errorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { clientLimits } from '../../../src/base/limits/client.js';
 import { CairnClient } from '../../../src/client/cairn-client.js';
 import { connect } from '../../../src/client/client.js';
 import { openNodeTransport } from '../../../src/client/node-transport.js';
@@ -20,7 +20,7 @@ class HastyClock implements Clock {
   now = () => systemClock.now();
   monotonic = () => systemClock.monotonic();
   after(milliseconds: number, callback: () => void): () => void {
-    if (milliseconds >= limits.clientPingIntervalMilliseconds) return systemClock.after(milliseconds, callback);
+    if (milliseconds >= clientLimits.clientPingIntervalMilliseconds) return systemClock.after(milliseconds, callback);
     this.waits.push(milliseconds);
     this.onWait();
     return systemClock.after(1, callback);
@@ -81,10 +81,10 @@ describe('a download', () => {
       }
     })();
     await expect(reading.catch((error: unknown) => Promise.reject(errorCode(error)))).rejects.toBe('unavailable');
-    expect(clock.waits).toHaveLength(limits.clientRetriesCount);
+    expect(clock.waits).toHaveLength(clientLimits.clientRetriesCount);
     expect(clock.waits).toEqual([...clock.waits].sort((a, b) => a - b));
-    expect(clock.waits[0]).toBeGreaterThanOrEqual(limits.clientRetryMilliseconds / 2);
-    expect(clock.waits[0]).toBeLessThan(limits.clientRetryMilliseconds);
+    expect(clock.waits[0]).toBeGreaterThanOrEqual(clientLimits.clientRetryMilliseconds / 2);
+    expect(clock.waits[0]).toBeLessThan(clientLimits.clientRetryMilliseconds);
   });
 
   it('of an empty range retries until it knows whether the blob exists', async () => {

@@ -6,9 +6,16 @@ import { concatBytes } from '../../../src/base/bytes.js';
 import { type Digest, hashHex } from '../../../src/base/digest.js';
 import { envelopeHeadBytes } from '../../../src/base/envelope.js';
 import { CairnError, type ErrorCode, errorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { clientLimits } from '../../../src/base/limits/client.js';
 import { type BlobPack, packBlobs } from '../../../src/client/blobs/blob-pack.js';
-import { type PutCalls, type PutItem, type PutOutcome, putMany } from '../../../src/client/blobs/put-many.js';
+import {
+  type PutCalls,
+  type PutItem,
+  type PutOutcome,
+  putBatchCountMax,
+  putBatchesInFlightCountMax,
+  putMany,
+} from '../../../src/client/blobs/put-many.js';
 import { BatchWriteRequestSchema } from '../../../src/gen/cairn/v1/blob_service_pb.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { seededRandom } from '../../support/random.js';
@@ -118,8 +125,8 @@ describe('putMany', () => {
     });
     expect(outcomes.size).toBe(all.length);
     expect(calls.batches.length).toBeLessThan(20);
-    expect(Math.max(...calls.batches)).toBeLessThanOrEqual(limits.batchWriteBytesMax);
-    expect(Math.min(...calls.uploads)).toBeGreaterThan(limits.batchedBlobBytesMax);
+    expect(Math.max(...calls.batches)).toBeLessThanOrEqual(clientLimits.batchWriteBytesMax);
+    expect(Math.min(...calls.uploads)).toBeGreaterThan(clientLimits.batchedBlobBytesMax);
     expect(calls.mostRunning).toBe(3);
 
     outcomes.clear();
@@ -220,7 +227,7 @@ describe('putMany', () => {
     'aborts on %s and closes the remaining sources',
     async (code) => {
       const all = items(50, 300_000);
-      const bad = all.find(({ digest }) => digest.size > limits.batchedBlobBytesMax)!;
+      const bad = all.find(({ digest }) => digest.size > clientLimits.batchedBlobBytesMax)!;
       calls.fails = { [hashHex(bad.digest.hash)]: code };
       let closed = false;
       function* source() {
@@ -261,6 +268,6 @@ describe('putMany', () => {
       }
     }
     await run(source());
-    expect(most).toBeLessThanOrEqual((limits.putBatchesInFlightCountMax + 4) * limits.putBatchCountMax);
+    expect(most).toBeLessThanOrEqual((putBatchesInFlightCountMax + 4) * putBatchCountMax);
   });
 });

@@ -1,10 +1,9 @@
 // Fetching tree nodes from a server.
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { Digest } from '../../../src/base/digest.js';
-import { emptyDigest } from '../../../src/base/digest.js';
+import { type Digest, emptyDigest } from '../../../src/base/digest.js';
 import { errorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import { treeSource } from '../../../src/client/blobs/tree-source.js';
 import { CairnClient } from '../../../src/client/cairn-client.js';
 import { connect } from '../../../src/client/client.js';
@@ -90,7 +89,7 @@ describe('treeSource', () => {
   });
 
   it('rejects a blob that is too large for a node without reading it', async () => {
-    const bytes = new Uint8Array(limits.treeNodeBytesMax + 1);
+    const bytes = new Uint8Array(protocolLimits.treeNodeBytesMax + 1);
     await store.write(bytes);
     let reads = 0;
     store.onRead = () => reads++;

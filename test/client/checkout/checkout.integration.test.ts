@@ -4,7 +4,8 @@ import { chmod, chown, mkdir, mkdtemp, readdir, rename, rm, stat, symlink, write
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
+import { clientLimits } from '../../../src/base/limits/client.js';
+import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { type CairnClient, connect, digestBlob } from '../../../src/client/client.js';
 import { Excludes } from '../../../src/client/sync/sync-excludes.js';
@@ -100,12 +101,14 @@ it.each(cases.checkouts)('$name', async (each) => {
 });
 
 it('keeps the mode, owner and group of a large file', async () => {
-  const { tree } = await client.sync(await directoryOf({ a: `644 ${'a'.repeat(limits.batchedBlobBytesMax + 1)}` }));
+  const { tree } = await client.sync(
+    await directoryOf({ a: `644 ${'a'.repeat(clientLimits.batchedBlobBytesMax + 1)}` }),
+  );
   const file = join(await directoryOf({ a: '640 old' }), 'a');
   if (process.getuid?.() === 0) await chown(file, 1234, 5678);
   const { mode, uid, gid } = await stat(file);
   await client.checkout(tree, dirname(file), { force: true });
-  expect(await stat(file)).toMatchObject({ mode, uid, gid, size: limits.batchedBlobBytesMax + 1 });
+  expect(await stat(file)).toMatchObject({ mode, uid, gid, size: clientLimits.batchedBlobBytesMax + 1 });
 });
 
 it('preserves what the command left out: by its local record, and after a rename by the version', async () => {
@@ -136,7 +139,9 @@ it('adds the patterns of later syncs of the same tree to its version', async () 
 });
 
 it('warns of patterns beyond the limit of a version, which the server refuses', async () => {
-  const patterns = Array.from({ length: limits.treeOmissionsBytesMax / 128 }, (_, i) => `${i}`.padEnd(128, 'x'));
+  const patterns = Array.from({ length: protocolLimits.treeOmissionsBytesMax / 128 }, (_, i) =>
+    `${i}`.padEnd(128, 'x'),
+  );
   const onWarning = vi.fn();
   const { tree } = await client.sync(await directoryOf({}), { name: 'long', exclude: patterns, onWarning });
   expect(onWarning).toHaveBeenCalledOnce();

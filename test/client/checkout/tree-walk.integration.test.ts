@@ -5,9 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
 import { SafeDirectory } from '../../../src/client/checkout/safe-directory.js';
-import { walkBeside } from '../../../src/client/checkout/tree-walk.js';
+import { openDirectoriesCountMax, walkBeside } from '../../../src/client/checkout/tree-walk.js';
 import { comparePaths } from '../../../src/format/tree/tree-item.js';
 import { makeItem, type TestTree } from '../../support/upload-tree.js';
 
@@ -120,7 +119,7 @@ describe('a walk', () => {
   });
 
   it('pauses before it holds too many directories', async () => {
-    const deep = Array.from({ length: limits.openDirectoriesCountMax + 5 }, () => 'd').join('/');
+    const deep = Array.from({ length: openDirectoriesCountMax + 5 }, () => 'd').join('/');
     const lines = await walk({ [`${deep}/file`]: '' }, false);
     expect(lines.filter((line) => line === 'pause')).toHaveLength(6);
   });

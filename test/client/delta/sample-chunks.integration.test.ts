@@ -2,9 +2,9 @@ import { createCipheriv } from 'node:crypto';
 import { createClient } from '@connectrpc/connect';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { ChunkLists } from '../../../src/api/rpc/delta/chunk-lists.js';
-import { limits } from '../../../src/base/limits.js';
 import { type CairnClient, connect } from '../../../src/client/client.js';
 import type { DeltaServiceClient } from '../../../src/client/delta/compare-chunks.js';
+import { sampledUploadBytesMin } from '../../../src/client/delta/delta-client.js';
 import { looksUnrelated } from '../../../src/client/delta/sample-chunks.js';
 import { transportOver } from '../../../src/client/grpc/connect-transport.js';
 import { type ClientTransport, openNodeTransport } from '../../../src/client/node-transport.js';
@@ -72,7 +72,7 @@ it('draws no conclusion from a missing base, or from a server that ignores the s
 it('skips the whole chunk list of an unrelated base in a large upload', async () => {
   const [page, samplePage] = [vi.spyOn(ChunkLists.prototype, 'page'), vi.spyOn(ChunkLists.prototype, 'sample')];
   onTestFinished(() => void vi.restoreAllMocks());
-  const content = Buffer.alloc(limits.sampledUploadBytesMin);
+  const content = Buffer.alloc(sampledUploadBytesMin);
   const files = await client.files();
   await files.upload('file', stored);
   await files.upload('file', content);

@@ -6,7 +6,7 @@ import { basename } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { errorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { callLimits } from '../../../src/base/limits/call.js';
 import { FileClient, type FileClientOptions } from '../../../src/client/files/file-client.js';
 import { fileHeaders } from '../../support/file-headers.js';
 import { seededRandom } from '../../support/random.js';
@@ -165,7 +165,7 @@ describe('a batch', () => {
     const files = client({ addresses: [await unusedAddress()] });
     expect(await files.uploadBatch([])).toEqual([]);
     expect(await files.downloadBatch([]).next()).toMatchObject({ done: true });
-    const many = Array.from({ length: limits.batchFilesCountMax + 1 }, () => ({ name: 'x', content: bytes(1) }));
+    const many = Array.from({ length: callLimits.batchFilesCountMax + 1 }, () => ({ name: 'x', content: bytes(1) }));
     expect(await files.uploadBatch(many).catch(errorCode)).toBe('too_large');
     const ids = many.map(() => 'f_none');
     expect(await files.downloadBatch(ids).next().catch(errorCode)).toBe('too_large');

@@ -11,7 +11,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { slicesOf } from '../../../src/base/bytes.js';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
 import { errorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { clientLimits } from '../../../src/base/limits/client.js';
 import { FileClient, type FileClientOptions } from '../../../src/client/files/file-client.js';
 import { startCuttingProxy } from '../../support/cutting-proxy.js';
 import { fileHeaders } from '../../support/file-headers.js';
@@ -98,7 +98,7 @@ describe('files', () => {
 
   it('are uploaded in parts as the stream produces them', async () => {
     const files = client();
-    const content = bytes(limits.filePartBytes * 2 + 12_345);
+    const content = bytes(clientLimits.filePartBytes * 2 + 12_345);
     const progress: number[] = [];
     const pieces = Array.from({ length: Math.ceil(content.length / 700_000) }, (_, i) =>
       content.subarray(i * 700_000, (i + 1) * 700_000),
@@ -106,7 +106,7 @@ describe('files', () => {
     const stored = await files.uploadStream('large', content.length, pieces, {
       onProgress: (sent) => progress.push(sent),
     });
-    expect(progress).toEqual([limits.filePartBytes, 2 * limits.filePartBytes, content.length]);
+    expect(progress).toEqual([clientLimits.filePartBytes, 2 * clientLimits.filePartBytes, content.length]);
     expect((await files.download(stored.file_id)).equals(content)).toBe(true);
   });
 

@@ -5,14 +5,19 @@ import { createServer as createTlsServer, Agent as HttpsAgent, get as httpsGet }
 import type { AddressInfo, Server, Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import { afterEach, describe, expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
-import { bodyOf, withOwnBuffers } from '../../../src/client/files/long-body.js';
+import {
+  bodyOf,
+  fileLongBodyBytesMin,
+  fileLongReadBytes,
+  fileReadBytes,
+  withOwnBuffers,
+} from '../../../src/client/files/long-body.js';
 import { freedAfterUse } from '../../../src/client/local/freed-after-use.js';
 import { useAuthority } from '../../support/certificates.js';
 import { seededRandom } from '../../support/random.js';
 
 const authority = useAuthority();
-const content = seededRandom(1).bytes(limits.fileLongBodyBytesMin + 12_345);
+const content = seededRandom(1).bytes(fileLongBodyBytesMin + 12_345);
 const open: (() => unknown)[] = [];
 afterEach(() => {
   for (const close of open.splice(0)) close();
@@ -75,7 +80,7 @@ describe('a long body', () => {
         memory.add(piece.buffer);
       }
       expect(at).toBe(content.length);
-      expect(memory.size).toBeLessThan(content.length / limits.fileLongReadBytes + 4);
+      expect(memory.size).toBeLessThan(content.length / fileLongReadBytes + 4);
       expect([...memory].filter(({ byteLength }) => byteLength > 0).length).toBeLessThan(4);
     },
   );
@@ -109,7 +114,7 @@ describe('a long body', () => {
     expect(sender!.writableLength).toBeGreaterThan(0);
     // By this the caller distinguishes a stalled reader from a stalled server.
     expect(body.readableLength).toBeGreaterThan(0);
-    expect(body.readableLength).toBeLessThan(8 * limits.fileReadBytes);
+    expect(body.readableLength).toBeLessThan(8 * fileReadBytes);
     let bytes = 0;
     for await (const piece of body) bytes += piece.length;
     expect(bytes).toBe(content.length);

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
 import { errorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { clientLimits } from '../../../src/base/limits/client.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
 import { itRandom } from '../../support/it-random.js';
 import { MemoryStore } from '../../support/memory-store.js';
@@ -129,7 +129,7 @@ describe('behind a proxy', () => {
   });
 
   it('falls back to small parts if large ones are rejected', async () => {
-    const most = limits.filePartBytes;
+    const most = clientLimits.filePartBytes;
     [lengths.length, lengthMax] = [0, most];
     pass = (_, body) => body;
     const content = Buffer.alloc(2 * most + 1, 'a');

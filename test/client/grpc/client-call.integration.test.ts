@@ -5,7 +5,7 @@ import { Duplex } from 'node:stream';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { envelopeOf } from '../../../src/base/envelope.js';
-import { limits } from '../../../src/base/limits.js';
+import { clientLimits } from '../../../src/base/limits/client.js';
 import { ClientCall } from '../../../src/client/grpc/client-call.js';
 import { noCompression } from '../../../src/client/grpc/compressed-envelope.js';
 import { GrpcConnection } from '../../../src/client/grpc/grpc-connection.js';
@@ -14,6 +14,7 @@ import { RequestEnvelopes } from '../../../src/client/grpc/request-envelopes.js'
 import type { Session } from '../../../src/client/grpc/session.js';
 import { addressOf } from '../../../src/client/transport/address.js';
 import { Link } from '../../../src/client/transport/link.js';
+import { linkSampleMilliseconds, slowLinkSamplesCount } from '../../../src/client/transport/link-meter.js';
 
 // A stream that is not destroyed keeps its buffers, and keeps the program alive.
 it('frees the stream of an abandoned response that has arrived in full', async () => {
@@ -62,11 +63,11 @@ it('compresses the next message while one is sent, once the server has accepted 
   const events: string[] = [];
   const encode = async (envelope: Uint8Array) => {
     events.push(`compressed ${envelope[0]}`);
-    return envelope.slice(0, limits.uploadChunkBytes);
+    return envelope.slice(0, clientLimits.uploadChunkBytes);
   };
   const { call, stream } = callOn(new Link('always'), events, { ...noCompression, encode });
   async function* envelopes() {
-    for (let index = 0; index < 4; index++) yield new Uint8Array(2 * limits.uploadChunkBytes).fill(index);
+    for (let index = 0; index < 4; index++) yield new Uint8Array(2 * clientLimits.uploadChunkBytes).fill(index);
   }
   call.send(new RequestEnvelopes(envelopes, true));
   await once(stream, 'finish');
@@ -78,11 +79,11 @@ it('compresses the next message while one is sent, once the server has accepted 
 it('keeps its window from growing while the link seems slow, until that is decided', () => {
   const link = new Link('auto');
   const { stream, session } = callOn(link, []);
-  const counted = Array.from({ length: limits.slowLinkSamplesCount + 1 }, () => {
+  const counted = Array.from({ length: slowLinkSamplesCount + 1 }, () => {
     session.recordRead.mockClear();
     stream.emit('data', envelopeOf(new Uint8Array(1)));
-    link.down.transferred(1000, limits.linkSampleMilliseconds);
+    link.down.transferred(1000, linkSampleMilliseconds);
     return session.recordRead.mock.calls.length;
   });
-  expect(counted).toEqual([1, ...Array(limits.slowLinkSamplesCount - 1).fill(0), 1]);
+  expect(counted).toEqual([1, ...Array(slowLinkSamplesCount - 1).fill(0), 1]);
 });

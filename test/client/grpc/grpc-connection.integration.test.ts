@@ -5,12 +5,14 @@ import type { AddressInfo, Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { envelopeOf } from '../../../src/base/envelope.js';
-import { limits } from '../../../src/base/limits.js';
+import { clientLimits } from '../../../src/base/limits/client.js';
 import { GrpcConnection } from '../../../src/client/grpc/grpc-connection.js';
+import { clientCanceledStreamsCountMax, clientFrameBytesMax } from '../../../src/client/grpc/http2-session.js';
+import { clientBaseStreamWindowBytes as wide } from '../../../src/client/grpc/receive-windows.js';
 import { RequestEnvelopes } from '../../../src/client/grpc/request-envelopes.js';
 import { addressOf } from '../../../src/client/transport/address.js';
 
-const { clientFirstStreamWindowBytes: small, clientBaseStreamWindowBytes: wide } = limits;
+const { clientFirstStreamWindowBytes: small } = clientLimits;
 const envelope = envelopeOf(new Uint8Array(3));
 let server: Http2Server;
 let sessions: ServerHttp2Session[];
@@ -70,9 +72,11 @@ describe('a session', () => {
       const session = sessions.at(-1)!;
       expect(session.remoteSettings).toMatchObject({
         initialWindowSize: small,
-        maxFrameSize: limits.clientFrameBytesMax,
+        maxFrameSize: clientFrameBytesMax,
       });
-      await expect.poll(() => session.state.remoteWindowSize).toBeGreaterThan(limits.clientSessionWindowBytes / 2);
+      await expect
+        .poll(() => session.state.remoteWindowSize)
+        .toBeGreaterThan(clientLimits.clientSessionWindowBytes / 2);
       session.destroy();
     }
   });
@@ -90,7 +94,7 @@ describe('a session', () => {
       stream.write(envelope);
     };
     const long = await connection.open({ method: '/Download', envelopes: envelope });
-    for (let i = 0; i <= limits.clientCanceledStreamsCountMax; i++) {
+    for (let i = 0; i <= clientCanceledStreamsCountMax; i++) {
       (await connection.open({ method: '/Download', envelopes: envelope })).giveUp();
     }
     expect(sessions).toHaveLength(2);

@@ -1,8 +1,7 @@
 import { expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
-import { RequestEnvelopes } from '../../../src/client/grpc/request-envelopes.js';
+import { clientReplayBufferBytesMax, RequestEnvelopes } from '../../../src/client/grpc/request-envelopes.js';
 
-const half = limits.clientReplayBufferBytesMax / 2;
+const half = clientReplayBufferBytesMax / 2;
 
 it.each([
   { name: 'within the replay buffer', lengths: [half, half], want: [] },

@@ -1,8 +1,12 @@
 import { expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
-import { InlineBudget, sizeOf } from '../../../src/client/local/inline-budget.js';
+import { commandLimits } from '../../../src/base/limits/command.js';
+import {
+  mainThreadEntriesCountMax as countMax,
+  InlineBudget,
+  sizeOf,
+} from '../../../src/client/local/inline-budget.js';
 
-const { mainThreadEntriesCountMax: countMax, mainThreadHashBytesMax: bytesMax } = limits;
+const { mainThreadHashBytesMax: bytesMax } = commandLimits;
 
 const same = (size: number) => size;
 

@@ -1,8 +1,7 @@
 import { readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
-import { rememberBase, rememberedBase } from '../../../src/client/local/remembered-bases.js';
+import { rememberBase, rememberedBase, rememberedBasesCountMax } from '../../../src/client/local/remembered-bases.js';
 import { hashBytes } from '../../../src/lib/blake3/hasher.js';
 import { withDirectory } from '../../support/local-store.js';
 
@@ -30,8 +29,7 @@ it('forgets the oldest paths of a full cache file', () =>
   withDirectory(async (directory) => {
     vi.stubEnv('XDG_CACHE_HOME', directory);
     const paths: string[] = [];
-    for (let i = 0; paths.length <= limits.rememberedBasesCountMax; i++)
-      if (hashOf(`/${i}`)[0] === 0) paths.push(`/${i}`);
+    for (let i = 0; paths.length <= rememberedBasesCountMax; i++) if (hashOf(`/${i}`)[0] === 0) paths.push(`/${i}`);
     for (const path of paths) rememberBase(path, { kind: 'blob', hash: hashOf(path) });
     expect(paths.map(rememberedBase)).toEqual([undefined, ...paths.slice(1).map(hashOf)]);
   }));

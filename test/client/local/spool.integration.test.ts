@@ -4,6 +4,7 @@ import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { clientLimits } from '../../../src/base/limits/client.js';
 import * as browser from '../../../src/client/browser.js';
 import { type CairnClient, connect, digestBlob } from '../../../src/client/client.js';
 import { lowerLimits } from '../../support/lower-limits.js';
@@ -22,7 +23,7 @@ beforeEach(async () => {
   client = connect(served.url);
   directory = await mkdtemp(join(tmpdir(), 'cairn-spool-'));
   vi.stubEnv('TMPDIR', directory);
-  lowerLimits({ unnamedSourceBytesMax: 250_000 });
+  lowerLimits(clientLimits, { unnamedSourceBytesMax: 250_000 });
 });
 
 afterEach(async () => {

@@ -1,10 +1,9 @@
 import type { FileHandle } from 'node:fs/promises';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
-import { writeDownload } from '../../../src/client/local/write-download.js';
+import { unwrittenDownloadBytesMax, writeDownload } from '../../../src/client/local/write-download.js';
 
-const pieceBytes = limits.unwrittenDownloadBytesMax / 4;
+const pieceBytes = unwrittenDownloadBytesMax / 4;
 
 /** A file whose writes take a turn of the event loop, and at most `writeBytesMax`. It fails beyond its size. */
 function setUp(sizeBytes: number, writeBytesMax = sizeBytes) {

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type BlobHash, parseHash } from '../../../src/base/digest.js';
 import { errorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { clientLimits } from '../../../src/base/limits/client.js';
 import { type CairnClient, connect } from '../../../src/client/client.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
 import type { RetentionClient } from '../../../src/client/services/retention-client.js';
@@ -80,7 +80,7 @@ it('extends leases in a cache, and reports missing blobs', async () => {
   const cache = await serve(undefined, { data, cache: { bytesMax: 2 ** 30, keepSeconds: 1000 } });
   const cached = connect(cache.url);
   try {
-    const many = Array.from({ length: limits.negotiateCountMax }, () => here);
+    const many = Array.from({ length: clientLimits.negotiateCountMax }, () => here);
     await cached.put(Buffer.from('in the cache'));
     const before = Date.now();
     const { missing, keptUntil } = await (await cached.retention()).extendLease([...many, gone]);

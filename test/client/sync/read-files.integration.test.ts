@@ -14,7 +14,7 @@ import { join } from 'node:path';
 import { fromBinary } from '@bufbuild/protobuf';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { envelopeHeadBytes } from '../../../src/base/envelope.js';
-import { limits } from '../../../src/base/limits.js';
+import { clientLimits } from '../../../src/base/limits/client.js';
 import { statFile } from '../../../src/client/sync/file-stats.js';
 import { readFiles } from '../../../src/client/sync/read-files.js';
 import { fileMarks, type ReadResult } from '../../../src/client/sync/read-result.js';
@@ -86,7 +86,7 @@ describe('readFiles', () => {
   it('ends when the pack is full', async () => {
     const { contents, paths } = files(Array.from({ length: 80 }, () => 64_000));
     const result = await read(paths);
-    expect(result.count).toBeGreaterThanOrEqual(Math.floor(limits.batchWriteBytesMax / 64_000));
+    expect(result.count).toBeGreaterThanOrEqual(Math.floor(clientLimits.batchWriteBytesMax / 64_000));
     expect(result.count).toBeLessThan(paths.length);
     expect(dataIn(result).every((data, i) => Buffer.compare(data, contents[i]!) === 0)).toBe(true);
   });

@@ -5,9 +5,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
 import { readExcludes } from '../../../src/cli/sync/exclude-options.js';
-import { Excludes } from '../../../src/client/sync/sync-excludes.js';
+import { Excludes, excludeCachePathsCountMax } from '../../../src/client/sync/sync-excludes.js';
 
 const patterns = [
   '# a comment',
@@ -107,7 +106,7 @@ describe('readExcludes', () => {
 
 it('keeps its patterns when it drops the cached paths', () => {
   const excludes = new Excludes(['*.o', '!main.o', 'unused']);
-  for (let i = 0; i < limits.excludeCachePathsCountMax; i++) excludes.isExcluded('a.o', false);
+  for (let i = 0; i < excludeCachePathsCountMax; i++) excludes.isExcluded('a.o', false);
   expect(['b.o', 'main.o', 'b.c'].map((path) => excludes.isExcluded(path, false))).toEqual([true, false, false]);
   expect(excludes.unmatched).toEqual(['unused']);
 });

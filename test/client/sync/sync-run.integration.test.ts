@@ -17,14 +17,18 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { type BlobHash, hashHex } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
 import type { PutItem, PutManyOptions, PutPack, PutSummary } from '../../../src/client/blobs/put-many.js';
 import { treeSource } from '../../../src/client/blobs/tree-source.js';
 import { CairnClient } from '../../../src/client/cairn-client.js';
 import { openNodeTransport } from '../../../src/client/node-transport.js';
 import { StatCache } from '../../../src/client/sync/stat-cache.js';
 import { SyncReader } from '../../../src/client/sync/sync-reader.js';
-import { type SyncDeps, type SyncResult, syncDirectory } from '../../../src/client/sync/sync-run.js';
+import {
+  doubtfulFilesCountMax,
+  type SyncDeps,
+  type SyncResult,
+  syncDirectory,
+} from '../../../src/client/sync/sync-run.js';
 import type { TreeItem } from '../../../src/format/tree/tree-item.js';
 import { TreeReader } from '../../../src/format/tree/tree-reader.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
@@ -190,7 +194,7 @@ describe('syncDirectory', () => {
   });
 
   it.runIf(process.platform === 'linux')('forces writeback if many files have unreliable timestamps', async () => {
-    const count = limits.doubtfulFilesCountMax + 1;
+    const count = doubtfulFilesCountMax + 1;
     for (let i = 0; i < count; i++) writeFileSync(join(directory, `file ${i}`), '');
     await sleep(250);
     const writeDelay = () => 3_600_000;

@@ -5,8 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { errorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
-import { type WalkedEntry, type WalkOptions, walk } from '../../../src/client/sync/walk.js';
+import { portablePathBytesMax, type WalkedEntry, type WalkOptions, walk } from '../../../src/client/sync/walk.js';
 import { comparePaths } from '../../../src/format/tree/tree-item.js';
 import { seededRandom } from '../../support/random.js';
 
@@ -161,7 +160,7 @@ describe('walk', () => {
       expect.stringMatching(/^d\/(Readme and d\/README|README and d\/Readme) collide/),
       expect.stringMatching(/^(ä and Ä|Ä and ä) collide/),
     ]);
-    expect(1205).toBeGreaterThan(limits.portablePathBytesMax);
+    expect(1205).toBeGreaterThan(portablePathBytesMax);
   });
 
   it('handles very deep directories, and fails for a missing one', () => {

@@ -1,11 +1,15 @@
 import { expect, it } from 'vitest';
 import { CairnError, errorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
-import { Reconnection } from '../../../src/client/transport/reconnection.js';
+import { metadataLimits } from '../../../src/base/limits/metadata.js';
+import {
+  Reconnection,
+  steadyCallMilliseconds,
+  streamRetriesCountMax,
+} from '../../../src/client/transport/reconnection.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { seededRandom } from '../../support/random.js';
 
-const { streamRetriesCountMax, steadyCallMilliseconds, kvRetryMilliseconds } = limits;
+const { kvRetryMilliseconds } = metadataLimits;
 
 /** Makes failing calls of the given duration until the policy gives up, and counts them. Stops at 100. */
 async function callsThatFail(milliseconds: number, { progressAt = -1, code = 'unavailable' as const } = {}) {

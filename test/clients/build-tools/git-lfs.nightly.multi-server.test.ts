@@ -3,7 +3,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
+import { lfsLocksPageCountMax } from '../../../src/api/gateway/git-lfs/lock-routes.js';
 import { connect } from '../../../src/client/connect.js';
 import { password } from '../../support/accounts.js';
 import { RaftProcesses } from '../../support/raft-processes.js';
@@ -97,7 +97,7 @@ describeWith('git-lfs', 'git-lfs', installed('git-lfs'), () => {
 
   it('lists and verifies more locks than fit in a page', async () => {
     const { ci } = await repository('team/pages');
-    const count = limits.lfsLocksPageCountMax + 1;
+    const count = lfsLocksPageCountMax + 1;
     const headers = { authorization: `Bearer ${bench.tokens.artist}`, 'content-type': 'application/vnd.git-lfs+json' };
     const lockEach = async (first: number) => {
       for (let index = first; index < count; index += 16) {

@@ -13,9 +13,10 @@ import { createDispatcher } from '../../../src/api/listener/dispatcher.js';
 import { loopbackOriginCheck } from '../../../src/api/listener/origin-check.js';
 import { createProtocolListener } from '../../../src/api/listener/protocol-listener.js';
 import { createTlsServer } from '../../../src/api/listener/tls-server.js';
+import { ordinaryMessage } from '../../../src/api/rpc/call/message-limits.js';
 import { FastPath } from '../../../src/api/rpc/fast-path/fast-path.js';
 import { rpcHandler } from '../../../src/api/rpc/rpc-handler.js';
-import { limits } from '../../../src/base/limits.js';
+import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import { testDeps } from '../../api/rpc/rpc-server.js';
 import { conformanceService } from './conformance-service.js';
 import { fastPathMethods } from './fast-path-methods.js';
@@ -32,7 +33,7 @@ const message = (name: string) => registry.getMessage(`connectrpc.conformance.v1
 
 const wanted = fromBinary(message('ServerCompatRequest'), readInput(readInput(4).readUInt32BE())) as ServerRequest;
 // The suite's methods use the default message size limit, which the suite configures.
-Object.assign(limits.ordinaryMessage, { bytesMax: wanted.messageReceiveLimit || limits.requestMessageBytesMax });
+Object.assign(ordinaryMessage, { bytesMax: wanted.messageReceiveLimit || protocolLimits.requestMessageBytesMax });
 
 const { deps } = testDeps({ admit: () => unrestrictedPrincipal });
 const descriptor = registry.getService('connectrpc.conformance.v1.ConformanceService')!;

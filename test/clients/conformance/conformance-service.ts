@@ -7,7 +7,7 @@ import { type Any, anyPack } from '@bufbuild/protobuf/wkt';
 import { type Code, ConnectError, type ConnectRouter, type HandlerContext } from '@connectrpc/connect';
 import { parseTimeout as parseConnectTimeout } from '@connectrpc/connect/protocol-connect';
 import { parseTimeout as parseGrpcTimeout } from '@connectrpc/connect/protocol-grpc';
-import { limits } from '../../../src/base/limits.js';
+import { protocolLimits } from '../../../src/base/limits/protocol.js';
 
 const packageName = 'connectrpc.conformance.v1';
 
@@ -134,8 +134,8 @@ export function conformanceService(registry: Registry): Implementation {
 function timeoutOf({ protocolName, requestHeader }: HandlerContext): number | undefined {
   const timeout =
     protocolName === 'connect'
-      ? parseConnectTimeout(requestHeader.get('connect-timeout-ms'), limits.callMillisecondsMax)
-      : parseGrpcTimeout(requestHeader.get('grpc-timeout'), limits.callMillisecondsMax);
+      ? parseConnectTimeout(requestHeader.get('connect-timeout-ms'), protocolLimits.callMillisecondsMax)
+      : parseGrpcTimeout(requestHeader.get('grpc-timeout'), protocolLimits.callMillisecondsMax);
   return timeout.timeoutMs;
 }
 

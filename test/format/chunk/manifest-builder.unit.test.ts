@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from 'vitest';
 import { type BlobHash, hashHex, toDigest } from '../../../src/base/digest.js';
-import { limits } from '../../../src/base/limits.js';
+import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import { type Chunk, formatChecksum, formatChunkId } from '../../../src/format/chunk/chunk.js';
 import { type Manifest, ManifestBuilder } from '../../../src/format/chunk/manifest-builder.js';
 import { encodeBranch, encodeLeaf } from '../../../src/format/chunk/manifest-node.js';
@@ -43,7 +43,7 @@ function placed(chunks: readonly Chunk[]) {
   });
 }
 
-const rows = limits.manifestRowsCountMax;
+const rows = protocolLimits.manifestRowsCountMax;
 
 describe('a manifest', () => {
   it.each([0, 1, 2, rows - 1, rows, rows + 1, 3 * rows, 5000])(

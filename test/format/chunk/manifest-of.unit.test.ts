@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest';
 import { formatHash, toDigest } from '../../../src/base/digest.js';
-import { limits } from '../../../src/base/limits.js';
+import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import { ManifestBuilder } from '../../../src/format/chunk/manifest-builder.js';
 import { manifestOf } from '../../../src/format/chunk/manifest-of.js';
 import { digestBlob, hashBytes } from '../../../src/lib/blake3/hasher.js';
 import { MemoryStore } from '../../support/memory-store.js';
 import { seededRandom } from '../../support/random.js';
 
-const rows = limits.manifestRowsCountMax;
+const rows = protocolLimits.manifestRowsCountMax;
 
 it.each([0, 1, rows, rows + 1, 2 * rows, rows * rows + 1])(
   'builds the same nodes as ManifestBuilder for %d chunks',

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
+import { fileLimits } from '../../../src/base/limits/file.js';
+import { transferLimits } from '../../../src/base/limits/transfer.js';
 import { createCutter } from '../../../src/format/chunk/chunking.js';
 import { averageChunkBytes, ChunkList, listChunks } from '../../../src/format/delta/chunk-list.js';
 import { hashBytes } from '../../../src/lib/blake3/hasher.js';
@@ -7,7 +8,7 @@ import { randomEdit } from '../../support/edits.js';
 import { itRandom } from '../../support/it-random.js';
 import { randomSplit, seededRandom } from '../../support/random.js';
 
-const averageBytes = limits.deltaChunkBytesMin;
+const averageBytes = transferLimits.deltaChunkBytesMin;
 
 /** The format, written without the code under test. */
 function rowsOf(bytes: Uint8Array): Uint8Array {
@@ -45,7 +46,7 @@ itRandom(
 it('ends early at a boundary, from which a second list continues', async () => {
   const bytes = seededRandom(1).bytes(3_000_000);
   const first = await listChunks([bytes], { averageBytes, isEnough: (read) => read > 0 });
-  expect(first.bytes).toBeLessThanOrEqual(limits.uploadSliceBytes);
+  expect(first.bytes).toBeLessThanOrEqual(fileLimits.uploadSliceBytes);
   const second = await listChunks([bytes.subarray(first.bytes)], { averageBytes });
   expect(new Uint8Array(Buffer.concat([first.rows, second.rows]))).toEqual(rowsOf(bytes));
 });

@@ -1,12 +1,13 @@
 import { expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
+import { deltaCopyBytesMin } from '../../../src/api/rpc/delta/assemble.js';
+import { transferLimits } from '../../../src/base/limits/transfer.js';
 import { listChunks } from '../../../src/format/delta/chunk-list.js';
 import { planDelta } from '../../../src/format/delta/plan-delta.js';
 import { randomEdit, spliced } from '../../support/edits.js';
 import { itRandom } from '../../support/it-random.js';
 import { seededRandom } from '../../support/random.js';
 
-const listOf = (bytes: Uint8Array) => listChunks([bytes], { averageBytes: limits.deltaChunkBytesMin });
+const listOf = (bytes: Uint8Array) => listChunks([bytes], { averageBytes: transferLimits.deltaChunkBytesMin });
 const plan = async (base: Uint8Array, target: Uint8Array) => planDelta(await listOf(base), await listOf(target));
 
 itRandom('rebuilds the target within the limits of the server, and sends no chunk of the base', 40, async (random) => {
@@ -22,9 +23,8 @@ itRandom('rebuilds the target within the limits of the server, and sends no chun
   expect(Buffer.concat(pieces)).toEqual(target);
   for (const [i, { chunk, length, baseStart }] of steps.entries()) {
     expect(targetList.matches(chunk, pieces[i]!)).toBe(true);
-    expect(length).toBeLessThanOrEqual(limits.deltaStepBytesMax);
-    if (baseStart !== undefined && i < steps.length - 1)
-      expect(length).toBeGreaterThanOrEqual(limits.deltaCopyBytesMin);
+    expect(length).toBeLessThanOrEqual(transferLimits.deltaStepBytesMax);
+    if (baseStart !== undefined && i < steps.length - 1) expect(length).toBeGreaterThanOrEqual(deltaCopyBytesMin);
   }
   const copies = steps.filter(({ baseStart }) => baseStart !== undefined);
   expect(copies.reduce((sum, { length }) => sum + length, 0)).toBe(copiedBytes);
@@ -34,7 +34,7 @@ itRandom('rebuilds the target within the limits of the server, and sends no chun
     const isShared = Array.from({ length: baseList.count }).some((_, i) => baseList.isSameChunk(i, targetList, chunk));
     if (isShared) sharedBytes += targetList.lengthOf(chunk);
   }
-  const copiedBytesMax = limits.deltaCopyFactorMax * base.length;
+  const copiedBytesMax = transferLimits.deltaCopyFactorMax * base.length;
   if (sharedBytes <= copiedBytesMax) expect(copiedBytes).toBe(sharedBytes);
   else expect(copiedBytes).toBeLessThanOrEqual(copiedBytesMax);
 });
@@ -52,12 +52,14 @@ it.each([
 });
 
 it('copies a run of identical chunks in long steps', async () => {
-  const zeros = new Uint8Array(4 * limits.deltaStepBytesMax);
+  const zeros = new Uint8Array(4 * transferLimits.deltaStepBytesMax);
   const { steps } = await plan(zeros, zeros);
-  expect(steps.map(({ baseStart }) => baseStart)).toEqual([0, 1, 2, 3].map((i) => i * limits.deltaStepBytesMax));
+  expect(steps.map(({ baseStart }) => baseStart)).toEqual(
+    [0, 1, 2, 3].map((i) => i * transferLimits.deltaStepBytesMax),
+  );
 });
 
 it('stops copying at the limit, if the target repeats a small base', async () => {
   const base = new Uint8Array(2 ** 17);
-  expect((await plan(base, new Uint8Array(2 ** 21))).copiedBytes).toBe(limits.deltaCopyFactorMax * base.length);
+  expect((await plan(base, new Uint8Array(2 ** 21))).copiedBytes).toBe(transferLimits.deltaCopyFactorMax * base.length);
 });

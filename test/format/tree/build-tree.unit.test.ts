@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { emptyDigest, hashHex, toDigest } from '../../../src/base/digest.js';
-import { limits } from '../../../src/base/limits.js';
+import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import { buildTree, type TreeRoot } from '../../../src/format/tree/build-tree.js';
 import type { TreeItem } from '../../../src/format/tree/tree-item.js';
 import { decodeNode } from '../../../src/format/tree/tree-node.js';
@@ -68,7 +68,7 @@ describe('buildTree', () => {
     for (const digest of shelf.stored) {
       const bytes = shelf.nodes.get(hashHex(digest.hash))!;
       expect(digest).toEqual(digestBlob(bytes));
-      expect(bytes.length).toBeLessThanOrEqual(limits.treeNodeBytesMax);
+      expect(bytes.length).toBeLessThanOrEqual(protocolLimits.treeNodeBytesMax);
       const node = decodeNode(bytes);
       if (node.kind === 'branch') for (const part of node.parts) expect(seen).toContain(hashHex(part.node.hash));
       seen.add(hashHex(digest.hash));
@@ -101,7 +101,7 @@ describe('buildTree', () => {
     const items = Array.from({ length: 2000 }, (_, i) => link(long(i), 'x'.repeat(4096)));
     const shelf = new NodeShelf();
     const root = await shelf.build(items);
-    for (const { size } of shelf.stored) expect(size).toBeLessThanOrEqual(limits.treeNodeBytesMax);
+    for (const { size } of shelf.stored) expect(size).toBeLessThanOrEqual(protocolLimits.treeNodeBytesMax);
     expect(shelf.stored.length).toBeLessThan(500);
     expect(await read(shelf, root)).toEqual(items);
   });

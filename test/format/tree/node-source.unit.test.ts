@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { emptyDigest } from '../../../src/base/digest.js';
-import { limits } from '../../../src/base/limits.js';
+import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import { buildTree } from '../../../src/format/tree/build-tree.js';
 import { nodesOf } from '../../../src/format/tree/node-source.js';
 import { TreeReader } from '../../../src/format/tree/tree-reader.js';
@@ -24,9 +24,9 @@ describe('nodesOf', () => {
 
   it('refuses a large blob without reading it', async () => {
     const store = new MemoryStore();
-    const { digest } = await store.write(new Uint8Array(limits.treeNodeBytesMax + 1));
+    const { digest } = await store.write(new Uint8Array(protocolLimits.treeNodeBytesMax + 1));
     await expect(nodesOf(store)(digest.hash)).rejects.toMatchObject({ code: 'invalid_argument' });
-    const { digest: most } = await store.write(new Uint8Array(limits.treeNodeBytesMax));
-    expect((await nodesOf(store)(most.hash))?.length).toBe(limits.treeNodeBytesMax);
+    const { digest: most } = await store.write(new Uint8Array(protocolLimits.treeNodeBytesMax));
+    expect((await nodesOf(store)(most.hash))?.length).toBe(protocolLimits.treeNodeBytesMax);
   });
 });

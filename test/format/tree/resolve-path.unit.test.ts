@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
-import { resolvePath } from '../../../src/format/tree/resolve-path.js';
+import { resolvePath, treePathStepsCountMax } from '../../../src/format/tree/resolve-path.js';
 import type { TreeItem } from '../../../src/format/tree/tree-item.js';
 import { TreeReader } from '../../../src/format/tree/tree-reader.js';
 import { emptyDirectory, file, link, NodeShelf, projectItems, sorted } from '../../support/trees.js';
@@ -66,7 +65,7 @@ describe('resolvePath', () => {
   });
 
   it('follows long chains, within bounds', async () => {
-    const count = limits.treePathStepsCountMax;
+    const count = treePathStepsCountMax;
     const chain = Array.from({ length: count }, (_, i) => link(`l${i}`, i === count - 1 ? 'end' : `l${i + 1}`));
     const { reader } = await readerOf([...chain, file('end')]);
     expect(await resolvePath(reader, ['l1'])).toMatchObject(fileAt('end'));

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { emptyDigest, hashHex, toDigest } from '../../../src/base/digest.js';
-import { limits } from '../../../src/base/limits.js';
-import { treeBlobs } from '../../../src/format/tree/tree-blobs.js';
+import { treeBlobs, treeBlobsBatchCountMax } from '../../../src/format/tree/tree-blobs.js';
 import type { TreeItem } from '../../../src/format/tree/tree-item.js';
 import { all, branch, emptyDirectory, file, leaf, link, NodeShelf, projectItems } from '../../support/trees.js';
 
@@ -27,7 +26,7 @@ describe('treeBlobs', () => {
     expect(missing).toEqual([]);
     expect(batches.length).toBeGreaterThan(1);
     for (const batch of batches) {
-      expect(batch.nodes.length + batch.files.length).toBeLessThanOrEqual(limits.treeBlobsBatchCountMax);
+      expect(batch.nodes.length + batch.files.length).toBeLessThanOrEqual(treeBlobsBatchCountMax);
       for (const node of batch.nodes) expect(shelf.nodes.get(hashHex(node.hash))!.length).toBe(node.size);
     }
   });

@@ -2,7 +2,7 @@ import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { describe, expect, it } from 'vitest';
 import { concatBytes } from '../../../src/base/bytes.js';
 import { errorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import type { TreeItem } from '../../../src/format/tree/tree-item.js';
 import { decodeNode, encodeNode, type TreeNode } from '../../../src/format/tree/tree-node.js';
 import { TreeSchema } from '../../../src/gen/cairn/v1/tree_pb.js';
@@ -245,7 +245,7 @@ describe('decodeNode', () => {
       emptyDirectory(`${String(i).padStart(4, '0')}${'x'.repeat(120)}`),
     );
     const bytes = encodeNode(leaf(...items));
-    expect(bytes.length).toBeGreaterThan(limits.treeNodeBytesMax);
+    expect(bytes.length).toBeGreaterThan(protocolLimits.treeNodeBytesMax);
     expect(() => decodeNode(bytes)).toThrow(/too large for a tree node/);
     expect(() => decodeNode(new Uint8Array(2 ** 24))).toThrow(/too large for a tree node/);
   });

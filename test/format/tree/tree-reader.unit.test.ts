@@ -1,6 +1,6 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { emptyDigest } from '../../../src/base/digest.js';
-import { limits } from '../../../src/base/limits.js';
+import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import type { TreeItem } from '../../../src/format/tree/tree-item.js';
 import { encodeNode, type TreeNode } from '../../../src/format/tree/tree-node.js';
 import { TreeReader } from '../../../src/format/tree/tree-reader.js';
@@ -166,7 +166,7 @@ describe('a hostile tree', () => {
       says: /overlaps/,
     },
     { what: 'a part that is empty', root: branch(part(leaf(), { itemCount: 1, firstPath: 'a' })), says: /entry count/ },
-    { what: 'more levels than there may be', root: tower(limits.treeHeightMax + 1), says: /levels deep/ },
+    { what: 'more levels than there may be', root: tower(protocolLimits.treeHeightMax + 1), says: /levels deep/ },
     {
       what: 'a path below a file in another leaf',
       root: branch(part(leaf(file('a'))), part(leaf(file('a/b')))),
@@ -205,7 +205,7 @@ describe('a hostile tree', () => {
   });
 
   it('is readable up to the maximum height', async () => {
-    const reader = await TreeReader.open(shelf.source, shelf.keep(tower(limits.treeHeightMax)).hash);
+    const reader = await TreeReader.open(shelf.source, shelf.keep(tower(protocolLimits.treeHeightMax)).hash);
     expect((await all(reader.items())).length).toBe(2);
     expect(await reader.find('b')).toEqual(file('b'));
   });

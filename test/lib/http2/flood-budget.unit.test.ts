@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
-import { FloodBudget } from '../../../src/lib/http2/flood-budget.js';
+import { FloodBudget, floodTokensCountMax, floodTokensPerSecond } from '../../../src/lib/http2/flood-budget.js';
 import { errorCodes } from '../../../src/lib/http2/protocol.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
@@ -12,13 +11,13 @@ describe('FloodBudget', () => {
     const spend = (frames: number) => {
       for (let i = 0; i < frames; i++) floodBudget.spend();
     };
-    spend(limits.floodTokensCountMax);
+    spend(floodTokensCountMax);
     expect(() => spend(1)).toThrow(calm);
     clock.advance(1000);
-    spend(limits.floodTokensPerSecond - 1);
+    spend(floodTokensPerSecond - 1);
     expect(() => spend(1)).toThrow(calm);
     clock.advance(1e9);
-    spend(limits.floodTokensCountMax);
-    expect(() => spend(limits.floodTokensCountMax)).toThrow(calm);
+    spend(floodTokensCountMax);
+    expect(() => spend(floodTokensCountMax)).toThrow(calm);
   });
 });

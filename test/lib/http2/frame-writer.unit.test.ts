@@ -1,11 +1,10 @@
 import type { Socket } from 'node:net';
 import { expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
-import { FrameWriter } from '../../../src/lib/http2/frame-writer.js';
+import { FrameWriter, frameBufferBytes } from '../../../src/lib/http2/frame-writer.js';
 import { frameTypes } from '../../../src/lib/http2/protocol.js';
 
 it.each([
-  { name: 'the whole buffer for frames that are sent immediately', waiting: 0, bytes: limits.frameBufferBytes },
+  { name: 'the whole buffer for frames that are sent immediately', waiting: 0, bytes: frameBufferBytes },
   { name: 'only a copy for frames queued behind others', waiting: 1, bytes: 17 },
 ])('holds $name', ({ waiting, bytes }) => {
   const written: Uint8Array[] = [];

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
 import { HeaderBlock } from '../../../src/lib/http2/header-block.js';
 import { HeaderDecoder } from '../../../src/lib/http2/header-decoder.js';
+import { headerBlockBytesMax } from '../../../src/lib/http2/header-frames.js';
 import { errorCodes } from '../../../src/lib/http2/protocol.js';
 
 let decoder: HeaderDecoder;
@@ -84,7 +84,7 @@ describe('HeaderDecoder', () => {
     const long = 'x'.repeat(4000);
     const first = Buffer.concat([Buffer.from([0x40, 1, 0x61, 0x7f, 0xa1, 0x1e]), Buffer.from(long)]);
     expect(decoder.decode(first)).toHaveLength(1);
-    expect(decoder.decode(Buffer.alloc(limits.headerBlockBytesMax, 0xbe))).toBeUndefined();
+    expect(decoder.decode(Buffer.alloc(headerBlockBytesMax, 0xbe))).toBeUndefined();
     expect(decode('be')).toEqual([`a: ${long}`]);
   });
 

@@ -4,12 +4,16 @@
 import { type AddressInfo, createServer, type Server } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
-import { limits } from '../../../src/base/limits.js';
+import { connectionLimits } from '../../../src/base/limits/connection.js';
+import { memoryLimits } from '../../../src/base/limits/memory.js';
+import { windowGrowthBytes } from '../../../src/base/window-estimate.js';
+import { floodTokensCountMax } from '../../../src/lib/http2/flood-budget.js';
 import { HeaderBlock } from '../../../src/lib/http2/header-block.js';
-import { OpenStreams } from '../../../src/lib/http2/open-streams.js';
+import { OpenStreams, streamsPerSessionCountMin } from '../../../src/lib/http2/open-streams.js';
+import { overdraftBytes, overdraftsCountMax, overdrawnBytesMax } from '../../../src/lib/http2/overdraft.js';
 import { errorCodes, frameFlags, frameTypes, settingNames } from '../../../src/lib/http2/protocol.js';
 import type { ServerStream, StreamListener } from '../../../src/lib/http2/server-stream.js';
-import { Session } from '../../../src/lib/http2/session.js';
+import { goAwayMillisecondsMax, Session, silentSessionMilliseconds } from '../../../src/lib/http2/session.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { data, frame, numbers, ordinary, preface, RawHttp2, request, setting } from '../../support/raw-http2.js';
 
@@ -39,7 +43,7 @@ const streamsCountMax = 300;
 
 beforeEach(async () => {
   clock = new ManualClock();
-  budget = new ByteBudget(2 * limits.baseStreamWindowBytes);
+  budget = new ByteBudget(2 * connectionLimits.baseStreamWindowBytes);
   sessions = [];
   streams = [];
   exceptions = [];
@@ -100,7 +104,7 @@ async function awaitResponse(streamId: number): Promise<void> {
 }
 
 const times = (count: number, bytes: Uint8Array) => Buffer.concat(new Array<Uint8Array>(count).fill(bytes));
-const flood = limits.floodTokensCountMax + 10;
+const flood = floodTokensCountMax + 10;
 
 describe('a peer that breaks the rules', () => {
   const open = request(1, { ':path': '/held' }, 0);
@@ -173,7 +177,7 @@ describe('a peer that breaks the rules', () => {
 
 it('allows a WINDOW_UPDATE and a PING after every response, at any rate', async () => {
   const measures = frame(ping, 0, 0, new Uint8Array(8));
-  client.send(times(limits.floodTokensCountMax - 1, measures));
+  client.send(times(floodTokensCountMax - 1, measures));
   for (const id of [1, 3, 5, 7]) {
     client.send(request(id));
     await awaitResponse(id);
@@ -244,7 +248,7 @@ describe('a stream error', () => {
   });
 
   it('is raised for streams above the limit', async () => {
-    const ids = Array.from({ length: limits.streamsPerSessionCountMax + 2 }, (_, index) => 2 * index + 1);
+    const ids = Array.from({ length: connectionLimits.streamsPerSessionCountMax + 2 }, (_, index) => 2 * index + 1);
     client.send(...ids.map((id) => request(id, { ':path': '/held' })));
     await settled();
     const refused = Object.fromEntries(ids.slice(-2).map((id) => [id, errorCodes.refusedStream]));
@@ -303,19 +307,19 @@ describe('receive windows', () => {
   it('reopen as bytes are consumed, and grow for a busy stream within the budget', async () => {
     const upload = async (streamId: number) => {
       client.send(request(streamId, {}, 0));
-      const bytes = limits.windowGrowthBytes + limits.streamWindowBytes;
+      const bytes = windowGrowthBytes + connectionLimits.streamWindowBytes;
       for (let sent = 0; sent < bytes; sent += block.length) {
-        await expect.poll(() => granted(streamId) + limits.streamWindowBytes - sent).toBeGreaterThan(0);
+        await expect.poll(() => granted(streamId) + connectionLimits.streamWindowBytes - sent).toBeGreaterThan(0);
         client.send(data(streamId, block));
       }
       await settled();
       return granted(streamId);
     };
-    const extra = limits.baseStreamWindowBytes - limits.streamWindowBytes;
+    const extra = connectionLimits.baseStreamWindowBytes - connectionLimits.streamWindowBytes;
     const widened = [await upload(1), await upload(3), await upload(5)].map((bytes) => bytes > extra);
     // The budget covers two base windows, and one doubling of the third.
     expect(widened.filter(Boolean).length).toBe(2);
-    expect(budget.takenBytes).toBe(2 * extra + limits.streamWindowBytes);
+    expect(budget.takenBytes).toBe(2 * extra + connectionLimits.streamWindowBytes);
     client.socket.destroy();
     await expect.poll(() => budget.takenBytes).toBe(0);
   });
@@ -325,7 +329,7 @@ describe('receive windows', () => {
     beforeEach(async () => {
       await settled();
       client.socket.destroy();
-      budget = new ByteBudget(limits.streamBudgetBytes);
+      budget = new ByteBudget(memoryLimits.streamBudgetBytes);
       client = RawHttp2.open(portOf());
       await settled();
       clock.advance(50);
@@ -341,12 +345,12 @@ describe('receive windows', () => {
       const takenBefore = budget.takenBytes;
       let sent = 0;
       for (let round = 0; round < 5; round++) {
-        const end = Math.min(sent + linkBytes, granted(streamId) + limits.streamWindowBytes);
+        const end = Math.min(sent + linkBytes, granted(streamId) + connectionLimits.streamWindowBytes);
         for (; sent < end; sent += block.length) stream.taken(block.length);
         await settled();
         clock.advance(50);
       }
-      return (budget.takenBytes - takenBefore + limits.streamWindowBytes) / mib;
+      return (budget.takenBytes - takenBefore + connectionLimits.streamWindowBytes) / mib;
     }
 
     it('cover four round trips', async () => {
@@ -367,7 +371,7 @@ describe('receive windows', () => {
   });
 
   describe('of a used connection', () => {
-    const [narrow, wide] = [limits.streamWindowBytes, limits.streamWindowBytes + limits.overdraftBytes];
+    const [narrow, wide] = [connectionLimits.streamWindowBytes, connectionLimits.streamWindowBytes + overdraftBytes];
     const ack = frame(settings, frameFlags.ack);
     const changes = () =>
       client.of(settings).flatMap(({ payload }) => (payload.length === 6 ? payload.readUInt32BE(2) : []));
@@ -405,7 +409,7 @@ describe('receive windows', () => {
       client.send(ack, ack, ...streamIds.map((id) => request(id, { 'x-held': 1 }, 0)));
       for (const _ of [1, 2]) {
         await settled();
-        clock.advance(limits.silentSessionMilliseconds);
+        clock.advance(silentSessionMilliseconds);
       }
       await settled();
       expect(changes()).toEqual([wide, narrow]);
@@ -437,9 +441,11 @@ describe('receive windows', () => {
         fill(id);
         await settled();
       }
-      const keptBytes = (ids.length - Object.keys(client.resets).length) * limits.overdraftBytes;
-      expect(keptBytes).toBeGreaterThan(limits.overdrawnBytesMax + limits.sessionWindowBytes);
-      expect(keptBytes).toBeLessThan(limits.overdrawnBytesMax + limits.sessionWindowBytes + 2 * limits.frameBytesMax);
+      const keptBytes = (ids.length - Object.keys(client.resets).length) * overdraftBytes;
+      expect(keptBytes).toBeGreaterThan(overdrawnBytesMax + connectionLimits.sessionWindowBytes);
+      expect(keptBytes).toBeLessThan(
+        overdrawnBytesMax + connectionLimits.sessionWindowBytes + 2 * connectionLimits.frameBytesMax,
+      );
     });
 
     it('stay narrow after a refused request', async () => {
@@ -454,7 +460,7 @@ describe('receive windows', () => {
     it('become narrow when no request has needed them for a while', async () => {
       await use();
       for (const want of [[wide], [wide, narrow]]) {
-        clock.advance(limits.silentSessionMilliseconds);
+        clock.advance(silentSessionMilliseconds);
         await settled();
         expect(changes()).toEqual(want);
       }
@@ -462,7 +468,7 @@ describe('receive windows', () => {
 
     it('start wide on only a few connections at a time', async () => {
       const others: RawHttp2[] = [];
-      while (others.length < limits.overdraftsCountMax) {
+      while (others.length < overdraftsCountMax) {
         expect(await use()).toEqual([wide]);
         others.push(client);
         client = RawHttp2.open(portOf());
@@ -504,7 +510,7 @@ describe('a stream that is reset', () => {
     { name: 'because the peer breaks a rule', type: windowUpdate, value: 2 ** 31 - 1 },
   ])('$name harms no other stream, but many resets drain the connection', async ({ type, value }) => {
     client.send(request(1, { ':path': '/held' }));
-    for (let id = 3; id < 2 * limits.streamResetsCountMax + 3; id += 2) {
+    for (let id = 3; id < 2 * connectionLimits.streamResetsCountMax + 3; id += 2) {
       client.send(request(id, { ':path': '/held' }), frame(type, 0, id, numbers(value)));
     }
     await expect.poll(() => client.farewells).toEqual([errorCodes.noError]);
@@ -516,7 +522,7 @@ describe('a stream that is reset', () => {
 
 it('does not count resets of uploads that got an early response', async () => {
   const batch = 100;
-  while (streams.length < limits.streamResetsCountMax) {
+  while (streams.length < connectionLimits.streamResetsCountMax) {
     const ids = Array.from({ length: batch }, (_, index) => 2 * (streams.length + index) + 1);
     const expected = streams.length + batch;
     client.send(...ids.map((id) => request(id, { ':path': '/held' }, 0)));
@@ -557,27 +563,27 @@ describe('draining', () => {
     const { socket } = streams[0]!;
     respond(streams[0]!, 'last');
     await expect.poll(() => socket.writableFinished).toBe(true);
-    clock.advance(limits.abortGraceMillisecondsMax);
+    clock.advance(connectionLimits.abortGraceMillisecondsMax);
     expect(socket.destroyed).toBe(false);
     const before = socket.bytesRead;
     client.send(frame(windowUpdate, 0, 0, numbers(1000)));
     await expect.poll(() => socket.bytesRead).toBeGreaterThan(before);
-    clock.advance(limits.lingerSilentMilliseconds);
+    clock.advance(connectionLimits.lingerSilentMilliseconds);
     expect(socket.destroyed).toBe(false);
-    clock.advance(limits.lingerSilentMilliseconds);
+    clock.advance(connectionLimits.lingerSilentMilliseconds);
     expect(socket.destroyed).toBe(true);
   });
 
   it('does not wait long for an unresponsive peer', async () => {
     await settled();
     sessions[0]!.drain();
-    clock.advance(limits.goAwayMillisecondsMax);
+    clock.advance(goAwayMillisecondsMax);
     await expect.poll(() => client.hasEnded).toBe(true);
   });
 });
 
 describe('silence', () => {
-  const wait = () => clock.advance(limits.silentSessionMilliseconds);
+  const wait = () => clock.advance(silentSessionMilliseconds);
 
   it('ends an idle connection', async () => {
     await settled();
@@ -619,7 +625,7 @@ describe('containment', () => {
     const others = [RawHttp2.open(portOf()), RawHttp2.open(portOf())];
     for (const other of others) other.send(...held(streamsCountMax / 2));
     await expect.poll(() => streams.length).toBe(streamsCountMax);
-    client.send(...held(limits.streamsPerSessionCountMin + 1));
+    client.send(...held(streamsPerSessionCountMin + 1));
     await settled();
     expect(client.resets).toEqual({ 5: errorCodes.refusedStream });
     for (const other of others) other.socket.destroy();
@@ -636,7 +642,7 @@ describe('containment', () => {
     streams[1]!.respond(head, true);
     for (let check = 0; check < 2; check++) {
       expect(client.resets).toEqual({});
-      clock.advance(limits.silentSessionMilliseconds);
+      clock.advance(silentSessionMilliseconds);
       client.send(frame(windowUpdate, 0, 7, numbers(1)));
       await settled();
       await settled();

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { errorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import { LevelDb, type LevelDbOptions } from '../../../src/lib/leveldb/level-db.js';
 import { LevelDisk, type LevelFault } from '../../support/failing-level.js';
 import { itRandom } from '../../support/it-random.js';
@@ -67,7 +67,7 @@ describe.each(faults)('a write that fails, %s,', (fault) => {
     expect(await codeOf(put(db, 'b', '2'))).toBe('no_space');
     expect(await contents(db)).toBe('a=1');
     disk.inject = () => undefined;
-    clock.advance(limits.diskRetryMilliseconds);
+    clock.advance(storeLimits.diskRetryMilliseconds);
     await put(db, 'c', '3');
     expect(await contents(db)).toBe('a=1 c=3');
     expect(await restarted(db)).toBe('a=1 c=3');
@@ -82,7 +82,7 @@ describe('a database whose write has failed', () => {
     await codeOf(put(db, 'a', '1'));
     expect(onTrouble).toHaveBeenLastCalledWith(expect.objectContaining({ code: 'no_space' }));
     disk.inject = () => undefined;
-    clock.advance(limits.diskRetryMilliseconds);
+    clock.advance(storeLimits.diskRetryMilliseconds);
     await expect.poll(() => onTrouble).toHaveBeenLastCalledWith(undefined);
     await db.close();
   });
@@ -96,7 +96,7 @@ describe('a database whose write has failed', () => {
     expect(await codeOf(contents(db))).toBe('no_space');
     disk.isFull = false;
     disk.inject = () => undefined;
-    clock.advance(limits.diskRetryMilliseconds);
+    clock.advance(storeLimits.diskRetryMilliseconds);
     await put(db, 'c', '3');
     expect(await restarted(db)).toBe('a=1 c=3');
   });
@@ -126,7 +126,7 @@ describe('a database whose write has failed', () => {
     disk.forgets = true;
     expect(await codeOf(put(db, 'b', '1'))).toBe('corrupt');
     disk.inject = () => undefined;
-    clock.advance(limits.diskRetryMilliseconds);
+    clock.advance(storeLimits.diskRetryMilliseconds);
     expect(await codeOf(put(db, 'c', '1'))).toBe('corrupt');
     expect(await codeOf(contents(db))).toBe('corrupt');
     await db.close();
@@ -158,12 +158,12 @@ itRandom('holds exactly the acknowledged writes, whatever fails', 2, async (rand
     if (written === 'ok') {
       for (const { key, value } of changes) value === undefined ? oracle.delete(key) : oracle.set(key, value);
     }
-    if (random.chance(0.5)) clock.advance(limits.diskRetryMilliseconds);
+    if (random.chance(0.5)) clock.advance(storeLimits.diskRetryMilliseconds);
     const found = await contents(db).catch(errorCode);
     if (found !== 'no_space') expect(found, `step ${step}`).toBe(expected());
   }
   disk.inject = () => undefined;
-  clock.advance(limits.diskRetryMilliseconds);
+  clock.advance(storeLimits.diskRetryMilliseconds);
   await db.write(() => {});
   await db.close();
   db = await open();

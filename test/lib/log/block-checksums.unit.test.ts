@@ -1,11 +1,11 @@
 import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import { BlockChecksums, verifyBlocks } from '../../../src/lib/log/block-checksums.js';
 import { checksumTable } from '../../support/checksum-table.js';
 import { randomSplit, seededRandom } from '../../support/random.js';
 
-const { blockBytes } = limits;
+const { blockBytes } = storeLimits;
 const corrupt = expect.objectContaining({ code: 'corrupt' });
 const random = seededRandom(1);
 

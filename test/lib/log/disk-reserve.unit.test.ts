@@ -1,12 +1,12 @@
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { CairnError, errorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { DiskReserve } from '../../../src/lib/log/disk-reserve.js';
 import { FaultFileSystem } from '../../support/fault-file-system.js';
 
 const capacity = 1_000_000;
-const usual = capacity / limits.reserveDiskDivisor;
+const usual = capacity / storeLimits.reserveDiskDivisor;
 
 let fs: FaultFileSystem;
 let onFull: (isFull: boolean) => void;

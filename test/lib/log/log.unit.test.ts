@@ -1,14 +1,14 @@
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
-import type { RecordPlace } from '../../../src/lib/log/record.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
+import { type RecordPlace, recordMetaBytesMax } from '../../../src/lib/log/record.js';
 import type { DamagedStretch } from '../../../src/lib/log/scanner.js';
 import { FaultFileSystem } from '../../support/fault-file-system.js';
 import { lowerLimits } from '../../support/lower-limits.js';
 import { seededRandom } from '../../support/random.js';
 import { append, directory, idOf, idsOf, numbered, openLog, payloadOf, readPayload, segmentPath } from './harness.js';
 
-const { blockBytes } = limits;
+const { blockBytes } = storeLimits;
 const code = (code: string) => expect.objectContaining({ code });
 
 describe('appending', () => {
@@ -84,7 +84,7 @@ describe('appending', () => {
     };
     const { log } = await openLog(fs, { segmentBytesTarget: 10_000_000 });
     await Promise.all(Array.from({ length: 150 }, (_, id) => append(log, numbered(id, 100_000))));
-    expect(largest).toBeLessThanOrEqual(limits.groupCommitBytesMax);
+    expect(largest).toBeLessThanOrEqual(storeLimits.groupCommitBytesMax);
     expect(log.segments()[0]!.bytes).toBeGreaterThanOrEqual(10_000_000);
     expect(log.segments()[0]!.bytes).toBeLessThan(10_101_000);
     expect(log.segments()).toHaveLength(2);
@@ -92,9 +92,9 @@ describe('appending', () => {
 
   it('applies backpressure, and refuses callers that ignore it far beyond the limit', async () => {
     const { log } = await openLog(new FaultFileSystem());
-    lowerLimits({
-      appendQueueBytesMax: limits.appendQueueBytesMax / 32,
-      appendQueueBytesRefused: limits.appendQueueBytesRefused / 32,
+    lowerLimits(storeLimits, {
+      appendQueueBytesMax: storeLimits.appendQueueBytesMax / 32,
+      appendQueueBytesRefused: storeLimits.appendQueueBytesRefused / 32,
     });
     const payload = new Uint8Array(2 ** 20);
     const record = { type: 1, version: 1, meta: new Uint8Array(0), payload };
@@ -140,7 +140,7 @@ describe('appending', () => {
 
   it('refuses a record that is too large, and every record after close', async () => {
     const { log } = await openLog(new FaultFileSystem());
-    const meta = new Uint8Array(limits.recordMetaBytesMax + 1);
+    const meta = new Uint8Array(recordMetaBytesMax + 1);
     await expect(append(log, { ...numbered(1), meta })).rejects.toEqual(code('too_large'));
     const inFlight = append(log, numbered(2));
     await Promise.all([log.close(), log.close()]);
@@ -253,7 +253,7 @@ describe('segments', () => {
     const fs = new FaultFileSystem();
     const { log } = await openLog(fs, { durability, segmentBytesTarget: 1 << 30 });
     const places: RecordPlace[] = [];
-    const count = Math.ceil(limits.groupCommitBytesMax / 100_000) + 3;
+    const count = Math.ceil(storeLimits.groupCommitBytesMax / 100_000) + 3;
     for (let id = 0; id < count; id++) places.push(await append(log, numbered(id, 100_000)));
     await log.close();
     fs.damage(segmentPath(1), (bytes) => {

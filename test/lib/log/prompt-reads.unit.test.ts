@@ -1,16 +1,19 @@
 import { expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
-import { PromptReads } from '../../../src/lib/log/prompt-reads.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
+import {
+  promptReadChargeMillisecondsMax as charge,
+  promptReadCreditMillisecondsMax as credit,
+  PromptReads,
+  promptReadPauseMillisecondsMax as pauseMax,
+  promptReadPauseMillisecondsMin as pauseMin,
+  promptReadCopiedBytesPerMicrosecond,
+  promptReadCreditMicrosecondsMin,
+} from '../../../src/lib/log/prompt-reads.js';
 
-const { promptReadBytesMax, promptReadCreditMillisecondsMax: credit } = limits;
+const { promptReadBytesMax } = storeLimits;
 /** The credit for a read of zero bytes. */
-const worth = limits.promptReadCreditMicrosecondsMin / 1000;
-const copying = promptReadBytesMax / limits.promptReadCopiedBytesPerMicrosecond / 1000;
-const {
-  promptReadChargeMillisecondsMax: charge,
-  promptReadPauseMillisecondsMin: pauseMin,
-  promptReadPauseMillisecondsMax: pauseMax,
-} = limits;
+const worth = promptReadCreditMicrosecondsMin / 1000;
+const copying = promptReadBytesMax / promptReadCopiedBytesPerMicrosecond / 1000;
 
 /** Reads with scripted durations; `now` is the clock's time. */
 function setUp() {

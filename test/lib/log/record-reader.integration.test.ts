@@ -5,7 +5,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import type { FileSystem, OpenFile } from '../../../src/lib/log/file-system.js';
 import { nodeFileSystem } from '../../../src/lib/log/node-file-system.js';
 import { append, idOf, numbered, openLog, payloadOf } from './harness.js';
@@ -39,7 +39,7 @@ const open = () => openLog(readyFileSystem, { directory });
 const whole = (bytes: number) => ({ start: 0, end: bytes });
 
 describe('a record opened synchronously', () => {
-  it.each([0, 1, 100, 4096, 17_000, limits.packedBlobBytesMax])('returns %i bytes', async (bytes) => {
+  it.each([0, 1, 100, 4096, 17_000, storeLimits.packedBlobBytesMax])('returns %i bytes', async (bytes) => {
     const { log } = await open();
     await append(log, numbered(7, 333));
     const place = await append(log, numbered(1, bytes));
@@ -67,8 +67,8 @@ describe('a record opened synchronously', () => {
 
   it('reads a payload that did not come with the head into the buffer of its caller', async () => {
     const { log } = await open();
-    const record = numbered(1, 3 * limits.blockBytes);
-    const reader = log.openRecordNow(await append(log, record), limits.recordHeadReadBytes)!;
+    const record = numbered(1, 3 * storeLimits.blockBytes);
+    const reader = log.openRecordNow(await append(log, record), storeLimits.recordHeadReadBytes)!;
     const scratch = new Uint8Array(record.payload.length);
     expect(reader.copyNow(scratch)).toBeUndefined();
     const bytes = await reader.read({ start: 70_000, end: 150_000 }, scratch);
@@ -79,7 +79,7 @@ describe('a record opened synchronously', () => {
 
   it('is undefined if its head needs another read, or is damaged', async () => {
     const { log } = await open();
-    const large = await append(log, numbered(1, limits.promptReadBytesMax));
+    const large = await append(log, numbered(1, storeLimits.promptReadBytesMax));
     const place = await append(log, numbered(2, 5000));
     expect(log.openRecordNow(large, large.length)).toBeUndefined();
     expect(log.openRecordNow(place, 16)).toBeUndefined();

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import {
   checkNewRecord,
   checksumOfSalt,
@@ -10,6 +10,8 @@ import {
   type NewRecord,
   recordBytes,
   recordHeadBytes,
+  recordMetaBytesMax,
+  recordPayloadBytesMax,
 } from '../../../src/lib/log/record.js';
 import { checksumTable } from '../../support/checksum-table.js';
 import { itRandom } from '../../support/it-random.js';
@@ -18,10 +20,10 @@ const bytes = (maxLength: number) => fc.uint8Array({ maxLength });
 const anyRecord = fc.record({
   type: fc.integer({ min: 1, max: 255 }),
   version: fc.integer({ min: 0, max: 255 }),
-  meta: bytes(limits.recordMetaBytesMax),
+  meta: bytes(recordMetaBytesMax),
   payload: fc.oneof(
     bytes(100),
-    fc.nat(3 * limits.blockBytes).map((n) => new Uint8Array(n).fill(n)),
+    fc.nat(3 * storeLimits.blockBytes).map((n) => new Uint8Array(n).fill(n)),
   ),
 });
 const anyOffset = fc.maxSafeNat();
@@ -82,8 +84,8 @@ describe('the head of a record', () => {
       fc.property(bytes(200), fc.nat(220), anyOffset, (noise, at, offset) => {
         const header = decodeRecordHeader(noise, at);
         if (header === undefined) return;
-        expect(header.metaBytes).toBeLessThanOrEqual(limits.recordMetaBytesMax);
-        expect(header.payloadBytes).toBeLessThanOrEqual(limits.recordPayloadBytesMax);
+        expect(header.metaBytes).toBeLessThanOrEqual(recordMetaBytesMax);
+        expect(header.payloadBytes).toBeLessThanOrEqual(recordPayloadBytesMax);
         expect(headIsValid(noise.subarray(at), 1, offset)).toBe(false);
       }),
       { seed, numRuns: 2000 },
@@ -93,9 +95,9 @@ describe('the head of a record', () => {
 
 describe('a new record', () => {
   it('must fit the log', () => {
-    const fits = { type: 1, version: 1, meta: new Uint8Array(limits.recordMetaBytesMax), payload: new Uint8Array(0) };
+    const fits = { type: 1, version: 1, meta: new Uint8Array(recordMetaBytesMax), payload: new Uint8Array(0) };
     checkNewRecord(fits);
-    const tooLarge = { ...fits, meta: new Uint8Array(limits.recordMetaBytesMax + 1) };
+    const tooLarge = { ...fits, meta: new Uint8Array(recordMetaBytesMax + 1) };
     expect(() => checkNewRecord(tooLarge)).toThrow(expect.objectContaining({ code: 'too_large' }));
     expect(() => checkNewRecord({ ...fits, type: 0 })).toThrow('assertion');
   });

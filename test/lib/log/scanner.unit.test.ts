@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import type { Log } from '../../../src/lib/log/log.js';
 import type { RecordPlace } from '../../../src/lib/log/record.js';
 import type { DamagedStretch } from '../../../src/lib/log/scanner.js';
@@ -146,7 +146,13 @@ describe('a payload that holds a log', () => {
 describe('damage over many windows', () => {
   it('is searched to its end', async () => {
     const fs = new FaultFileSystem();
-    const places = await sealedSegment(fs, [10, 3 * limits.scanWindowBytes + 17, 10, 2 * limits.scanWindowBytes, 10]);
+    const places = await sealedSegment(fs, [
+      10,
+      3 * storeLimits.scanWindowBytes + 17,
+      10,
+      2 * storeLimits.scanWindowBytes,
+      10,
+    ]);
     fs.damage(segmentPath(1), (bytes) => {
       for (const id of [1, 3]) bytes[places[id]!.offset + 4] = 0;
     });

@@ -2,10 +2,9 @@
 
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
 import type { OpenFile } from '../../../src/lib/log/file-system.js';
 import type { RecordPlace } from '../../../src/lib/log/record.js';
-import { SegmentFiles } from '../../../src/lib/log/segment-files.js';
+import { SegmentFiles, sharedSegmentsCountMax } from '../../../src/lib/log/segment-files.js';
 import { FaultFileSystem } from '../../support/fault-file-system.js';
 import { append, directory, idOf, numbered, openLog } from './harness.js';
 
@@ -35,7 +34,7 @@ async function written(fs: FaultFileSystem, count: number): Promise<RecordPlace[
 describe('SegmentFiles', () => {
   it('opens each segment once for any number of concurrent readers', async () => {
     const fs = new SlowToOpen();
-    const count = 2 * limits.sharedSegmentsCountMax;
+    const count = 2 * sharedSegmentsCountMax;
     const places = await written(fs, count);
     fs.opened = 0;
     const files = new SegmentFiles(fs, directory);

@@ -4,9 +4,8 @@ import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
 import { traced } from '../../../src/base/tracer.js';
-import { CallTracer, type Sampling } from '../../../src/lib/trace/call-tracer.js';
+import { CallTracer, type Sampling, spansPerCallCountMax } from '../../../src/lib/trace/call-tracer.js';
 import type { FinishedSpan } from '../../../src/lib/trace/finished-span.js';
 import { seededRandom } from '../../support/random.js';
 
@@ -111,7 +110,7 @@ it('drops spans above the limit per call', async () => {
   const { tracer, spans, serve } = tracing();
   const ask = traced(tracer, 'get', async () => {});
   await serve({}, async () => {
-    for (let i = 0; i <= limits.spansPerCallCountMax; i++) await ask();
+    for (let i = 0; i <= spansPerCallCountMax; i++) await ask();
   });
-  expect(spans).toHaveLength(limits.spansPerCallCountMax + 1);
+  expect(spans).toHaveLength(spansPerCallCountMax + 1);
 });

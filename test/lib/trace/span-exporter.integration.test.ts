@@ -1,9 +1,13 @@
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
-import { limits } from '../../../src/base/limits.js';
 import type { FinishedSpan } from '../../../src/lib/trace/finished-span.js';
-import { SpanExporter } from '../../../src/lib/trace/span-exporter.js';
-import { readTraceSettings } from '../../../src/lib/trace/trace-settings.js';
+import {
+  lastSpansMilliseconds,
+  SpanExporter,
+  spansPerRequestCountMax,
+  spansWaitingCountMax,
+} from '../../../src/lib/trace/span-exporter.js';
+import { readTraceSettings, spansExportTimeoutMilliseconds } from '../../../src/lib/trace/trace-settings.js';
 import { seededRandom } from '../../support/random.js';
 import { type ScriptedResponse, startScriptedServer } from '../../support/scripted-server.js';
 import { TraceCollector } from '../../support/trace-collector.js';
@@ -21,7 +25,7 @@ const span: FinishedSpan = {
   failure: 'internal',
 };
 
-const timeouts: readonly number[] = [limits.spansExportTimeoutMilliseconds, limits.lastSpansMilliseconds];
+const timeouts: readonly number[] = [spansExportTimeoutMilliseconds, lastSpansMilliseconds];
 
 let collector: TraceCollector;
 /** The reports of `onTrouble`: an error code, or on recovery the count of dropped spans. */
@@ -95,10 +99,9 @@ it('drops spans that the collector rejects', async () => {
 it('bounds the queue while the collector is down, then sends in batches', async () => {
   collector.statuses.push(503);
   open();
-  const { spansWaitingCountMax: most, spansPerRequestCountMax: together } = limits;
-  for (let i = 0; i < most + 5; i++) exporter.add(span);
-  await expect.poll(() => collector.spans.length).toBe(most);
-  expect(Math.max(...collector.counts)).toBe(together);
+  for (let i = 0; i < spansWaitingCountMax + 5; i++) exporter.add(span);
+  await expect.poll(() => collector.spans.length).toBe(spansWaitingCountMax);
+  expect(Math.max(...collector.counts)).toBe(spansPerRequestCountMax);
   await expect.poll(() => events).toEqual(['unavailable', 5]);
 });
 

@@ -5,13 +5,13 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client } from 'pg';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
-import type { Clock } from '../../../src/base/clock.js';
-import { systemClock } from '../../../src/base/clock.js';
-import { limits } from '../../../src/base/limits.js';
+import { type Clock, systemClock } from '../../../src/base/clock.js';
+import { metadataLimits } from '../../../src/base/limits/metadata.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { absent, compareKeys, everyKey, keyText, textKey } from '../../../src/meta/keys.js';
 import type { KvStore } from '../../../src/meta/kv.js';
 import { encodeSpan, encodeTxn } from '../../../src/meta/postgres/postgres-messages.js';
+import { postgresCutOffMilliseconds, postgresIdleMilliseconds } from '../../../src/meta/postgres/postgres-watches.js';
 import { del, expectCode, iterate, put, putOne, take, textAt } from '../../conformance/kv-kit.js';
 import { type HistoryOperation, isLinearizable, type RegisterOperation } from '../../sim/linearizability.js';
 import { startCuttingProxy } from '../../support/cutting-proxy.js';
@@ -28,7 +28,7 @@ const clock: Clock = {
   ...systemClock,
   monotonic: () => 0,
   after: (milliseconds, ...rest) =>
-    milliseconds === limits.postgresCutOffMilliseconds ? () => {} : systemClock.after(milliseconds, ...rest),
+    milliseconds === postgresCutOffMilliseconds ? () => {} : systemClock.after(milliseconds, ...rest),
 };
 
 describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) => {
@@ -150,7 +150,7 @@ describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) 
   });
 
   it('polls less often while only heartbeats change', async () => {
-    const idle = limits.postgresIdleMilliseconds;
+    const idle = postgresIdleMilliseconds;
     let [now, pause] = [0, 0];
     const after: Clock['after'] = (milliseconds, ...rest) => {
       if (milliseconds <= idle.poll) pause = milliseconds;
@@ -207,7 +207,7 @@ describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) 
 
   it('deletes compacted changes and old commits, and then refuses a request that might be a duplicate', async () => {
     const kv = await postgres.open();
-    const count = limits.postgresStepRowsMax + 10;
+    const count = metadataLimits.postgresStepRowsMax + 10;
     await Promise.all(Array.from({ length: count }, (_, i) => putOne(kv, textKey(`${i}`))));
     await postgres.sql("update cairn.commits set committed_at = now() - interval '1 day'");
     await kv.compact(count);

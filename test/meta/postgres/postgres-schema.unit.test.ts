@@ -1,4 +1,4 @@
-// The SQL that a database stores once and keeps. It includes values of `limits`, so tuning one of those changes it too.
+// The SQL that a database stores once and keeps. It includes values of limits, so tuning one of those changes it too.
 
 import { hash } from 'node:crypto';
 import { expect, it } from 'vitest';

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import { nodeFileSystem } from '../../../src/lib/log/node-file-system.js';
 import { initialGroup } from '../../../src/lib/raft/recovery.js';
 import { textKey } from '../../../src/meta/keys.js';
@@ -36,7 +36,7 @@ it('holds committed entries until the disk has space for their changes', () =>
     machine.apply({ entries: [entry], after: groupAfter(group, entry) }, () => {}, done);
     await expect.poll(() => clock.waiting).toBe(1);
     expect(done).not.toHaveBeenCalled();
-    clock.advance(limits.diskRetryMilliseconds);
+    clock.advance(storeLimits.diskRetryMilliseconds);
     await expect.poll(() => done).toHaveBeenCalledWith(undefined, [expect.objectContaining({ succeeded: true })]);
     expect(Buffer.from((await machine.state.get(key, {}))!.value).toString()).toBe('value');
     await machine.close();

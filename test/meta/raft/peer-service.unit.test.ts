@@ -2,7 +2,7 @@
 
 import { Code, ConnectError, createClient, createRouterTransport } from '@connectrpc/connect';
 import { beforeEach, expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
+import { metadataLimits } from '../../../src/base/limits/metadata.js';
 import { PeerService } from '../../../src/gen/cairn/raft/v1/peer_service_pb.js';
 import type { Message } from '../../../src/lib/raft/message.js';
 import { initialGroup } from '../../../src/lib/raft/recovery.js';
@@ -97,7 +97,7 @@ it('an id belongs to one process at a time', async () => {
   expect(await claim('b')).toBe('PermissionDenied');
   expect(await claim('a')).toBe('ok');
   // The first one has vanished without closing its stream.
-  now += limits.raftSilenceMilliseconds + 1;
+  now += metadataLimits.raftSilenceMilliseconds + 1;
   expect(await claim('b')).toBe('ok');
   end();
   expect(await first).toBe('ok');

@@ -8,12 +8,12 @@ import { createGrpcTransport, Http2SessionManager } from '@connectrpc/connect-no
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
 import { errorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
 import { PeerService } from '../../../src/gen/cairn/raft/v1/peer_service_pb.js';
 import { nodeFileSystem } from '../../../src/lib/log/node-file-system.js';
 import { textKey } from '../../../src/meta/keys.js';
 import { LevelKv } from '../../../src/meta/level-kv.js';
 import { readNodeFile } from '../../../src/meta/raft/node-file.js';
+import { raftProbationMilliseconds } from '../../../src/meta/raft/probation.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { type StartedNode, startNode } from '../../support/raft-nodes.js';
 
@@ -27,7 +27,7 @@ const clock: Clock = {
   now: () => systemClock.now(),
   monotonic: () => systemClock.monotonic(),
   after: (milliseconds, callback) =>
-    (milliseconds === limits.raftProbationMilliseconds ? slow : systemClock).after(milliseconds, callback),
+    (milliseconds === raftProbationMilliseconds ? slow : systemClock).after(milliseconds, callback),
 };
 
 async function start(metadata?: string): Promise<void> {
@@ -84,7 +84,7 @@ it('stays stopped until a restart, and then still believes such a call', async (
   await start();
   await writeAfterCall();
   await expect.poll(put, { timeout: 30_000 }).toBe('unavailable');
-  slow.advance(limits.raftProbationMilliseconds);
+  slow.advance(raftProbationMilliseconds);
   expect(await put()).toBe('unavailable');
   await restart();
   expect(await put()).toBe('written');
@@ -94,7 +94,7 @@ it('stays stopped until a restart, and then still believes such a call', async (
 
 it('believes no call once it has run for the period of probation, also after a restart', async () => {
   await start();
-  slow.advance(limits.raftProbationMilliseconds);
+  slow.advance(raftProbationMilliseconds);
   expect(await writeAfterCall()).toBe('written');
   await expect
     .poll(() => readNodeFile(nodeFileSystem, join(directory, 'one')))

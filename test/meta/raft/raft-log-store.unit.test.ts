@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { RaftLogStore } from '../../../src/meta/raft/raft-log-store.js';
 import { FaultFileSystem } from '../../support/fault-file-system.js';
@@ -33,7 +33,7 @@ it('loses no entry on a full disk, and writes all in order once there is space',
   await expect.poll(() => clock.waiting).toBe(1);
   write(4);
   expect([outcomes, makeSpace.mock.calls.length]).toEqual([[1], 1]);
-  clock.advance(limits.diskRetryMilliseconds);
+  clock.advance(storeLimits.diskRetryMilliseconds);
   await expect.poll(() => outcomes).toEqual([1, 2, 3, 4]);
 
   await store.close();

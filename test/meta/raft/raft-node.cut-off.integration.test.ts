@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { FollowedRows } from '../../../src/meta/followed-rows.js';
+import { raftTickMilliseconds } from '../../../src/meta/raft/raft-node.js';
 import { encodeCacheKey, lookUpCacheKey, recordKeyOf } from '../../../src/names/cache-key/cache-key.js';
 import { type ClusterKeyRecordsDeps, clusterKeyRecordsOf } from '../../../src/server/backend/cluster-key-records.js';
 import { FollowedMap } from '../../../src/store/replicated/placement/followed-map.js';
@@ -43,7 +43,7 @@ it.each(['leader', 'follower'])(
     const directory = await mkdtemp(join(tmpdir(), 'cairn-cut-off-'));
     onTestFinished(() => rm(directory, { recursive: true, force: true }));
     const clock = new ManualClock();
-    const tick = () => clock.advance(limits.raftTickMilliseconds);
+    const tick = () => clock.advance(raftTickMilliseconds);
     const ticking = setInterval(tick, 20);
     onTestFinished(() => clearInterval(ticking));
     const nodes = await bootstrapGroup(directory, 3, {}, { clock });
@@ -63,7 +63,7 @@ it.each(['leader', 'follower'])(
     const at = nodes.findIndex(({ node }) => node.status().role === role);
     await Promise.all(nodes.filter((_, index) => index !== at).map(({ kv }) => kv.close()));
     const advance = async (milliseconds: number) => {
-      for (let passed = 0; passed < milliseconds; passed += limits.raftTickMilliseconds) {
+      for (let passed = 0; passed < milliseconds; passed += raftTickMilliseconds) {
         tick();
         await pause(0);
       }

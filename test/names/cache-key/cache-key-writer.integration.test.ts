@@ -6,7 +6,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { hashKey } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { gcLimits } from '../../../src/base/limits/gc.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { readCacheKey, recordKeyOf } from '../../../src/names/cache-key/cache-key.js';
 import { CacheKeyWriter } from '../../../src/names/cache-key/cache-key-writer.js';
@@ -72,7 +73,7 @@ it('the last writer wins, and namespaces are isolated', async () => {
 it('rejects a cache key for a missing blob, and an oversized one', async () => {
   const setting = keyWriter.set({ namespace: 'a', key: 'gone' }, digestBlob(Buffer.from('was never stored')));
   await expect(setting).rejects.toMatchObject({ code: 'not_found' });
-  const long = { tag: 'x'.repeat(limits.keyRecordBytesMax) };
+  const long = { tag: 'x'.repeat(storeLimits.keyRecordBytesMax) };
   const oversized = keyWriter.set({ namespace: 'a', key: 'long' }, await put('three'), long);
   await expect(oversized).rejects.toMatchObject({ code: 'invalid_argument' });
 });
@@ -182,11 +183,11 @@ it('drops stale key records after many deletions', async () => {
     dropStale: (found) => dropStaleLocally(store.keyRecords, (blob) => store.has(blob), found),
   });
   stale.start(trusted);
-  clock.advance(limits.staleKeyRecordsPauseMilliseconds);
+  clock.advance(gcLimits.staleKeyRecordsPauseMilliseconds);
   await expect.poll(() => tasks.list()).toMatchObject([{ runsCount: 1, failuresCount: 0 }]);
   const before = store.keyRecords.count;
   await store.delete(all.slice(5).map((bytes) => digestBlob(bytes).hash));
-  clock.advance(limits.staleKeyRecordsPauseMilliseconds);
+  clock.advance(gcLimits.staleKeyRecordsPauseMilliseconds);
   await expect.poll(() => store.keyRecords.count).toBe(before - 15);
   const stats = await named.stat(all.map((bytes) => sha256Digest(bytes).hash));
   expect(stats.filter((stat) => stat !== undefined)).toHaveLength(5);

@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { toHash } from '../../../src/base/digest.js';
-import { limits } from '../../../src/base/limits.js';
+import { backgroundSliceMilliseconds } from '../../../src/base/tasks/task.js';
 import { KeyScan } from '../../../src/names/cache-key/key-scan.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { tasksOn } from '../../support/tasks.js';
@@ -62,9 +62,9 @@ it('lists the records once for all due readers, and reports a failed one until i
 });
 
 it.each([false, true])('rests between pages, less while an urgent reader waits (%s)', async (isUrgent) => {
-  const { listed, addReader, pass } = open(limits.backgroundSliceMilliseconds);
+  const { listed, addReader, pass } = open(backgroundSliceMilliseconds);
   addReader(0);
   addReader(0, { isUrgent });
-  await pass(limits.backgroundSliceMilliseconds);
+  await pass(backgroundSliceMilliseconds);
   expect(listed.count).toBe(isUrgent ? 2 : 1);
 });

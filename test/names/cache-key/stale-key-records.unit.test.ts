@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { hashKey, toDigest, toHash } from '../../../src/base/digest.js';
-import { limits } from '../../../src/base/limits.js';
+import { gcLimits } from '../../../src/base/limits/gc.js';
 import { encodeCacheKey } from '../../../src/names/cache-key/cache-key.js';
 import { KeyScan } from '../../../src/names/cache-key/key-scan.js';
-import { StaleKeyRecords } from '../../../src/names/cache-key/stale-key-records.js';
+import { deletedKeyMilliseconds, StaleKeyRecords } from '../../../src/names/cache-key/stale-key-records.js';
 import { encodeTarget } from '../../../src/names/cache-key/target.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { MemoryKeyRecords } from '../../support/memory-key-records.js';
@@ -42,10 +42,10 @@ it('scans all key records after a start, and keeps tombstones for a while', asyn
     },
   });
   stale.start(trusted);
-  clock.advance(limits.staleKeyRecordsPauseMilliseconds);
+  clock.advance(gcLimits.staleKeyRecordsPauseMilliseconds);
   await expect.poll(() => rounds).toEqual(['name']);
   deletedCount++;
-  clock.advance(limits.deletedKeyMilliseconds);
+  clock.advance(deletedKeyMilliseconds);
   await expect.poll(() => rounds).toHaveLength(2);
   expect(rounds[1]!.split(',').sort()).toEqual(['forgotten', 'future', 'name']);
   await scan.close();

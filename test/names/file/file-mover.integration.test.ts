@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
+import { fileLimits } from '../../../src/base/limits/file.js';
 import type { KvStore } from '../../../src/meta/kv.js';
+import { filesMovedPerTxnCountMax } from '../../../src/names/file/file-mover.js';
 import { FileService } from '../../../src/names/file/file-service.js';
 import { bytesOf, withFiles } from '../../support/file-service.js';
 
@@ -63,14 +64,14 @@ it.each([
 
 it('refuses a folder before it moves any file', () =>
   withFiles(async ({ files }) => {
-    await put(files, ...Array.from({ length: limits.filesMovedPerTxnCountMax }, (_, i) => `a/${i}`), 'a/a/z', 'b/a/z');
+    await put(files, ...Array.from({ length: filesMovedPerTxnCountMax }, (_, i) => `a/${i}`), 'a/a/z', 'b/a/z');
     const before = await namesIn(files);
     for (const [from, to, code] of [
       ['a/', 'b/', 'already_exists'],
       ['a/', 'a/sub/', 'invalid_argument'],
       ['a/', '', 'invalid_argument'],
       ['a', 'c/', 'invalid_argument'],
-      ['a/', `${'x'.repeat(limits.fileNameBytesMax - 3)}/`, 'invalid_argument'],
+      ['a/', `${'x'.repeat(fileLimits.fileNameBytesMax - 3)}/`, 'invalid_argument'],
       ['a/', 'b/a/z/', 'already_exists'],
       ['a/', '../c/', 'invalid_argument'],
       ['none/', 'c/', 'not_found'],

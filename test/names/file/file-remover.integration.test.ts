@@ -3,7 +3,7 @@
 import { expect, it, vi } from 'vitest';
 import { hashHex } from '../../../src/base/digest.js';
 import { CairnError, errorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { metadataLimits } from '../../../src/base/limits/metadata.js';
 import { prefixRange, textKey } from '../../../src/meta/keys.js';
 import type { KvStore, TxnResult } from '../../../src/meta/kv.js';
 import { TxnWriter } from '../../../src/meta/txn-writer.js';
@@ -118,8 +118,8 @@ it('deletes all versions without exceeding the limit per transaction', () =>
     const { files, deps } = served;
     const { kv } = deps;
     const stored = await storeAlike(served, 4);
-    lowerLimits({ kvDeletedCountMax: 1000 });
-    const most = limits.kvDeletedCountMax;
+    lowerLimits(metadataLimits, { kvDeletedCountMax: 1000 });
+    const most = metadataLimits.kvDeletedCountMax;
     for (const [at, count] of [1, 0.6 * most, 0.6 * most, most + 1].entries())
       await fill(kv, stored[at]!.fileId, count);
     const txn = vi.spyOn(kv, 'txn');

@@ -4,7 +4,9 @@ import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { fileLimits } from '../../../src/base/limits/file.js';
+import { memoryLimits } from '../../../src/base/limits/memory.js';
+import { unprovenReadBytesMax } from '../../../src/base/piece-size.js';
 import { formatChecksum } from '../../../src/format/chunk/chunk.js';
 import { prefixRange, textKey } from '../../../src/meta/keys.js';
 import type { KvStore, Txn } from '../../../src/meta/kv.js';
@@ -52,7 +54,7 @@ describe('files', () => {
           next = setImmediate(count);
         };
         let next = setImmediate(count);
-        await files.upload('large', new Uint8Array(16 * limits.uploadSliceBytes));
+        await files.upload('large', new Uint8Array(16 * fileLimits.uploadSliceBytes));
         clearImmediate(next);
       },
       { store: new Watched() },
@@ -64,12 +66,16 @@ describe('files', () => {
     withFiles(async ({ files }) => {
       const bytes = seededRandom(1).bytes(3_000_000);
       const stored = await files.upload('chunked', bytes);
-      expect(stored.chunkCount).toBeGreaterThan(limits.uploadChunksListedCountMax);
-      expect(stored.chunks.length).toBe(limits.uploadChunksListedCountMax);
+      expect(stored.chunkCount).toBeGreaterThan(fileLimits.uploadChunksListedCountMax);
+      expect(stored.chunks.length).toBe(fileLimits.uploadChunksListedCountMax);
       const rest = await files.chunks(stored.fileId, { page: 2 });
-      expect(rest).toMatchObject({ page: 2, pageSize: limits.uploadChunksListedCountMax, total: stored.chunkCount });
+      expect(rest).toMatchObject({
+        page: 2,
+        pageSize: fileLimits.uploadChunksListedCountMax,
+        total: stored.chunkCount,
+      });
       const chunks = [...stored.chunks, ...rest.items];
-      expect(chunks.length).toBe(Math.min(stored.chunkCount, 2 * limits.uploadChunksListedCountMax));
+      expect(chunks.length).toBe(Math.min(stored.chunkCount, 2 * fileLimits.uploadChunksListedCountMax));
       for (const chunk of chunks) {
         const content = bytes.subarray(chunk.offset, chunk.offset + chunk.digest.size);
         expect(formatChecksum(chunk)).toBe(`sha256:${createHash('sha256').update(content).digest('hex')}`);
@@ -390,8 +396,8 @@ describe('files', () => {
         },
         { budget, chunking: { kind: 'fixed', chunkBytes: 4_000_000 } },
       );
-    expect(await longest(new ByteBudget(0))).toBe(limits.firstReadBytes);
-    expect(await longest(new ByteBudget(1 << 30))).toBe(limits.unprovenReadBytesMax);
+    expect(await longest(new ByteBudget(0))).toBe(memoryLimits.firstReadBytes);
+    expect(await longest(new ByteBudget(1 << 30))).toBe(unprovenReadBytesMax);
   });
 
   it.each([undefined, true as const])(
@@ -408,10 +414,10 @@ describe('files', () => {
           const take = async () => new Uint8Array((await pieces.next()).value as Uint8Array);
           for (let i = 0; i < 6; i++) read.push(await take());
           const taken = budget.takenBytes;
-          clock.advance(limits.stalledPieceMilliseconds);
+          clock.advance(memoryLimits.stalledPieceMilliseconds);
           await expect.poll(() => budget.takenBytes).toBeLessThan(taken / 2 + 1);
           read.push(await take(), await take());
-          expect(read.at(-1)!.length).toBeLessThanOrEqual(2 * limits.firstReadBytes);
+          expect(read.at(-1)!.length).toBeLessThanOrEqual(2 * memoryLimits.firstReadBytes);
           for await (const piece of pieces) read.push(new Uint8Array(piece));
           expect(Buffer.concat(read).equals(bytes)).toBe(true);
           expect(budget.takenBytes).toBe(0);

@@ -1,7 +1,6 @@
 import { describe, expect, it, vi } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
 import type { KvStore } from '../../../src/meta/kv.js';
-import { ListCursors } from '../../../src/names/file/list-cursors.js';
+import { ListCursors, listMarksCountMax } from '../../../src/names/file/list-cursors.js';
 import { withFiles } from '../../support/file-service.js';
 
 const key = Uint8Array.of(7);
@@ -26,9 +25,9 @@ describe('cached listing cursors', () => {
   it('are limited in number', () => {
     const cursors = new ListCursors();
     cursors.setRevision(1);
-    for (let i = 0; i <= limits.listMarksCountMax; i++) cursors.remember(1, `${i}`, 1, 1, key);
+    for (let i = 0; i <= listMarksCountMax; i++) cursors.remember(1, `${i}`, 1, 1, key);
     expect(cursors.total('0')).toBeUndefined();
-    expect(cursors.total(`${limits.listMarksCountMax}`)).toBe(1);
+    expect(cursors.total(`${listMarksCountMax}`)).toBe(1);
   });
 
   it('make each next page cost one page of reads, until a file changes', () =>

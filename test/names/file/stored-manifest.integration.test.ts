@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { describe, expect, it, vi } from 'vitest';
 import type { BlobStore } from '../../../src/base/blob-store.js';
 import { type BlobHash, formatHash, toDigest } from '../../../src/base/digest.js';
-import { limits } from '../../../src/base/limits.js';
+import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import type { Chunk } from '../../../src/format/chunk/chunk.js';
 import { encodeLeaf } from '../../../src/format/chunk/manifest-node.js';
 import { manifestOf } from '../../../src/format/chunk/manifest-of.js';
@@ -44,9 +44,12 @@ describe('a file of stored chunks', () => {
 
   it('has each manifest node read once', async () => {
     const blobs = new MemoryStore();
-    const root = await store(blobs, ...Array.from({ length: limits.manifestRowsCountMax + 1 }, (_, i) => `${i}`));
+    const root = await store(
+      blobs,
+      ...Array.from({ length: protocolLimits.manifestRowsCountMax + 1 }, (_, i) => `${i}`),
+    );
     const open = vi.spyOn(blobs, 'open');
-    expect(await storedManifest(blobs, root)).toMatchObject({ chunkCount: limits.manifestRowsCountMax + 1 });
+    expect(await storedManifest(blobs, root)).toMatchObject({ chunkCount: protocolLimits.manifestRowsCountMax + 1 });
     const parts = open.mock.calls.map(([hash]) => formatHash(hash)).filter((name) => name !== formatHash(root));
     expect([parts.length, new Set(parts).size]).toEqual([2, 2]);
   });

@@ -1,8 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it, vi } from 'vitest';
 import { deferred } from '../../../src/base/async/deferred.js';
-import { limits } from '../../../src/base/limits.js';
-import { NamedTotal } from '../../../src/names/namespace/named-total.js';
+import { NamedTotal, nameCountTimeFractionMax } from '../../../src/names/namespace/named-total.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { tasksOn } from '../../support/tasks.js';
 
@@ -16,7 +15,7 @@ it('does not wait for a slow count, and reuses it in proportion to its duration'
   expect([await reading, await total.read()]).toEqual([undefined, undefined]);
   slow.resolve();
   await nextTurn();
-  clock.advance(1000 / limits.nameCountTimeFractionMax - 1001);
+  clock.advance(1000 / nameCountTimeFractionMax - 1001);
   expect([await total.read(), range.mock.calls.length]).toEqual([0, 2]);
   clock.advance(2);
   expect([await total.read(), range.mock.calls.length]).toEqual([0, 4]);

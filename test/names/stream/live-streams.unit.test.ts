@@ -1,8 +1,8 @@
 import { expect, it, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
-import { limits } from '../../../src/base/limits.js';
 import { FollowedRows } from '../../../src/meta/followed-rows.js';
 import { prefixRange } from '../../../src/meta/keys.js';
+import { streamNoSpaceRetryMilliseconds } from '../../../src/names/stream/live-streams.js';
 import { streamKeys } from '../../../src/names/stream/stream-rows.js';
 import { liveStreamsSuite } from '../../conformance/live-streams.js';
 import { ManualClock } from '../../support/manual-clock.js';
@@ -25,7 +25,7 @@ it('stays in pieces and reports it while the disk lacks space for the merged blo
   for await (const bytes of streams.bytes(stopped, { start: 0 }, never)) pieces.push(bytes);
   expect(Buffer.concat(pieces).toString()).toBe('1234');
   freeBytes = 100;
-  clock.advance(limits.streamNoSpaceRetryMilliseconds);
+  clock.advance(streamNoSpaceRetryMilliseconds);
   await expect.poll(async () => (await streams.find('cam')).blob).toBeDefined();
   await streams.close();
 });

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
+import { streamLimits } from '../../../src/base/limits/stream.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { RecentPieces } from '../../../src/names/stream/recent-pieces.js';
+import { RecentPieces, recentPiecesBytesMax } from '../../../src/names/stream/recent-pieces.js';
 
 const { hash: blob } = digestBlob(new Uint8Array(1));
 
@@ -21,7 +21,7 @@ it('retains no more memory than it accounts for', () => {
   add(0);
   expect(recent.read('a', 0, 1000)!.buffer.byteLength).toBe(1000);
 
-  const count = Math.ceil(limits.recentPiecesBytesMax / (1000 * limits.streamRecordHeadBytes));
+  const count = Math.ceil(recentPiecesBytesMax / (1000 * streamLimits.streamRecordHeadBytes));
   for (let at = 1; at <= count; at++) add(at);
   expect(recent.find('a', 0)).toBeUndefined();
   expect(recent.find('a', 1000 * count)).toBeDefined();

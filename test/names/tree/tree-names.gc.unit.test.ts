@@ -2,10 +2,10 @@
 
 import { expect, it } from 'vitest';
 import type { BlobHash } from '../../../src/base/digest.js';
-import { limits } from '../../../src/base/limits.js';
 import { buildTree } from '../../../src/format/tree/build-tree.js';
 import type { FileItem } from '../../../src/format/tree/tree-item.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import { gcDelayMilliseconds } from '../../../src/store/gc/collector.js';
 import { itRandom } from '../../support/it-random.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { openRetained } from '../../support/retained.js';
@@ -63,14 +63,14 @@ it('promptly deletes the blobs that only a removed name referenced', async () =>
   const before = await plain.usage();
   const second = await sync(machine, 'second', many.slice(10));
   await names.remove('first');
-  clock.advance(limits.gcDelayMilliseconds);
+  clock.advance(gcDelayMilliseconds);
   // Ten files, one of which is also a standalone blob, and the root.
   await expect.poll(async () => (await plain.usage()).blobs).toBe(before.blobs + 11 - 10);
   await expectAll(store, [...second, itself.digest.hash]);
   await names.remove('second');
   // The first collection may still be running, and then needs the clock to advance further.
   const listAfterDelay = () => {
-    clock.advance(limits.gcDelayMilliseconds);
+    clock.advance(gcDelayMilliseconds);
     return plain.list({ limit: 100 });
   };
   await expect.poll(listAfterDelay).toEqual([itself.digest]);
@@ -85,7 +85,7 @@ it.each<[string, (names: Machine['names']) => Promise<unknown>]>([
   await sync(machine, 'docs', many.slice(0, 20));
   const latest = await sync(machine, 'docs', many.slice(10));
   await remove(names);
-  clock.advance(limits.gcDelayMilliseconds);
+  clock.advance(gcDelayMilliseconds);
   await expect.poll(async () => (await plain.usage()).blobs).toBe(latest.length);
 });
 
@@ -99,7 +99,7 @@ it('later deletes the blobs that a sync held but did not reference', async () =>
   await collector.collectAll();
   await expectAll(store, hashes);
   release();
-  clock.advance(limits.gcDelayMilliseconds);
+  clock.advance(gcDelayMilliseconds);
   await expect.poll(() => plain.usage()).toEqual({ blobs: 0, bytes: 0 });
 });
 

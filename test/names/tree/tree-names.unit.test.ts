@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
-import { limits } from '../../../src/base/limits.js';
+import { metadataLimits } from '../../../src/base/limits/metadata.js';
 import { noWriteRules } from '../../../src/base/namespace.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { hashBytes } from '../../../src/lib/blake3/hasher.js';
@@ -198,7 +198,7 @@ it('removes a name with more versions than fit in one transaction', async () => 
   await names.set(added('docs', 'a'));
   const { value } = (await kv.get(textKey('tree/name/docs')))!;
   // Simulate that many stored versions.
-  const last = 2 * limits.kvDeletedCountMax + 5;
+  const last = 2 * metadataLimits.kvDeletedCountMax + 5;
   const row = { ...JSON.parse(Buffer.from(value).toString()), last };
   await kv.txn({ success: [{ kind: 'put', key: textKey('tree/name/docs'), value: textKey(JSON.stringify(row)) }] });
   await names.set(added('docs', 'b'));

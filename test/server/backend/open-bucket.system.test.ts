@@ -5,7 +5,6 @@ import { cp, mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { errorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
 import { connect } from '../../../src/client/client.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
@@ -15,6 +14,7 @@ import type { Finding } from '../../../src/server/offline/fsck/finding.js';
 import { fsck } from '../../../src/server/offline/fsck/fsck.js';
 import { fsckBucket } from '../../../src/server/offline/fsck/fsck-bucket.js';
 import { rebuildBucket, rebuildIndex } from '../../../src/server/offline/rebuild.js';
+import { bucketPackObjectsCountMin } from '../../../src/store/bucket/maintenance/pack-queues.js';
 import { recordStoreId } from '../../../src/store/replicated/placement/lost-store.js';
 import { runCairn } from '../../support/cairn-process.js';
 import { withDirectory } from '../../support/local-store.js';
@@ -171,7 +171,7 @@ it('checks a bucket, reports the names that have lost blobs, and rebuilds the me
     const files = new FileClient({ addresses: [url], retryCount: 0 });
     await files.upload('film', film);
     const client = connect(url);
-    for (let i = 0; i < limits.bucketPackObjectsCountMin; i++) await client.put(Buffer.from(`${i}`));
+    for (let i = 0; i < bucketPackObjectsCountMin; i++) await client.put(Buffer.from(`${i}`));
     client.close();
     await server.close();
     const config = (settings: Partial<ServerConfig> = {}) => {

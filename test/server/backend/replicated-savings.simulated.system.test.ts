@@ -6,9 +6,10 @@ import type { BlobStore } from '../../../src/base/blob-store.js';
 import { sleep } from '../../../src/base/clock.js';
 import { type BlobHash, hashHex } from '../../../src/base/digest.js';
 import { CairnError, errorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { clusterLimits } from '../../../src/base/limits/cluster.js';
 import type { FollowedRows } from '../../../src/meta/followed-rows.js';
 import type { KvStore } from '../../../src/meta/kv.js';
+import { claimRetryMilliseconds } from '../../../src/savings/claim-tracker.js';
 import { Savings } from '../../../src/savings/savings.js';
 import type { NodeView } from '../../../src/server/backend/follow-nodes.js';
 import { localSavings } from '../../../src/server/backend/local-backend.js';
@@ -129,7 +130,7 @@ async function simulate(random: SeededRandom, faultsCount: number): Promise<Read
       ...[1, 2, 3].map(() => repeat((node) => clients.step(node), 500)),
       repeat(collect, 500),
     ]);
-    await sleep(clock, limits.pendingDeleteMilliseconds);
+    await sleep(clock, clusterLimits.pendingDeleteMilliseconds);
     await cluster.settled();
     await clients.checkAll(anyNode());
     expect([...disks.running.values()].filter(({ local }) => faultsCount === 0 && local.damagedCount > 0)).toEqual([]);
@@ -138,7 +139,7 @@ async function simulate(random: SeededRandom, faultsCount: number): Promise<Read
     await sleep(clock, 5000);
     // After faults, some claims wait for the daily check.
     for (const { savings } of faultsCount > 0 ? disks.running.values() : []) await savings.runStep('check-claims', {});
-    await sleep(clock, 2 * limits.claimRetryMilliseconds);
+    await sleep(clock, 2 * claimRetryMilliseconds);
     expect((await listClaims(anyNode().kv)).map(({ writer }) => writer)).toEqual([]);
     await collect(anyNode());
     expect((await anyNode().store.list({ limit: 1000 })).map(({ hash }) => hashHex(hash))).toEqual([]);

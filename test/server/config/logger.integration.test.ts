@@ -4,8 +4,7 @@ import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
-import { createLogger } from '../../../src/server/config/logger.js';
+import { createLogger, logHeldBytesMax } from '../../../src/server/config/logger.js';
 
 let directory: string;
 let fd: number;
@@ -44,7 +43,7 @@ it.each(['ENOSPC', 'EPIPE', 'EAGAIN'])(
     const failing = vi.spyOn(fs, 'writeSync').mockImplementation(() => {
       throw Object.assign(new Error(code), { code });
     });
-    const long = 'x'.repeat(limits.logHeldBytesMax / 20);
+    const long = 'x'.repeat(logHeldBytesMax / 20);
     const count = 200;
     for (let i = 0; i < count; i++) logger.info(i < 100 ? { i, long } : { i }, 'meanwhile');
     // The result of an earlier write is reported only now.

@@ -1,7 +1,7 @@
 // `cairn status` names what failed logins have locked.
 
 import { expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
+import { failedLoginsByNameCountMax } from '../../../src/api/auth/failed-logins.js';
 import { basic } from '../../support/accounts.js';
 import { runCairn } from '../../support/cairn-process.js';
 import { directoryWithAccounts, startTestServer } from '../../support/tiers.js';
@@ -11,7 +11,7 @@ it('names a locked account, and the address that causes it', async () => {
   const server = await startTestServer({ data });
   const guess = (password: string) => server.status('/metrics', { headers: { authorization: basic('ci', password) } });
   const status = async () => (await runCairn(['status', '--token', root], { server: server.url })).stdout;
-  for (let i = 0; i <= limits.failedLoginsByNameCountMax; i++) expect(await guess('old password')).toBe(401);
+  for (let i = 0; i <= failedLoginsByNameCountMax; i++) expect(await guess('old password')).toBe(401);
   expect(await status()).not.toContain('locked');
   // The bucket refills meanwhile, so the number of guesses varies.
   for (let i = 0; (await guess(`guess ${i}`)) !== 429; i++);

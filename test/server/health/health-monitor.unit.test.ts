@@ -1,7 +1,7 @@
 import { beforeEach, expect, it } from 'vitest';
 import { ServingState } from '../../../src/api/common/serving-state.js';
 import { healthReport } from '../../../src/base/health.js';
-import { limits } from '../../../src/base/limits.js';
+import { healthLimits } from '../../../src/base/limits/health.js';
 import { type Finding, HealthMonitor } from '../../../src/server/health/health-monitor.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
@@ -68,7 +68,7 @@ it('reports a check that throws or hangs as unknown, and never runs it concurren
     await pass(milliseconds);
     return (await asked).map(({ part, state }) => `${part} ${state}`);
   };
-  expect(await unknownAfter(limits.healthWaitMillisecondsMax)).toEqual(['gc unknown']);
-  expect(await unknownAfter(limits.healthStaleMilliseconds)).toEqual(['disk unknown', 'gc unknown']);
+  expect(await unknownAfter(healthLimits.healthWaitMillisecondsMax)).toEqual(['gc unknown']);
+  expect(await unknownAfter(healthLimits.healthStaleMilliseconds)).toEqual(['disk unknown', 'gc unknown']);
   expect(runs).toBe(1);
 });

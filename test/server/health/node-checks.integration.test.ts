@@ -1,9 +1,14 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
-import { cacheCheck, scrubCheck, serverCheck } from '../../../src/server/health/node-checks.js';
-import { acceptedLossCheck } from '../../../src/server/health/retention-checks.js';
+import { taskLimits } from '../../../src/base/limits/task.js';
+import {
+  cacheCheck,
+  scrubCheck,
+  serverCheck,
+  workerDeathReportedMilliseconds,
+} from '../../../src/server/health/node-checks.js';
+import { acceptedLossCheck, acceptedLossReportedMilliseconds } from '../../../src/server/health/retention-checks.js';
 import { withDirectory } from '../../support/local-store.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { projectRoot } from '../../support/project-root.js';
@@ -16,7 +21,7 @@ it('reports the death of a worker for a limited time', () => {
   const diedAt = clock.monotonic();
   const check = serverCheck({ serving: { status: 'serving' }, clock, lastWorkerDeathAt: () => diedAt });
   expect(check.read(true)).toMatchObject([{ code: 'worker_died', state: 'degraded' }]);
-  clock.advance(limits.workerDeathReportedMilliseconds);
+  clock.advance(workerDeathReportedMilliseconds);
   expect(check.read(true)).toEqual([]);
 });
 
@@ -24,7 +29,7 @@ it('reports a loss that a cache has accepted for a while', () => {
   const clock = new ManualClock();
   const check = acceptedLossCheck({ loss: 'log/1.log was missing', metadataDoubt: undefined }, clock);
   expect(check.read(true)).toMatchObject([{ code: 'loss_accepted', message: expect.stringContaining('1.log') }]);
-  clock.advance(limits.acceptedLossReportedMilliseconds);
+  clock.advance(acceptedLossReportedMilliseconds);
   expect(check.read(true)).toEqual([]);
 });
 
@@ -34,7 +39,7 @@ it('reports damage, and an overdue scrub as unknown', () => {
   const codes = (isInBucket: boolean) => scrubCheck({ clock, isInBucket, state: () => state }).read(true);
   const damage = [{ code: 'damaged_blobs' }, { code: 'unreadable_blobs' }];
   expect(codes(false)).toMatchObject(damage);
-  clock.advance(2 * limits.scrubRoundMilliseconds + 1);
+  clock.advance(2 * taskLimits.scrubRoundMilliseconds + 1);
   expect(codes(false)).toMatchObject([...damage, { code: 'scrub_overdue', state: 'unknown' }]);
   expect(codes(true)).toMatchObject(damage);
   const scheduled = scrubCheck({ clock, isInBucket: true, bucketIntervalSeconds: 86_400, state: () => state });

@@ -3,9 +3,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { CairnError, type ErrorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { gcLimits } from '../../../src/base/limits/gc.js';
 import { collectionCheck } from '../../../src/server/health/retention-checks.js';
-import { Collector } from '../../../src/store/gc/collector.js';
+import { Collector, gcOutageMilliseconds } from '../../../src/store/gc/collector.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { MemoryStore } from '../../support/memory-store.js';
 import { tasksOn } from '../../support/tasks.js';
@@ -36,7 +36,7 @@ function openCollector() {
   });
   collector.release({ mark: async () => true });
   /** Makes the next background collection fail with this code, or succeed. Returns the check's findings afterwards. */
-  const attempt = async (code: ErrorCode | undefined, after: number = limits.gcRetryMilliseconds) => {
+  const attempt = async (code: ErrorCode | undefined, after: number = gcLimits.gcRetryMilliseconds) => {
     state.code = code;
     clock.advance(after);
     for (let turns = 0; turns < 10; turns++) await nextTurn();
@@ -74,7 +74,7 @@ it('does not report transient failures', async () => {
 it('reports a node that is unresponsive for a long time', async () => {
   const { attempt } = openCollector();
   await attempt('unavailable');
-  expect(await attempt('unavailable', limits.gcOutageMilliseconds)).toMatchObject(reported);
+  expect(await attempt('unavailable', gcOutageMilliseconds)).toMatchObject(reported);
   expect(await attempt(undefined)).toEqual([]);
 });
 

@@ -1,7 +1,6 @@
 import { expect, it, vi } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
 import { createLogger } from '../../../src/server/config/logger.js';
-import { StartupListeners } from '../../../src/server/health/startup-listeners.js';
+import { StartupListeners, startingListenMilliseconds } from '../../../src/server/health/startup-listeners.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
 it('names a missing certificate during a slow start, without a stack', async () => {
@@ -14,7 +13,7 @@ it('names a missing certificate during a slow start, without a stack', async () 
     logger,
   });
   listeners.openLater();
-  clock.advance(limits.startingListenMilliseconds);
+  clock.advance(startingListenMilliseconds);
   await listeners.close();
   expect(warn.mock.calls).toEqual([[{ reason: expect.stringContaining('absent.pem') }, expect.any(String)]]);
 });

@@ -2,7 +2,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it, vi } from 'vitest';
 import { deferred } from '../../../src/base/async/deferred.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { taskLimits } from '../../../src/base/limits/task.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { openStorage } from '../../../src/server/backend/open-storage.js';
 import { serverConfig } from '../../../src/server/config/config.js';
@@ -26,7 +26,7 @@ it('shows tasks that fail, never end or fall behind in `cairn status`, while ano
     });
     try {
       const { url } = server.listeners[0]!;
-      const intervalMilliseconds = limits.taskStalledMilliseconds / 10;
+      const intervalMilliseconds = taskLimits.taskStalledMilliseconds / 10;
       const ending = deferred();
       let isBroken = true;
       const cause = Object.assign(new Error(data), { code: 'ENOENT', syscall: 'rename', path: data });
@@ -65,7 +65,7 @@ it('shows tasks that fail, never end or fall behind in `cairn status`, while ano
 
       isBroken = false;
       ending.resolve();
-      clock.advance(limits.taskRetryMilliseconds);
+      clock.advance(taskLimits.taskRetryMilliseconds);
       await nextTurn();
       const well = await runCairn(['status', '--tasks'], { server: url });
       expect(well.code).toBe(0);

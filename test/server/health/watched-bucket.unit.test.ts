@@ -1,10 +1,14 @@
 import { beforeEach, expect, it } from 'vitest';
 import { publicMessage } from '../../../src/api/common/error-map.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
 import type { ObjectStore } from '../../../src/lib/object-store/object-store.js';
 import { RefusedCall } from '../../../src/lib/object-store/s3/refusal.js';
-import { bucketInventoryCheck, type WatchedBucket, watchBucket } from '../../../src/server/health/watched-bucket.js';
+import {
+  bucketInventoryCheck,
+  bucketProbeMilliseconds,
+  type WatchedBucket,
+  watchBucket,
+} from '../../../src/server/health/watched-bucket.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
 const denied = new RefusedCall(
@@ -57,7 +61,7 @@ it('reports refused writes until a probe of their size succeeds, and leaves no p
 it('probes an idle bucket only for an operator', async () => {
   rules.deletes = false;
   expect(await codes(true)).toEqual([]);
-  clock.advance(limits.bucketProbeMilliseconds + 1);
+  clock.advance(bucketProbeMilliseconds + 1);
   expect(await codes()).toEqual([]);
   expect(putsCount).toBe(0);
   expect(await codes(true)).toEqual(['bucket_deletes_fail']);

@@ -3,6 +3,7 @@
 import { cp, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { bucketLimits } from '../../../src/base/limits/bucket.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
 import { serverConfig } from '../../../src/server/config/config.js';
 import { parseChunking } from '../../../src/server/config/parse-settings.js';
@@ -16,7 +17,7 @@ import { serve } from '../../support/served.js';
 
 it('is listed by a rebuild, and does not stop garbage collection', () =>
   withDirectory(async (data) => {
-    lowerLimits({ bucketProbeResponseMilliseconds: 0 });
+    lowerLimits(bucketLimits, { bucketProbeResponseMilliseconds: 0 });
     const objects = new Map<string, Uint8Array>();
     const settings = () => ({
       data,

@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
-import { cachedLookup } from '../../../src/server/threads/cached-lookup.js';
+import { cachedLookup, cachedLookupMilliseconds } from '../../../src/server/threads/cached-lookup.js';
 import { HeldClock } from '../../support/accounts.js';
 
 /** Each lookup returns the number of lookups so far. */
@@ -25,7 +24,7 @@ it('does not keep the result of a lookup that overlaps a change', async () => {
 it.each([1000, Number.POSITIVE_INFINITY])('expires a result that is valid for %d ms', async (validFor) => {
   const { clock, lookUp } = counting(validFor);
   await lookUp('a');
-  clock.pass(Math.min(validFor, limits.cachedLookupMilliseconds) - 1);
+  clock.pass(Math.min(validFor, cachedLookupMilliseconds) - 1);
   expect(await lookUp('a')).toBe(1);
   clock.pass(1);
   expect(await lookUp('a')).toBe(2);

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
+import { tierLimits } from '../../../src/base/limits/tier.js';
 import type { UpstreamCaller } from '../../../src/client/services/tier-client.js';
-import { UpstreamCallers } from '../../../src/server/tier/upstream-callers.js';
+import { tierOfflineAccessMilliseconds, UpstreamCallers } from '../../../src/server/tier/upstream-callers.js';
 import { type Contact, UpstreamAway } from '../../../src/tier/upstream.js';
 import { HeldClock } from '../../support/accounts.js';
 
@@ -36,7 +36,7 @@ it('checks credentials once for concurrent and later calls, and again after a mi
   await Promise.all([authenticate(), authenticate()]);
   await authenticate();
   expect(upstream.callsCount).toBe(1);
-  clock.pass(limits.tierCallerRecheckMilliseconds);
+  clock.pass(tierLimits.tierCallerRecheckMilliseconds);
   await authenticate();
   expect(upstream.callsCount).toBe(2);
 });
@@ -45,7 +45,7 @@ it('admits a known caller for a limited time while the upstream is away', async 
   const { clock, callers, authenticate, goAway } = setUp();
   const principal = await authenticate();
   goAway();
-  clock.pass(limits.tierOfflineAccessMilliseconds - 1);
+  clock.pass(tierOfflineAccessMilliseconds - 1);
   expect(await authenticate()).toMatchObject({ name: 'ci' });
   clock.pass(1);
   await expect(authenticate()).rejects.toMatchObject({ code: 'unavailable' });

@@ -5,7 +5,8 @@ import { deferred } from '../../../src/base/async/deferred.js';
 import { sleep } from '../../../src/base/clock.js';
 import type { BlobHash } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { bucketLimits } from '../../../src/base/limits/bucket.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import type { ObjectStore } from '../../../src/lib/object-store/object-store.js';
 import { decompress } from '../../../src/lib/zstd/zstd.js';
@@ -15,6 +16,7 @@ import type { BucketStore } from '../../../src/store/bucket/bucket-store.js';
 import { noUse } from '../../../src/store/bucket/delete/blob-use.js';
 import { sessionKey } from '../../../src/store/bucket/format/commit-log-rows.js';
 import { endOfSession } from '../../../src/store/bucket/log/heartbeat.js';
+import { compressedBlobBytesMin } from '../../../src/store/cas/encoding/compress-blob.js';
 import { convertToChunks, noPause, readBytes, storeChunks } from '../../support/bucket-chunks.js';
 import { type BucketNodes, withTurningNodes } from '../../support/bucket-nodes.js';
 import { blobItem } from '../../support/fill-bucket.js';
@@ -29,7 +31,7 @@ const medium = textBytes(random, 300_000);
 const shrinking = textBytes(random, 1_500_000);
 const large = textBytes(random, 2_500_000);
 /** Compressed through a temporary file. */
-const huge = textBytes(random, limits.bucketCompressedInMemoryBytesMax + 1);
+const huge = textBytes(random, bucketLimits.bucketCompressedInMemoryBytesMax + 1);
 const chunked = textBytes(random, 1_200_000);
 const noise = Buffer.from(random.bytes(100_000));
 
@@ -140,7 +142,7 @@ describe('stored forms', () => {
       await storeAllForms(store);
       for (const bytes of [medium, large, chunked]) {
         const handle = (await store.open(hashOf(bytes)))!;
-        const range = { start: 2 * limits.blockBytes, end: 3 * limits.blockBytes };
+        const range = { start: 2 * storeLimits.blockBytes, end: 3 * storeLimits.blockBytes };
         const want = new Uint8Array(bytes.subarray(range.start, range.end));
         expect(new Uint8Array(await handle.read({ ...range, start: range.start + 1 }))).toEqual(want.subarray(1));
         expect(new Uint8Array(decompress(await handle.readCompressed!(range), want.length))).toEqual(want);
@@ -195,7 +197,7 @@ describe('requests', () => {
       expect(await commitsOf(() => storeChunks(store, Buffer.concat([chunked, noise, noise])))).toBe(2);
       expect(await commitsOf(() => storeChunks(store, random.bytes(300_000)))).toBe(2);
       const { blobs } = await store.encodings.listStored({});
-      expect(blobs.filter(({ size, encoding }) => size >= limits.compressedBlobBytesMin && !encoding)).toEqual([]);
+      expect(blobs.filter(({ size, encoding }) => size >= compressedBlobBytesMin && !encoding)).toEqual([]);
       const many = Array.from({ length: 100 }, (_, i) => textBytes(random, 2000 + 1000 * i));
       await Promise.all(many.map((bytes) => store.write(bytes)));
       const slowly = (bytes: Buffer) => store.encodings.compress(hashOf(bytes), () => sleep(clock, 100));

@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import { deferred } from '../../../src/base/async/deferred.js';
 import { sleep } from '../../../src/base/clock.js';
-import { limits } from '../../../src/base/limits.js';
+import { gcLimits } from '../../../src/base/limits/gc.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import type { ObjectStore } from '../../../src/lib/object-store/object-store.js';
 import { textKey } from '../../../src/meta/keys.js';
@@ -52,7 +52,7 @@ it('drops the keys of deleted blobs in the background, for all nodes and through
       (store) => bucketBackend(deps, { store, metadata: {} } as OpenedBucket).keyRecords,
     );
     const countsAfterScan = async () => {
-      await sleep(clock, 1.5 * limits.staleKeyRecordsPauseMilliseconds);
+      await sleep(clock, 1.5 * gcLimits.staleKeyRecordsPauseMilliseconds);
       return stores.map(({ keyRecords }) => keyRecords.count);
     };
     for (const { cleaner } of keyRecordStores) cleaner.start(trusted);

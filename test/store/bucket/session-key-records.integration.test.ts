@@ -3,10 +3,10 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { sleep } from '../../../src/base/clock.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { refusingKv } from '../../../src/meta/refusing-kv.js';
 import type { BucketStore } from '../../../src/store/bucket/bucket-store.js';
+import { bucketPackObjectsCountMin } from '../../../src/store/bucket/maintenance/pack-queues.js';
 import { BucketNodes, withTurningNodes } from '../../support/bucket-nodes.js';
 import { MemoryObjectStore } from '../../support/memory-object-store.js';
 
@@ -31,9 +31,9 @@ it('have their last written value on every server, even after packing', async ()
   await two.keyRecords.write([keyRecord('a', 'second')]);
   await one.keyRecords.keep([keyRecord('a', 'third'), keyRecord('c', 'c')]);
   await expect.poll(() => events).toEqual([5, 1, 6, 1]);
-  for (let i = 0; i < limits.bucketPackObjectsCountMin; i++) await one.keyRecords.write([keyRecord('often', `${i}`)]);
+  for (let i = 0; i < bucketPackObjectsCountMin; i++) await one.keyRecords.write([keyRecord('often', `${i}`)]);
   await expect.poll(() => [...nodes.objects.keys()].some((name) => /\/p\d/.test(name))).toBe(true);
-  const last = `${limits.bucketPackObjectsCountMin - 1}`;
+  const last = `${bucketPackObjectsCountMin - 1}`;
   for (const store of [one, two, await nodes.start()]) {
     await expect.poll(() => read(store, 'a', 'b', 'c', 'often')).toEqual(['second', 'b', 'c', last]);
     expect(store.keyRecords.count).toBe(4);

@@ -5,7 +5,7 @@ import { basename, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
 import type { BlobHash } from '../../../src/base/digest.js';
-import { limits } from '../../../src/base/limits.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import type { Quota } from '../../../src/base/quota.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
@@ -137,7 +137,7 @@ describe('Compactor', () => {
     withDirectory(async (directory) => {
       const clock = new StoppedClock();
       const store = await openStoreIn(directory, { clock, segmentBytesTarget: 64 * 1024 });
-      const large = seededRandom(8).bytes(limits.packedBlobBytesMax + 1);
+      const large = seededRandom(8).bytes(storeLimits.packedBlobBytesMax + 1);
       const { digest } = await store.write(large);
       const opened = (await store.open(digest.hash))!;
       await Promise.all(all.slice(0, 40).map((bytes) => store.write(bytes)));

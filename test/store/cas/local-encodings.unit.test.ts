@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import type { NamedBlob } from '../../../src/base/blob-store.js';
 import { hashKey } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import { decompress } from '../../../src/lib/zstd/zstd.js';
 import { checkBlobs } from '../../../src/store/cas/fsck/check-blobs.js';
 import { openReadOnlyStore } from '../../../src/store/cas/fsck/read-only-store.js';
@@ -23,7 +23,7 @@ import {
 import { itRandom } from '../../support/it-random.js';
 import { seededRandom } from '../../support/random.js';
 
-const { blockBytes } = limits;
+const { blockBytes } = storeLimits;
 const chunkBytes = 100_000;
 
 /** The second block and most of the third chunk of a large blob are incompressible. */

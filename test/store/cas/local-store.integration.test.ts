@@ -6,13 +6,13 @@ import { describe, expect, it } from 'vitest';
 import type { BlobStore } from '../../../src/base/blob-store.js';
 import { type BlobHash, type Digest, hashHex } from '../../../src/base/digest.js';
 import { errorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { openStoreIn, withDirectory } from '../../support/local-store.js';
 import { seededRandom } from '../../support/random.js';
 
 const small = 4096;
-const large = limits.packedBlobBytesMax + 100_000;
+const large = storeLimits.packedBlobBytesMax + 100_000;
 
 function blobs(count: number, size: number, seed = 1): Uint8Array[] {
   const random = seededRandom(seed * 1_000_003 + size);
@@ -139,18 +139,18 @@ describe('LocalStore', () => {
   it('serves no damaged byte of a large blob, for any range', () =>
     withDirectory(async (directory) => {
       const store = await openStoreIn(directory);
-      const bytes = blobs(1, 5 * limits.blockBytes + 1)[0]!;
+      const bytes = blobs(1, 5 * storeLimits.blockBytes + 1)[0]!;
       const { digest } = await store.write(bytes);
       const handle = (await store.open(digest.hash))!;
       const damaged = bytes.slice();
-      damaged[2 * limits.blockBytes + 7]! ^= 1;
+      damaged[2 * storeLimits.blockBytes + 7]! ^= 1;
       await writeFile(handle.localPath!, damaged);
       const read = (start: number, end: number) => codeOf(handle.read({ start, end }));
-      expect(await read(0, 2 * limits.blockBytes)).toBe('ok');
-      expect(await read(3 * limits.blockBytes, bytes.length)).toBe('ok');
+      expect(await read(0, 2 * storeLimits.blockBytes)).toBe('ok');
+      expect(await read(3 * storeLimits.blockBytes, bytes.length)).toBe('ok');
       expect(await read(0, bytes.length)).toBe('corrupt');
-      expect(await read(3 * limits.blockBytes - 1, 3 * limits.blockBytes)).toBe('corrupt');
-      expect(await read(2 * limits.blockBytes, 2 * limits.blockBytes + 1)).toBe('corrupt');
+      expect(await read(3 * storeLimits.blockBytes - 1, 3 * storeLimits.blockBytes)).toBe('corrupt');
+      expect(await read(2 * storeLimits.blockBytes, 2 * storeLimits.blockBytes + 1)).toBe('corrupt');
       await truncate(handle.localPath!, 10);
       expect(await codeOf(store.open(digest.hash))).toBe('corrupt');
       expect(await store.delete([digest.hash])).toEqual([true]);

@@ -5,14 +5,14 @@ import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { BlobHash } from '../../../src/base/digest.js';
-import { limits } from '../../../src/base/limits.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
 import { openStoreIn, withDirectory } from '../../support/local-store.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { seededRandom } from '../../support/random.js';
 
 const random = seededRandom(11);
-const [small, large] = [1000, limits.packedBlobBytesMax + 1];
+const [small, large] = [1000, storeLimits.packedBlobBytesMax + 1];
 
 async function writeAll(store: LocalStore, count: number, collectable?: true): Promise<BlobHash[]> {
   const blobs = Array.from({ length: count }, (_, index) => random.bytes(index % 5 === 0 ? large : small));

@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import { type BlobHash, hashesEqual, hashHex } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
 import type { LocalStoreOptions } from '../../../src/store/cas/open-local-store.js';
@@ -13,7 +13,7 @@ import { openStoreIn } from '../../support/local-store.js';
 import { lowerLimits } from '../../support/lower-limits.js';
 import { seededRandom } from '../../support/random.js';
 
-const large = limits.packedBlobBytesMax + 1;
+const large = storeLimits.packedBlobBytesMax + 1;
 
 function open(disk: Disk, options: Partial<LocalStoreOptions> = {}): Promise<LocalStore> {
   return openStoreIn('/data', { fs: disk.fs, index: disk.index.home(), ...options });
@@ -127,7 +127,7 @@ describe('a store after an unclean shutdown', () => {
     const first = await open(disk, { durability: 'memory' });
     const { digest } = await first.write(random.bytes(large));
     const path = disk.fs.paths().find((file) => file.startsWith('/data/large'))!;
-    lowerLimits({ indexLagRowsMax: 6500 });
+    lowerLimits(storeLimits, { indexLagRowsMax: 6500 });
     for (let i = 0; i < 17; i++) {
       const bytes = Array.from({ length: 400 }, () => random.bytes(16));
       await first.writeMany(bytes.map((piece) => ({ digest: digestBlob(piece), bytes: piece })));

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { Digest } from '../../../src/base/digest.js';
-import { limits } from '../../../src/base/limits.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { damagedRanges } from '../../../src/store/cas/verify-blob.js';
 import { damage } from '../../fault/damage.js';
@@ -8,9 +8,9 @@ import { emptyDisk } from '../../fault/machine.js';
 import { openStoreIn } from '../../support/local-store.js';
 import { seededRandom } from '../../support/random.js';
 
-const { blockBytes } = limits;
+const { blockBytes } = storeLimits;
 const small = seededRandom(1).bytes(5000);
-const large = seededRandom(2).bytes(limits.readBytesMax + 2.5 * blockBytes);
+const large = seededRandom(2).bytes(storeLimits.readBytesMax + 2.5 * blockBytes);
 
 const open = (disk = emptyDisk(1)) => openStoreIn('/data', { fs: disk.fs, index: disk.index.home() });
 

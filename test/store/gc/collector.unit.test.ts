@@ -4,8 +4,13 @@ import { expect, it } from 'vitest';
 import type { Clock } from '../../../src/base/clock.js';
 import { hashHex } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
-import type { Collected } from '../../../src/store/gc/collector.js';
+import { gcLimits } from '../../../src/base/limits/gc.js';
+import {
+  backgroundPauseMillisecondsMax,
+  backgroundShortPauseMillisecondsMax,
+  backgroundSliceMilliseconds,
+} from '../../../src/base/tasks/task.js';
+import { type Collected, firstFullGcMilliseconds, gcDelayMilliseconds } from '../../../src/store/gc/collector.js';
 import { bytesOf, streamOf } from '../../support/file-service.js';
 import { itRandom } from '../../support/it-random.js';
 import { ManualClock } from '../../support/manual-clock.js';
@@ -25,7 +30,7 @@ it('soon frees the blobs that only a deleted file referenced', async () => {
   const both = await plain.usage();
   await files.delete(fileId);
   expect(await plain.usage()).toEqual(both);
-  clock.advance(limits.gcDelayMilliseconds);
+  clock.advance(gcDelayMilliseconds);
   await expect.poll(() => plain.usage()).toEqual(left);
   // The pauses of a background run also use this clock.
   const pausing = () => clock.advance(0) ?? collected;
@@ -44,7 +49,7 @@ it('marks in the background on a server that runs no full scans', async () => {
     }),
   });
   collector.start();
-  clock.advance(limits.firstFullGcMilliseconds);
+  clock.advance(firstFullGcMilliseconds);
   await collector.close();
   expect(asked).toEqual([0]);
 });
@@ -60,7 +65,7 @@ it('interrupts a full scan to free a file that was just deleted', async () => {
       async findUnreachable(blobs, ...rest) {
         if (asked.push(blobs.length) === 1) {
           await files.delete(fileId);
-          clock.advance(limits.gcDelayMilliseconds);
+          clock.advance(gcDelayMilliseconds);
         }
         return reachability.findUnreachable(blobs, ...rest);
       },
@@ -69,12 +74,12 @@ it('interrupts a full scan to free a file that was just deleted', async () => {
   const file = await files.upload('goes', first);
   fileId = file.fileId;
   const reachability = (await plain.usage()).blobs;
-  const parts = Array.from({ length: limits.gcBatchCountMax + 100 }, (_, i) => Buffer.from(`a part ${i}`));
+  const parts = Array.from({ length: gcLimits.gcBatchCountMax + 100 }, (_, i) => Buffer.from(`a part ${i}`));
   for (const collectable of parts) await plain.write(collectable, { collectable: true });
   const collected = await collector.collectAll();
   // Each batch is checked again just before it is deleted.
   const steps = asked.filter((_, index) => index % 2 === 0);
-  expect(steps).toEqual([limits.gcBatchCountMax, expect.any(Number), expect.any(Number)]);
+  expect(steps).toEqual([gcLimits.gcBatchCountMax, expect.any(Number), expect.any(Number)]);
   expect(steps[1]).toBeLessThanOrEqual(reachability);
   expect(collected.blobs).toBe(parts.length + reachability);
   expect(await plain.usage()).toEqual({ blobs: 0, bytes: 0 });
@@ -82,7 +87,7 @@ it('interrupts a full scan to free a file that was just deleted', async () => {
 
 it('frees all of a file that is deleted just as the full scan reaches its manifest', async () => {
   const clock = new ManualClock();
-  const { gcBatchCountMax: step } = limits;
+  const { gcBatchCountMax: step } = gcLimits;
   let left = 3;
   let fileId = '';
   const { plain, files, collector } = await openRetained({
@@ -106,7 +111,7 @@ it('frees all of a file that is deleted just as the full scan reaches its manife
   }
   await collector.collectAll();
   expect((await plain.usage()).blobs).toBeGreaterThan(0);
-  const pausing = () => clock.advance(limits.gcDelayMilliseconds) ?? plain.usage();
+  const pausing = () => clock.advance(gcDelayMilliseconds) ?? plain.usage();
   await expect.poll(pausing).toEqual({ blobs: 0, bytes: 0 });
 });
 
@@ -119,13 +124,13 @@ function busyClock(milliseconds: number) {
     now: () => time,
     monotonic: () => (time += milliseconds),
     after(pause, callback) {
-      if (pause === limits.firstFullGcMilliseconds) {
+      if (pause === firstFullGcMilliseconds) {
         beginLook = () => {
           time += pause;
           callback();
         };
       }
-      if (pause > limits.backgroundPauseMillisecondsMax) return () => {};
+      if (pause > backgroundPauseMillisecondsMax) return () => {};
       rests.push(pause);
       setImmediate(callback);
       return () => {};
@@ -136,7 +141,7 @@ function busyClock(milliseconds: number) {
 
 it('shortens its background pauses after a delete', async () => {
   let looksCount = 0;
-  const { clock, rests, beginLook } = busyClock(limits.backgroundPauseMillisecondsMax);
+  const { clock, rests, beginLook } = busyClock(backgroundPauseMillisecondsMax);
   const { plain, collector } = await openRetained({
     clock,
     adaptReachability: (reachability) => ({
@@ -148,24 +153,21 @@ it('shortens its background pauses after a delete', async () => {
       },
     }),
   });
-  for (let i = 0; i < 2 * limits.gcBatchCountMax; i++) {
+  for (let i = 0; i < 2 * gcLimits.gcBatchCountMax; i++) {
     await plain.write(Buffer.from(`a part ${i}`), { collectable: true });
   }
   collector.start();
   beginLook();
   await expect.poll(() => plain.usage()).toEqual({ blobs: 0, bytes: 0 });
   // The last scan finds nothing, and may already have begun.
-  expect(rests.slice(0, 2)).toEqual([
-    limits.backgroundPauseMillisecondsMax,
-    limits.backgroundShortPauseMillisecondsMax,
-  ]);
+  expect(rests.slice(0, 2)).toEqual([backgroundPauseMillisecondsMax, backgroundShortPauseMillisecondsMax]);
   await collector.close();
 });
 
 it('does not pause while a caller waits for a collection', async () => {
-  const { clock, rests, beginLook } = busyClock(limits.backgroundSliceMilliseconds);
+  const { clock, rests, beginLook } = busyClock(backgroundSliceMilliseconds);
   const { plain, collector } = await openRetained({ clock });
-  const count = 3 * limits.gcBatchCountMax;
+  const count = 3 * gcLimits.gcBatchCountMax;
   for (let i = 0; i < count; i++) await plain.write(Buffer.from(`a part ${i}`), { collectable: true });
   collector.start();
   beginLook();
@@ -191,10 +193,10 @@ it('retries soon when another server does not respond', async () => {
   });
   const { fileId } = await files.upload('goes', first);
   await files.delete(fileId);
-  clock.advance(limits.gcDelayMilliseconds);
+  clock.advance(gcDelayMilliseconds);
   await expect.poll(() => failures.length).toBe(1);
   expect((await plain.usage()).blobs).toBeGreaterThan(0);
-  clock.advance(limits.gcRetryMilliseconds);
+  clock.advance(gcLimits.gcRetryMilliseconds);
   await expect.poll(() => plain.usage()).toEqual({ blobs: 0, bytes: 0 });
 });
 

@@ -4,8 +4,9 @@ import { expect, it } from 'vitest';
 import { publicMessage } from '../../../src/api/common/error-map.js';
 import { type BlobHash, hashHex } from '../../../src/base/digest.js';
 import { errorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { gcLimits } from '../../../src/base/limits/gc.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import { earlyEvictionReportedSeconds } from '../../../src/store/gc/evictor.js';
 import { streamOf } from '../../support/file-service.js';
 import { itRandom } from '../../support/it-random.js';
 import { seededRandom } from '../../support/random.js';
@@ -63,7 +64,7 @@ it('honours every lease, and rejects writes when it is full', () =>
     pass(keepSeconds - 1);
     await expect(write()).rejects.toMatchObject({ code: 'no_space' });
     expect((await store.stat(hashes)).every((stat) => stat !== undefined)).toBe(true);
-    pass(keepSeconds + limits.evictionPauseSeconds);
+    pass(keepSeconds + gcLimits.evictionPauseSeconds);
     await write();
     expect((await store.stat(hashes)).filter((stat) => stat === undefined).length).toBeGreaterThan(0);
   }));
@@ -312,7 +313,7 @@ it('reports for a limited time that it has evicted recently used blobs', () =>
     await cache.settle();
     expect(evictor.counts).toMatchObject({ recentBlobs: 14 - (await present(cache, read)).length, leasedBlobs: 0 });
     expect(evictor.earlyEviction).toBe('recent');
-    pass(limits.earlyEvictionReportedSeconds);
+    pass(earlyEvictionReportedSeconds);
     expect(evictor.earlyEviction).toBeUndefined();
   }));
 

@@ -3,6 +3,7 @@
 import { expect, it } from 'vitest';
 import { deferred } from '../../../src/base/async/deferred.js';
 import { type BlobHash, type Digest, hashHex, toDigest, toHash } from '../../../src/base/digest.js';
+import { gcLimits } from '../../../src/base/limits/gc.js';
 import type { EvictableStore } from '../../../src/store/gc/eviction-scan.js';
 import { Evictor } from '../../../src/store/gc/evictor.js';
 import { Leases, shareLeases } from '../../../src/store/gc/leases.js';
@@ -115,7 +116,7 @@ it.for([
   { name: 'keeps small blobs one and a half times as long as large ones', keepSeconds: 60, ratio: 1.5 },
   { name: 'evicts no large blob that is leased before a small one that is not', keepSeconds: 950, ratio: 1 },
 ])('$name', async ({ keepSeconds, ratio }) => {
-  lowerLimits({ evictionLargeBlobBytes: blobBytes });
+  lowerLimits(gcLimits, { evictionLargeBlobBytes: blobBytes });
   const cache = new ModelCache(keepSeconds);
   for (let count = 0; count < 2000; count++) {
     cache.size = blobBytes + (count % 2);
@@ -135,7 +136,7 @@ it('keeps a blob that is used after its survey', async () => {
 });
 
 it('lists a few blobs for each one that it evicts from a store of many runs, and evicts only old ones', async () => {
-  lowerLimits({ evictionRunBlobsCount: 200, evictionBatchCountMax: 10 });
+  lowerLimits(gcLimits, { evictionRunBlobsCount: 200, evictionBatchCountMax: 10 });
   const cache = new ModelCache();
   const written = await cache.write(3000);
   expect(cache.listedCount).toBeLessThan(10 * cache.evictor.counts.blobs);
@@ -144,7 +145,7 @@ it('lists a few blobs for each one that it evicts from a store of many runs, and
 });
 
 it('finds the only evictable blob in a store of many runs, and then names the obstacle', async () => {
-  lowerLimits({ evictionRunBlobsCount: 50 });
+  lowerLimits(gcLimits, { evictionRunBlobsCount: 50 });
   const cache = new ModelCache();
   const [released] = await cache.write(990, cache.named);
   cache.named.delete(released!);

@@ -5,13 +5,17 @@ import { expect, it } from 'vitest';
 import { deferred } from '../../../src/base/async/deferred.js';
 import { hashKey } from '../../../src/base/digest.js';
 import { CairnError, errorCode } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
 import { replaceFile } from '../../../src/lib/log/replace-file.js';
 import { currentRevision } from '../../../src/meta/current-revision.js';
 import { prefixRange, textKey } from '../../../src/meta/keys.js';
 import type { KvStore, Txn } from '../../../src/meta/kv.js';
 import { MarksFile, type MarksFileDeps } from '../../../src/store/gc/marks-file.js';
-import { MarksSaver } from '../../../src/store/gc/marks-saver.js';
+import {
+  MarksSaver,
+  marksCheckMilliseconds,
+  marksStampMilliseconds,
+  savedMarksCountMin,
+} from '../../../src/store/gc/marks-saver.js';
 import { Reachability } from '../../../src/store/gc/reachability.js';
 import { emptyDisk } from '../../fault/machine.js';
 import { itRandom } from '../../support/it-random.js';
@@ -209,7 +213,7 @@ it('keeps two stamps, and writes none if nothing has changed', async () => {
 /** Adds enough marks to be worth saving, and starts their upkeep. */
 async function startSaver(server: Server) {
   for (let row = 0; row < 10; row++) {
-    const value = server.random.bytes((32 * limits.savedMarksCountMin) / 10);
+    const value = server.random.bytes((32 * savedMarksCountMin) / 10);
     await server.kv.txn({ success: [{ kind: 'put', key: textKey(`r/z/${row}`), value }] });
   }
   const { reachability, clock } = server;
@@ -230,7 +234,7 @@ it('drops stale marks and saves the rest in the background, and saves again at s
   await server.remove('r/a/1');
   const { saver } = await startSaver(server);
   const { reachability } = server;
-  server.clock.advance(limits.marksCheckMilliseconds);
+  server.clock.advance(marksCheckMilliseconds);
   while ((await server.rows('retain/marks/')).length < 2 || server.clock.waiting === 0) await nextTurn();
   expect(await server.start().check()).toEqual([]);
   await server.put('r/c/1', 5);
@@ -245,7 +249,7 @@ it('shuts down although the metadata does not respond', async () => {
   const { saver, failures } = await startSaver(server);
   server.kv.txn = () => deferred<never>().promise;
   const closing = saver.close();
-  server.clock.advance(limits.marksStampMilliseconds);
+  server.clock.advance(marksStampMilliseconds);
   await closing;
   expect(failures).toEqual(['canceled']);
 });

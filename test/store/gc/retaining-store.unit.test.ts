@@ -4,10 +4,11 @@ import { expect, it } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { type BlobHash, formatHash, hashesEqual, hashKey } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { metadataLimits } from '../../../src/base/limits/metadata.js';
 import { buildTree } from '../../../src/format/tree/build-tree.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { DeletionEpoch } from '../../../src/store/gc/deletion-epoch.js';
+import { deletionTriesCountMax } from '../../../src/store/gc/explicit-deletes.js';
 import { RetainingStore } from '../../../src/store/gc/retaining-store.js';
 import type { Root } from '../../../src/store/gc/root.js';
 import type { SharedBlobs } from '../../../src/store/gc/shared-blobs.js';
@@ -218,7 +219,7 @@ it('refreshes its marks before the metadata history is compacted', async () => {
   };
   for (let round = 1; round <= 3; round++) {
     await kv.txn({ success: [{ kind: 'put', key: Buffer.from('other'), value: Buffer.from('') }] });
-    clock.advance(limits.kvHistoryMilliseconds / 2);
+    clock.advance(metadataLimits.kvHistoryMilliseconds / 2);
     await expect.poll(() => watched).toBe(round);
     await expect.poll(() => clock.waiting).toBe(1);
   }
@@ -377,7 +378,7 @@ it('retries the delete of a blob that is written again, up to a limit', async ()
     shared,
   });
   expect(await store.delete([digest.hash])).toEqual([true]);
-  abortedCount = limits.deletionTriesCountMax;
+  abortedCount = deletionTriesCountMax;
   await expect(store.delete([digest.hash])).rejects.toMatchObject({ code: 'conflict' });
 });
 

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { toHash } from '../../../src/base/digest.js';
+import { gcLimits } from '../../../src/base/limits/gc.js';
 import { Leases, shareLeases } from '../../../src/store/gc/leases.js';
 import {
   boundedCopy,
@@ -12,7 +13,7 @@ import { lowerLimits } from '../../support/lower-limits.js';
 import { seededRandom } from '../../support/random.js';
 
 it('hands over every active lease in a copy that lists only some blobs', () => {
-  lowerLimits({ handedOverBlobsCountMax: 10 });
+  lowerLimits(gcLimits, { handedOverBlobsCountMax: 10 });
   const random = seededRandom(1);
   const hashes = Array.from({ length: 100 }, () => toHash(random.bytes(32)));
   const [leaving, staying] = [new Leases(shareLeases(60)), new Leases(shareLeases(60))];

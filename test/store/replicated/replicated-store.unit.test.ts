@@ -3,8 +3,10 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import type { BlobHandle, BlobStore, NamedBlob } from '../../../src/base/blob-store.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { limits } from '../../../src/base/limits.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import { nodeBackoffMilliseconds } from '../../../src/store/replicated/peers/node-stores.js';
+import { replicaTimeoutMilliseconds } from '../../../src/store/replicated/quorum/await-quorum.js';
 import { codeOf } from '../../conformance/blob-store-kit.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { MemoryCluster, roundPlacement } from '../../support/memory-cluster.js';
@@ -258,12 +260,12 @@ describe('a lookup', () => {
     cluster.hanging.add('c');
     const first = store.open(hash);
     await expect.poll(() => clock.waiting).toBe(1);
-    clock.advance(limits.replicaTimeoutMilliseconds.least);
+    clock.advance(replicaTimeoutMilliseconds.least);
     expect(await first).toBeUndefined();
     expect(await store.open(hash)).toBeUndefined();
     expect(await store.stat([hash])).toEqual([undefined]);
     cluster.down.add('c');
-    clock.advance(limits.nodeBackoffMilliseconds.most);
+    clock.advance(nodeBackoffMilliseconds.most);
     expect(await store.open(hash)).toBeUndefined();
     expect(await store.delete([hash])).toEqual([false]);
   });
@@ -391,7 +393,7 @@ it('settled waits only for writes of the given blobs', async () => {
   const stalled = new Promise<void>((resolve) => {
     resume = resolve;
   });
-  const large = new Uint8Array(limits.packedBlobBytesMax + 1);
+  const large = new Uint8Array(storeLimits.packedBlobBytesMax + 1);
   async function* upload() {
     yield large.subarray(0, 5);
     await stalled;

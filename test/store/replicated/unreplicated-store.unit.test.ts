@@ -2,13 +2,13 @@
 
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { BlobStore } from '../../../src/base/blob-store.js';
-import { limits } from '../../../src/base/limits.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { UnreplicatedStore } from '../../../src/store/replicated/unreplicated-store.js';
 import { MemoryCluster, roundPlacement } from '../../support/memory-cluster.js';
 
 const names = ['a', 'b', 'c'];
-const bytes = Buffer.alloc(limits.packedBlobBytesMax + 1, 'a long upload');
+const bytes = Buffer.alloc(storeLimits.packedBlobBytesMax + 1, 'a long upload');
 const { hash } = digestBlob(bytes);
 
 let cluster: MemoryCluster;

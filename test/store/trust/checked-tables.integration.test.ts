@@ -2,10 +2,14 @@ import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it, vi } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
 import { connect } from '../../../src/client/client.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
-import { CheckedTables, findDamagedTable } from '../../../src/store/trust/checked-tables.js';
+import {
+  CheckedTables,
+  findDamagedTable,
+  tableCheckMilliseconds,
+  tableRecheckMilliseconds,
+} from '../../../src/store/trust/checked-tables.js';
 import { runCairn } from '../../support/cairn-process.js';
 import { serveDirectory } from '../../support/full-store.js';
 import { ManualClock } from '../../support/manual-clock.js';
@@ -43,18 +47,18 @@ it('detects a damaged table once a day, and tolerates one that is being written'
   await damage(path);
   await tables.refuseDamaged(rest);
 
-  clock.advance(limits.tableCheckMilliseconds);
+  clock.advance(tableCheckMilliseconds);
   const written = tables.refuseDamaged(rest);
   await expect.poll(() => clock.waiting).toBe(1);
   await writeFile(path, sound);
-  clock.advance(limits.tableRecheckMilliseconds);
+  clock.advance(tableRecheckMilliseconds);
   await written;
 
   await damage(path);
-  clock.advance(limits.tableCheckMilliseconds);
+  clock.advance(tableCheckMilliseconds);
   const refused = expect(tables.refuseDamaged(rest)).rejects.toMatchObject({ code: 'corrupt' });
   await expect.poll(() => clock.waiting).toBe(1);
-  clock.advance(limits.tableRecheckMilliseconds);
+  clock.advance(tableRecheckMilliseconds);
   await refused;
 });
 

@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest';
-import { limits } from '../../../src/base/limits.js';
-import { knownMetadataObject } from '../../../src/store/trust/known-metadata.js';
+import { bucketRevisionMarkerMilliseconds, knownMetadataObject } from '../../../src/store/trust/known-metadata.js';
 import { MemoryObjectStore } from '../../support/memory-object-store.js';
 
 it('stores the latest revision in a single object, and skips unnecessary writes', async () => {
@@ -12,7 +11,7 @@ it('stores the latest revision in a single object, and skips unnecessary writes'
   await place.write({ id: 'cairn-1', revision: 7 });
   await place.advance({ id: 'cairn-1', revision: 8 });
   expect(await open().read()).toEqual({ id: 'cairn-1', revision: 7 });
-  now += limits.bucketRevisionMarkerMilliseconds;
+  now += bucketRevisionMarkerMilliseconds;
   await place.advance({ id: 'cairn-1', revision: 9 });
   expect(await open().read()).toEqual({ id: 'cairn-1', revision: 9 });
   // One server distrusts the metadata, and another one trusts it again.

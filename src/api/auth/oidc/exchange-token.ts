@@ -3,12 +3,14 @@
 
 import type { Clock } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
 import { tokenId } from '../../audit/token-id.js';
 import type { LongLivedToken } from '../account-store.js';
 import type { Accounts } from '../accounts.js';
 import { type TokenRequest, tokenRights } from '../mint-token.js';
 import type { Principal } from '../principal.js';
+
+/** A token created with an OIDC token must also fit into `credentialCharactersMax` as a Basic password. */
+const exchangedTokenCharactersMax = 6000;
 
 /** Like `mintToken`, for an OIDC caller. An exchanged token cannot create one that outlasts it. */
 export async function exchangeToken(
@@ -37,7 +39,7 @@ export async function exchangeToken(
     data: grants,
     origin,
   });
-  if (text.length > limits.exchangedTokenCharactersMax) {
+  if (text.length > exchangedTokenCharactersMax) {
     throw new CairnError('too_large', 'the token would be too long: limit it to some namespaces');
   }
   return {

@@ -3,14 +3,16 @@
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import type { JSONWebKeySet } from 'jose';
-import { limits } from '../../../base/limits.js';
+import { accessLimits } from '../../../base/limits/access.js';
 import type { Network } from '../../../base/node/network.js';
 import { openRoute } from '../../../base/node/route.js';
 import { isTrustedUrl } from './issuer-settings.js';
 
+const issuerFetchMillisecondsMax = 5000;
+
 /** Without `keysUrl`, reads it from the issuer's discovery document. */
 export async function fetchKeys(url: string, keysUrl: string | undefined, network: Network): Promise<JSONWebKeySet> {
-  const signal = AbortSignal.timeout(limits.issuerFetchMillisecondsMax);
+  const signal = AbortSignal.timeout(issuerFetchMillisecondsMax);
   const discover = async () => {
     const discovery = new URL(`${url.replace(/\/$/, '')}/.well-known/openid-configuration`);
     const { issuer, jwks_uri: found } = (await fetchJson(discovery, network, signal)) as Record<string, unknown>;
@@ -27,7 +29,7 @@ async function fetchJson(url: URL, network: Network, signal: AbortSignal): Promi
     method: 'GET',
     path: url.pathname + url.search,
     headers: { host: url.host, accept: 'application/json', 'user-agent': 'cairn' },
-    timeout: limits.issuerFetchMillisecondsMax,
+    timeout: issuerFetchMillisecondsMax,
   });
   const abort = () => request.destroy(signal.reason);
   signal.addEventListener('abort', abort);
@@ -40,7 +42,7 @@ async function fetchJson(url: URL, network: Network, signal: AbortSignal): Promi
     let bytes = 0;
     for await (const piece of response as AsyncIterable<Uint8Array>) {
       bytes += piece.length;
-      if (bytes > limits.issuerResponseBytesMax) throw new Error(`the response of ${url} is too long`);
+      if (bytes > accessLimits.issuerResponseBytesMax) throw new Error(`the response of ${url} is too long`);
       pieces.push(piece);
     }
     return JSON.parse(Buffer.concat(pieces).toString());

@@ -14,11 +14,17 @@ import {
 } from 'jose';
 import type { Clock } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
 import type { Logger } from '../../../base/logger.js';
 import type { Network } from '../../../base/node/network.js';
 import { fetchKeys } from './fetch-keys.js';
 import type { IssuerSettings } from './issuer-settings.js';
+
+/** The age at which an issuer's keys are fetched again, in the background. */
+export const issuerKeysRefreshMilliseconds = 10 * 60_000;
+/** How long an issuer's keys are used while it is away. */
+const issuerKeysMillisecondsMax = 24 * 3600_000;
+/** The time between two fetches from one issuer, which tokens with unknown keys cause. */
+export const issuerFetchPauseMilliseconds = 5000;
 
 export interface IssuerKeysDeps extends Pick<IssuerSettings, 'url' | 'jwks'> {
   readonly network: Network;
@@ -46,9 +52,9 @@ export class IssuerKeys {
     }
     const age = clock.now() - this.#fetchedAt;
     const tried = this.#keys;
-    if (age > limits.issuerKeysRefreshMilliseconds) void this.#refresh();
+    if (age > issuerKeysRefreshMilliseconds) void this.#refresh();
     try {
-      if (age <= limits.issuerKeysMillisecondsMax) return await verifyWith(tried!, token, options);
+      if (age <= issuerKeysMillisecondsMax) return await verifyWith(tried!, token, options);
     } catch (error) {
       if (!mayHaveNewKey(token, error)) throw error;
     }
@@ -76,7 +82,7 @@ export class IssuerKeys {
 
   /** Never rejects. */
   #refresh(): Promise<void> | undefined {
-    if (this.deps.clock.now() - this.#triedAt >= limits.issuerFetchPauseMilliseconds) this.#fetch();
+    if (this.deps.clock.now() - this.#triedAt >= issuerFetchPauseMilliseconds) this.#fetch();
     return this.#fetching;
   }
 
@@ -95,7 +101,7 @@ export class IssuerKeys {
       })
       .finally(() => {
         this.#fetching = undefined;
-        if (!this.#isClosed) this.#cancelTimer = clock.after(limits.issuerKeysRefreshMilliseconds, () => this.#fetch());
+        if (!this.#isClosed) this.#cancelTimer = clock.after(issuerKeysRefreshMilliseconds, () => this.#fetch());
       });
   }
 }

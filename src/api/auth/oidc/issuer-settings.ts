@@ -3,7 +3,7 @@
 // slashes. The rule's grants can use both. Rules have no negation, so fewer claims never give more grants.
 
 import type { JSONWebKeySet } from 'jose';
-import { limits } from '../../../base/limits.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
 import { isLoopback } from '../../../base/loopback.js';
 import { isNamespace } from '../../../base/namespace.js';
 import { type Grant, mergeGrants } from '../grants.js';
@@ -64,7 +64,7 @@ function matchRule(rule: IssuerRule, claims: Claims): Segments[] {
     const distinct = [...new Map(matches.map((each) => [each.join(), each])).values()];
     combinations = combinations
       .flatMap((before) => distinct.map((each) => [...before, ...each]))
-      .slice(0, limits.grantsCountMax);
+      .slice(0, protocolLimits.grantsCountMax);
   }
   return combinations;
 }

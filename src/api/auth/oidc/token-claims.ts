@@ -1,7 +1,10 @@
 // Reads the claims of a verified OIDC token: those that rules match, and those that identify its CI run.
 
-import { limits } from '../../../base/limits.js';
+import { accessLimits } from '../../../base/limits/access.js';
 import { type Claims, type IssuerRule, matchValue } from './issuer-settings.js';
+
+/** The JSON of the claims that a token carries over from an OIDC token. */
+const carriedClaimsBytesMax = 1024;
 
 /** Claims that a stricter rule is likely to add. All claims would make each request of a build 2 KB longer. */
 const commonClaims = [
@@ -53,7 +56,7 @@ export function namedClaims(rules: readonly IssuerRule[], payload: object): Clai
 /** The claims by which later rules judge a job. If they are too long, only the values that match now, or else none. */
 export function carriedClaims(rules: readonly IssuerRule[], payload: object): Claims {
   const fitting = (claims: Claims) =>
-    Buffer.byteLength(JSON.stringify(claims)) <= limits.carriedClaimsBytesMax ? claims : undefined;
+    Buffer.byteLength(JSON.stringify(claims)) <= carriedClaimsBytesMax ? claims : undefined;
   const all = (name: string) => valuesOf(payload, name);
   const matching = (name: string) =>
     all(name).filter((value) =>
@@ -66,7 +69,7 @@ export function carriedClaims(rules: readonly IssuerRule[], payload: object): Cl
 export function runOf(payload: object): string | undefined {
   const names = runClaims.find(([first]) => valuesOf(payload, first!).length > 0);
   const values = names?.flatMap((name) => valuesOf(payload, name));
-  return values?.join('/').slice(0, limits.writerTextCharactersMax);
+  return values?.join('/').slice(0, accessLimits.writerTextCharactersMax);
 }
 
 /** For the audit log. */

@@ -5,7 +5,8 @@ import { allDone } from '../../../base/async/all-done.js';
 import { Semaphore } from '../../../base/async/semaphore.js';
 import { type BlobHash, parseHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { gatewayLimits } from '../../../base/limits/gateway.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
 import { rowCost } from '../../../base/namespace.js';
 import { forCaller } from '../../auth/object-access.js';
 import { authorizeName, type Principal } from '../../auth/principal.js';
@@ -13,6 +14,9 @@ import type { Exchange } from '../../http/exchange.js';
 import { type HttpResponse, Refusal } from '../../http/response.js';
 import type { GatewayDeps } from '../gateway-deps.js';
 import { lfsResponse, readLfsJson } from './lfs-json.js';
+
+/** Objects per git-lfs batch request. */
+export const lfsObjectsCountMax = 1000;
 
 const Batch = Type.Object({
   operation: Type.Union([Type.Literal('upload'), Type.Literal('download')]),
@@ -31,8 +35,8 @@ interface ObjectError {
 export async function serveBatch(deps: GatewayDeps, exchange: Exchange, repository: string): Promise<HttpResponse> {
   const { operation, transfers, objects, hash_algo: algorithm = 'sha256' } = await readLfsJson(exchange, Batch);
   if (operation === 'upload') authorizeName(exchange.principal, 'write', repository);
-  if (objects.length > limits.lfsObjectsCountMax) {
-    throw new CairnError('too_large', `a batch must have at most ${limits.lfsObjectsCountMax} objects`);
+  if (objects.length > lfsObjectsCountMax) {
+    throw new CairnError('too_large', `a batch must have at most ${lfsObjectsCountMax} objects`);
   }
   if (transfers?.length && !transfers.includes('basic')) throw unprocessable('transfers must include basic');
   const errors = objects.map((object) => errorOf(object, algorithm));
@@ -68,8 +72,8 @@ function unprocessable(message: string): Refusal {
 function errorOf({ oid, size }: Batch['objects'][number], algorithm: string): ObjectError | undefined {
   if (algorithm !== 'sha256') return { code: 409, message: 'hash_algo must be sha256' };
   if (!/^[0-9a-f]{64}$/.test(oid)) return { code: 422, message: 'oid must be 64 lower-case hex digits' };
-  if (Number.isInteger(size) && size >= 0 && size <= limits.blobBytesMax) return undefined;
-  return { code: 422, message: `size must be an integer from 0 to ${limits.blobBytesMax}` };
+  if (Number.isInteger(size) && size >= 0 && size <= protocolLimits.blobBytesMax) return undefined;
+  return { code: 422, message: `size must be an integer from 0 to ${protocolLimits.blobBytesMax}` };
 }
 
 /**
@@ -89,7 +93,7 @@ async function sizesOf(
     oids,
     operation === 'upload' ? { intent: 'keep' } : { intent: 'hold', protection: 'reader' },
   );
-  const lookups = new Semaphore(limits.lfsLookupsCountMax);
+  const lookups = new Semaphore(gatewayLimits.lfsLookupsCountMax);
   const sizeOf = async (oid: BlobHash, size: number | undefined) => {
     // A blob that another client stored may be evicted. Only an upload, which needs write permission, records the root.
     if (operation === 'upload') return size !== undefined && (await lfsObjects.has(repository, oid)) ? size : undefined;

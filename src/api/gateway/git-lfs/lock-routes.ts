@@ -11,7 +11,6 @@
 import { Type } from '@sinclair/typebox';
 import { formatTime } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
 import type { LfsLock, LfsLockPage, LfsLocks } from '../../../names/cache-key/lfs-locks.js';
 import { authorizeName } from '../../auth/principal.js';
 import type { Exchange } from '../../http/exchange.js';
@@ -19,7 +18,12 @@ import type { HttpResponse } from '../../http/response.js';
 import type { Route } from '../../http/router.js';
 import { lfsResponse, readLfsJson } from './lfs-json.js';
 
-const Create = Type.Object({ path: Type.String({ minLength: 1, maxLength: limits.lfsLockPathCharactersMax }) });
+/** Locks per page of a git-lfs listing. */
+export const lfsLocksPageCountMax = 1000;
+/** Longest path of a git-lfs lock. */
+export const lfsLockPathCharactersMax = 4096;
+
+const Create = Type.Object({ path: Type.String({ minLength: 1, maxLength: lfsLockPathCharactersMax }) });
 const Verify = Type.Object({ cursor: Type.Optional(Type.String()), limit: Type.Optional(Type.Integer()) });
 const Unlock = Type.Object({ force: Type.Optional(Type.Boolean()) });
 
@@ -92,7 +96,7 @@ function pageSize(limit: number): number {
   if (!Number.isInteger(limit) || limit < 0) {
     throw new CairnError('invalid_argument', 'limit must be a non-negative integer');
   }
-  return Math.min(limit || limits.lfsLocksPageCountMax, limits.lfsLocksPageCountMax);
+  return Math.min(limit || lfsLocksPageCountMax, lfsLocksPageCountMax);
 }
 
 function lockedBy({ path, owner }: LfsLock): string {

@@ -4,10 +4,12 @@
 
 import type { Clock } from '../../../base/clock.js';
 import { type ErrorCode, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
 import type { Logger } from '../../../base/logger.js';
 import type { Exchange } from '../../http/exchange.js';
 import { type HttpResponse, Refusal } from '../../http/response.js';
+
+/** The shortest pause between two log lines about entries from Gradle that were discarded with the same error code. */
+export const discardLogMilliseconds = 10_000;
 
 export interface GradleDiscardsDeps {
   readonly clock: Pick<Clock, 'monotonic'>;
@@ -44,7 +46,7 @@ export function gradleDiscards({ clock, logger, onDiscarded }: GradleDiscardsDep
     onDiscarded(code);
     const now = clock.monotonic();
     if (now >= (quietUntil.get(code) ?? now)) {
-      quietUntil.set(code, now + limits.discardLogMilliseconds);
+      quietUntil.set(code, now + discardLogMilliseconds);
       logger.warn({ code, path, reason: (error as Error).message }, 'discarded a cache entry from Gradle');
     }
     return { status: 200, headers: {} };

@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto';
 import type { NamedBlobs, WriteOptions } from '../../../base/blob-store.js';
 import { type BlobHash, hashesEqual, hashHex, toDigest, toHash } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import { createHasher, hashBytes } from '../../../lib/blake3/hasher.js';
 import { type CacheKeyName, type LiveCacheKey, lookUpCacheKey } from '../../../names/cache-key/cache-key.js';
 import { sha256Digest } from '../../../names/cache-key/sha256-store.js';
@@ -89,9 +89,9 @@ async function serveUnverifiedValue(
   try {
     const { size } = handle.digest;
     handle.willRead?.({ start: 0, end: size });
-    for (let start = 0; start < size; start += limits.readBytesMax) {
+    for (let start = 0; start < size; start += storeLimits.readBytesMax) {
       exchange.signal.throwIfAborted();
-      sha256.update(await handle.read({ start, end: Math.min(start + limits.readBytesMax, size) }));
+      sha256.update(await handle.read({ start, end: Math.min(start + storeLimits.readBytesMax, size) }));
     }
   } finally {
     await handle.close();

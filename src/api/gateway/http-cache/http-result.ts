@@ -3,11 +3,15 @@
 
 import type { Digest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { gatewayLimits } from '../../../base/limits/gateway.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
 import type { CacheKeyName } from '../../../names/cache-key/cache-key.js';
 import { countJsonFields } from '../../flow/message-cost.js';
 import { type NamedDigests, namedDigests } from '../remote-execution/named-digests.js';
 import { fromRemoteDigest } from '../remote-execution/remote-digest.js';
+
+/** Values in an action result in JSON that is parsed for its outputs: enough for about 20,000 files. */
+const jsonResultFieldsCountMax = 262_144;
 
 /** Whether a key of the `http` or `bazel` gateway has a result's path. In `/cache/ac/HASH`, `ac` is the namespace. */
 export function isResultKey({ namespace, key }: CacheKeyName): boolean {
@@ -36,8 +40,8 @@ export function resultDigests(value: Uint8Array): NamedDigests {
 }
 
 function parseJson(value: Uint8Array): unknown {
-  const countMax = limits.jsonResultFieldsCountMax;
-  if (value.length > limits.namingValueBytesMax || countJsonFields(value, countMax) > countMax) {
+  const countMax = jsonResultFieldsCountMax;
+  if (value.length > gatewayLimits.namingValueBytesMax || countJsonFields(value, countMax) > countMax) {
     throw new CairnError('invalid_argument', 'the JSON is too large for an action result');
   }
   try {
@@ -64,7 +68,8 @@ function digestsIn(objects: readonly unknown[], name: string): Digest[] {
     const digest = fieldOf(object, name);
     const [hash, size] = [fieldOf(digest, 'hash'), fieldOf(digest, 'size_bytes') ?? fieldOf(digest, 'size')];
     const bytes = typeof size === 'string' ? Number(size) : size;
-    const isSize = typeof bytes === 'number' && Number.isInteger(bytes) && bytes > 0 && bytes <= limits.blobBytesMax;
+    const isSize =
+      typeof bytes === 'number' && Number.isInteger(bytes) && bytes > 0 && bytes <= protocolLimits.blobBytesMax;
     return isSize && typeof hash === 'string' ? [fromRemoteDigest({ hash, sizeBytes: BigInt(bytes) })] : [];
   });
 }

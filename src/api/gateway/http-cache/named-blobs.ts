@@ -5,7 +5,8 @@
 import { yieldTurn } from '../../../base/async/interruptible.js';
 import { type Digest, hashHex } from '../../../base/digest.js';
 import { errorCode, errorReason } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
+import { gatewayLimits } from '../../../base/limits/gateway.js';
 import { type CacheKeyName, lookUpCacheKey } from '../../../names/cache-key/cache-key.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { readWhole } from '../read-whole.js';
@@ -22,7 +23,7 @@ export async function hasNamedBlobs(
   value: Digest,
   call: Cancelable,
 ): Promise<boolean> {
-  if (value.size > limits.namingValueBytesMax) return true;
+  if (value.size > gatewayLimits.namingValueBytesMax) return true;
   if (isResultKey(name)) return hasOutputsOfValue(deps, name, value, call);
   const info = archiveInfoKey.exec(name.key);
   return info === null || hasArchive(deps, { namespace: name.namespace, key: info[1] ?? '' }, value, call);
@@ -76,7 +77,7 @@ async function hasKeyedOutputs(
 ): Promise<boolean> {
   const stored = [...files, ...trees].filter(({ size }) => size > 0);
   for (const [index, { hash }] of stored.entries()) {
-    if (index > 0 && index % limits.lookupSliceCountMax === 0) await yieldTurn(call.signal);
+    if (index > 0 && index % callLimits.lookupSliceCountMax === 0) await yieldTurn(call.signal);
     if (!(await hasValue(deps, { ...folder, key: folder.key + hashHex(hash) }, call))) return false;
   }
   return stored.length > 0;

@@ -5,7 +5,10 @@ import { yieldTurn } from '../../../base/async/interruptible.js';
 import type { BlobHandle, NamedBlobs, Protection } from '../../../base/blob-store.js';
 import { type Digest, hashHex, toDigest, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { gatewayLimits } from '../../../base/limits/gateway.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
+import { storeLimits } from '../../../base/limits/store.js';
+import { mib } from '../../../base/units.js';
 import type { Chunk } from '../../../format/chunk/chunk.js';
 import { fastCdcSizes } from '../../../format/chunk/fastcdc.js';
 import { ManifestReader } from '../../../format/chunk/manifest-reader.js';
@@ -27,6 +30,9 @@ import { rethrowDamageAsMiss } from '../damage-as-miss.js';
 import type { GatewayDeps } from '../gateway-deps.js';
 import { orFinalRefusal } from './final-refusal.js';
 import { fromRemoteDigest, storeFor } from './remote-digest.js';
+
+/** Largest spliced blob: `remoteChunksCountMax` chunks of the largest size that SplitBlob produces. */
+const remoteSplicedBytesMax = 32_768 * 2 * mib;
 
 export type BlobChunksDeps = Pick<
   GatewayDeps,
@@ -73,14 +79,14 @@ async function sharedChunks(
   const [blob] = isBlake3 ? [digest] : await findAliased(keyRecords, [digest.hash]);
   const manifest = blob && (await sharing.split(blob));
   if (manifest === undefined) return undefined;
-  refuseTooMany(manifest.chunkCount, limits.remoteChunksCountMax, 'chunks');
+  refuseTooMany(manifest.chunkCount, gatewayLimits.remoteChunksCountMax, 'chunks');
   const chunks: Chunk[] = [];
   for await (const chunk of new ManifestReader(blobs, manifest).chunksFrom(0)) chunks.push(chunk);
   if (isBlake3) return chunks.map((chunk) => chunk.digest);
   // The server computed these hashes itself, when it cut the blob.
   const aliases = chunks.map((chunk) => ({ key: toHash(chunk.sha256), bytes: encodeAlias(chunk.digest) }));
-  for (let at = 0; at < aliases.length; at += limits.batchItemsCountMax) {
-    await keyRecords.keep(aliases.slice(at, at + limits.batchItemsCountMax));
+  for (let at = 0; at < aliases.length; at += protocolLimits.batchItemsCountMax) {
+    await keyRecords.keep(aliases.slice(at, at + protocolLimits.batchItemsCountMax));
   }
   return chunks.map((chunk) => toDigest(toHash(chunk.sha256), chunk.digest.size));
 }
@@ -92,14 +98,14 @@ export async function spliceBlob(
   principal: Principal,
   signal: AbortSignal,
 ) {
-  refuseTooMany(chunkDigests.length, limits.remoteChunksCountMax, 'chunks');
+  refuseTooMany(chunkDigests.length, gatewayLimits.remoteChunksCountMax, 'chunks');
   const digest = fromRemoteDigest(blobDigest);
   const store = storeFor(deps, digestFunction);
   const [present] = await store.stat([digest.hash], { intent: 'keep', precedesWrite: chunkDigests.length > 0 });
   if (present?.size === digest.size) return { blobDigest: blobDigest! };
   // A chunk may be repeated, so a small request can describe a blob of any size.
-  if (digest.size > limits.remoteSplicedBytesMax) {
-    throw new CairnError('invalid_argument', `a spliced blob must not exceed ${limits.remoteSplicedBytesMax} bytes`);
+  if (digest.size > remoteSplicedBytesMax) {
+    throw new CairnError('invalid_argument', `a spliced blob must not exceed ${remoteSplicedBytesMax} bytes`);
   }
   const chunks = chunkDigests.map(fromRemoteDigest).filter(({ size }) => size > 0);
   const lengths = chunks.map(({ size }) => size);
@@ -169,8 +175,10 @@ function absent({ hash, size }: Digest): CairnError {
 async function* piecesOf(handle: BlobHandle, signal: AbortSignal): AsyncGenerator<Uint8Array> {
   const { size } = handle.digest;
   handle.willRead?.({ start: 0, end: size });
-  for (let start = 0; start < size; start += limits.readBytesMax) {
+  for (let start = 0; start < size; start += storeLimits.readBytesMax) {
     await yieldTurn(signal);
-    yield await handle.read({ start, end: Math.min(start + limits.readBytesMax, size) }).catch(rethrowDamageAsMiss);
+    yield await handle
+      .read({ start, end: Math.min(start + storeLimits.readBytesMax, size) })
+      .catch(rethrowDamageAsMiss);
   }
 }

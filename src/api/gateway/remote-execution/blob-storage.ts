@@ -4,7 +4,9 @@ import { Code, type HandlerContext, type ServiceImpl } from '@connectrpc/connect
 import { concurrently } from '../../../base/async/concurrently.js';
 import type { NamedBlob, Protection } from '../../../base/blob-store.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
+import { gatewayLimits } from '../../../base/limits/gateway.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
 import {
   type BatchReadBlobsRequest,
   type BatchUpdateBlobsRequest,
@@ -75,12 +77,12 @@ export async function batchUpdateBlobs(
   const sizes = requests.map(({ digest, data, compressor }) =>
     compressor === Compressor_Value.IDENTITY ? data.length : Math.max(data.length, Number(digest?.sizeBytes ?? 0)),
   );
-  refuseLargeBatch(sizes, limits.batchWriteAcceptedBytesMax);
+  refuseLargeBatch(sizes, callLimits.batchWriteAcceptedBytesMax);
   held?.take(sizes.reduce((sum, size, index) => sum + size - requests[index]!.data.length, 0));
   const outcomes: (boolean | CairnError)[] = [];
-  for (let start = 0; start < requests.length; start += limits.batchItemsCountMax) {
-    const batch = requests.slice(start, start + limits.batchItemsCountMax);
-    const blobs = await concurrently(batch, limits.batchConcurrencyMax, signal, (sent) =>
+  for (let start = 0; start < requests.length; start += protocolLimits.batchItemsCountMax) {
+    const batch = requests.slice(start, start + protocolLimits.batchItemsCountMax);
+    const blobs = await concurrently(batch, callLimits.batchConcurrencyMax, signal, (sent) =>
       sentBlob(sent, held).catch(refusal),
     );
     outcomes.push(...(await writeBatch(store, blobs, { signal })).outcomes);
@@ -99,11 +101,11 @@ export async function batchUpdateBlobs(
  */
 function refuseLargeBatch(sizes: readonly number[], bytesMax: number): void {
   const bytes = sizes.reduce((sum, size) => sum + size, 0);
-  if (bytes <= bytesMax && sizes.length <= limits.digestsPerRequestCountMax) return;
+  if (bytes <= bytesMax && sizes.length <= callLimits.digestsPerRequestCountMax) return;
   throw new CairnError(
     'invalid_argument',
-    `this batch has ${sizes.length} blobs and ${bytes} bytes; send at most ${limits.digestsPerRequestCountMax} blobs and ` +
-      `${limits.remoteBatchBytesMax} bytes in one batch, and larger blobs by ByteStream`,
+    `this batch has ${sizes.length} blobs and ${bytes} bytes; send at most ${callLimits.digestsPerRequestCountMax} blobs and ` +
+      `${gatewayLimits.remoteBatchBytesMax} bytes in one batch, and larger blobs by ByteStream`,
   );
 }
 
@@ -139,11 +141,11 @@ export async function batchReadBlobs(
     }
   });
   const sizes = requested.map((item) => (item instanceof CairnError ? 0 : item.size));
-  refuseLargeBatch(sizes, limits.responseBytesMax);
+  refuseLargeBatch(sizes, callLimits.responseBytesMax);
   call.held?.take(sizes.reduce((sum, size) => sum + size, 0));
   const outcomes: (Uint8Array | ItemStatus)[] = [];
-  for (let start = 0; start < requested.length; start += limits.batchItemsCountMax) {
-    const plan = await findBlobs(reading, requested.slice(start, start + limits.batchItemsCountMax));
+  for (let start = 0; start < requested.length; start += protocolLimits.batchItemsCountMax) {
+    const plan = await findBlobs(reading, requested.slice(start, start + protocolLimits.batchItemsCountMax));
     outcomes.push(...(await readPlanned(reading, plan, call)));
   }
   const takesZstd = acceptableCompressors.includes(Compressor_Value.ZSTD);

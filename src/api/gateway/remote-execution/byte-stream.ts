@@ -3,7 +3,7 @@
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import type { BlobHandle } from '../../../base/blob-store.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
 import type { ByteRange } from '../../../base/range.js';
 import type { ByteStream, ReadRequest, WriteRequest } from '../../../gen/google/bytestream/bytestream_pb.js';
 import { rawFrame } from '../../../lib/zstd/zstd.js';
@@ -31,8 +31,8 @@ export function byteStreamService(
     async *read(request, { signal, values }) {
       const opened = await openResource(visible(values), request, parseResourceName(request.resourceName, 'read'));
       for await (const block of resourceBlocks(opened, signal, flow)) {
-        for (let start = 0; start < block.length; start += limits.downloadMessageBytesMax) {
-          yield { data: block.subarray(start, start + limits.downloadMessageBytesMax) };
+        for (let start = 0; start < block.length; start += callLimits.downloadMessageBytesMax) {
+          yield { data: block.subarray(start, start + callLimits.downloadMessageBytesMax) };
         }
       }
     },

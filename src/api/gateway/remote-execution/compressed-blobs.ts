@@ -6,14 +6,19 @@ import type { NamedBlob } from '../../../base/blob-store.js';
 import { concatBytes } from '../../../base/bytes.js';
 import { type Digest, toDigest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
+import { storeLimits } from '../../../base/limits/store.js';
+import { kib } from '../../../base/units.js';
 import { decompressStream } from '../../../lib/zstd/decompress-stream.js';
 import { splitFrames } from '../../../lib/zstd/frame-format.js';
 import { type MemoryAccount, unaccounted } from '../../../lib/zstd/stream-input.js';
 
+/** A compressed blob may be twice the size of the blob, plus this many bytes. */
+const compressedOverheadBytesMax = 64 * kib;
+
 /** The digest with an upper bound on the compressed size, which can exceed the original size. */
 export function compressedBound({ hash, size }: Digest): Digest {
-  return toDigest(hash, Math.min(limits.blobBytesMax, 2 * size + limits.compressedOverheadBytesMax));
+  return toDigest(hash, Math.min(protocolLimits.blobBytesMax, 2 * size + compressedOverheadBytesMax));
 }
 
 /** Throws `invalid_argument` if the input is not valid zstd, and `digest_mismatch` if it expands beyond the blob's size. */
@@ -53,7 +58,7 @@ export async function decompressedWhole(
   digest: Digest,
   memory: MemoryAccount | undefined,
 ): Promise<NamedBlob> {
-  const copy = new Uint8Array(digest.size <= limits.blockBytes ? digest.size : 0);
+  const copy = new Uint8Array(digest.size <= storeLimits.blockBytes ? digest.size : 0);
   let sentBytes = 0;
   async function* copying() {
     for await (const piece of sent) {

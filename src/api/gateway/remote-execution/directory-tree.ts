@@ -5,7 +5,7 @@ import { yieldTurn } from '../../../base/async/interruptible.js';
 import type { NamedBlobs } from '../../../base/blob-store.js';
 import { hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { mib } from '../../../base/units.js';
 import {
   type Directory,
   DirectorySchema,
@@ -14,6 +14,10 @@ import {
 import { refuseTooMany } from '../../rpc/blobs/missing-digests.js';
 import { readMessage } from './read-message.js';
 import { fromRemoteDigest } from './remote-digest.js';
+
+/** Directories per Remote Execution API tree, and approximate bytes of them per response. */
+const remoteDirectoriesCountMax = 1_000_000;
+const remoteTreePageBytes = mib;
 
 export async function* walkTree(
   store: NamedBlobs,
@@ -37,11 +41,11 @@ export async function* walkTree(
       const below = fromRemoteDigest(child.digest);
       if (seen.has(hashKey(below.hash))) continue;
       seen.add(hashKey(below.hash));
-      refuseTooMany(seen.size, limits.remoteDirectoriesCountMax, 'directories');
+      refuseTooMany(seen.size, remoteDirectoriesCountMax, 'directories');
       visits.push(below);
     }
     if (index < Number(pageToken)) continue;
-    if (bytes >= limits.remoteTreePageBytes || (pageSize > 0 && directories.length === pageSize)) {
+    if (bytes >= remoteTreePageBytes || (pageSize > 0 && directories.length === pageSize)) {
       yield { directories, nextPageToken: String(index) };
       directories = [];
       bytes = 0;

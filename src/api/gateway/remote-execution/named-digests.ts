@@ -3,7 +3,7 @@
 
 import type { Digest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { gatewayLimits } from '../../../base/limits/gateway.js';
 import { refuseTooMany } from '../../rpc/blobs/missing-digests.js';
 import { digestAt } from './remote-digest.js';
 
@@ -61,7 +61,7 @@ class Scanner {
       const fieldEnd = this.#fieldEnd;
       const field = tag % 8 === delimited ? fields.get(Math.floor(tag / 8)) : undefined;
       if (typeof field === 'string') {
-        refuseTooMany(this.found[field].push(this.#digest(fieldEnd)), limits.remoteOutputsCountMax, 'outputs');
+        refuseTooMany(this.found[field].push(this.#digest(fieldEnd)), gatewayLimits.remoteOutputsCountMax, 'outputs');
       } else if (field !== undefined) this.scan(field, fieldEnd);
       this.#at = fieldEnd;
     }

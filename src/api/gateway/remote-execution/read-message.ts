@@ -4,16 +4,21 @@ import { type DescMessage, fromBinary, type MessageShape } from '@bufbuild/proto
 import type { NamedBlobs } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { mib } from '../../../base/units.js';
 import { countBinaryFields } from '../../flow/message-cost.js';
 import { readWhole } from '../read-whole.js';
+
+/** Largest message decoded from a blob: a tree, a directory or an action result. */
+const storedMessageBytesMax = 64 * mib;
+/** Fields in a message decoded from a blob: enough for a tree of about 350,000 files. */
+export const storedMessageFieldsCountMax = 2_097_152;
 
 type Reader = Pick<NamedBlobs, 'open' | 'readNow'>;
 
 /** Undefined if the blob is missing. Throws `invalid_argument` if it is too large for a message. */
 export function readEncoded(store: Reader, message: string, digest: Digest): Promise<Uint8Array | undefined> {
-  if (digest.size <= limits.storedMessageBytesMax) return readWhole(store, digest);
-  throw new CairnError('invalid_argument', `a ${message} must not exceed ${limits.storedMessageBytesMax} bytes`);
+  if (digest.size <= storedMessageBytesMax) return readWhole(store, digest);
+  throw new CairnError('invalid_argument', `a ${message} must not exceed ${storedMessageBytesMax} bytes`);
 }
 
 /** Like `readEncoded`, and decodes the message. Throws `invalid_argument` also if it is not valid. */
@@ -24,7 +29,7 @@ export async function readMessage<Schema extends DescMessage>(
 ): Promise<MessageShape<Schema> | undefined> {
   const bytes = await readEncoded(store, schema.name, digest);
   if (bytes === undefined) return undefined;
-  const countMax = limits.storedMessageFieldsCountMax;
+  const countMax = storedMessageFieldsCountMax;
   try {
     if (countBinaryFields(schema, bytes, countMax) <= countMax) return fromBinary(schema, bytes);
   } catch (error) {

@@ -3,7 +3,7 @@
 import type { NamedBlobs } from '../../../base/blob-store.js';
 import { type Digest, hashLength, parseHash, toDigest, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
 import {
   DigestFunction_Value,
   type Digest as DigestMessage,
@@ -27,8 +27,8 @@ export function fromRemoteDigest(message: Pick<DigestMessage, 'hash' | 'sizeByte
   if (!/^[0-9a-f]{64}$/.test(hash)) {
     throw new CairnError('invalid_argument', `invalid hash ${JSON.stringify(hash)}: expected 64 lower-case hex digits`);
   }
-  if (sizeBytes > limits.blobBytesMax) {
-    throw new CairnError('too_large', `a blob must not exceed ${limits.blobBytesMax} bytes`);
+  if (sizeBytes > protocolLimits.blobBytesMax) {
+    throw new CairnError('too_large', `a blob must not exceed ${protocolLimits.blobBytesMax} bytes`);
   }
   return toDigest(parseHash(hash), sizeBytes);
 }
@@ -47,7 +47,7 @@ export function digestAt(bytes: Uint8Array, start: number, end: number, size: nu
     digits |= high | low;
     hash[i] = (high << 4) | low;
   }
-  if (digits < 16 && size <= limits.blobBytesMax) return toDigest(toHash(hash), size);
+  if (digits < 16 && size <= protocolLimits.blobBytesMax) return toDigest(toHash(hash), size);
   // Let the general decoder produce the error.
   const text = new TextDecoder().decode(bytes.subarray(start, Math.min(end, start + 4 * hashLength)));
   return fromRemoteDigest({ hash: text, sizeBytes: size < 2 ** 63 ? BigInt(size) : -1n });

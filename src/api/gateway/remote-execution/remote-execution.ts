@@ -2,7 +2,9 @@
 
 import { fromBinary } from '@bufbuild/protobuf';
 import { Code } from '@connectrpc/connect';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
+import { gatewayLimits } from '../../../base/limits/gateway.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
 import { defaultInstanceName } from '../../../base/namespace.js';
 import {
   ActionCache,
@@ -32,7 +34,7 @@ const capabilitiesOf = ({ chunks: { averageChunkBytes }, blobBytesMax }: Gateway
     digestFunctions: [DigestFunction_Value.SHA256, DigestFunction_Value.BLAKE3],
     actionCacheUpdateCapabilities: { updateEnabled: mayWrite },
     maxCasBlobSizeBytes: BigInt(blobBytesMax),
-    maxBatchTotalSizeBytes: BigInt(limits.remoteBatchBytesMax),
+    maxBatchTotalSizeBytes: BigInt(gatewayLimits.remoteBatchBytesMax),
     supportedCompressors: compressors,
     supportedBatchUpdateCompressors: compressors,
     symlinkAbsolutePathStrategy: SymlinkAbsolutePathStrategy_Value.ALLOWED,
@@ -49,10 +51,10 @@ const code = Code.InvalidArgument;
 const storage = ContentAddressableStorage.method;
 const messageLimits: MessageLimitTable = new Map([
   ...limitEntries(
-    { ...limits.listMessage, fieldsCountMax: limits.requestMessageFieldsCountMax, code },
+    { ...callLimits.listMessage, fieldsCountMax: protocolLimits.requestMessageFieldsCountMax, code },
     storage.findMissingBlobs,
   ),
-  ...limitEntries({ ...limits.listMessage, code }, storage.batchReadBlobs, storage.spliceBlob),
+  ...limitEntries({ ...callLimits.listMessage, code }, storage.batchReadBlobs, storage.spliceBlob),
   ...limitEntries({ ...dataMessage, code }, storage.batchUpdateBlobs, ByteStream.method.write),
   ...limitEntries({ ...dataMessage, code }, ActionCache.method.updateActionResult),
 ]);

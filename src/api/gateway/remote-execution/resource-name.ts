@@ -2,8 +2,11 @@
 
 import { type Digest, parseHash, toDigest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
 import { DigestFunction_Value } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
+
+/** Longest ByteStream resource name. */
+const resourceNameCharactersMax = 4096;
 
 export interface BlobResource {
   readonly digestFunction: DigestFunction_Value;
@@ -21,7 +24,7 @@ const patterns = {
 
 /** The instance name at the start may contain slashes. Throws `invalid_argument` for a malformed name. */
 export function parseResourceName(name: string, use: keyof typeof patterns): BlobResource {
-  const found = name.length <= limits.resourceNameCharactersMax ? patterns[use].exec(name)?.groups : undefined;
+  const found = name.length <= resourceNameCharactersMax ? patterns[use].exec(name)?.groups : undefined;
   if (found === undefined) {
     throw new CairnError(
       'invalid_argument',
@@ -29,8 +32,8 @@ export function parseResourceName(name: string, use: keyof typeof patterns): Blo
     );
   }
   const size = Number(found.size);
-  if (size > limits.blobBytesMax) {
-    throw new CairnError('too_large', `a blob must not exceed ${limits.blobBytesMax} bytes`);
+  if (size > protocolLimits.blobBytesMax) {
+    throw new CairnError('too_large', `a blob must not exceed ${protocolLimits.blobBytesMax} bytes`);
   }
   return {
     digestFunction: found.blake3 === undefined ? DigestFunction_Value.SHA256 : DigestFunction_Value.BLAKE3,

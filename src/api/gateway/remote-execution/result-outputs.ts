@@ -4,7 +4,8 @@
 import { yieldTurn } from '../../../base/async/interruptible.js';
 import type { NamedBlobs, Protection } from '../../../base/blob-store.js';
 import { type Digest, digestKey } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
+import { gatewayLimits } from '../../../base/limits/gateway.js';
 import { refuseTooMany } from '../../rpc/blobs/missing-digests.js';
 import { type NamedDigests, namedDigests } from './named-digests.js';
 import { readEncoded } from './read-message.js';
@@ -20,9 +21,9 @@ export async function hasOutputs(store: NamedBlobs, result: NamedDigests, call?:
   const isFlat = result.trees.length === 0 && result.directories.length === 0;
   const digests = isFlat ? result.files : await withDirectories(store, result, call);
   if (digests === undefined) return false;
-  for (let start = 0; start < digests.length; start += limits.lookupSliceCountMax) {
+  for (let start = 0; start < digests.length; start += callLimits.lookupSliceCountMax) {
     if (start > 0) await yieldTurn(call?.signal);
-    const slice = digests.slice(start, start + limits.lookupSliceCountMax);
+    const slice = digests.slice(start, start + callLimits.lookupSliceCountMax);
     const hashes = slice.map(({ hash }) => hash);
     const stats = await store.stat(hashes, { intent: 'keep', protection: call?.protection });
     if (slice.some(({ size }, index) => stats[index]?.size !== size)) return false;
@@ -49,7 +50,7 @@ export async function withDirectories(
     for (const digest of files) digests.push(digest);
     for (const digest of trees) addMessage('Tree', digest);
     for (const digest of directories) addMessage('Directory', digest);
-    refuseTooMany(digests.length, limits.remoteOutputsCountMax, 'outputs');
+    refuseTooMany(digests.length, gatewayLimits.remoteOutputsCountMax, 'outputs');
   };
   add(result);
   for (const [index, { message, digest }] of pending.entries()) {

@@ -3,7 +3,8 @@
 
 import type { BlobSource, NamedBlob, StatOptions, WriteOptions } from '../../../base/blob-store.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { gatewayLimits } from '../../../base/limits/gateway.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { Principal } from '../../auth/principal.js';
 import { quotaOfCaller } from '../../auth/write-quota.js';
 import type { BatchCall } from '../../rpc/blobs/batch-call.js';
@@ -64,12 +65,12 @@ export async function writeResource(
   const quota = quotaOfCaller(principal);
   try {
     if (start > 0) return await resume(deps, sequence, blob);
-    if (resource.isCompressed && resource.digest.size <= limits.blockBytes) {
+    if (resource.isCompressed && resource.digest.size <= storeLimits.blockBytes) {
       await orFinalRefusal(storeWithFrame(deps, resource, await decompressedWhole(data, resource.digest, held)));
       return completed(resource);
     }
     const write = (source: BlobSource, signal: AbortSignal) => store(deps, resource, source, { signal, quota });
-    const isLarge = resource.digest.size >= limits.resumableBlobBytesMin;
+    const isLarge = resource.digest.size >= gatewayLimits.resumableBlobBytesMin;
     const feeding = isLarge ? deps.uploads.own.begin(name, write, (upload) => feed(upload, sequence, blob)) : undefined;
     if (feeding !== undefined) return await feeding;
     await write(blob, signal);

@@ -9,7 +9,6 @@
 // | OPTIONS on any of these | allows a client with `--preflight` to send its token |
 
 import { Type } from '@sinclair/typebox';
-import { limits } from '../../../base/limits.js';
 import type { CacheKey, CacheKeyName, LiveCacheKey } from '../../../names/cache-key/cache-key.js';
 import { keysToRead } from '../../auth/key-access.js';
 import type { Exchange } from '../../http/exchange.js';
@@ -20,6 +19,9 @@ import { readJson } from '../../http/v1/json-body.js';
 import type { GatewayDeps } from '../gateway-deps.js';
 import { readStoredKeys, readValue, refuseWhenFull, writeValue } from '../keyed-values.js';
 
+/** Keys per Turborepo query. */
+const keysRequestedCountMax = 10_000;
+
 /** The artifact headers, by the names under which they are stored. */
 const artifactHeaders = {
   duration: 'x-artifact-duration',
@@ -28,7 +30,7 @@ const artifactHeaders = {
   dirtyHash: 'x-artifact-dirty-hash',
 } as const;
 
-const Hashes = Type.Object({ hashes: Type.Array(Type.String(), { maxItems: limits.keysRequestedCountMax }) });
+const Hashes = Type.Object({ hashes: Type.Array(Type.String(), { maxItems: keysRequestedCountMax }) });
 
 export function turborepoRoutes(deps: GatewayDeps): Route[] {
   const nameOf = ({ query }: Exchange, key: string) => {

@@ -17,7 +17,6 @@ import {
   toHash,
 } from '../../../base/digest.js';
 import { CairnError, rethrowAsLost } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
 import { resolvePath } from '../../../format/tree/resolve-path.js';
 import { TreeReader } from '../../../format/tree/tree-reader.js';
 import { hashBytes } from '../../../lib/blake3/hasher.js';
@@ -42,6 +41,9 @@ import { archiveItems, archiveVersion, refuseMissingFiles, selectItems } from '.
 import { indexEntries, isRclone, wantsHtml } from './tree-index.js';
 import { listDirectory } from './tree-listing.js';
 import { parseTreePath, type TreePath } from './tree-path.js';
+
+/** Paths per thread whose files are remembered for range requests. */
+const resolvedPathsCountMax = 4096;
 
 export interface ServeTreeDeps extends ReadBlobDeps {
   /** Undefined on a server without a metadata store. */
@@ -94,7 +96,7 @@ async function findTree(
 }
 
 /** The files that range requests have resolved, by root and URL path. A tree is immutable, so no entry becomes stale. */
-const resolvedFiles = boundedMap<string, Digest>(limits.resolvedPathsCountMax);
+const resolvedFiles = boundedMap<string, Digest>(resolvedPathsCountMax);
 
 /** What a path leads to: a file, or the directory with these names. */
 type FoundEntry = { readonly file: Digest } | { readonly reader: TreeReader; readonly directory: readonly string[] };

@@ -4,7 +4,7 @@ import { inBatches } from '../../../base/async/in-batches.js';
 import type { BlobStore } from '../../../base/blob-store.js';
 import { type Digest, formatHash, hashHex } from '../../../base/digest.js';
 import { CairnError, lostContent } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
 import type { FileItem, TreeItem } from '../../../format/tree/tree-item.js';
 import type { TreeReader } from '../../../format/tree/tree-reader.js';
 import { ReadAhead, type ReadAheadDeps } from '../../flow/read-ahead.js';
@@ -43,7 +43,7 @@ export async function* selectItems(
 
 /** Throws `corrupt` unless the store has the content of each file. */
 export async function refuseMissingFiles(store: BlobStore, items: AsyncIterable<TreeItem>): Promise<void> {
-  for await (const batch of inBatches(items, limits.lookupSliceCountMax)) {
+  for await (const batch of inBatches(items, callLimits.lookupSliceCountMax)) {
     const digests = batch.flatMap((item) => (item.kind === 'file' ? item.digest : []));
     const found = await store.stat(digests.map(({ hash }) => hash));
     const missing = digests.find(({ size }, index) => found[index]?.size !== size);

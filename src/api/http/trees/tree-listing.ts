@@ -2,10 +2,13 @@
 
 import { dateAt } from '../../../base/clock.js';
 import { formatHash } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
 import { listDirectoryItems } from '../../../format/tree/list-directory.js';
 import type { TreeItem } from '../../../format/tree/tree-item.js';
 import type { TreeReader } from '../../../format/tree/tree-reader.js';
+
+/** Entries of a directory that are listed over plain HTTP. */
+export const treeListingCountMax = 10_000;
 
 export interface TreeListing {
   readonly entries: readonly ListedEntry[];
@@ -28,11 +31,11 @@ interface ListedEntry {
 /** Sorted by the bytes of the names, with a directory sorting as `name/`. Subdirectories are not read. */
 export async function listDirectory(reader: TreeReader, directory: string): Promise<TreeListing> {
   const entries: ListedEntry[] = [];
-  let freeBytes = limits.responseBytesMax;
+  let freeBytes = callLimits.responseBytesMax;
   for await (const item of listDirectoryItems(reader, directory)) {
     const entry = toEntry(item, directory);
     freeBytes -= Buffer.byteLength(JSON.stringify(entry)) + 1;
-    if (entries.length === limits.treeListingCountMax || freeBytes < 0) return { entries, goesOn: true };
+    if (entries.length === treeListingCountMax || freeBytes < 0) return { entries, goesOn: true };
     entries.push(entry);
   }
   return { entries, goesOn: false };

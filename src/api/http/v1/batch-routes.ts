@@ -2,7 +2,8 @@
 
 import { type Static, Type } from '@sinclair/typebox';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
+import { fileLimits } from '../../../base/limits/file.js';
 import { uniqueName } from '../../../base/random.js';
 import type { FileService } from '../../../names/file/file-service.js';
 import { refusalMark } from '../../audit/audit-entry.js';
@@ -63,7 +64,7 @@ export function batchRoutes({ files, cluster, random }: FileRoutesDeps): ApiRout
       summary:
         'Download several files as a multipart response, in request order; the X-Code header of each part is 0 or an error code',
       body: Type.Object({
-        file_ids: Type.Array(Type.String(), { minItems: 1, maxItems: limits.batchFilesCountMax }),
+        file_ids: Type.Array(Type.String(), { minItems: 1, maxItems: callLimits.batchFilesCountMax }),
       }),
       gives: 'multipart/mixed',
       handle({ exchange, body }): HttpResponse {
@@ -80,7 +81,7 @@ export function batchRoutes({ files, cluster, random }: FileRoutesDeps): ApiRout
 async function uploadAll(files: FileService, exchange: Exchange, ifExists: IfExists): Promise<Result[]> {
   const results: Result[] = [];
   const inFlight: Promise<Result>[] = [];
-  let chunksLeft: number = limits.uploadChunksListedCountMax;
+  let chunksLeft: number = fileLimits.uploadChunksListedCountMax;
   /** The names seen so far, with their file ids once stored. */
   const names = new Map<string, string | undefined>();
   /** Waits until at most `count` uploads are in flight. */
@@ -98,9 +99,9 @@ async function uploadAll(files: FileService, exchange: Exchange, ifExists: IfExi
     }
   };
   try {
-    for await (const part of readFileParts(exchange, limits.batchFilesCountMax)) {
+    for await (const part of readFileParts(exchange, callLimits.batchFilesCountMax)) {
       // Files with the same name are stored in request order.
-      await settle(names.has(part.fileName) ? 0 : limits.batchFilesInFlightCountMax - 1);
+      await settle(names.has(part.fileName) ? 0 : callLimits.batchFilesInFlightCountMax - 1);
       // Forms often send only base names, so a repeated name becomes a version only if the client sets `if_exists`.
       const earlier = ifExists === undefined ? names.get(part.fileName) : undefined;
       if (earlier !== undefined) {

@@ -5,7 +5,7 @@ import { formatTime } from '../../../base/clock.js';
 import { type BlobHash, hashHex } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { type HealthReport, healthParts, healthStates } from '../../../base/health.js';
-import { limits } from '../../../base/limits.js';
+import { clusterLimits } from '../../../base/limits/cluster.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
 import {
   type Cluster,
@@ -230,7 +230,7 @@ function workRoutes(cluster: Cluster): ApiRoute[] {
       need: 'admin',
       summary: 'Start a task that verifies the replicas of the given chunks and repairs them where possible',
       body: Type.Object({
-        chunk_ids: Type.Array(Type.String(), { minItems: 1, maxItems: limits.recoveryChunksCountMax }),
+        chunk_ids: Type.Array(Type.String(), { minItems: 1, maxItems: clusterLimits.recoveryChunksCountMax }),
         priority: Type.Optional(oneOf(recoveryPriorities)),
       }),
       data: recoveryTask,

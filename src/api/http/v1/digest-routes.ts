@@ -4,7 +4,8 @@ import { type Static, Type } from '@sinclair/typebox';
 import { concurrently } from '../../../base/async/concurrently.js';
 import { formatHash } from '../../../base/digest.js';
 import { errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
+import { fileLimits } from '../../../base/limits/file.js';
 import { refusalMark } from '../../audit/audit-entry.js';
 import { openFileAs } from '../../auth/file-access.js';
 import type { Exchange } from '../exchange.js';
@@ -49,10 +50,10 @@ export function digestRoutes({ files }: Pick<FileRoutesDeps, 'files'>): ApiRoute
       need: 'read:name',
       summary: 'Get the digests of several files, in request order; null stands for one that is missing or unreadable',
       query: Type.Object(keepAliveQuery),
-      body: Type.Object({ files: Type.Array(fileVersion, { maxItems: limits.batchFilesCountMax }) }),
+      body: Type.Object({ files: Type.Array(fileVersion, { maxItems: callLimits.batchFilesCountMax }) }),
       data: Type.Object({ digests: Type.Array(Type.Union([digest, Type.Null()])) }),
       handle: async ({ exchange, body }) => ({
-        digests: await concurrently(body.files, limits.fileDigestsConcurrencyMax, exchange.signal, (wanted) =>
+        digests: await concurrently(body.files, fileLimits.fileDigestsConcurrencyMax, exchange.signal, (wanted) =>
           intactDigestOf(exchange, wanted),
         ),
       }),

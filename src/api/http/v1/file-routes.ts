@@ -2,7 +2,7 @@
 
 import { Type } from '@sinclair/typebox';
 import { parseHash } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
+import { gcLimits } from '../../../base/limits/gc.js';
 import type { Random } from '../../../base/random.js';
 import { writerProperty } from '../../../base/writer.js';
 import type { Cluster } from '../../../cluster/cluster.js';
@@ -271,7 +271,7 @@ function versionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
         const rule = { last, daily, weekly, monthly };
         const pruned = await files.prune(fileId, rule, { before: body.before, isDryRun: body.dry_run, when });
         call.exchange.subjectName = pruned[0]?.name;
-        const more = pruned.length === limits.prunedPerTxnCountMax;
+        const more = pruned.length === gcLimits.prunedPerTxnCountMax;
         return { versions: pruned.map((info) => fileDetailsData(info, cluster.replicasMin())), more };
       },
     }),

@@ -2,7 +2,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import { Type } from '@sinclair/typebox';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { Cluster } from '../../../cluster/cluster.js';
 import type { FileService } from '../../../names/file/file-service.js';
 import { authorizeName } from '../../auth/principal.js';
@@ -52,7 +52,7 @@ export function fileUploadRoute({ files, cluster }: FileUploadDeps): ApiRoute {
 /** Whether the request declares a short, uncompressed body and has no precondition headers. */
 export function isShortForm(headers: IncomingHttpHeaders): boolean {
   return (
-    Number(headers['content-length']) <= limits.packedBlobBytesMax &&
+    Number(headers['content-length']) <= storeLimits.packedBlobBytesMax &&
     headers['content-encoding'] === undefined &&
     changeConditions.every((name) => headers[name] === undefined)
   );

@@ -3,7 +3,6 @@
 import { Type } from '@sinclair/typebox';
 import { type BlobHash, formatHash, isHashText, parseHash } from '../../../base/digest.js';
 import { CairnError, errorCode, errorReason } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
 import { count as countOf } from '../../../base/quantities.js';
 import { parseTreeReference } from '../../../names/tree/tree-reference.js';
 import { authorize, authorizeName, type Principal } from '../../auth/principal.js';
@@ -19,6 +18,9 @@ import { digest } from './file-shapes.js';
 import { folderArchive } from './folder-archive.js';
 import { keepAliveQuery } from './keep-alive.js';
 import { count, version } from './schemas.js';
+
+/** Concurrent conversions between a folder and a tree. */
+const folderConversionsCountMax = 8;
 
 export type FolderRoutesDeps = ConversionDeps & Pick<FileRoutesDeps, 'cluster'>;
 
@@ -72,7 +74,7 @@ function conversionRoutes(deps: FolderRoutesDeps): ApiRoute[] {
   let runningCount = 0;
   async function convert<T>(work: () => Promise<T>): Promise<T> {
     deps.cluster.refuseWrites();
-    if (runningCount === limits.folderConversionsCountMax) {
+    if (runningCount === folderConversionsCountMax) {
       throw new CairnError(
         'overloaded',
         `${runningCount} folders and trees are being converted already: try again later`,

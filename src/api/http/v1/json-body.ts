@@ -3,13 +3,18 @@
 import type { Static, TSchema } from '@sinclair/typebox';
 import { concatBytes } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
+import { mib } from '../../../base/units.js';
 import { HeldBytes } from '../../flow/held-bytes.js';
 import { countJsonFields } from '../../flow/message-cost.js';
 import { RunList } from '../../flow/run-list.js';
 import { decodedBody } from '../decoded-body.js';
 import type { Exchange } from '../exchange.js';
 import { checkShape } from './check-shape.js';
+
+/** Size of a JSON request body after decompression, and the number of values in it. */
+export const jsonBodyBytesMax = mib;
+const jsonBodyFieldsCountMax = 65_536;
 
 /** Throws `too_large` above `jsonBodyBytesMax`, and `invalid_argument` for a wrong media type, syntax or schema. */
 export async function readJson<Shape extends TSchema>(
@@ -27,19 +32,19 @@ export async function readJson<Shape extends TSchema>(
   let length = 0;
   for await (const piece of decodedBody(exchange)) {
     length += piece.length;
-    if (length > limits.jsonBodyBytesMax) {
-      throw new CairnError('too_large', `a JSON body must be at most ${limits.jsonBodyBytesMax} bytes`);
+    if (length > jsonBodyBytesMax) {
+      throw new CairnError('too_large', `a JSON body must be at most ${jsonBodyBytesMax} bytes`);
     }
     // As with RPCs, a request's first bytes are not charged to the memory budget.
-    if (length > limits.fastPathHeldBytesMax) held.take(piece.length);
+    if (length > callLimits.fastPathHeldBytesMax) held.take(piece.length);
     pieces.push(new Uint8Array(piece));
   }
   const bytes = concatBytes(pieces.runs);
-  const fieldsCount = countJsonFields(bytes, limits.jsonBodyFieldsCountMax);
-  if (fieldsCount > limits.jsonBodyFieldsCountMax) {
-    throw new CairnError('invalid_argument', `a JSON body must have at most ${limits.jsonBodyFieldsCountMax} values`);
+  const fieldsCount = countJsonFields(bytes, jsonBodyFieldsCountMax);
+  if (fieldsCount > jsonBodyFieldsCountMax) {
+    throw new CairnError('invalid_argument', `a JSON body must have at most ${jsonBodyFieldsCountMax} values`);
   }
-  held.take(Math.max(0, fieldsCount * limits.decodedFieldBytes - limits.fastPathHeldBytesMax));
+  held.take(Math.max(0, fieldsCount * callLimits.decodedFieldBytes - callLimits.fastPathHeldBytesMax));
   return checkShape(parseJson(bytes), shape);
 }
 

@@ -4,17 +4,20 @@
 
 import { Type } from '@sinclair/typebox';
 import { errorCode, errorReason } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
 import { publicMessage, toLumeoError } from '../../common/error-map.js';
 import type { Exchange } from '../exchange.js';
 import { type HttpResponse, jsonBody } from '../response.js';
+
+/** The latest start of keep-alives that a client may request. */
+const keepAliveAfterSecondsMax = 3600;
 
 /** A route offers keep-alives by having this in its query. */
 export const keepAliveQuery = {
   keep_alive_after: Type.Optional(
     Type.Integer({
       minimum: 0,
-      maximum: limits.keepAliveAfterSecondsMax,
+      maximum: keepAliveAfterSecondsMax,
       description:
         'After this many seconds, send the status 200 and then white space until the body is known, which may be an error',
     }),
@@ -48,7 +51,7 @@ export async function keepAlive(
   let isSent = false;
   const next = async () => {
     if (isSent) return undefined;
-    if (result === undefined && exchange.bytesOut > 0) await wait(limits.progressReportMilliseconds);
+    if (result === undefined && exchange.bytesOut > 0) await wait(callLimits.progressReportMilliseconds);
     isSent = result !== undefined;
     return isSent ? jsonBody(result) : Buffer.from(' ');
   };

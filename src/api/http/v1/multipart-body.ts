@@ -2,10 +2,12 @@
 // arrived is streamed, one piece at a time.
 
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
 import { MultipartReader, type Part } from '../../../base/node/multipart-reader.js';
 import { decodedBody } from '../decoded-body.js';
 import type { Exchange } from '../exchange.js';
+
+/** Non-file fields per multipart form. */
+export const formFieldsCountMax = 64;
 
 export interface FilePart extends Pick<Part, 'whole' | 'body'> {
   /** The form field's name; empty if it has none. */
@@ -29,7 +31,7 @@ export async function* readFileParts(exchange: Exchange, filesMax: number): Asyn
       if (file === undefined) fields += 1;
       else files += 1;
       if (files > filesMax) throw tooMany(filesMax === 1 ? 'one file' : `${filesMax} files`);
-      if (fields > limits.formFieldsCountMax) throw tooMany(`${limits.formFieldsCountMax} fields`);
+      if (fields > formFieldsCountMax) throw tooMany(`${formFieldsCountMax} fields`);
       if (file !== undefined) yield file;
     }
   } finally {

@@ -1,7 +1,7 @@
 // Schemas shared by several routes of the LumeoFS API. One with an `$id` becomes a named OpenAPI component.
 
 import { type TUnsafe, Type } from '@sinclair/typebox';
-import { limits } from '../../../base/limits.js';
+import { fileLimits } from '../../../base/limits/file.js';
 
 /** RFC 3339, in UTC, to the second. */
 export const time = Type.String({ format: 'date-time' });
@@ -19,7 +19,7 @@ export function oneOf<const Word extends string>(words: readonly Word[]): TUnsaf
 /** `page` starts at 1. A `page_size` above the maximum is clamped. */
 export const pageQuery = {
   page: Type.Optional(Type.Integer({ minimum: 1, default: 1 })),
-  page_size: Type.Optional(Type.Integer({ minimum: 1, default: limits.filesPageCountDefault })),
+  page_size: Type.Optional(Type.Integer({ minimum: 1, default: fileLimits.filesPageCountDefault })),
 };
 
 /** Chunk lists have their own default `page_size`. */

@@ -2,7 +2,7 @@
 // of its request, to measure its link.
 
 import { probeHeader } from '../../../base/envelope.js';
-import { limits } from '../../../base/limits.js';
+import { transferLimits } from '../../../base/limits/transfer.js';
 import { HeldBytes } from '../../flow/held-bytes.js';
 import { RunList } from '../../flow/run-list.js';
 import { decodedBody, isEncoded } from '../decoded-body.js';
@@ -15,7 +15,8 @@ export async function timedPart<T>(
 ): Promise<T> {
   const begun = exchange.clock.monotonic();
   const { expectsContinue } = exchange;
-  const isShort = !isEncoded(exchange) && Number(exchange.header('content-length')) <= limits.linkProbePartBytes;
+  const isShort =
+    !isEncoded(exchange) && Number(exchange.header('content-length')) <= transferLimits.linkProbePartBytes;
   const isProbe = exchange.header(probeHeader) !== undefined && isShort && !expectsContinue;
   // Work that overlaps the transfer would hide a slow link.
   const received = isProbe ? await receiveWhole(exchange) : undefined;

@@ -4,7 +4,7 @@
 import { ReadableStream } from 'node:stream/web';
 import { type Locker, Server } from '@tus/server';
 import { CairnError, type ErrorCode, isError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
 import { authorizeUpload } from '../../auth/file-access.js';
 import { authorizeName, type Principal } from '../../auth/principal.js';
 import { writerOf } from '../../auth/writers.js';
@@ -32,7 +32,7 @@ export function tusRoutes({ uploads, cluster }: UploadRoutesDeps): Route[] {
     locker: noLocks,
     // Omit the host, since clients may reach this server by several names. `handle` makes it relative to the request.
     relativeLocation: true,
-    maxSize: limits.blobBytesMax,
+    maxSize: protocolLimits.blobBytesMax,
     // The dispatcher handles CORS.
     allowedOrigins: () => false,
     async onUploadCreate(request, upload) {

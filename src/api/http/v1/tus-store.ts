@@ -6,7 +6,7 @@ import type { Readable } from 'node:stream';
 import { DataStore, Upload } from '@tus/server';
 import { formatTime } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { fileLimits } from '../../../base/limits/file.js';
 import type { Writer } from '../../../base/writer.js';
 import type { UploadInfo, UploadSessions } from '../../../names/file/session/upload-sessions.js';
 
@@ -62,7 +62,7 @@ export class TusStore extends DataStore {
       offset,
       metadata: metadata ?? { filename: name, filetype: contentType },
       // `@tus/server` computes the expiry from this date.
-      creation_date: formatTime(expiresAt - limits.uploadLifetimeMilliseconds),
+      creation_date: formatTime(expiresAt - fileLimits.uploadLifetimeMilliseconds),
     });
   }
 
@@ -79,7 +79,7 @@ export class TusStore extends DataStore {
   }
 
   override getExpiration(): number {
-    return limits.uploadLifetimeMilliseconds;
+    return fileLimits.uploadLifetimeMilliseconds;
   }
 
   /** Undefined for an upload that is complete or unknown. */

@@ -3,7 +3,6 @@
 
 import { type Static, Type } from '@sinclair/typebox';
 import { formatTime } from '../../../base/clock.js';
-import { limits } from '../../../base/limits.js';
 import type { Cluster } from '../../../cluster/cluster.js';
 import { formatChecksum } from '../../../format/chunk/chunk.js';
 import type { UploadInfo, UploadSessions } from '../../../names/file/session/upload-sessions.js';
@@ -22,13 +21,16 @@ import { chunksQuery, count, oneOf, pageData, pageQuery, time } from './schemas.
 import { timedPart } from './timed-part.js';
 import { whenFile } from './when-file.js';
 
+/** Longest name by which a client identifies itself to an upload session. */
+const uploadSenderCharactersMax = 64;
+
 export interface UploadRoutesDeps {
   readonly uploads: UploadSessions;
   readonly cluster: Pick<Cluster, 'refuseWrites'>;
 }
 
 const ifExists = oneOf(['version', 'fail']);
-const sender = Type.String({ minLength: 1, maxLength: limits.uploadSenderCharactersMax });
+const sender = Type.String({ minLength: 1, maxLength: uploadSenderCharactersMax });
 
 const uploadSession = Type.Object(
   {

@@ -5,7 +5,9 @@ import { concurrently } from '../../../base/async/concurrently.js';
 import type { BlobStore } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { TurnBudget } from '../../../base/node/turn-budget.js';
 import type { BatchReadRequest, ItemStatus } from '../../../gen/cairn/v1/blob_service_pb.js';
 import type { Digest as DigestMessage } from '../../../gen/zako/v1/digest/digest_pb.js';
@@ -48,7 +50,7 @@ export async function batchRead(
   { digests }: BatchReadRequest,
   call: BatchCall,
 ): Promise<{ items: ReadItem[] }> {
-  refuseTooMany(digests.length, limits.batchItemsCountMax, 'digests');
+  refuseTooMany(digests.length, protocolLimits.batchItemsCountMax, 'digests');
   const plan = await planBatch(deps, digests.map(parse), call);
   return batchReadResponse(digests, await readPlanned(deps, plan, call));
 }
@@ -85,7 +87,7 @@ export function readPlanned(
   call: BatchCall,
   targets: readonly Uint8Array[] = [],
 ): Promise<(Uint8Array | ItemStatus)[]> {
-  return concurrently(plan, limits.batchConcurrencyMax, call.signal, async (item, index) => {
+  return concurrently(plan, callLimits.batchConcurrencyMax, call.signal, async (item, index) => {
     try {
       if (item instanceof CairnError) throw item;
       // Reads from the page cache are synchronous, so yield to other calls here.
@@ -127,10 +129,10 @@ function parse(message: DigestMessage): Planned {
 function fitIntoResponse(items: readonly Planned[], json: boolean): Planned[] {
   const itemBytes = json ? jsonItemBytes : binaryItemBytes;
   const encodedBytes = (length: number) => (json ? base64Length(length) : length);
-  let freeBytes = limits.responseBytesMax - items.length * (itemBytes + limits.itemMessageCharactersMax);
+  let freeBytes = callLimits.responseBytesMax - items.length * (itemBytes + callLimits.itemMessageCharactersMax);
   return items.map((item) => {
     if (item instanceof CairnError) return item;
-    const dataBytes = encodedBytes(item.size) - limits.itemMessageCharactersMax;
+    const dataBytes = encodedBytes(item.size) - callLimits.itemMessageCharactersMax;
     if (dataBytes > freeBytes) return new CairnError('too_large', 'did not fit into this response');
     freeBytes -= dataBytes;
     return item;
@@ -142,11 +144,11 @@ async function readWhole(store: BatchReadDeps['store'], digest: Digest, target?:
   const handle = await store.open(hash);
   if (handle === undefined) throw blobNotFound(store, digest);
   try {
-    if (target === undefined && size <= limits.readBytesMax) return await handle.read({ start: 0, end: size });
+    if (target === undefined && size <= storeLimits.readBytesMax) return await handle.read({ start: 0, end: size });
     const whole = target ?? new Uint8Array(size);
-    if (size > limits.readBytesMax) handle.willRead?.({ start: 0, end: size });
-    for (let start = 0; start < size; start += limits.readBytesMax) {
-      const end = Math.min(start + limits.readBytesMax, size);
+    if (size > storeLimits.readBytesMax) handle.willRead?.({ start: 0, end: size });
+    for (let start = 0; start < size; start += storeLimits.readBytesMax) {
+      const end = Math.min(start + storeLimits.readBytesMax, size);
       await readInto(whole.subarray(start, end), handle, { start, end });
     }
     return whole;

@@ -4,7 +4,8 @@
 import type { BlobStore, NamedBlob, WriteManyOptions } from '../../../base/blob-store.js';
 import { type Digest, digestKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
 import type {
   BatchWriteRequest,
   BatchWriteRequest_Item,
@@ -56,9 +57,9 @@ export function batchWritten(
 }
 
 export function refuseLargeBatch(count: number, bytes: number): void {
-  refuseTooMany(count, limits.batchItemsCountMax, 'items');
-  if (bytes > limits.batchWriteAcceptedBytesMax) {
-    throw new CairnError('too_large', `${bytes} bytes in one batch, at most ${limits.batchWriteAcceptedBytesMax}`);
+  refuseTooMany(count, protocolLimits.batchItemsCountMax, 'items');
+  if (bytes > callLimits.batchWriteAcceptedBytesMax) {
+    throw new CairnError('too_large', `${bytes} bytes in one batch, at most ${callLimits.batchWriteAcceptedBytesMax}`);
   }
 }
 

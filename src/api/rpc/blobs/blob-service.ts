@@ -4,7 +4,8 @@ import { resolve } from 'node:path';
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import { concurrently } from '../../../base/async/concurrently.js';
 import { type BlobHash, toHash } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
 import { emptyRange } from '../../../base/range.js';
 import type { ReplicaStatOptions } from '../../../base/replica-store.js';
 import {
@@ -79,7 +80,7 @@ export function blobService(deps: BlobServiceDeps): ServiceImpl<typeof BlobServi
 }
 
 function hashesOf({ hashes }: StatRequest | DeleteRequest | CheckDeleteRequest): BlobHash[] {
-  refuseTooMany(hashes.length, limits.batchItemsCountMax, 'hashes');
+  refuseTooMany(hashes.length, protocolLimits.batchItemsCountMax, 'hashes');
   return hashes.map(toHash);
 }
 
@@ -98,7 +99,7 @@ async function statBlobs(
     withoutChunks: request.withoutChunks || undefined,
   };
   const stats = await store.stat(hashes, options);
-  const items = await concurrently(hashes, limits.batchConcurrencyMax, signal, async (hash, index) => {
+  const items = await concurrently(hashes, callLimits.batchConcurrencyMax, signal, async (hash, index) => {
     const stat = stats[index];
     if (stat === undefined) return { hash };
     const localPath = request.withLocalPath && isLocal ? await keepPath(hash) : undefined;

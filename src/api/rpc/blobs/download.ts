@@ -4,7 +4,7 @@ import type { HandlerContext } from '@connectrpc/connect';
 import type { BlobHandle, NamedBlobs } from '../../../base/blob-store.js';
 import { type Digest, hashHex } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
 import { type ByteRange, fullRange, resolveRange } from '../../../base/range.js';
 import type { BlobRange } from '../../../gen/zako/v1/range/range_pb.js';
 import type { DownloadRequest } from '../../../gen/zako/v1/transport/transport_pb.js';
@@ -19,8 +19,8 @@ export async function* download(
 ): AsyncGenerator<{ data: Uint8Array }, void, undefined> {
   const { handle, range } = await openRange(deps.store, requestedRangeOf(request));
   for await (const block of blobBlocks(handle, range, signal, deps)) {
-    for (let start = 0; start < block.length; start += limits.downloadMessageBytesMax) {
-      yield { data: block.subarray(start, start + limits.downloadMessageBytesMax) };
+    for (let start = 0; start < block.length; start += callLimits.downloadMessageBytesMax) {
+      yield { data: block.subarray(start, start + callLimits.downloadMessageBytesMax) };
     }
   }
 }

@@ -1,7 +1,7 @@
 // The status of one batch item: a gRPC status code and a short message.
 
 import { create } from '@bufbuild/protobuf';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
 import { type ItemStatus, ItemStatusSchema } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { type ErrorContext, toConnectError } from '../../common/error-map.js';
 
@@ -11,7 +11,7 @@ export const itemSuccess: ItemStatus = create(ItemStatusSchema);
 /** Logs server faults, as `toConnectError` does. */
 export function itemFailure(error: unknown, context: ErrorContext): ItemStatus {
   const { code, rawMessage } = toConnectError(error, context);
-  const lengthMax = limits.itemMessageCharactersMax;
+  const lengthMax = callLimits.itemMessageCharactersMax;
   const message =
     rawMessage.length > lengthMax ? `${rawMessage.slice(0, lengthMax - 1).replace(/ \S*$/, '')}…` : rawMessage;
   return create(ItemStatusSchema, { code, message });

@@ -5,7 +5,7 @@ import { concurrently } from '../../../base/async/concurrently.js';
 import type { BlobStore, Protection, StatOptions } from '../../../base/blob-store.js';
 import { type Digest, digestKey, hashesEqual } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
 import type { TurnBudget } from '../../../base/node/turn-budget.js';
 import type { Digest as DigestMessage } from '../../../gen/zako/v1/digest/digest_pb.js';
 import { fromDigestMessage } from './digest-message.js';
@@ -95,12 +95,12 @@ export async function missingIndexes(
   { store, negotiateConcurrency, lookups, isTier }: LookupDeps,
   requested: RequestedDigests,
   signal: AbortSignal,
-  { asParts, copiesMin, protection, onUnleased, countMax = limits.digestsPerRequestCountMax }: MissingOptions = {},
+  { asParts, copiesMin, protection, onUnleased, countMax = callLimits.digestsPerRequestCountMax }: MissingOptions = {},
 ): Promise<number[]> {
   const statOptions: StatOptions = { copiesMin: copiesMin || undefined, intent: asParts ? 'hold' : 'keep', protection };
   refuseTooMany(requested.count, countMax, 'digests');
   // Concurrent slices share the budget of one event loop iteration.
-  const sliceCount = Math.ceil(limits.lookupSliceCountMax / (isTier ? 1 : negotiateConcurrency));
+  const sliceCount = Math.ceil(callLimits.lookupSliceCountMax / (isTier ? 1 : negotiateConcurrency));
   const starts: number[] = [];
   for (let start = 0; start < requested.count; start += sliceCount) starts.push(start);
   const found = await concurrently(

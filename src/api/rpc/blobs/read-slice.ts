@@ -3,7 +3,7 @@
 import type { HandlerContext } from '@connectrpc/connect';
 import { formatHash, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
 import type { ReadSliceRequest } from '../../../gen/cairn/v1/blob_service_pb.js';
 import type { ReadAheadDeps } from '../../flow/read-ahead.js';
 import { type OpenSlice, SlicePieces } from '../../flow/slice-pieces.js';
@@ -19,8 +19,8 @@ export async function* readSlice(
   { signal }: Pick<HandlerContext, 'signal'>,
 ): AsyncGenerator<{ data: Uint8Array }, void, undefined> {
   for await (const piece of untilCanceled(await openSlice(deps, request, signal), signal)) {
-    for (let start = 0; start < piece.length; start += limits.downloadMessageBytesMax) {
-      yield { data: piece.subarray(start, start + limits.downloadMessageBytesMax) };
+    for (let start = 0; start < piece.length; start += callLimits.downloadMessageBytesMax) {
+      yield { data: piece.subarray(start, start + callLimits.downloadMessageBytesMax) };
     }
   }
 }

@@ -5,7 +5,7 @@ import type { HandlerContext } from '@connectrpc/connect';
 import type { BlobStore, StatOptions, WriteOptions } from '../../../base/blob-store.js';
 import { type Digest, formatHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
 import type { UploadRequest } from '../../../gen/zako/v1/transport/transport_pb.js';
 import type { Principal } from '../../auth/principal.js';
 import { quotaOfCaller } from '../../auth/write-quota.js';
@@ -101,8 +101,8 @@ export function declaredDigest(first: UploadRequest | undefined): Digest {
 }
 
 export function refuseOversized({ size }: Digest): void {
-  if (size > limits.blobBytesMax) {
-    throw new CairnError('too_large', `a blob must not exceed ${limits.blobBytesMax} bytes`);
+  if (size > protocolLimits.blobBytesMax) {
+    throw new CairnError('too_large', `a blob must not exceed ${protocolLimits.blobBytesMax} bytes`);
   }
 }
 

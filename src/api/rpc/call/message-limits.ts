@@ -9,7 +9,9 @@ import type { DescMessage, DescMethod } from '@bufbuild/protobuf';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { concatBytes } from '../../../base/bytes.js';
 import { CairnError, isError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
+import { kib } from '../../../base/units.js';
 import { AgentService } from '../../../gen/cairn/v1/agent_service_pb.js';
 import { BlobService } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { CopyService } from '../../../gen/cairn/v1/copy_service_pb.js';
@@ -28,6 +30,9 @@ import type { HeldBytes } from '../../flow/held-bytes.js';
 import { countBinaryFields, countJsonFields } from '../../flow/message-cost.js';
 import type { MessageEncoding } from './message-compression.js';
 
+/** Requests of all other methods. */
+export const ordinaryMessage = { bytesMax: 256 * kib, fieldsCountMax: 4096 } as const;
+
 export interface MessageLimits {
   readonly bytesMax: number;
   readonly fieldsCountMax: number;
@@ -38,11 +43,11 @@ export interface MessageLimits {
 /** By `package.Service/Method`. */
 export type MessageLimitTable = ReadonlyMap<string, MessageLimits>;
 
-const lists = limits.listMessage;
+const lists = callLimits.listMessage;
 /** For methods whose messages carry blob data. */
 export const dataMessage = {
-  bytesMax: limits.requestMessageBytesMax,
-  fieldsCountMax: limits.requestMessageFieldsCountMax,
+  bytesMax: protocolLimits.requestMessageBytesMax,
+  fieldsCountMax: protocolLimits.requestMessageFieldsCountMax,
 };
 const [blobs, agent] = [BlobService.method, AgentService.method];
 
@@ -67,7 +72,7 @@ export function limitEntries(given: MessageLimits, ...methods: DescMethod[]) {
 
 /** `method` is `package.Service/Method`. A gateway passes its own table. */
 export function messageLimitsOf(method: string, table = ofMethods): MessageLimits {
-  return table.get(method) ?? (isPublicMethod(method) ? limits.publicMessage : limits.ordinaryMessage);
+  return table.get(method) ?? (isPublicMethod(method) ? callLimits.publicMessage : ordinaryMessage);
 }
 
 /** `bytes` is absent if the message was not read to its end. */
@@ -100,7 +105,7 @@ export class MessageCost {
   /** Adds to the message's memory. The budget is charged only once that exceeds `fastPathHeldBytesMax`. */
   add(bytes: number): void {
     this.#bytes += bytes;
-    if (this.#bytes <= limits.fastPathHeldBytesMax) return;
+    if (this.#bytes <= callLimits.fastPathHeldBytesMax) return;
     try {
       this.#held.take(this.#bytes - this.#chargedBytes);
     } catch (error) {
@@ -155,7 +160,7 @@ export class MessageCost {
     if (count > fieldsCountMax) {
       throw new ConnectError(`a message of this method must not exceed ${fieldsCountMax} fields`, code);
     }
-    this.add(count * limits.decodedFieldBytes);
+    this.add(count * callLimits.decodedFieldBytes);
   }
 }
 

@@ -3,7 +3,7 @@
 // the response, so that the response arrives and the connection stays usable.
 
 import type { Clock } from '../../../base/clock.js';
-import { limits } from '../../../base/limits.js';
+import { connectionLimits } from '../../../base/limits/connection.js';
 import { endRequest, linger, lingerOver, refusedStatus } from '../../common/linger.js';
 import type { NodeRequest } from '../../common/request-listener.js';
 import { callerStalled, requestInterrupted } from '../../flow/cut-off.js';
@@ -18,7 +18,7 @@ export class RequestBody implements AsyncIterable<Uint8Array> {
   /** Bytes read so far. */
   bytes = 0;
   /** The idle timeout of a read. */
-  silentMillisecondsMax: number = limits.stalledBodyMillisecondsMax;
+  silentMillisecondsMax: number = connectionLimits.stalledBodyMillisecondsMax;
   /** Disables the idle timeout. */
   mayBeIdle = false;
   readonly #request: NodeRequest;

@@ -3,12 +3,14 @@
 // dropped if there is none.
 
 import { boundedMap } from '../../../base/bounded-map.js';
-import { limits } from '../../../base/limits.js';
 import type { Caller } from '../../auth/credentials.js';
+
+/** Issued transport tokens whose caller is remembered until an HTTP/2 session redeems them. */
+export const tokenHoldersCountMax = 4096;
 
 export class TokenHolders {
   /** Tokens that are not redeemed yet. */
-  readonly #issued = boundedMap<string, Caller>(limits.tokenHoldersCountMax);
+  readonly #issued = boundedMap<string, Caller>(tokenHoldersCountMax);
   readonly #owned = new WeakMap<object, Map<string, Caller>>();
 
   /** Records a token's holder, unless the caller has no credentials. */

@@ -7,8 +7,11 @@
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import type { Clock } from '../../../base/clock.js';
 import { assert } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { accessLimits } from '../../../base/limits/access.js';
 import type { Random } from '../../../base/random.js';
+
+/** Lifetime of an unredeemed transport token. */
+const transportTokenSecondsMax = 60;
 
 export interface TransportTokenDeps {
   readonly clock: Clock;
@@ -58,7 +61,7 @@ export class TransportTokens {
   issue(): string {
     const token = Buffer.alloc(16);
     token.writeUInt16BE(this.#nodeId, 0);
-    token.writeUInt32BE(this.#nowSeconds() + limits.transportTokenSecondsMax, 2);
+    token.writeUInt32BE(this.#nowSeconds() + transportTokenSecondsMax, 2);
     token.writeUInt16BE(0x8000 | (this.#counter >>> 6), 6);
     token[8] = 0x80 | (this.#counter & 0x3f);
     this.#counter = (this.#counter + 1) % counterEnd;
@@ -79,15 +82,15 @@ export class TransportTokens {
     if (token.readUInt32BE(2) <= now) return 'expired';
     this.#forgetExpired(now);
     if (this.#spent.has(name)) return 'spent';
-    if (this.#spent.size >= limits.spentTokensCountMax) return 'overloaded';
+    if (this.#spent.size >= accessLimits.spentTokensCountMax) return 'overloaded';
     if (session !== undefined && !this.#own(session, name)) return 'overloaded';
-    this.#spent.set(name, now + limits.transportTokenSecondsMax);
+    this.#spent.set(name, now + transportTokenSecondsMax);
     return 'redeemed';
   }
 
   #own(session: object, name: string): boolean {
     const owned = this.#owned.get(session) ?? new Set();
-    if (owned.size >= limits.tokensPerSessionCountMax) return false;
+    if (owned.size >= accessLimits.tokensPerSessionCountMax) return false;
     this.#owned.set(session, owned.add(name));
     return true;
   }

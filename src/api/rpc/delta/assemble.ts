@@ -5,8 +5,9 @@
 import type { Digest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { checkExpected } from '../../../base/expected-blob.js';
-import { limits } from '../../../base/limits.js';
+import { transferLimits } from '../../../base/limits/transfer.js';
 import { type ByteRange, resolveRange } from '../../../base/range.js';
+import { kib } from '../../../base/units.js';
 import { PieceReader } from '../../../format/delta/piece-reader.js';
 import type {
   AssembleRequest,
@@ -23,6 +24,9 @@ import { refuseTooMany } from '../blobs/missing-digests.js';
 import { refuseExcess, refuseOversized, type UploadDeps, writeUpload } from '../blobs/upload.js';
 import { untilAborted } from '../call/until-aborted.js';
 import { appendRange, type ContentDeps, findContent, type StoredContent } from './stored-content.js';
+
+/** Shortest copy that does not end the content: the shortest transfer chunk. Each copy costs at least a block's read. */
+export const deltaCopyBytesMin = 4 * kib;
 
 export interface AssembleDeps extends ContentDeps, UploadDeps {
   readonly files: Pick<FileService, 'upload'>;
@@ -114,7 +118,7 @@ class StepCheck {
   /** Returns the ranges of the base that the message copies. */
   copiesOf({ header, steps, data }: AssembleRequest): ByteRange[] {
     if (header !== undefined || steps.length === 0) throw invalid('every later message must have steps and no header');
-    refuseTooMany(steps.length, limits.deltaStepsCountMax, 'steps');
+    refuseTooMany(steps.length, transferLimits.deltaStepsCountMax, 'steps');
     const copies: ByteRange[] = [];
     let dataBytes = 0;
     for (const { length, baseStart } of steps) {
@@ -129,7 +133,7 @@ class StepCheck {
   }
 
   #copy(start: bigint, length: bigint): ByteRange {
-    const { deltaCopyBytesMin, deltaCopyFactorMax } = limits;
+    const { deltaCopyFactorMax } = transferLimits;
     const range = resolveRange(this.baseBytes, start, length);
     if (length < deltaCopyBytesMin && this.#contentBytes < this.digest.size) {
       throw invalid(`only the last step may copy fewer than ${deltaCopyBytesMin} bytes`);

@@ -8,9 +8,22 @@ import { type BoundedMap, boundedMap } from '../../../base/bounded-map.js';
 import { concatBytes } from '../../../base/bytes.js';
 import type { Clock } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
+import { transferLimits } from '../../../base/limits/transfer.js';
+import { mib } from '../../../base/units.js';
 import { listChunks } from '../../../format/delta/chunk-list.js';
 import type { StoredContent } from './stored-content.js';
+
+/** Windows per page of a base's sample. */
+const samplePageWindowsCountMax = 64;
+/** A page of a chunk list ends after this much content, or after this long. */
+const chunkListPageBytes = 64 * mib;
+export const chunkListPageMilliseconds = 5000;
+/** Pages that a server computes concurrently. */
+export const chunkListConcurrencyMax = 4;
+/** Cached pages, enough for about 14 GiB of content, and the memory charged for each in addition to its rows. */
+const chunkListCacheBytesMax = 16 * mib;
+const chunkListEntryBytes = 512;
 
 export interface PageRequest {
   readonly content: StoredContent;
@@ -26,13 +39,13 @@ interface SamplePage {
 
 export class ChunkLists {
   readonly #pages: BoundedMap<string, Uint8Array>;
-  readonly #computing = new Semaphore(limits.chunkListConcurrencyMax);
+  readonly #computing = new Semaphore(chunkListConcurrencyMax);
 
   constructor(
     private readonly clock: Pick<Clock, 'monotonic'>,
-    bytesMax: number = limits.chunkListCacheBytesMax,
+    bytesMax: number = chunkListCacheBytesMax,
   ) {
-    this.#pages = boundedMap(bytesMax, (rows) => rows.length + limits.chunkListEntryBytes);
+    this.#pages = boundedMap(bytesMax, (rows) => rows.length + chunkListEntryBytes);
   }
 
   /** Returns the rows of the chunks from `start` on. Throws `timeout` if not even one could be read in time. */
@@ -45,19 +58,19 @@ export class ChunkLists {
 
   /** Returns the rows of the windows from `start` on, and the start of the next window. Samples are not cached. */
   sample({ content, averageBytes, start, signal }: PageRequest, strideBytes: number): Promise<SamplePage> {
-    const windowBytes = limits.sampleWindowChunksCount * averageBytes;
+    const windowBytes = transferLimits.sampleWindowChunksCount * averageBytes;
     if (strideBytes < windowBytes) {
       throw new CairnError('invalid_argument', `stride_bytes must be 0, or at least ${windowBytes}`);
     }
     return this.#computing.run(async () => {
-      const deadline = this.clock.monotonic() + limits.chunkListPageMilliseconds;
-      const windowsCountMax = Math.min(limits.samplePageWindowsCountMax, limits.chunkListPageBytes / windowBytes);
+      const deadline = this.clock.monotonic() + chunkListPageMilliseconds;
+      const windowsCountMax = Math.min(samplePageWindowsCountMax, chunkListPageBytes / windowBytes);
       const windows: Uint8Array[] = [];
       let at = start;
       while (at < content.size && windows.length < windowsCountMax && this.clock.monotonic() <= deadline) {
         const pieces = content.read([{ start: at, end: Math.min(at + windowBytes, content.size) }], { recycles: true });
         windows.push((await listChunks(pieces, { averageBytes, signal })).rows);
-        at += Math.min(strideBytes, limits.blobBytesMax);
+        at += Math.min(strideBytes, protocolLimits.blobBytesMax);
       }
       return { rows: concatBytes(windows), nextStart: at };
     });
@@ -66,9 +79,9 @@ export class ChunkLists {
   async #compute({ content, averageBytes, start, signal }: PageRequest): Promise<Uint8Array> {
     throwIfCanceled(signal);
     const { size } = content;
-    const deadline = this.clock.monotonic() + limits.chunkListPageMilliseconds;
+    const deadline = this.clock.monotonic() + chunkListPageMilliseconds;
     const isEnough = (bytes: number) =>
-      start + bytes < size && (bytes >= limits.chunkListPageBytes || this.clock.monotonic() > deadline);
+      start + bytes < size && (bytes >= chunkListPageBytes || this.clock.monotonic() > deadline);
     const pieces = content.read([{ start, end: size }], { recycles: true });
     const { rows } = await listChunks(pieces, { averageBytes, signal, isEnough });
     if (rows.length === 0 && start < size) throw new CairnError('timeout', 'reading the content takes too long');

@@ -2,7 +2,8 @@
 
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
+import { transferLimits } from '../../../base/limits/transfer.js';
 import { type ByteRange, resolveRange } from '../../../base/range.js';
 import { fastCdcSizes } from '../../../format/chunk/fastcdc.js';
 import type { DeltaService, ReadRangesRequest } from '../../../gen/cairn/v1/delta_service_pb.js';
@@ -34,8 +35,8 @@ export function deltaService(deps: AssembleDeps & PromoteDeps): ServiceImpl<type
     async *readRanges(request, { signal }) {
       const content = await findContent(deps, request.content, signal);
       for await (const piece of content.read(rangesOf(request, content.size))) {
-        for (let start = 0; start < piece.length; start += limits.downloadMessageBytesMax) {
-          yield { data: piece.subarray(start, start + limits.downloadMessageBytesMax) };
+        for (let start = 0; start < piece.length; start += callLimits.downloadMessageBytesMax) {
+          yield { data: piece.subarray(start, start + callLimits.downloadMessageBytesMax) };
         }
       }
     },
@@ -58,15 +59,15 @@ export function deltaService(deps: AssembleDeps & PromoteDeps): ServiceImpl<type
 }
 
 function checkAverage(averageBytes: number): void {
-  if (averageBytes < limits.deltaChunkBytesMin) {
-    throw new CairnError('invalid_argument', `average_bytes must be at least ${limits.deltaChunkBytesMin}`);
+  if (averageBytes < transferLimits.deltaChunkBytesMin) {
+    throw new CairnError('invalid_argument', `average_bytes must be at least ${transferLimits.deltaChunkBytesMin}`);
   }
   fastCdcSizes(averageBytes);
 }
 
 /** The order keeps one call from reading more than the content. */
 function rangesOf({ ranges }: ReadRangesRequest, size: number): ByteRange[] {
-  refuseTooMany(ranges.length, limits.deltaStepsCountMax, 'ranges');
+  refuseTooMany(ranges.length, transferLimits.deltaStepsCountMax, 'ranges');
   const resolved: ByteRange[] = [];
   for (const { start, length } of ranges) {
     const range = resolveRange(size, start, length);

@@ -6,7 +6,10 @@ import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import type { BlobStore, NamedBlob } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
+import { storeLimits } from '../../../base/limits/store.js';
+import { mib } from '../../../base/units.js';
 import type { PromoteRequest } from '../../../gen/cairn/v1/delta_service_pb.js';
 import type { HeldBytes } from '../../flow/held-bytes.js';
 import { blobBlocks } from '../blobs/blob-blocks.js';
@@ -14,6 +17,9 @@ import { fromDigestMessage } from '../blobs/digest-message.js';
 import { openRange } from '../blobs/download.js';
 import { type MissingDigestsDeps, missingDigests, refuseTooMany } from '../blobs/missing-digests.js';
 import type { ContentDeps } from './stored-content.js';
+
+/** Small blobs that one Promote call holds in memory. */
+const promotedBatchBytesMax = mib;
 
 export type PromoteDeps = ContentDeps & MissingDigestsDeps;
 
@@ -33,12 +39,12 @@ export async function promote(
   request: PromoteRequest,
   { signal, held }: PromoteCall,
 ): Promise<Digest[]> {
-  refuseTooMany(request.digests.length, limits.batchItemsCountMax, 'digests');
+  refuseTooMany(request.digests.length, protocolLimits.batchItemsCountMax, 'digests');
   const call = { signal, copiesMin: request.copiesMin || undefined };
   const wanted = (await missingDigests(deps, request.digests, signal, call)).map(fromDigestMessage);
-  const isSmall = ({ size }: Digest) => size <= limits.packedBlobBytesMax;
+  const isSmall = ({ size }: Digest) => size <= storeLimits.packedBlobBytesMax;
   const missing: Digest[] = [];
-  held?.take(limits.promotedBatchBytesMax);
+  held?.take(promotedBatchBytesMax);
   for (const batch of inBatches(wanted.filter(isSmall))) missing.push(...(await promoteSmall(deps.store, batch, call)));
   for (const digest of wanted) {
     if (!isSmall(digest) && (await unlessLost(promoteLarge(deps, digest, call))) === undefined) missing.push(digest);
@@ -48,7 +54,7 @@ export async function promote(
 
 /** Returns the blobs that are missing. */
 async function promoteSmall(store: BlobStore, digests: readonly Digest[], call: WriteCall): Promise<Digest[]> {
-  const read = await concurrently(digests, limits.batchConcurrencyMax, call.signal, (digest) =>
+  const read = await concurrently(digests, callLimits.batchConcurrencyMax, call.signal, (digest) =>
     unlessLost(readSmall(store, digest)),
   );
   const found = read.filter((blob) => blob !== undefined);
@@ -85,7 +91,7 @@ function* inBatches(digests: readonly Digest[]): Generator<Digest[]> {
   let batch: Digest[] = [];
   let bytes = 0;
   for (const digest of digests) {
-    if (bytes + digest.size > limits.promotedBatchBytesMax) {
+    if (bytes + digest.size > promotedBatchBytesMax) {
       yield batch;
       [batch, bytes] = [[], 0];
     }

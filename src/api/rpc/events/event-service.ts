@@ -4,7 +4,7 @@ import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import { concurrently } from '../../../base/async/concurrently.js';
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
 import { uniqueName } from '../../../base/random.js';
 import type { ClusterMember } from '../../../cluster/cluster-member.js';
 import type { Tasks } from '../../../cluster/tasks.js';
@@ -20,6 +20,9 @@ import { isOfKind, kindsIn, toFileMessage, toTaskMessage } from './event-message
 import { positionAfter, sendEvent, sendMark } from './event-source.js';
 import { type EventProgressDeps, eventsWithProgress } from './events-with-progress.js';
 import { messageStream } from './message-stream.js';
+
+/** Ids per batch lookup of nodes or files. */
+const batchGetCountMax = 1000;
 
 export interface EventDeps extends EventProgressDeps {
   readonly member: Pick<ClusterMember, 'known'>;
@@ -69,7 +72,7 @@ export function eventService(deps: EventServiceDeps): ServiceImpl<typeof EventSe
     async batchGetFiles({ fileIds }, { signal, values }) {
       checkCount(fileIds);
       const ids = [...new Set(fileIds)];
-      const found = await concurrently(ids, limits.batchConcurrencyMax, signal, async (fileId) => {
+      const found = await concurrently(ids, callLimits.batchConcurrencyMax, signal, async (fileId) => {
         try {
           const info = await files.info(fileId);
           return allows(principalOf({ values }), 'read', info.name) ? [[fileId, toFileMessage(info)] as const] : [];
@@ -113,8 +116,8 @@ async function* syncEvents(deps: EventProgressDeps, requests: AsyncIterable<Sync
 }
 
 function checkCount(ids: readonly string[]): void {
-  if (ids.length <= limits.batchGetCountMax) return;
-  throw new CairnError('invalid_argument', `${ids.length} ids in one request, at most ${limits.batchGetCountMax}`);
+  if (ids.length <= batchGetCountMax) return;
+  throw new CairnError('invalid_argument', `${ids.length} ids in one request, at most ${batchGetCountMax}`);
 }
 
 async function* watchTask({ tasks }: EventDeps, taskId: string, signal: AbortSignal) {

@@ -4,7 +4,6 @@
 import { create, fromBinary, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
 import type { Clock } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
 import { decodeNodeRow, maintenancePrefix, nodesPrefix } from '../../../cluster/node-rows.js';
 import type { Nodes } from '../../../cluster/nodes.js';
 import { decodeTask, tasksPrefix } from '../../../cluster/tasks.js';
@@ -15,6 +14,9 @@ import { decodeFileRow, fileInfo, fileKeys } from '../../../names/file/file-rows
 import { placementKey } from '../../../store/replicated/placement/placement.js';
 import { toNodeMessage } from '../call/node-messages.js';
 import { toFileMessage, toTaskMessage } from './event-messages.js';
+
+/** Largest event that a caller may send. */
+const eventBytesMax = 65_536;
 
 export interface EventSourceDeps {
   readonly kv: Pick<KvStore, 'watch' | 'range' | 'txn'>;
@@ -86,11 +88,8 @@ export async function sendEvent(deps: EventSourceDeps, event: Event): Promise<vo
 
 async function send({ kv }: EventSourceDeps, event: Event): Promise<void> {
   const value = toBinary(EventSchema, event);
-  if (value.length > limits.eventBytesMax) {
-    throw new CairnError(
-      'too_large',
-      `an event must not exceed ${limits.eventBytesMax} bytes; this one has ${value.length}`,
-    );
+  if (value.length > eventBytesMax) {
+    throw new CairnError('too_large', `an event must not exceed ${eventBytesMax} bytes; this one has ${value.length}`);
   }
   await kv.txn({ success: [{ kind: 'put', key: textKey(sentKey), value }] });
 }

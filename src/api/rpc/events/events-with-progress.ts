@@ -3,12 +3,14 @@
 
 import { backoff } from '../../../base/async/backoff.js';
 import type { Clock } from '../../../base/clock.js';
-import { limits } from '../../../base/limits.js';
 import type { Within } from '../../../base/namespace.js';
 import type { Random } from '../../../base/random.js';
 import type { Event } from '../../../gen/cairn/v1/event_service_pb.js';
 import { type EventPosition, type EventSourceDeps, eventsFrom, sendMark } from './event-source.js';
 import { isVisible } from './visible-events.js';
+
+/** Delay before event watchers are sent their current position. Far below `kvHistoryMilliseconds`. */
+export const eventMarkMilliseconds = { first: 60_000, most: 60_000 } as const;
 
 export interface EventProgressDeps extends EventSourceDeps, Within {
   readonly clock: Clock;
@@ -30,7 +32,7 @@ export async function* eventsWithProgress(
   // The delay is jittered: one watcher writes a marker first, and the others restart their timers when they see it.
   const markLater = () => {
     cancel();
-    cancel = deps.clock.after(backoff(0, limits.eventMarkMilliseconds, deps.random), () => {
+    cancel = deps.clock.after(backoff(0, eventMarkMilliseconds, deps.random), () => {
       // If the write fails, the next marker may succeed.
       sendMark(deps).catch(() => {});
       markLater();

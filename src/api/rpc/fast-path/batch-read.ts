@@ -6,7 +6,7 @@ import { create, toBinary } from '@bufbuild/protobuf';
 import type { Digest } from '../../../base/digest.js';
 import { digestLength, EnvelopeWriter, envelopeOf, fieldLength, tags } from '../../../base/envelope.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
 import { BatchReadRequestSchema, BatchReadResponseSchema } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { DigestSchema } from '../../../gen/zako/v1/digest/digest_pb.js';
 import {
@@ -40,7 +40,7 @@ export async function serveBatchRead(
 }
 
 async function readBlobs(deps: BatchReadDeps, list: DigestList, call: FastPathCall): Promise<Uint8Array> {
-  refuseTooMany(list.count, limits.batchItemsCountMax, 'digests');
+  refuseTooMany(list.count, protocolLimits.batchItemsCountMax, 'digests');
   const requested = Array.from({ length: list.count }, (_, index) => list.at(index));
   const plan = await planBatch(deps, requested, call.batch);
   const areAllThere = plan.every((item) => !(item instanceof CairnError));

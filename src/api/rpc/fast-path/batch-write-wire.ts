@@ -4,7 +4,7 @@
 import type { NamedBlob } from '../../../base/blob-store.js';
 import { hashLength, toDigest, toHash } from '../../../base/digest.js';
 import { digestLength, EnvelopeWriter, endsWithFlag, fieldLength, tags } from '../../../base/envelope.js';
-import { limits } from '../../../base/limits.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
 
 /** The number of blobs that are decoded or encoded before yielding. */
 export const batchStepCount = 512;
@@ -27,7 +27,7 @@ export async function decodeBatchWrite(
   while (cursor.at < message.length) {
     if (endsWithFlag(message, cursor.at)) return { blobs, collectable: true };
     // Fall back: the generated code enforces the field limit, and the method refuses this many blobs.
-    if (blobs.length > limits.batchItemsCountMax) return undefined;
+    if (blobs.length > protocolLimits.batchItemsCountMax) return undefined;
     if (beginsStep(blobs.length)) await betweenSteps();
     const itemEnd = cursor.enter(tags.bytes1, message.length);
     const digestEnd = cursor.enter(tags.bytes1, itemEnd);

@@ -7,7 +7,7 @@ import { Code, type ConnectError } from '@connectrpc/connect';
 import type { Protection } from '../../../base/blob-store.js';
 import type { ResponseCompression } from '../../../base/envelope.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { memoryLimits } from '../../../base/limits/memory.js';
 import { BufferScope } from '../../../base/node/buffer-scope.js';
 import { protectionFor } from '../../auth/blob-protection.js';
 import { anonymousPrincipal, forRequest, type Principal } from '../../auth/principal.js';
@@ -240,7 +240,7 @@ export class FastPathCall implements CallSignal {
     }
     // Short responses are not charged to the budget.
     const bytes = pieces.reduce((sum, { length }) => sum + length, 0);
-    if (!this.aborted && bytes <= limits.firstReadBytes) this.held.release();
+    if (!this.aborted && bytes <= memoryLimits.firstReadBytes) this.held.release();
     this.#response.end(pieces, error, () => {
       this.buffers.end(true);
       this.#isSent = true;

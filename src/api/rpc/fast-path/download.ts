@@ -6,7 +6,8 @@ import type { BlobHandle, BlobStore } from '../../../base/blob-store.js';
 import { concatBytes, joinInto } from '../../../base/bytes.js';
 import type { Digest } from '../../../base/digest.js';
 import { compressedFlag, envelopeHeadBytes, writeEnvelopeHead } from '../../../base/envelope.js';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
+import { memoryLimits } from '../../../base/limits/memory.js';
 import { scratchBytes } from '../../../base/node/buffer-pair.js';
 import type { ByteRange } from '../../../base/range.js';
 import { ReadSliceRequestSchema } from '../../../gen/cairn/v1/blob_service_pb.js';
@@ -49,7 +50,7 @@ export function respondSynchronously(
   { hash, size }: Digest,
   tag = dataTag,
 ): Uint8Array[] | undefined {
-  if (size === 0 || size > limits.fastPathCopiedBytesMax) return undefined;
+  if (size === 0 || size > callLimits.fastPathCopiedBytesMax) return undefined;
   const envelope = call.buffers.take(messageHeadBytesMax + size);
   const start = writeHead(envelope, size, tag);
   // A blob of another size does not match the digest.
@@ -64,13 +65,14 @@ export async function sendRange(
 ): Promise<readonly Uint8Array[]> {
   const bytes = range.end - range.start;
   // On a fast link, the frames of a small blob would save less than the client needs to load its decoder.
-  const takesFrames = call.compression === 'all' || (call.compression === 'stored' && bytes > limits.firstReadBytes);
+  const takesFrames =
+    call.compression === 'all' || (call.compression === 'stored' && bytes > memoryLimits.firstReadBytes);
   if (takesFrames && handle.readCompressed !== undefined) return sendStoredFrames(call, handle, range, tag);
-  if (bytes === 0 || bytes > limits.firstReadBytes) return sendBlob(call, handle, range, tag);
+  if (bytes === 0 || bytes > memoryLimits.firstReadBytes) return sendBlob(call, handle, range, tag);
   // A small blob needs neither read-ahead nor backpressure.
   try {
     const pieces =
-      bytes > limits.fastPathCopiedBytesMax
+      bytes > callLimits.fastPathCopiedBytesMax
         ? messagesOf(await handle.read(range, call.buffers.take(scratchBytes(range, handle.digest.size))), tag)
         : await oneEnvelope(call, handle, range, tag);
     call.throwIfAborted();
@@ -159,8 +161,8 @@ async function sendStoredFrames(
 /** Splits a block into messages with a single data field. */
 export function messagesOf(block: Uint8Array, tag = dataTag): Uint8Array[] {
   const pieces: Uint8Array[] = [];
-  for (let start = 0; start < block.length; start += limits.downloadMessageBytesMax) {
-    const data = block.subarray(start, start + limits.downloadMessageBytesMax);
+  for (let start = 0; start < block.length; start += callLimits.downloadMessageBytesMax) {
+    const data = block.subarray(start, start + callLimits.downloadMessageBytesMax);
     pieces.push(messageHead(data.length, tag), data);
   }
   return pieces;

@@ -5,7 +5,8 @@
 import type { IncomingHttpHeaders } from 'node:http2';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { compressionNegotiate } from '@connectrpc/connect/protocol';
-import { limits } from '../../../base/limits.js';
+import { connectionLimits } from '../../../base/limits/connection.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
 import { TransientMap } from '../../../base/transient-map.js';
 import type { ServerStream } from '../../../lib/http2/server-stream.js';
 import { authorizationOf } from '../../auth/challenge.js';
@@ -96,7 +97,7 @@ export class FastPath {
     if (!this.#isChecking) this.#checkProgressLater();
     if (this.deps.shutdown.aborted) call.abort(this.deps.shutdown.reason);
     const deadline = boundedDeadline(protocol.timeoutHeader, header(exchange, protocol.timeoutHeader));
-    const timeout = protocol.parseTimeout(deadline, limits.callMillisecondsMax);
+    const timeout = protocol.parseTimeout(deadline, protocolLimits.callMillisecondsMax);
     if (timeout.timeoutMs !== undefined && timeout.error === undefined)
       cancelDeadline = this.#setDeadline(call, timeout.timeoutMs);
     this.#run(call, exchange, protocol, timeout.error, method).catch((error) => {
@@ -108,7 +109,7 @@ export class FastPath {
   /** One timer serves all calls, because a timer per call would cost more than most calls do. */
   #checkProgressLater(): void {
     this.#isChecking = true;
-    this.deps.clock.after(limits.stalledBodyMillisecondsMax, () => {
+    this.deps.clock.after(connectionLimits.stalledBodyMillisecondsMax, () => {
       // The methods that need HTTP/2 are those that stream in both directions.
       for (const { call, method } of this.#calls.values()) call.checkProgress(method.needsHttp2);
       this.#isChecking = false;

@@ -7,13 +7,14 @@ import { type DescMessage, fromBinary, fromJsonString, type Message, toBinary, t
 import { type ReflectMessage, reflect } from '@bufbuild/protobuf/reflect';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { envelopeHeadBytes, writeEnvelopeHead } from '../../../base/envelope.js';
-import { limits } from '../../../base/limits.js';
 import { base64Length, writeBase64 } from '../call/base64.js';
 
 /** A placeholder is this prefix, which no client ever sees, and an index. Each is whole groups of base64. */
 const prefix = randomBytes(18);
 const prefixText = prefix.toString('base64');
 const [indexBytes, indexCharacters] = [3, 4];
+/** In JSON on the fast path, `bytes` values of at least this length use Node's base64. */
+const nativeBase64BytesMin = 256;
 
 function placeholder(index: number): Buffer {
   const bytes = Buffer.concat([prefix], prefix.length + indexBytes);
@@ -26,7 +27,7 @@ export function jsonEnvelope(schema: DescMessage, envelope: Uint8Array): Uint8Ar
   const message = fromBinary(schema, envelope.subarray(envelopeHeadBytes));
   const values: Buffer[] = [];
   replaceBytes(reflect(schema, message), (value) =>
-    value.length < limits.nativeBase64BytesMin ? value : placeholder(values.push(value) - 1),
+    value.length < nativeBase64BytesMin ? value : placeholder(values.push(value) - 1),
   );
   const [first, ...rest] = toJsonString(schema, message).split(prefixText);
   const parts = rest.map((part) => ({
@@ -63,7 +64,7 @@ function parseWithPlaceholders(schema: DescMessage, text: string): Message | und
   const values: Buffer[] = [];
   let [shortened, copied] = ['', 0];
   for (let start = 0, end = text.indexOf('"'); end >= 0; start = end + 1, end = text.indexOf('"', start)) {
-    if (end - start < limits.nativeBase64BytesMin) continue;
+    if (end - start < nativeBase64BytesMin) continue;
     const quoted = text.slice(start, end);
     const value = Buffer.from(quoted, 'base64');
     // Node skips invalid characters.

@@ -2,7 +2,7 @@
 // bytes the sender gets backpressure. After the call has ended, the rest is discarded.
 
 import type { Clock } from '../../../base/clock.js';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
 import { requestInterrupted } from '../../flow/cut-off.js';
 import { EnvelopeReader, incompleteEnvelope } from '../call/envelope-reader.js';
 import { type MessageLimits, refuseLongBody } from '../call/message-limits.js';
@@ -47,7 +47,7 @@ export class RequestEnvelopes {
     }
     this.#onChange?.();
     this.reader.keep();
-    if (this.reader.heldBytes < limits.fastPathHeldBytesMax) return;
+    if (this.reader.heldBytes < callLimits.fastPathHeldBytesMax) return;
     this.#isPaused = true;
     this.#exchange.pause();
   }
@@ -85,7 +85,7 @@ export class RequestEnvelopes {
   /** Call after taking bytes. The sender stays paused while too many are left. */
   resume(): void {
     this.reader.keep();
-    if (this.reader.heldBytes >= limits.fastPathHeldBytesMax) {
+    if (this.reader.heldBytes >= callLimits.fastPathHeldBytesMax) {
       this.#exchange.credit?.(this.reader.heldBytes);
       return;
     }

@@ -4,7 +4,7 @@
 import { type DescMessage, fromBinary, type MessageShape } from '@bufbuild/protobuf';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { compressedFlag } from '@connectrpc/connect/protocol';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
 import { GrowingBuffer } from '../../../base/node/growing-buffer.js';
 import type { MessageEncoding } from '../call/message-compression.js';
 import { type MessageCost, malformedMessage } from '../call/message-limits.js';
@@ -117,7 +117,7 @@ export class RequestMessages {
     const { envelopes } = this;
     return new Promise((resolve) => {
       const check = () => {
-        if (!envelopes.hasEnded && !envelopes.hasFailed && envelopes.reader.heldBytes < limits.fastPathHeldBytesMax)
+        if (!envelopes.hasEnded && !envelopes.hasFailed && envelopes.reader.heldBytes < callLimits.fastPathHeldBytesMax)
           return;
         envelopes.watch(undefined);
         resolve();

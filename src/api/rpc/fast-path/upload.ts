@@ -5,7 +5,7 @@ import { create, toBinary } from '@bufbuild/protobuf';
 import { Code, ConnectError } from '@connectrpc/connect';
 import type { Digest } from '../../../base/digest.js';
 import { envelopeOf } from '../../../base/envelope.js';
-import { limits } from '../../../base/limits.js';
+import { gatewayLimits } from '../../../base/limits/gateway.js';
 import { UploadRequestSchema, UploadResponseSchema } from '../../../gen/zako/v1/transport/transport_pb.js';
 import { BatchBuffers } from '../../flow/batch-buffers.js';
 import { BatchedSource, type BatchFeed } from '../../flow/batched-source.js';
@@ -24,6 +24,8 @@ import { ChunkPrefix, type MessagePrefix } from './chunk-prefix.js';
 import { messageReader, type RequestMessages } from './request-messages.js';
 
 const readMessage = messageReader(UploadRequestSchema);
+/** A draining replica ends an upload from another node that has sent nothing for this long. */
+export const drainedUploadPauseMilliseconds = 1000;
 /** Decodes a copy: the digest is a view, and outlives the message. */
 const readRequest = (message: Uint8Array, cost: MessageCost) => readMessage(message.slice(), cost);
 
@@ -58,13 +60,13 @@ export function abortWhenSuspended(
 ) {
   let cancel = () => {};
   const watch = (seenBytes: number) => {
-    cancel = call.memory.clock.after(limits.drainedUploadPauseMilliseconds, () => {
+    cancel = call.memory.clock.after(drainedUploadPauseMilliseconds, () => {
       const awaitsSender = batches.totalBytes === seenBytes && seenBytes < size && batches.isEmpty;
       if (awaitsSender && isDraining()) call.abort(new ConnectError('the server is shutting down', Code.Unavailable));
       else watch(batches.totalBytes);
     });
   };
-  if (size >= limits.resumableBlobBytesMin) watch(0);
+  if (size >= gatewayLimits.resumableBlobBytesMin) watch(0);
   return () => cancel();
 }
 

@@ -4,7 +4,7 @@ import type { ServiceImpl } from '@connectrpc/connect';
 import type { BlobStore } from '../../../base/blob-store.js';
 import { formatHash, hashHex, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
 import { covers, isWithin, type NamespaceSettings } from '../../../base/namespace.js';
 import { TreeReader } from '../../../format/tree/tree-reader.js';
 import type { AccessService, CreateLinkRequest } from '../../../gen/cairn/v1/access_service_pb.js';
@@ -139,8 +139,8 @@ async function findTarget(
       return { target: { kind: 'tree', hash: hashHex(tree), name, version }, name, suffix: '/' };
     }
     case 'upload':
-      if (value.sizeBytes > limits.blobBytesMax) {
-        throw new CairnError('too_large', `a blob must not exceed ${limits.blobBytesMax} bytes`);
+      if (value.sizeBytes > protocolLimits.blobBytesMax) {
+        throw new CairnError('too_large', `a blob must not exceed ${protocolLimits.blobBytesMax} bytes`);
       }
       return { target: { kind, hash: hashHex(toHash(value.hash)), size: Number(value.sizeBytes) }, suffix: '' };
     case undefined:

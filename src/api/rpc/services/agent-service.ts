@@ -7,7 +7,7 @@ import type { WriteOptions, WriteResult } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, type Digest, hashHex, toDigest, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
 import type { AgentService, TakeBlobRequest } from '../../../gen/cairn/v1/agent_service_pb.js';
 import { type NodeSavings, savingSteps } from '../../../savings/savings-backend.js';
 import type { LocalStore } from '../../../store/cas/local-store.js';
@@ -17,6 +17,9 @@ import { toDigestMessage } from '../blobs/digest-message.js';
 import { refuseTooMany } from '../blobs/missing-digests.js';
 import { untilDone } from '../call/until-done.js';
 import { type HoldBlobsDeps, holdBlobs } from './hold-blobs.js';
+
+/** Blobs verified concurrently at another node's request. */
+const verifyConcurrencyMax = 4;
 
 export interface FillProgress {
   /** Blobs examined. */
@@ -73,7 +76,7 @@ export function agentService(deps: AgentDeps & HoldBlobsDeps): ServiceImpl<typeo
       const last = through.length === 0 ? undefined : hashHex(toHash(through));
       const listed = await store.list({
         after: after.length === 0 ? undefined : toHash(after),
-        limit: Math.min(limit || limits.listPageCountMax, limits.listPageCountMax),
+        limit: Math.min(limit || protocolLimits.listPageCountMax, protocolLimits.listPageCountMax),
       });
       const digests = last === undefined ? listed : listed.filter(({ hash }) => hashHex(hash) <= last);
       const kept = await store.stat(hashesOf(digests), { intent: 'keep' });
@@ -82,7 +85,7 @@ export function agentService(deps: AgentDeps & HoldBlobsDeps): ServiceImpl<typeo
     async verify(request, { signal }) {
       const hashes = checkedHashes(request.hashes);
       const throwIfAborted = () => throwIfCanceled(signal);
-      const conditions = await concurrently(hashes, limits.verifyConcurrencyMax, signal, (hash) =>
+      const conditions = await concurrently(hashes, verifyConcurrencyMax, signal, (hash) =>
         store.verify(hash, throwIfAborted),
       );
       return {
@@ -196,7 +199,7 @@ async function takeBlob(
 }
 
 function checkedHashes(hashes: readonly Uint8Array[]): BlobHash[] {
-  refuseTooMany(hashes.length, limits.batchItemsCountMax, 'hashes');
+  refuseTooMany(hashes.length, protocolLimits.batchItemsCountMax, 'hashes');
   return hashes.map(toHash);
 }
 

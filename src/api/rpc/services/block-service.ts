@@ -1,7 +1,7 @@
 // cairn.v1.BlockService: the versions of numbered files.
 
 import type { ServiceImpl } from '@connectrpc/connect';
-import { limits } from '../../../base/limits.js';
+import { gcLimits } from '../../../base/limits/gc.js';
 import type {
   BlockService,
   ListVersionsRequest,
@@ -54,7 +54,7 @@ async function pruneVersions(files: NumberedFiles, { ino, dryRun, pageToken, ...
   };
   const list = `cairn.v1.BlockService/PruneVersions/${ino}`;
   const pruned = await files.prune(ino, rule, { before: versionOf(list, pageToken), isDryRun: dryRun });
-  const isAll = pruned.length < limits.prunedPerTxnCountMax;
+  const isAll = pruned.length < gcLimits.prunedPerTxnCountMax;
   return { versions: pruned.map(message), nextPageToken: isAll ? '' : tokenOf(list, pruned.at(-1)!) };
 }
 

@@ -7,7 +7,8 @@ import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import type { Condition, HealthReport } from '../../../base/health.js';
-import { limits } from '../../../base/limits.js';
+import { clusterLimits } from '../../../base/limits/cluster.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
 import {
   type Cluster,
   type ClusterHealthSource,
@@ -78,7 +79,7 @@ export function clusterService(deps: ClusterServiceDeps): ServiceImpl<typeof Clu
     heartbeat: (request) => heartbeat(deps, request),
     watchNodes: (_request, { signal }) => watchNodes(deps, signal),
     async locateReplicas({ hashes }) {
-      refuseTooMany(hashes.length, limits.batchItemsCountMax, 'hashes');
+      refuseTooMany(hashes.length, protocolLimits.batchItemsCountMax, 'hashes');
       const located = await deps.locate(hashes.map(toHash));
       return { blobs: located.map((replicas) => ({ replicas: replicas.map(toReplicaMessage) })) };
     },
@@ -211,7 +212,7 @@ async function* watchNodes({ nodes, member, clock, serving }: ClusterServiceDeps
       }
       reported = now;
       // Suspicion is not stored in the metadata, so it must be polled.
-      const cancel = clock.after(limits.heartbeatMilliseconds, () => change.abort());
+      const cancel = clock.after(clusterLimits.heartbeatMilliseconds, () => change.abort());
       await firstAborted([signal, serving.changed, change.signal]);
       cancel();
       throwIfCanceled(signal);

@@ -5,7 +5,9 @@ import type { BlobStore, Collectable } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import { toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { clientLimits } from '../../../base/limits/client.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import { loadManifestNode } from '../../../format/chunk/manifest-reader.js';
 import { CopyRetention, type CopyService, type ReadFramesRequest } from '../../../gen/cairn/v1/copy_service_pb.js';
 import type { StoreChunked } from '../../../store/copy/copy-target.js';
@@ -36,7 +38,7 @@ export function copyService(deps: CopyServiceDeps): ServiceImpl<typeof CopyServi
   const { forms, store, clock } = deps;
   return {
     async listForms({ digests }) {
-      refuseTooMany(digests.length, limits.batchItemsCountMax, 'digests');
+      refuseTooMany(digests.length, protocolLimits.batchItemsCountMax, 'digests');
       const found = await forms.describe(digests.map(fromDigestMessage));
       return {
         forms: found.map((form) => {
@@ -105,10 +107,10 @@ export function requestedPieces(request: ReadFramesRequest, held: Pick<HeldBytes
     digest: fromDigestMessage(digest),
     start: Number(start),
   }));
-  if (pieces.some(({ digest, start }) => start >= digest.size || start % limits.readBytesMax !== 0)) {
+  if (pieces.some(({ digest, start }) => start >= digest.size || start % storeLimits.readBytesMax !== 0)) {
     throw new CairnError(
       'invalid_argument',
-      `a piece must start within its blob, at a multiple of ${limits.readBytesMax}`,
+      `a piece must start within its blob, at a multiple of ${storeLimits.readBytesMax}`,
     );
   }
   const bytes = checkedTotal(pieces.map((piece) => pieceEnd(piece) - piece.start));
@@ -117,10 +119,10 @@ export function requestedPieces(request: ReadFramesRequest, held: Pick<HeldBytes
 }
 
 function checkedTotal(sizes: readonly number[]): number {
-  refuseTooMany(sizes.length, limits.batchItemsCountMax, 'items');
+  refuseTooMany(sizes.length, protocolLimits.batchItemsCountMax, 'items');
   const total = sizes.reduce((sum, size) => sum + size, 0);
-  if (total <= limits.batchReadBytesMax) return total;
-  throw new CairnError('invalid_argument', `a batch must not cover more than ${limits.batchReadBytesMax} bytes`);
+  if (total <= clientLimits.batchReadBytesMax) return total;
+  throw new CairnError('invalid_argument', `a batch must not cover more than ${clientLimits.batchReadBytesMax} bytes`);
 }
 
 /** Returns the flag with which the blobs are stored. */

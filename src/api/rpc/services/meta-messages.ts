@@ -4,7 +4,7 @@
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { metadataLimits } from '../../../base/limits/metadata.js';
 import {
   type MetaCompare,
   MetaComparison,
@@ -57,7 +57,7 @@ export function fromMetaRange(range: MetaRange | undefined): KeyRange {
 export function fromPageFields(fields: { limit: number; after: Uint8Array; keysOnly: boolean }) {
   const { limit, after, keysOnly } = fields;
   return {
-    limit: limit === 0 ? limits.kvPageCountMax : Math.min(limit, limits.kvPageCountMax),
+    limit: limit === 0 ? metadataLimits.kvPageCountMax : Math.min(limit, metadataLimits.kvPageCountMax),
     after: after.length === 0 ? undefined : after,
     keysOnly,
   };
@@ -111,7 +111,7 @@ export class PageFitter {
   fit(page: Page) {
     const items: KeyValue[] = [];
     for (const item of page.items) {
-      if (this.#bytes >= limits.kvPageBytesMax) break;
+      if (this.#bytes >= metadataLimits.kvPageBytesMax) break;
       this.#bytes += itemBytes(item, this.json);
       items.push(item);
     }
@@ -139,7 +139,7 @@ export function* eventRuns(events: readonly KvEvent[], json: boolean): Generator
   let start = 0;
   let bytes = 0;
   for (const [i, event] of events.entries()) {
-    if (i > start && bytes >= limits.kvPageBytesMax) {
+    if (i > start && bytes >= metadataLimits.kvPageBytesMax) {
       yield [events.slice(start, i), true];
       start = i;
       bytes = 0;

@@ -3,7 +3,7 @@
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import { toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { gcLimits } from '../../../base/limits/gc.js';
 import { omissionsProperty } from '../../../base/tree-omissions.js';
 import { writerProperty } from '../../../base/writer.js';
 import { TreeReader } from '../../../format/tree/tree-reader.js';
@@ -127,7 +127,7 @@ async function pruneNamedTree(names: TreeNames, request: PruneNamedTreeRequest, 
   const list = `cairn.v1.TreeService/PruneNamedTree/${name}`;
   const before = versionOf(list, request.pageToken);
   const pruned = await names.prune(name, rule, { before, isDryRun: dryRun });
-  const isAll = pruned.length < limits.prunedPerTxnCountMax;
+  const isAll = pruned.length < gcLimits.prunedPerTxnCountMax;
   return {
     trees: pruned.map((each) => message(context, each)),
     nextPageToken: isAll ? '' : encodePageToken(list, Buffer.from(`${pruned.at(-1)!.version}`)),

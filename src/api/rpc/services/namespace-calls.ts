@@ -3,7 +3,8 @@
 import type { ServiceImpl } from '@connectrpc/connect';
 import type { Clock } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import { isWithin, withoutGateway } from '../../../base/namespace.js';
 import { writerProperty } from '../../../base/writer.js';
 import type { RetentionService } from '../../../gen/cairn/v1/retention_service_pb.js';
@@ -41,8 +42,8 @@ export function namespaceCalls({
   clock,
 }: NamespaceCallsDeps): Pick<ServiceImpl<typeof RetentionService>, Methods> {
   const keysOf = (namespace: string): CacheKeys => {
-    if (namespace === '' || namespace.length > limits.keyRecordBytesMax) {
-      throw new CairnError('invalid_argument', `namespace must have 1 to ${limits.keyRecordBytesMax} characters`);
+    if (namespace === '' || namespace.length > storeLimits.keyRecordBytesMax) {
+      throw new CairnError('invalid_argument', `namespace must have 1 to ${storeLimits.keyRecordBytesMax} characters`);
     }
     return cacheKeys;
   };
@@ -63,8 +64,8 @@ export function namespaceCalls({
           missCount: BigInt(misses),
         };
       });
-      for (let at = 0; at < messages.length; at += limits.listPageCountDefault) {
-        yield { namespaces: messages.slice(at, at + limits.listPageCountDefault) };
+      for (let at = 0; at < messages.length; at += protocolLimits.listPageCountDefault) {
+        yield { namespaces: messages.slice(at, at + protocolLimits.listPageCountDefault) };
       }
       yield { totalBytes: BigInt(totalBytes), limitBytes: BigInt((within === undefined && cacheKeys.bytesMax) || 0) };
     },

@@ -4,7 +4,7 @@ import type { ServiceImpl } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import type { KeyRecord, ListedKeyRecord } from '../../../base/key-record-store.js';
-import { limits } from '../../../base/limits.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
 import {
   MeasureNamesResponse_Name_Kind as Kind,
   type RetentionService,
@@ -90,18 +90,18 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
       const measuring = usage.measure(context.signal, { within: namespacesOf(principalOf(context), 'read') });
       for await (const isDone of untilDone(measuring, clock)) if (!isDone) yield {};
       const { names, totalBytes } = await measuring;
-      for (let at = 0; at < names.length; at += limits.listPageCountDefault) {
-        yield { names: names.slice(at, at + limits.listPageCountDefault).map(nameMessage) };
+      for (let at = 0; at < names.length; at += protocolLimits.listPageCountDefault) {
+        yield { names: names.slice(at, at + protocolLimits.listPageCountDefault).map(nameMessage) };
       }
       yield { totalBytes: BigInt(totalBytes) };
     },
     ...pinCalls(deps),
     ...namespaceCalls(deps),
     async writeNotes({ notes: keyRecords }) {
-      if (keyRecords.length > limits.keyRecordsInResponseCountMax) {
+      if (keyRecords.length > protocolLimits.keyRecordsInResponseCountMax) {
         throw new CairnError(
           'invalid_argument',
-          `a request must not have more than ${limits.keyRecordsInResponseCountMax} key records`,
+          `a request must not have more than ${protocolLimits.keyRecordsInResponseCountMax} key records`,
         );
       }
       await deps.writeNotes(keyRecords.map(({ key, value }) => ({ key: toHash(key), bytes: value })));
@@ -124,7 +124,7 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
     },
     async listNotes({ after }) {
       const start = after.length === 0 ? undefined : toHash(after);
-      const found = await deps.listNotes(start, limits.keyRecordsInResponseCountMax);
+      const found = await deps.listNotes(start, protocolLimits.keyRecordsInResponseCountMax);
       // A damaged record is sent with an empty value, which the client skips.
       return { notes: found.map(({ key, bytes = new Uint8Array(0) }) => ({ key, value: bytes })) };
     },

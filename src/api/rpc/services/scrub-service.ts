@@ -5,7 +5,7 @@ import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import type { BlobStore } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
+import { taskLimits } from '../../../base/limits/task.js';
 import type { ScrubService } from '../../../gen/cairn/v1/scrub_service_pb.js';
 import type { LocalStore } from '../../../store/cas/local-store.js';
 import type { Scrubbed, Scrubber } from '../../../store/cas/scrub/scrubber.js';
@@ -56,7 +56,7 @@ export function scrubService(deps: ScrubServiceDeps): ServiceImpl<typeof ScrubSe
     async *listDamagedBlobs(_request, { signal }) {
       let after: BlobHash | undefined;
       for (let left = scrubber.state.damaged; left > 0; ) {
-        const limit = Math.min(left, limits.scrubListCountMax);
+        const limit = Math.min(left, taskLimits.scrubListCountMax);
         const found = await damaged.listDamaged({ after, limit });
         for (const digest of found) {
           throwIfCanceled(signal);

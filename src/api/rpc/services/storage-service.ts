@@ -9,7 +9,7 @@ import type { BlobStore } from '../../../base/blob-store.js';
 import { concatBytes } from '../../../base/bytes.js';
 import { formatHash } from '../../../base/digest.js';
 import { CairnError, lostContent } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
 import { crc32 } from '../../../base/node/crc32.js';
 import type {
   BlockSchema,
@@ -21,6 +21,11 @@ import type {
 import type { BlockRef } from '../../../names/block/block-node.js';
 import type { BlockVersion } from '../../../names/block/block-rows.js';
 import type { BlockSlot, NumberedFiles } from '../../../names/block/numbered-files.js';
+
+/** Blocks per StreamWrite call, so that their numbers fit in its response. */
+const blocksPerStreamCountMax = 262_144;
+/** Blocks of one StreamWrite call that are stored concurrently while more are received. */
+const blocksConcurrencyMax = 8;
 
 export interface StorageServiceDeps {
   readonly store: BlobStore;
@@ -54,11 +59,11 @@ async function readAll(deps: StorageServiceDeps, request: Read_Request, signal: 
   for await (const place of deps.numberedFiles.slots(file, start, end)) {
     slots.push(place);
     bytes += headBytes + (place.block?.bytes ?? 0);
-    if (bytes > limits.responseBytesMax) {
+    if (bytes > callLimits.responseBytesMax) {
       throw new CairnError('too_large', 'the blocks do not fit into one response; use StreamRead');
     }
   }
-  return concurrently(slots, limits.blocksConcurrencyMax, signal, (place) => readBlock(deps.store, place));
+  return concurrently(slots, blocksConcurrencyMax, signal, (place) => readBlock(deps.store, place));
 }
 
 /** Resolves the requested version and the half-open range of block indexes. */
@@ -122,11 +127,11 @@ async function writeStream(
       if (mode.case !== 'block') {
         throw new CairnError('failed_precondition', 'every message after the header must contain a block');
       }
-      if (blocks.length === limits.blocksPerStreamCountMax) {
-        throw new CairnError('too_large', `one call appends at most ${limits.blocksPerStreamCountMax} blocks`);
+      if (blocks.length === blocksPerStreamCountMax) {
+        throw new CairnError('too_large', `one call appends at most ${blocksPerStreamCountMax} blocks`);
       }
       checkSize(mode.value);
-      await blocks.at(-limits.blocksConcurrencyMax);
+      await blocks.at(-blocksConcurrencyMax);
       const stored = added.add(mode.value);
       // The error is thrown when the block is awaited.
       stored.catch(() => {});
@@ -144,7 +149,7 @@ async function writeStream(
 }
 
 function checkSize({ length }: Uint8Array): void {
-  if (length <= limits.numberedBlockBytesMax) return;
-  const message = `a block must not exceed ${limits.numberedBlockBytesMax} bytes, so that it fits into a response`;
+  if (length <= callLimits.numberedBlockBytesMax) return;
+  const message = `a block must not exceed ${callLimits.numberedBlockBytesMax} bytes, so that it fits into a response`;
   throw new CairnError('too_large', message);
 }

@@ -4,7 +4,7 @@
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import { type Digest, digestKey, hashesEqual, hashHex, toHash } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
+import { callLimits } from '../../../base/limits/call.js';
 import { diffTrees } from '../../../format/tree/diff-trees.js';
 import { checkPath, type TreeItem } from '../../../format/tree/tree-item.js';
 import { TreeReader } from '../../../format/tree/tree-reader.js';
@@ -24,6 +24,9 @@ import { protectionOf } from '../call/call-state.js';
 import { pageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
 import { namedTreeCalls, type TreeServiceDeps } from './named-tree-calls.js';
+
+/** Missing blobs that CheckTree lists. */
+export const treeMissingCountMax = 1000;
 
 export function treeService(deps: TreeServiceDeps): ServiceImpl<typeof TreeService> {
   return {
@@ -90,7 +93,7 @@ async function checkTree(
   const verify = async () => {
     for await (const digest of missingTreeBlobs(store, root, { signal, intent, protection })) {
       missing.set(digestKey(digest), digest);
-      if (missing.size === limits.treeMissingCountMax) break;
+      if (missing.size === treeMissingCountMax) break;
     }
     return missing.size === 0;
   };
@@ -109,7 +112,7 @@ const responseOverheadBytes = 8 * 1024;
 /** Takes up to `count` entries that fit one response, but at least one if there is any. */
 async function takePage<T>(entries: AsyncIterable<T>, count: number, bytesOf: (entry: T) => number): Promise<Page<T>> {
   const taken: T[] = [];
-  let freeBytes = limits.responseBytesMax - responseOverheadBytes;
+  let freeBytes = callLimits.responseBytesMax - responseOverheadBytes;
   for await (const entry of entries) {
     freeBytes -= bytesOf(entry);
     if (taken.length === count || (freeBytes < 0 && taken.length > 0)) return { entries: taken, hasMore: true };

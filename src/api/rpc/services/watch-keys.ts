@@ -2,11 +2,13 @@
 // after a long quiet period a client could not resume from the last change it saw.
 
 import { type Clock, sleep } from '../../../base/clock.js';
-import { limits } from '../../../base/limits.js';
 import type { WatchKeysRequest } from '../../../gen/cairn/v1/meta_service_pb.js';
 import type { KvStore } from '../../../meta/kv.js';
 import { mergeStreams } from '../call/merge-streams.js';
 import { eventRuns, fromMetaRange, toMetaEvent } from './meta-messages.js';
+
+/** Interval of progress notifications to watchers. Far below `kvHistoryMilliseconds`. */
+export const watchProgressMilliseconds = 60_000;
 
 export interface WatchKeysDeps {
   readonly kv: Pick<KvStore, 'range' | 'watch'>;
@@ -50,7 +52,7 @@ export async function* watchKeys(
 
 async function* pauses(clock: Pick<Clock, 'after'>, signal: AbortSignal): AsyncGenerator<undefined> {
   for (;;) {
-    await sleep(clock, limits.watchProgressMilliseconds, signal);
+    await sleep(clock, watchProgressMilliseconds, signal);
     if (signal.aborted) return;
     yield undefined;
   }

@@ -3,7 +3,7 @@
 
 import { type Digest, formatHash, hashesEqual, hashLength } from '../../../base/digest.js';
 import { damagedContent } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { ByteRange } from '../../../base/range.js';
 import { groupBytes, leftBytes } from './slice-walk.js';
 import { parentBytes, type SubtreeHasher } from './subtree-hasher.js';
@@ -24,11 +24,11 @@ export function allParentsBytes(size: number, bytesOfGroup = groupBytes): number
 /** Throws `corrupt` if the blob does not match its digest. */
 export async function computeParents(hasher: SubtreeHasher, job: ParentsJob, bytesOfGroup = groupBytes): Promise<void> {
   const { digest } = job;
-  const parentsOfRun = new Uint8Array(allParentsBytes(limits.readBytesMax, bytesOfGroup));
+  const parentsOfRun = new Uint8Array(allParentsBytes(storeLimits.readBytesMax, bytesOfGroup));
 
   async function hashOf({ start, end }: ByteRange, index: number): Promise<Uint8Array> {
     const isRoot = start === 0 && end === digest.size;
-    if (end - start <= limits.readBytesMax) {
+    if (end - start <= storeLimits.readBytesMax) {
       const bytes = await job.read({ start, end });
       const hash = hashOfRun(bytes, start, isRoot, 0);
       const length = allParentsBytes(bytes.length, bytesOfGroup);

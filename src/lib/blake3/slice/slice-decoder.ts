@@ -3,7 +3,7 @@
 
 import { type BlobHash, formatHash, toDigest } from '../../../base/digest.js';
 import { type CairnError, damagedContent } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
 import { groupBytes, SliceWalk, sliceHeadBytes } from './slice-walk.js';
 import { parentBytes, type SubtreeHasher } from './subtree-hasher.js';
 
@@ -109,7 +109,7 @@ export class SliceDecoder {
 
   #begin(head: Uint8Array): void {
     const size = new DataView(head.buffer, head.byteOffset).getBigUint64(0, true);
-    if (size > limits.blobBytesMax) throw this.#damage(`claims ${size} bytes`);
+    if (size > protocolLimits.blobBytesMax) throw this.#damage(`claims ${size} bytes`);
     const digest = toDigest(this.#hash, size);
     const { start, end = digest.size } = this.#wanted;
     this.#walk = new SliceWalk(this.#hasher, digest, { start, end }, this.#bytesOfGroup);

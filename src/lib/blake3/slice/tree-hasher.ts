@@ -4,7 +4,7 @@
 
 import { type Digest, hashLength, toDigest, toHash } from '../../../base/digest.js';
 import { assert } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { ByteRange } from '../../../base/range.js';
 import type { Hasher } from '../hash-engine.js';
 import { allParentsBytes } from './compute-parents.js';
@@ -77,8 +77,8 @@ export class TreeHasher implements Hasher {
 
   #place(pair: Uint8Array, node: ByteRange): void {
     const blob = { start: 0, end: this.declaredSize };
-    const start = node.start - (node.start % limits.outboardRunBytes);
-    const run = { start, end: Math.min(start + limits.outboardRunBytes, blob.end) };
+    const start = node.start - (node.start % storeLimits.outboardRunBytes);
+    const run = { start, end: Math.min(start + storeLimits.outboardRunBytes, blob.end) };
     if (node.end > run.end) {
       this.emit(pair, indexIn(blob, node));
       return;

@@ -1,7 +1,12 @@
 // The credentials that sign requests. Temporary ones are renewed before they expire.
 
 import type { Clock } from '../../../base/clock.js';
-import { limits } from '../../../base/limits.js';
+
+/** Temporary credentials are renewed this long before they expire. A failed renewal is retried at this interval. */
+const objectKeysRenewedMilliseconds = 5 * 60_000;
+const objectKeysRetryMilliseconds = 10_000;
+/** Least interval between reloads of rejected credentials that have no expiry, such as those in a file. */
+const objectKeysReloadMilliseconds = 1000;
 
 export interface AccessKeys {
   readonly accessKeyId: string;
@@ -27,8 +32,8 @@ export class RenewedKeys {
     const keys = this.#keys;
     const left = (keys?.expiresAt ?? Number.POSITIVE_INFINITY) - this.clock.now();
     if (keys === undefined || left <= 0) return this.#renew();
-    const mayTry = this.clock.monotonic() - this.#searchedAt >= limits.objectKeysRetryMilliseconds;
-    if (left < limits.objectKeysRenewedMilliseconds && mayTry) this.#renew().catch(() => {});
+    const mayTry = this.clock.monotonic() - this.#searchedAt >= objectKeysRetryMilliseconds;
+    if (left < objectKeysRenewedMilliseconds && mayTry) this.#renew().catch(() => {});
     return keys;
   }
 
@@ -37,8 +42,7 @@ export class RenewedKeys {
    * limited, because a missing permission looks the same. A failed reload keeps the old credentials.
    */
   async replace(refused: AccessKeys): Promise<boolean> {
-    const interval =
-      refused.expiresAt === undefined ? limits.objectKeysReloadMilliseconds : limits.objectKeysRetryMilliseconds;
+    const interval = refused.expiresAt === undefined ? objectKeysReloadMilliseconds : objectKeysRetryMilliseconds;
     const isDue = this.#keys === refused && this.clock.monotonic() - this.#reloadedAt >= interval;
     if (isDue) this.#reloadedAt = this.clock.monotonic();
     await (isDue ? this.#renew() : this.#search)?.catch(() => {});
@@ -54,7 +58,7 @@ export class RenewedKeys {
       .then((keys) => {
         // During an outage, EC2 issues expired credentials that S3 still accepts. Do not look up new ones for each request.
         const isExpired = keys.expiresAt !== undefined && keys.expiresAt <= this.clock.now();
-        this.#keys = isExpired ? { ...keys, expiresAt: this.clock.now() + limits.objectKeysRetryMilliseconds } : keys;
+        this.#keys = isExpired ? { ...keys, expiresAt: this.clock.now() + objectKeysRetryMilliseconds } : keys;
         return this.#keys;
       })
       .finally(() => {

@@ -2,8 +2,13 @@
 
 import { backoff } from '../../../base/async/backoff.js';
 import { type Clock, sleep } from '../../../base/clock.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import type { Random } from '../../../base/random.js';
+
+/** Inactivity timeout of one attempt. It doubles, so that a consistently slow server eventually succeeds. */
+const objectSilenceMilliseconds = { first: 4000, most: 16_000 } as const;
+/** Backoff between attempts. */
+const objectRetryMilliseconds = { first: 50, most: 4000 } as const;
 
 /** A transient failure: a retry may succeed. */
 export class FailedAttempt extends Error {
@@ -53,7 +58,7 @@ export async function withRetries<T>(
   graceMilliseconds = 0,
 ): Promise<T> {
   let end = Number.POSITIVE_INFINITY;
-  const { first, most } = limits.objectSilenceMilliseconds;
+  const { first, most } = objectSilenceMilliseconds;
   for (let failures = 0; ; failures++) {
     const left = end - clock.monotonic();
     const idleTimeout = Math.min(first * 2 ** failures, most) + graceMilliseconds;
@@ -62,11 +67,11 @@ export async function withRetries<T>(
     } catch (error) {
       if (!(error instanceof FailedAttempt)) throw error;
       if (failures === 0) {
-        end = clock.monotonic() - error.silentMilliseconds + limits.objectCallMillisecondsMax + graceMilliseconds;
+        end = clock.monotonic() - error.silentMilliseconds + bucketLimits.objectCallMillisecondsMax + graceMilliseconds;
       }
       const pause = error.skipsBackoff
         ? 0
-        : Math.max(backoff(failures, limits.objectRetryMilliseconds, random), error.retryAfterMilliseconds);
+        : Math.max(backoff(failures, objectRetryMilliseconds, random), error.retryAfterMilliseconds);
       if (clock.monotonic() + pause >= end) throw error;
       if (pause > 0) await sleep(clock, pause, signal);
     }

@@ -2,9 +2,11 @@
 
 import { partition } from '@aws-sdk/core/client';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
 import { type AwsSettings, configuredEndpoint, isEnabled } from './aws-settings.js';
 import { readUploadOptions, type UploadOptions, uploadParameters } from './upload-options.js';
+
+/** Longest key prefix in a bucket. S3 allows 1,024 bytes for the whole key. */
+const objectFolderBytesMax = 512;
 
 export interface BucketAddress {
   readonly bucket: string;
@@ -37,7 +39,7 @@ export function bucketAddress(url: string, settings: AwsSettings): BucketAddress
   }
   const folder = decodeFolder(parsed.pathname);
   if (folder === undefined) throw refuse('a percent sign in the folder name must be written as %25');
-  if (Buffer.byteLength(folder) > limits.objectFolderBytesMax) throw refuse('the folder name is too long');
+  if (Buffer.byteLength(folder) > objectFolderBytesMax) throw refuse('the folder name is too long');
   const given = parsed.searchParams;
   const unknown = [...given.keys()].find((name) => !parameters.includes(name));
   if (unknown !== undefined) throw refuse(`unknown parameter ${unknown}: expected one of ${parameters.join(', ')}`);

@@ -4,7 +4,7 @@
 import { unlessCanceled } from '../../../base/async/interruptible.js';
 import { Semaphore } from '../../../base/async/semaphore.js';
 import type { Clock } from '../../../base/clock.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import { FailedAttempt } from './attempts.js';
 import type { S3Response } from './exchange.js';
 
@@ -27,7 +27,7 @@ export class ConnectionPool {
     const running = this.#connections.run(async () => {
       signal.throwIfAborted();
       const silentMilliseconds = this.clock.monotonic() - Math.max(queuedAt, this.#respondedAt);
-      if (this.#failure !== undefined && silentMilliseconds >= limits.objectCallMillisecondsMax) {
+      if (this.#failure !== undefined && silentMilliseconds >= bucketLimits.objectCallMillisecondsMax) {
         throw new FailedAttempt(this.#failure.message, { silentMilliseconds });
       }
       try {

@@ -7,7 +7,7 @@ import { defaultProvider } from '@aws-sdk/credential-provider-node';
 import { fromWebToken } from '@aws-sdk/credential-provider-web-identity';
 import { unlessCanceled } from '../../../base/async/interruptible.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import type { AccessKeys } from './access-keys.js';
 import { FailedAttempt } from './attempts.js';
 import {
@@ -19,6 +19,11 @@ import {
 } from './aws-settings.js';
 import { type BucketAddress, parseEndpoint } from './bucket-address.js';
 import { type SdkRequestDeps, sdkRequestHandler } from './sdk-request-handler.js';
+
+/** Timeout of one credential lookup. */
+const objectKeysLookupMillisecondsMax = 30_000;
+/** Timeout in milliseconds, and retries, of a request to the metadata service of a container or an instance. */
+const objectRoleLookup = { timeout: 2000, maxRetries: 1 } as const;
 
 type FindKeysDeps = SdkRequestDeps & Surroundings;
 
@@ -47,7 +52,7 @@ export async function findKeys(address: BucketAddress, deps: FindKeysDeps): Prom
   process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true';
   const late = new AbortController();
   const { name, provider, advice = '' } = await chooseSource(address, settings, deps, late.signal);
-  const stopTimer = deps.clock.after(limits.objectKeysLookupMillisecondsMax, () => late.abort());
+  const stopTimer = deps.clock.after(objectKeysLookupMillisecondsMax, () => late.abort());
   try {
     const { accessKeyId, secretAccessKey, sessionToken, expiration } = await unlessCanceled(provider(), late.signal);
     return { accessKeyId, secretAccessKey, sessionToken, expiresAt: expiration?.getTime() };
@@ -97,7 +102,7 @@ async function chooseSource(address: BucketAddress, settings: LoadedSettings, de
   if (profileSources.some((key) => key in profile)) return { name, provider: fromIni(options) };
   return {
     name: 'a container or instance role',
-    provider: defaultProvider({ ...options, ...limits.objectRoleLookup }),
+    provider: defaultProvider({ ...options, ...objectRoleLookup }),
     advice: `. Attach a role, set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or add credentials to ${name}`,
   };
 }
@@ -128,5 +133,5 @@ async function readWebIdentity(
 function withoutSecrets({ message }: Error): string {
   if (message.includes('Command failed')) return 'its credential_process failed';
   if (/Deserialization error|JSON/.test(message)) return 'the response is malformed';
-  return message.split('\n')[0]!.slice(0, limits.objectMessageCharactersMax);
+  return message.split('\n')[0]!.slice(0, bucketLimits.objectMessageCharactersMax);
 }

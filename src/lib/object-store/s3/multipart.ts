@@ -1,7 +1,7 @@
 // Multipart uploads of large objects. A failed upload is aborted immediately; `deleteUploads` finds those that a crash
 // leaves.
 
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import type { ReadPart } from '../object-store.js';
 import type { S3Response } from './exchange.js';
 import { isRefusal } from './refusal.js';
@@ -9,6 +9,11 @@ import { readXml, requireEtag, requireText } from './responses.js';
 import type { S3Calls } from './s3-calls.js';
 import type { UploadOptions } from './upload-options.js';
 import { childrenNamed, encodeXml, textOf } from './xml.js';
+
+/** S3's limit. */
+const objectPartsCountMax = 10_000;
+/** Concurrent part uploads per object. */
+const objectPartsConcurrencyMax = 4;
 
 export interface LargeObject extends UploadOptions {
   readonly name: string;
@@ -63,7 +68,7 @@ async function sendParts(
     }
   };
   let failure: { readonly error: unknown } | undefined;
-  const senders = Array.from({ length: limits.objectPartsConcurrencyMax }, () =>
+  const senders = Array.from({ length: objectPartsConcurrencyMax }, () =>
     sendSome().catch((error) => {
       failure ??= { error };
       failed.abort();
@@ -82,7 +87,7 @@ function partElement(number: number, etag: string, crc32: string | undefined): s
 /** A whole number of MiB, large enough to stay within the limit on the number of parts. */
 function partSize(sizeBytes: number): number {
   const mib = 1024 * 1024;
-  return Math.max(limits.objectPartBytes, Math.ceil(sizeBytes / limits.objectPartsCountMax / mib) * mib);
+  return Math.max(bucketLimits.objectPartBytes, Math.ceil(sizeBytes / objectPartsCountMax / mib) * mib);
 }
 
 async function hasSize(calls: S3Calls, name: string, sizeBytes: number): Promise<boolean> {

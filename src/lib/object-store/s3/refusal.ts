@@ -1,7 +1,7 @@
 // S3 error responses: parses them, classifies them as transient or permanent, and turns them into errors.
 
 import { CairnError, type ErrorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import { FailedAttempt } from './attempts.js';
 import type { S3Response } from './exchange.js';
 import { childrenNamed, parseXml, textOf, type XmlElement } from './xml.js';
@@ -83,7 +83,7 @@ function describeRefusal({ status, reason, message }: Refusal): string {
   return words
     .replace(/[\p{Cc}\s]+/gu, ' ')
     .trim()
-    .slice(0, limits.objectMessageCharactersMax);
+    .slice(0, bucketLimits.objectMessageCharactersMax);
 }
 
 function findError(body: Uint8Array): XmlElement | undefined {

@@ -6,7 +6,7 @@ import { throwIfCanceled, unlessCanceled } from '../../../base/async/interruptib
 import { formatTime, parseTime } from '../../../base/clock.js';
 import type { EngineObserver, EngineRequest } from '../../../base/engine-request.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import type { Network } from '../../../base/node/network.js';
 import { openRoute, type Route } from '../../../base/node/route.js';
 import type { AccessKeys, RenewedKeys } from './access-keys.js';
@@ -17,6 +17,16 @@ import { exchange, type HttpBody, type S3Response, sizeOf } from './exchange.js'
 import { type IntegrityHeaders, integrityHeaders } from './integrity-headers.js';
 import { type Refusal, RefusedCall, refusalError, refusalIn } from './refusal.js';
 import type { Checksum } from './upload-options.js';
+
+/** Connections to an object store, and a separate pool for large objects, so that they do not block small ones. */
+const objectConnectionsCountMax = 64;
+const objectPartConnectionsCountMax = 16;
+/** Calls in flight, including those queued for a connection. Further ones are refused. */
+const objectCallsCountMax = 16_384;
+/** Extra silence that an upload is allowed, while socket buffers drain and the server stores the bytes. */
+const objectGraceMilliseconds = { perMebibyte: 1000, most: 60_000 } as const;
+/** The client compensates for clock skew above this. Object stores reject requests that are 15 minutes off. */
+const objectClockSkewMilliseconds = 60_000;
 
 export interface S3Deps extends AttemptDeps, EngineObserver {
   readonly address: BucketAddress;
@@ -60,8 +70,8 @@ export class S3Calls {
 
   constructor(private readonly deps: S3Deps) {
     this.#route = openRoute(deps.address.origin, deps.network);
-    this.#pool = new ConnectionPool(limits.objectConnectionsCountMax, deps.clock);
-    this.#partPool = new ConnectionPool(limits.objectPartConnectionsCountMax, deps.clock);
+    this.#pool = new ConnectionPool(objectConnectionsCountMax, deps.clock);
+    this.#partPool = new ConnectionPool(objectPartConnectionsCountMax, deps.clock);
   }
 
   /** The bucket and its server, for errors. */
@@ -81,7 +91,7 @@ export class S3Calls {
   ): Promise<T> {
     throwIfCanceled(signal);
     if (this.#isClosed) throw this.#closed();
-    if (this.#inFlight.size >= limits.objectCallsCountMax) {
+    if (this.#inFlight.size >= objectCallsCountMax) {
       throw new CairnError('overloaded', `${this.#place}: too many requests are in flight`, {
         publicMessage: "too many requests to the server's bucket are in flight",
       });
@@ -184,7 +194,7 @@ export class S3Calls {
       headers: headers as Record<string, string>,
       body,
       into: request.into,
-      responseBytesMax: readsObject(request) ? limits.objectReadBytesMax : limits.objectResponseBytesMax,
+      responseBytesMax: readsObject(request) ? bucketLimits.objectReadBytesMax : bucketLimits.objectResponseBytesMax,
       idleTimeoutMilliseconds,
       signal,
     });
@@ -195,7 +205,7 @@ export class S3Calls {
     const theirs = parseTime(headers.date ?? '');
     const offset = theirs - this.deps.clock.now();
     // False if the response has no date, since the offset is then NaN.
-    const isWrong = Math.abs(offset - this.#clockOffset) > limits.objectClockSkewMilliseconds;
+    const isWrong = Math.abs(offset - this.#clockOffset) > objectClockSkewMilliseconds;
     if (isWrong) this.#clockOffset = offset;
     return isWrong;
   }
@@ -221,7 +231,7 @@ export class S3Calls {
 }
 
 function graceFor(bytes: number): number {
-  const { perMebibyte, most } = limits.objectGraceMilliseconds;
+  const { perMebibyte, most } = objectGraceMilliseconds;
   return Math.min((bytes / 2 ** 20) * perMebibyte, most);
 }
 

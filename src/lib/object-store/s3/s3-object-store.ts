@@ -3,7 +3,7 @@
 
 import { concurrently } from '../../../base/async/concurrently.js';
 import { assert } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import type { ByteRange } from '../../../base/range.js';
 import type { GetOptions, ObjectCallOptions, ObjectStore, ReadPart, StoredObject } from '../object-store.js';
 import type { S3Response } from './exchange.js';
@@ -13,6 +13,9 @@ import { bytesOfRange, readXml, requireAllDeleted, requireEtag, requireText } fr
 import { S3Calls, type S3Deps } from './s3-calls.js';
 import type { UploadOptions } from './upload-options.js';
 import { childrenNamed, encodeXml, textOf } from './xml.js';
+
+/** Single deletes in flight, on a server without batch deletes. */
+const objectDeletesConcurrencyMax = 16;
 
 export class S3ObjectStore implements ObjectStore {
   readonly #calls: S3Calls;
@@ -33,7 +36,7 @@ export class S3ObjectStore implements ObjectStore {
   }
 
   async putLarge(name: string, sizeBytes: number, read: ReadPart, { signal }: ObjectCallOptions = {}): Promise<void> {
-    if (sizeBytes > limits.objectPartBytes)
+    if (sizeBytes > bucketLimits.objectPartBytes)
       return putInParts(this.#calls, { name, sizeBytes, read, ...this.#uploads }, signal);
     const body = { sizeBytes, read: () => read(0, sizeBytes) };
     await this.#calls.call({ method: 'PUT', name, body, isPart: true, ...this.#uploads }, requireEtag, signal);
@@ -64,15 +67,15 @@ export class S3ObjectStore implements ObjectStore {
   }
 
   async delete(names: readonly string[]): Promise<void> {
-    for (let start = 0; start < names.length; start += limits.objectDeleteBatchCountMax) {
-      const batch = names.slice(start, start + limits.objectDeleteBatchCountMax);
+    for (let start = 0; start < names.length; start += bucketLimits.objectDeleteBatchCountMax) {
+      const batch = names.slice(start, start + bucketLimits.objectDeleteBatchCountMax);
       if (batch.length > 1 && !this.#deletesSingly) await this.#deleteTogether(batch);
       else await this.#deleteEach(batch);
     }
   }
 
   async #deleteEach(names: readonly string[]): Promise<void> {
-    await concurrently(names, limits.objectDeletesConcurrencyMax, undefined, (name) => this.#deleteOne(name));
+    await concurrently(names, objectDeletesConcurrencyMax, undefined, (name) => this.#deleteOne(name));
   }
 
   async #deleteOne(name: string): Promise<void> {

@@ -1,7 +1,7 @@
 // Sends the AWS SDK's requests to STS and SSO, with the same proxy, CA bundle, timeouts and retries as those to S3.
 
 import { buildQueryString, type HttpRequest, HttpResponse } from '@smithy/core/protocols';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import type { Network } from '../../../base/node/network.js';
 import { openRoute } from '../../../base/node/route.js';
 import { type AttemptDeps, withRetries } from './attempts.js';
@@ -25,7 +25,7 @@ export function sdkRequestHandler(deps: SdkRequestDeps, signal: AbortSignal) {
           headers,
           path: search === '' ? path : `${path}?${search}`,
           body: body ? [Buffer.from(body)] : [],
-          responseBytesMax: limits.objectResponseBytesMax,
+          responseBytesMax: bucketLimits.objectResponseBytesMax,
           idleTimeoutMilliseconds,
           signal,
         });

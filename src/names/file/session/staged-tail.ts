@@ -4,7 +4,7 @@ import { blobPieces } from '../../../base/blob-pieces.js';
 import type { BlobStore } from '../../../base/blob-store.js';
 import { type Digest, parseHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import { crc32 } from '../../../base/node/crc32.js';
 import type { Staging, StagingArea } from '../../../base/staging.js';
 import type { ChunkSpill } from '../chunk-spill.js';
@@ -75,8 +75,8 @@ export class StagedTail {
 
   async *pieces(): AsyncGenerator<Uint8Array> {
     const { size } = this;
-    for (let start = 0; start < size; start += limits.readBytesMax) {
-      yield await this.staging.read({ start, end: Math.min(size, start + limits.readBytesMax) });
+    for (let start = 0; start < size; start += storeLimits.readBytesMax) {
+      yield await this.staging.read({ start, end: Math.min(size, start + storeLimits.readBytesMax) });
     }
   }
 

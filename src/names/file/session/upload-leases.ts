@@ -3,7 +3,7 @@
 
 import { deferred } from '../../../base/async/deferred.js';
 import type { Clock } from '../../../base/clock.js';
-import { limits } from '../../../base/limits.js';
+import { fileLimits } from '../../../base/limits/file.js';
 import { changedByAnother } from './upload-writer.js';
 
 export interface UploadLease {
@@ -35,7 +35,7 @@ export class UploadLeases {
     const held = this.#held.get(uploadId);
     if (held !== undefined) {
       const quiet = this.clock.monotonic() - held.lastMoved;
-      if (quiet < limits.uploadStalledMilliseconds) throw changedByAnother(uploadId);
+      if (quiet < fileLimits.uploadStalledMilliseconds) throw changedByAnother(uploadId);
       await this.interrupt(uploadId, changedByAnother(uploadId));
       // Another request that also waited may have taken the session first.
       if (this.#held.has(uploadId)) throw changedByAnother(uploadId);

@@ -6,7 +6,7 @@
 import type { BlobStore } from '../../../base/blob-store.js';
 import { emptyDigest } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { fileLimits } from '../../../base/limits/file.js';
 import { isWithin, rowCost, type Within } from '../../../base/namespace.js';
 import { uniqueName } from '../../../base/random.js';
 import type { Task } from '../../../base/tasks/task.js';
@@ -47,6 +47,11 @@ import {
   type UploadWriterDeps,
   uploadUnchanged,
 } from './upload-writer.js';
+
+/** No upload session expires this soon after startup, so that clients can resume after any length of downtime. */
+export const uploadStartupGraceMilliseconds = 3600 * 1000;
+/** Interval of the scan for expired upload sessions. */
+const uploadSweepMilliseconds = 600_000;
 
 export interface UploadSessionsDeps extends FileServiceDeps, Pick<UploadWriterDeps, 'staging' | 'isShared'> {}
 
@@ -90,14 +95,14 @@ export class UploadSessions {
   constructor(private readonly deps: UploadSessionsDeps) {
     this.#catalog = deps.catalog ?? new FileCatalog(deps);
     this.#leases = new UploadLeases(deps.clock);
-    this.#expiresFrom = deps.clock.now() + limits.uploadStartupGraceMilliseconds;
+    this.#expiresFrom = deps.clock.now() + uploadStartupGraceMilliseconds;
   }
 
   /** Deletes expired sessions now and every `uploadSweepMilliseconds`, until `close`. */
   startSweeping(tasks: TaskRunner): void {
     this.#sweeps = tasks.add({
       name: 'upload-expiry',
-      intervalMilliseconds: limits.uploadSweepMilliseconds,
+      intervalMilliseconds: uploadSweepMilliseconds,
       run: () => this.sweep(),
     });
     void this.#sweeps.runNow();
@@ -120,7 +125,7 @@ export class UploadSessions {
     const { kv, clock, random, chunking } = this.deps;
     const uploadId = `u_${uniqueName(random)}`;
     const createdAt = clock.now();
-    const expiresAt = createdAt + limits.uploadLifetimeMilliseconds;
+    const expiresAt = createdAt + fileLimits.uploadLifetimeMilliseconds;
     const row: UploadRow = {
       uploadId,
       name,
@@ -361,7 +366,7 @@ export class UploadSessions {
   #endOf(held: HeldUpload): ExtraTxn {
     const { uploadId, metadata } = held.row;
     const { kv, clock } = this.deps;
-    const expiresAt = clock.now() + limits.uploadLifetimeMilliseconds;
+    const expiresAt = clock.now() + fileLimits.uploadLifetimeMilliseconds;
     return {
       compares: [uploadUnchanged(held)],
       operations: ({ fileId, version }) => [

@@ -5,8 +5,9 @@
 
 import { type BlobHash, formatHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { fileLimits } from '../../../base/limits/file.js';
 import type { StagingArea } from '../../../base/staging.js';
+import { mib } from '../../../base/units.js';
 import { type Manifest, ManifestBuilder } from '../../../format/chunk/manifest-builder.js';
 import type { Compare, KvStore, Operation } from '../../../meta/kv.js';
 import { ChunkWriter } from '../chunk-writer.js';
@@ -14,6 +15,13 @@ import { builderReferrer } from '../file-roots.js';
 import type { FileServiceDeps } from '../file-service.js';
 import { decodeUploadRow, encodeUploadRow, type TailRow, type UploadRow, uploadKeys } from '../upload-rows.js';
 import { StagedTail, TailSpill } from './staged-tail.js';
+
+/**
+ * An upload session that receives data continuously saves its progress once both this many bytes and this much time
+ * have passed. For a fast sender, syncing more often costs more than resending after a crash.
+ */
+export const uploadSaveBytes = 64 * mib;
+export const uploadSaveMilliseconds = 1000;
 
 export interface UploadWriterDeps extends Pick<FileServiceDeps, 'store' | 'retention' | 'kv' | 'clock' | 'budget'> {
   readonly staging: StagingArea;
@@ -108,7 +116,6 @@ export class UploadWriter {
 
   /** Whether enough bytes and enough time have accumulated to justify a checkpoint. */
   get isSaveDue(): boolean {
-    const { uploadSaveBytes, uploadSaveMilliseconds } = limits;
     return (
       this.offset - this.#held.row.offset >= uploadSaveBytes &&
       this.deps.clock.monotonic() - this.#savedAt >= uploadSaveMilliseconds
@@ -134,7 +141,7 @@ export class UploadWriter {
     const tail = await this.#saveTail();
     const { builder } = this.#writer;
     const { uploadId } = this.#held.row;
-    const expiresAt = clock.now() + limits.uploadLifetimeMilliseconds;
+    const expiresAt = clock.now() + fileLimits.uploadLifetimeMilliseconds;
     const row: UploadRow = { ...this.#held.row, offset: this.offset, tail, expiresAt };
     const puts: Operation[] = [{ kind: 'put', key: uploadKeys.session(uploadId), value: encodeUploadRow(row) }];
     if (builder.bytes !== this.#storedCut) {

@@ -8,9 +8,10 @@ import type { RepositoryStore } from '../../../backup/repository.js';
 import { SavedMetadata } from '../../../backup/saved-metadata.js';
 import { closingOnFailure } from '../../../base/async/closers.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import { makeScratchDirectory } from '../../../base/node/scratch-directory.js';
 import { uniqueName } from '../../../base/random.js';
+import { mib } from '../../../base/units.js';
 import { privateFileSystem as fs } from '../../../lib/log/node-file-system.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import { prefixRange, textKey } from '../../../meta/keys.js';
@@ -27,6 +28,11 @@ import { localForms } from '../../../store/copy/local-forms.js';
 import { bucketSavings } from '../../backend/bucket-backend.js';
 import { serverConfig } from '../../config/config.js';
 import { newTaskRunner, type Runtime } from '../../config/runtime.js';
+
+/** How often a backup to an object store saves a checkpoint, from which an interrupted backup resumes. */
+const backupSaveMilliseconds = 5 * 60_000;
+/** Size of the local disk cache for the objects of a backup being written or read. */
+const backupCacheBytesMax = 256 * mib;
 
 export interface BucketBackupDeps extends Runtime {
   /** Closed together with the repository. */
@@ -77,11 +83,11 @@ export async function openBucketBackup(deps: BucketBackupDeps): Promise<Reposito
       indexMemoryBytes,
       directory: join(directory, 'bucket'),
       index: levelIndexHome(join(directory, 'index')),
-      cacheBytesMax: limits.backupCacheBytesMax,
+      cacheBytesMax: backupCacheBytesMax,
       // A reader must not modify the bucket.
       maintenanceIntervalMilliseconds: isWritable
         ? maintenanceIntervalMilliseconds
-        : limits.bucketReaderMaintenanceMilliseconds,
+        : bucketLimits.bucketReaderMaintenanceMilliseconds,
       findHeld: async () => [],
       use: undefined,
       isMetadataInBucket: true,
@@ -103,8 +109,8 @@ export async function openBucketBackup(deps: BucketBackupDeps): Promise<Reposito
       }
       const saving = newTaskRunner({ clock, logger }).add({
         name: 'backup-checkpoint',
-        intervalMilliseconds: limits.backupSaveMilliseconds,
-        retryMilliseconds: limits.backupSaveMilliseconds,
+        intervalMilliseconds: backupSaveMilliseconds,
+        retryMilliseconds: backupSaveMilliseconds,
         run: () => saved.save(),
       });
       saving.start();

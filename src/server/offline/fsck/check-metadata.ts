@@ -5,7 +5,7 @@ import type { BlobStore } from '../../../base/blob-store.js';
 import { systemClock } from '../../../base/clock.js';
 import { type BlobHash, emptyDigest, hashesEqual, hashKey, hashLength, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import { crc32 } from '../../../base/node/crc32.js';
 import { systemRandom } from '../../../base/random.js';
 import { ensureClusterId } from '../../../cluster/cluster-id.js';
@@ -27,6 +27,8 @@ import type { BlobsToCheck, CheckDeps } from './finding.js';
 import { withLevelView } from './level-view.js';
 
 const restore = 'restore a backup of the whole data directory';
+/** Missing or damaged blobs of one tree whose paths `fsck` looks up. */
+export const fsckPathsCountMax = 100;
 
 /** Returns one referrer for each damaged or missing blob, by `hashKey`; undefined if the metadata is too damaged. */
 export async function checkMetadata(
@@ -85,10 +87,9 @@ export async function findReferencedDamage(
     wrong.clear();
     const isWhole = await root.mark(marks);
     // Finding the path of a blob walks a whole tree. A hash that no entry has yields the description without a path.
-    const withoutPath =
-      wrong.size > limits.fsckPathsCountMax ? await root.describe(toHash(new Uint8Array(hashLength))) : '';
+    const withoutPath = wrong.size > fsckPathsCountMax ? await root.describe(toHash(new Uint8Array(hashLength))) : '';
     for (const [index, [key, hash]] of [...wrong].entries()) {
-      found.set(key, { hash, referrer: index < limits.fsckPathsCountMax ? await root.describe(hash) : withoutPath });
+      found.set(key, { hash, referrer: index < fsckPathsCountMax ? await root.describe(hash) : withoutPath });
     }
     // A node under this root was unreadable. Unless damage found so far, under any root, explains that, it is malformed.
     if (!isWhole && wrong.size === 0 && found.size === 0) {
@@ -150,8 +151,8 @@ async function checksumOf(path: string, size: number): Promise<number | undefine
   if (file === undefined) return undefined;
   try {
     let checksum = 0;
-    for (let at = 0; at < size; at += limits.readBytesMax) {
-      const piece = new Uint8Array(Math.min(limits.readBytesMax, size - at));
+    for (let at = 0; at < size; at += storeLimits.readBytesMax) {
+      const piece = new Uint8Array(Math.min(storeLimits.readBytesMax, size - at));
       checksum = crc32(piece.subarray(0, await file.read(piece, at)), checksum);
     }
     return checksum;

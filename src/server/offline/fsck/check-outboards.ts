@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { type Digest, formatHash, hashHex, hashKey, isHashText, parseHash, toDigest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import { allParentsBytes, computeParents } from '../../../lib/blake3/slice/compute-parents.js';
 import { parentBytes, SubtreeHasher } from '../../../lib/blake3/slice/subtree-hasher.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
@@ -34,7 +34,7 @@ async function isOutboardOf(
 ): Promise<boolean> {
   const handle = await store.open(digest.hash);
   if (handle === undefined) throw new CairnError('corrupt', `${formatHash(digest.hash)} has disappeared`);
-  const stored = new Uint8Array(allParentsBytes(limits.readBytesMax));
+  const stored = new Uint8Array(allParentsBytes(storeLimits.readBytesMax));
   let isSame = (await file.size()) === allParentsBytes(digest.size);
   try {
     if (!isSame) return false;

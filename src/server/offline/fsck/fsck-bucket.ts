@@ -4,7 +4,7 @@
 import type { StoreUsage } from '../../../base/blob-store.js';
 import { type BlobHash, formatHash, hashKey, hashOfKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import type { ServerConfig } from '../../config/config.js';
 import { withBucket } from '../with-bucket.js';
 import { findReferencedDamage } from './check-metadata.js';
@@ -24,7 +24,7 @@ export async function fsckBucket(
       '--repair and --cut-metadata do not apply with --store: see `cairn rebuild`',
     );
   }
-  const idle = { ...config, maintenanceIntervalMilliseconds: limits.bucketReaderMaintenanceMilliseconds };
+  const idle = { ...config, maintenanceIntervalMilliseconds: bucketLimits.bucketReaderMaintenanceMilliseconds };
   return withBucket(idle, {}, async ({ store, metadata: { kv } }) => {
     const usage = await store.usage();
     progress.expect(usage.bytes);

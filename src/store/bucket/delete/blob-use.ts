@@ -4,8 +4,10 @@
 
 import { type Clock, sleep } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
+
+/** How often a cache server checks whether a server that crashed is back with its leases. */
+const bucketHandOverPollMilliseconds = 3000;
 
 export interface BlobUse {
   /** Leases the blob. Called before a client learns that it exists or was stored. */
@@ -67,7 +69,7 @@ export async function inheritLeases(
   while (ended.isUnknown() && !signal.aborted) {
     const left = await objects.get(leaseHandOverName(session)).catch(() => undefined);
     if (left !== undefined) return Buffer.compare(left, resumedMarker) === 0 ? ended.onResumed() : ended.inherit(left);
-    await sleep(clock, limits.bucketHandOverPollMilliseconds, signal);
+    await sleep(clock, bucketHandOverPollMilliseconds, signal);
   }
 }
 
@@ -77,7 +79,7 @@ export async function markResumed({ objects, clock, signal }: HandOverDeps, sess
     try {
       return await objects.put(leaseHandOverName(session), [resumedMarker], { signal });
     } catch {
-      await sleep(clock, limits.bucketHandOverPollMilliseconds, signal);
+      await sleep(clock, bucketHandOverPollMilliseconds, signal);
     }
   }
 }

@@ -6,7 +6,8 @@
 // A backup of the metadata is a reader without a watermark. For its sake, the objects can be kept for a further time.
 
 import type { Clock } from '../../../base/clock.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
+import { metadataLimits } from '../../../base/limits/metadata.js';
 import { type Random, uniqueName } from '../../../base/random.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import { compareKeys, prefixRange, textKey } from '../../../meta/keys.js';
@@ -54,7 +55,7 @@ export class DeadObjects {
   }
 
   add(names: readonly string[], revision: number): void {
-    if (names.length > 0 && this.#discarded.length < limits.bucketGarbageCountMax) {
+    if (names.length > 0 && this.#discarded.length < bucketLimits.bucketGarbageCountMax) {
       this.#discarded.push({ names, revision });
     }
   }
@@ -112,15 +113,15 @@ export class DeadObjects {
     const { kv, fence, keepSeconds, clock, random } = this.deps;
     if (!fence.isTrusted) return false;
     const until = Math.ceil(clock.now()) + 1000 * keepSeconds;
-    for (let at = 0; at < names.length; at += limits.objectDeleteBatchCountMax) {
-      const value = encodeReplaced(names.slice(at, at + limits.objectDeleteBatchCountMax));
+    for (let at = 0; at < names.length; at += bucketLimits.objectDeleteBatchCountMax) {
+      const value = encodeReplaced(names.slice(at, at + bucketLimits.objectDeleteBatchCountMax));
       await kv.txn({ success: [{ kind: 'put', key: keptKey(until, `-${uniqueName(random).slice(0, 16)}`), value }] });
     }
     return true;
   }
 
   async #readRows(range: KeyRange): Promise<readonly KeyValue[]> {
-    return (await this.deps.kv.range(range, { limit: limits.kvOperationsCountMax })).items;
+    return (await this.deps.kv.range(range, { limit: metadataLimits.kvOperationsCountMax })).items;
   }
 
   async #removeRows(rows: readonly KeyValue[]): Promise<void> {

@@ -5,7 +5,7 @@ import { Batcher, type Queued } from '../../../base/async/batcher.js';
 import type { DeleteOptions } from '../../../base/blob-store.js';
 import type { DeletionCause } from '../../../base/deletion-cause.js';
 import { type BlobHash, hashKey } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import { unlessKeyRecord } from '../../cas/rows/table-slot.js';
 import type { DeleteTerms } from '../format/commit-log-rows.js';
 import type { CommitLog } from '../log/commit-log.js';
@@ -55,8 +55,8 @@ export class Deletions {
     await this.deps.rows.catalog.preload([...wanted.values()]);
     const present = [...wanted.values()].filter((hash) => this.#isPresent(hash, collectableOnly));
     const deleted = new Set<string>();
-    for (let at = 0; at < present.length; at += limits.bucketDeleteBatchCountMax) {
-      const step = present.slice(at, at + limits.bucketDeleteBatchCountMax);
+    for (let at = 0; at < present.length; at += bucketLimits.bucketDeleteBatchCountMax) {
+      const step = present.slice(at, at + bucketLimits.bucketDeleteBatchCountMax);
       const pending = await twoPhaseDelete.prepare({ kind: collectableOnly ? 'parts' : 'all', unusedSeconds: 0 }, step);
       const candidates = step.filter(
         (hash) => pending.has(hash) && this.#isPresent(hash, collectableOnly) && !isHeld?.(hash),

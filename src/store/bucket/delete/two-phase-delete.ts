@@ -15,7 +15,7 @@
 
 import { type BlobHash, hashKey } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import { prefixRange, present, textKey } from '../../../meta/keys.js';
 import type { Compare, Operation } from '../../../meta/kv.js';
 import {
@@ -80,7 +80,7 @@ export class TwoPhaseDelete {
         if (errorCode(error) !== 'unavailable' || commitLog.hasEnded) return;
       }
       // A store that is closing fails every read immediately, so a retry without a pause would block the event loop.
-      await commitLog.until(() => false, limits.bucketRetryMilliseconds.first).catch(() => {});
+      await commitLog.until(() => false, bucketLimits.bucketRetryMilliseconds.first).catch(() => {});
     }
   }
 
@@ -106,7 +106,7 @@ export class TwoPhaseDelete {
   untilDecided(hash: BlobHash): Promise<void> | undefined {
     const { commitLog } = this.deps;
     const isReleased = () => commitLog.pendingDeletes.blocking([hash], 'rely').length === 0;
-    return isReleased() ? undefined : commitLog.until(isReleased, limits.bucketPendingDeleteTimeoutMilliseconds);
+    return isReleased() ? undefined : commitLog.until(isReleased, bucketLimits.bucketPendingDeleteTimeoutMilliseconds);
   }
 
   async #awaitRelease(hashes: readonly BlobHash[], from: Access): Promise<void> {
@@ -115,7 +115,7 @@ export class TwoPhaseDelete {
       if (pending.terms.kind !== 'all') await this.#withdrawBlobs(pending, hashes);
     }
     const isReleased = () => commitLog.pendingDeletes.blocking(hashes, from).length === 0;
-    await commitLog.until(isReleased, limits.bucketPendingDeleteTimeoutMilliseconds);
+    await commitLog.until(isReleased, bucketLimits.bucketPendingDeleteTimeoutMilliseconds);
   }
 
   async #withdrawBlobs(pending: PendingDelete, hashes: readonly BlobHash[]): Promise<void> {
@@ -167,7 +167,7 @@ export class TwoPhaseDelete {
     const value = encodePendingDelete(local.terms, [...local.blobs.values()]);
     await changes.make({ success: [{ kind: 'put', key: pendingDeleteKey(id), value }] });
     const hasAllVotes = () => commitLog.pendingDeletes.get(id)?.awaited.size === 0;
-    await commitLog.until(hasAllVotes, limits.bucketPendingDeleteTimeoutMilliseconds);
+    await commitLog.until(hasAllVotes, bucketLimits.bucketPendingDeleteTimeoutMilliseconds);
   }
 
   /** Unblocks the blobs on all nodes, after this session's earlier changes have settled for good. Never rejects. */
@@ -180,7 +180,7 @@ export class TwoPhaseDelete {
       );
       if (isDone) return;
       // Pause, since the metadata may refuse every change immediately, as when it is full.
-      await commitLog.until(() => false, limits.bucketRetryMilliseconds.most).catch(() => {});
+      await commitLog.until(() => false, bucketLimits.bucketRetryMilliseconds.most).catch(() => {});
     }
   }
 

@@ -4,7 +4,6 @@
 // never recorded.
 
 import { hashHex } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
 import { type Random, uniqueName } from '../../../base/random.js';
 import { hashBytes } from '../../../lib/blake3/hasher.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
@@ -16,6 +15,8 @@ const folder = 'generation/';
 const probeSuffix = '.probe';
 /** Some object stores keep no empty objects. */
 const content = [textKey('\n')];
+/** Recent generations that the metadata remembers. */
+const bucketGenerationsCountMax = 16;
 
 const numberOf = (name: string) => Number.parseInt(name.slice(folder.length), 10);
 
@@ -79,7 +80,7 @@ export class Generations {
     if (obsolete.length > 0) await objects.delete(obsolete);
     const number = 1 + Math.max(0, ...[...recorded, ...foreign].map(numberOf));
     const name = `${folder}${number}-${uniqueName(random).slice(0, 16)}`;
-    const retained = foreign.length > 0 ? [] : recorded.slice(1 - limits.bucketGenerationsCountMax);
+    const retained = foreign.length > 0 ? [] : recorded.slice(1 - bucketGenerationsCountMax);
     const { succeeded } = await kv.txn({
       compares: [isUnchanged],
       success: [

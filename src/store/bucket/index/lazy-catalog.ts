@@ -9,12 +9,16 @@ import type { BlobStat, StatOptions } from '../../../base/blob-store.js';
 import { type Clock, sleep } from '../../../base/clock.js';
 import type { BlobHash, Digest } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { BlobRow } from '../../cas/rows/blob-table.js';
 import { Catalog, type CatalogDeps } from '../../cas/rows/catalog.js';
 import type { CatalogListOptions } from '../../cas/rows/catalog-listing.js';
 import type { PartitionLoader } from './partition-loader.js';
 import { lastHashIn } from './partitions.js';
+
+/** Partitions that one lookup loads concurrently. */
+const bucketPartitionsConcurrencyMax = 32;
 
 export interface LazyCatalogDeps extends CatalogDeps {
   readonly clock: Clock;
@@ -78,7 +82,7 @@ export class LazyCatalog extends Catalog {
   async #waitBriefly(isDone: () => boolean): Promise<boolean> {
     const { clock, signal } = this.deps;
     const onChange = (listener: () => void) => this.#listeners.add(listener);
-    await untilTrue(() => signal.aborted || isDone(), onChange, clock, limits.bucketIndexWaitMilliseconds);
+    await untilTrue(() => signal.aborted || isDone(), onChange, clock, bucketLimits.bucketIndexWaitMilliseconds);
     return isDone();
   }
 
@@ -112,7 +116,7 @@ export class LazyCatalog extends Catalog {
     const loader = this.#loader;
     if (loader === undefined) return super.list(options);
     const { clock } = this.deps;
-    const deadline = clock.monotonic() + limits.bucketIndexWaitMilliseconds;
+    const deadline = clock.monotonic() + bucketLimits.bucketIndexWaitMilliseconds;
     const found: Digest[] = [];
     let { after } = options;
     for (const step of loader.steps(after)) {
@@ -149,14 +153,17 @@ export class LazyCatalog extends Catalog {
     function* unloaded() {
       for (const hash of hashes) if (!loader.isLoaded(hash)) yield hash;
     }
-    for await (const batch of inBatches(unloaded(), limits.bucketPartitionsConcurrencyMax)) {
+    for await (const batch of inBatches(unloaded(), bucketPartitionsConcurrencyMax)) {
       // The higher limit lets the background load wait for the disk first.
-      await this.#afterLoad(Promise.all(batch.map((hash) => loader.loadPartitionOf(hash))), 4 * limits.indexLagRowsMax);
+      await this.#afterLoad(
+        Promise.all(batch.map((hash) => loader.loadPartitionOf(hash))),
+        4 * storeLimits.indexLagRowsMax,
+      );
     }
   }
 
   /** Applies backpressure, since loaded rows stay in memory until they are flushed. */
-  async #afterLoad(load: Promise<unknown>, unflushedMax: number = limits.indexLagRowsMax): Promise<void> {
+  async #afterLoad(load: Promise<unknown>, unflushedMax: number = storeLimits.indexLagRowsMax): Promise<void> {
     await load.catch((cause: unknown) => {
       // Neither is about the blob or the request. The next session loads without a damaged run.
       throw ['corrupt', 'canceled'].includes(errorCode(cause)) ? this.#stillLoading(cause) : cause;

@@ -1,11 +1,11 @@
 // Divides the hashes into equal partitions by their first bits, and groups tagged entries by partition.
 
 import { type BlobHash, hashLength, toHash } from '../../../base/digest.js';
-import type { limits } from '../../../base/limits.js';
+import type { bucketLimits } from '../../../base/limits/bucket.js';
 import { taggedBytes, tagOf } from '../format/sorted-run.js';
 
-/** See `limits.sortedRuns`. */
-export type RunSizes = { readonly [Name in keyof typeof limits.sortedRuns]: number };
+/** See `bucketLimits.sortedRuns`. */
+export type RunSizes = { readonly [Name in keyof typeof bucketLimits.sortedRuns]: number };
 
 /** The partitions from `start` up to `end`, out of `total`, which is a power of two. */
 export interface PartitionRange {

@@ -1,7 +1,7 @@
 // Reads the blocks of one sorted run with range requests, and verifies them.
 
 import { errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import {
   type CoveredObject,
@@ -107,7 +107,7 @@ async function readIntact<T>({ onDamaged }: RunReaderDeps, run: RunRow, read: ()
       return await read();
     } catch (error) {
       if (errorCode(error) !== 'corrupt') throw error;
-      if (attempts < limits.bucketDamagedAttemptsCount) continue;
+      if (attempts < bucketLimits.bucketDamagedAttemptsCount) continue;
       await onDamaged(run, error);
       throw error;
     }

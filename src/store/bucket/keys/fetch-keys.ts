@@ -1,7 +1,7 @@
 // Fetches the key records of a log object without its blobs.
 
 import { inBatches } from '../../../base/async/in-batches.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import type { ByteRange } from '../../../base/range.js';
 import { blobRecordBytes } from '../../cas/rows/blob-records.js';
 import { Contents, type PlacedEntry } from '../format/log-object.js';
@@ -34,7 +34,7 @@ export async function* fetchKeys(
     return request.map(({ start, end }) => ({ start, bytes: bytes.subarray(start - base, end - base) }));
   };
   const ranges = known ? [known] : keyRangesIn(new Contents(name, await read(0, contentsBytes)));
-  for await (const batch of inBatches(requestsFor(ranges), limits.keyIndex.readsConcurrencyMax)) {
+  for await (const batch of inBatches(requestsFor(ranges), bucketLimits.keyIndex.readsConcurrencyMax)) {
     yield (await Promise.all(batch.map(fetch))).flat();
   }
 }
@@ -45,7 +45,7 @@ function* keyRangesIn(contents: Contents): Generator<ByteRange> {
 
 /** Groups ascending ranges that are less than a block apart, and cuts them at multiples of the largest read. */
 function* requestsFor(ranges: Iterable<ByteRange>): Generator<ByteRange[]> {
-  const { readBytesMax } = limits.keyIndex;
+  const { readBytesMax } = bucketLimits.keyIndex;
   const cutAfter = (offset: number) => offset - (offset % readBytesMax) + readBytesMax;
   let request: ByteRange[] = [];
   for (const range of ranges) {

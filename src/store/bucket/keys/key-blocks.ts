@@ -2,7 +2,7 @@
 // records, with all other bytes zeroed. A record keeps its checksums, which cover its object's name and its offset, so a
 // damaged or outdated block can only cause a miss.
 
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { ByteRange } from '../../../base/range.js';
 import { LevelDb } from '../../../lib/leveldb/level-db.js';
 import { checksumCodec } from '../../../lib/log/small-file.js';
@@ -71,7 +71,7 @@ export class KeyBlocks {
     const cursor = this.db.cursor({ gte: blockKey(number, 0), lt: blockKey(number + 1, 0) }, { keysOnly: true });
     try {
       for (;;) {
-        const rows = await cursor.next(limits.indexStepRowsMax);
+        const rows = await cursor.next(storeLimits.indexStepRowsMax);
         if (rows.length === 0) return;
         await this.db.write(rows.map(([key]) => ({ key, value: undefined })));
       }

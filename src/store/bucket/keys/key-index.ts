@@ -8,7 +8,7 @@ import { Semaphore } from '../../../base/async/semaphore.js';
 import { SingleFlight } from '../../../base/async/single-flight.js';
 import { type Clock, sleep } from '../../../base/clock.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import type { ByteRange } from '../../../base/range.js';
 import type { Task } from '../../../base/tasks/task.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
@@ -38,7 +38,7 @@ export class KeyIndex {
   /** The objects whose copy is incomplete or damaged. The next session copies them again. */
   readonly #flawed = new Set<number>();
   readonly #updates = new SingleFlight<void>();
-  readonly #turns = new Semaphore(limits.keyIndex.objectsConcurrencyMax);
+  readonly #turns = new Semaphore(bucketLimits.keyIndex.objectsConcurrencyMax);
   readonly #task: Task;
   #blocks: KeyBlocks | undefined;
   #isStarted = false;
@@ -120,7 +120,7 @@ export class KeyIndex {
     const pending = [...numbers].filter((number) => this.#pending.has(number));
     if (pending.length === 0) return;
     const done = new AbortController();
-    const late = sleep(this.deps.clock, limits.bucketIndexWaitMilliseconds, done.signal);
+    const late = sleep(this.deps.clock, bucketLimits.bucketIndexWaitMilliseconds, done.signal);
     await Promise.race([this.#updateAll(pending, done.signal), late])
       .catch((error: unknown) => this.#onFailure(error))
       .finally(() => done.abort());
@@ -143,7 +143,7 @@ export class KeyIndex {
   }
 
   #updateAll(numbers: readonly number[], signal = this.deps.signal): Promise<unknown> {
-    return concurrently(numbers, limits.keyIndex.objectsConcurrencyMax, signal, (number) =>
+    return concurrently(numbers, bucketLimits.keyIndex.objectsConcurrencyMax, signal, (number) =>
       this.#updates.run(number, () => this.#turns.run(() => this.#update(number))),
     );
   }

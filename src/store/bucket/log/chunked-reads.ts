@@ -3,10 +3,14 @@
 
 import { type Clock, sleep } from '../../../base/clock.js';
 import { type BlobHash, hashKey } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
+import { savingsLimits } from '../../../base/limits/savings.js';
 import type { KvStore } from '../../../meta/kv.js';
 import { readWatermark } from './heartbeat.js';
 import type { OpenReads } from './open-reads.js';
+
+/** How long a node waits for the others to report that they no longer read a chunked blob, and how often it checks. */
+const bucketChunkedReadsWaitMilliseconds = 2500;
+const bucketChunkedReadsPollMilliseconds = 100;
 
 export interface ChunkedReadsDeps {
   readonly kv: Pick<KvStore, 'range'>;
@@ -36,7 +40,7 @@ export class ChunkedReads {
   }
 
   onUnchunked(hash: BlobHash, revision: number): void {
-    if (this.#removals.size >= limits.pendingClaimsCountMax) this.begin(revision);
+    if (this.#removals.size >= savingsLimits.pendingClaimsCountMax) this.begin(revision);
     this.#removals.set(hashKey(hash), { revision, at: this.deps.clock.monotonic() });
   }
 
@@ -45,8 +49,8 @@ export class ChunkedReads {
     const { kv, clock, reads, session } = this.deps;
     const { revision, at } = this.#removals.get(hashKey(hash)) ?? this.#earlier;
     while (reads.oldest < revision || (await readWatermark(kv, session)) < revision) {
-      if (clock.monotonic() - at >= limits.bucketChunkedReadsWaitMilliseconds) return true;
-      await sleep(clock, limits.bucketChunkedReadsPollMilliseconds);
+      if (clock.monotonic() - at >= bucketChunkedReadsWaitMilliseconds) return true;
+      await sleep(clock, bucketChunkedReadsPollMilliseconds);
     }
     return false;
   }

@@ -5,7 +5,7 @@ import { Listeners } from '../../../base/async/listeners.js';
 import { untilTrue } from '../../../base/async/until-true.js';
 import { type BlobHash, hashKey, hashLength, toHash } from '../../../base/digest.js';
 import { assert, CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import type { KeyValue, KvStore, WatchBatch } from '../../../meta/kv.js';
 import {
   type Difference,
@@ -228,7 +228,7 @@ export class CommitLog {
   }
 
   /** Waits for a condition, rechecking it after each revision or local delete. Fails with `unavailable` on timeout. */
-  async until(isTrue: () => boolean, milliseconds: number = limits.bucketTimeoutMilliseconds): Promise<void> {
+  async until(isTrue: () => boolean, milliseconds: number = bucketLimits.bucketTimeoutMilliseconds): Promise<void> {
     const hasEnded = () => this.#stopping.signal.aborted;
     const onChange = (listener: () => void) => this.#onChange(listener);
     const isInTime = await untilTrue(() => hasEnded() || isTrue(), onChange, this.deps.clock, milliseconds);

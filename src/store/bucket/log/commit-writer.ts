@@ -4,7 +4,9 @@
 
 import { type Clock, nextTurn } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
+import { storeLimits } from '../../../base/limits/store.js';
+import { kib, mib } from '../../../base/units.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import { textKey } from '../../../meta/keys.js';
 import { encodeObjectRow, headKey, objectKey } from '../format/commit-log-rows.js';
@@ -15,6 +17,14 @@ import type { CommitLog } from './commit-log.js';
 import type { InlineObjects } from './inline-objects.js';
 import type { Applied } from './object-rows.js';
 import type { Change, SessionChanges } from './session-changes.js';
+
+const bucketCommitsConcurrencyMax = 8;
+/** A commit that is not full waits for the previous one to end, but at most this long after that one started. */
+const bucketCommitMilliseconds = 50;
+/** Bytes queued for commit. Further writes wait (backpressure). */
+const bucketQueueBytesMax = 64 * mib;
+/** A commit's table of contents up to this size is also inlined in the metadata, which saves other nodes a fetch. */
+const bucketInlineContentsBytesMax = 4 * kib;
 
 export interface CommitWriterDeps {
   readonly objects: Pick<ObjectStore, 'delete'>;
@@ -69,7 +79,7 @@ export class CommitWriter {
 
   /** Backpressure. Undefined if the queue has space now. */
   waitForSpace(): Promise<void> | undefined {
-    if (this.#queueBytes < limits.bucketQueueBytesMax) return undefined;
+    if (this.#queueBytes < bucketQueueBytesMax) return undefined;
     return new Promise((resolve) => this.#waitingForSpace.push(resolve));
   }
 
@@ -94,7 +104,10 @@ export class CommitWriter {
   }
 
   get #isFull(): boolean {
-    return this.#queueBytes >= limits.bucketCommitBytesMax || this.#queue.length >= limits.bucketCommitBlobsCountMax;
+    return (
+      this.#queueBytes >= bucketLimits.bucketCommitBytesMax ||
+      this.#queue.length >= bucketLimits.bucketCommitBlobsCountMax
+    );
   }
 
   /**
@@ -103,9 +116,9 @@ export class CommitWriter {
    * A window delays the batches that are not full further.
    */
   #plan(): void {
-    if (this.#isPlanned || this.#queue.length === 0 || this.#inFlight >= limits.bucketCommitsConcurrencyMax) return;
+    if (this.#isPlanned || this.#queue.length === 0 || this.#inFlight >= bucketCommitsConcurrencyMax) return;
     const { clock, windowMilliseconds = 0 } = this.deps;
-    const pause = this.#inFlight === 0 ? 0 : limits.bucketCommitMilliseconds;
+    const pause = this.#inFlight === 0 ? 0 : bucketCommitMilliseconds;
     const at = this.#lastBegun + Math.max(pause, this.#largeCount > 0 ? 0 : windowMilliseconds);
     const wait = at - clock.monotonic();
     if (this.#isFull || wait <= 0) {
@@ -149,16 +162,16 @@ export class CommitWriter {
     let count = 0;
     while (
       count < this.#queue.length &&
-      count < limits.bucketCommitBlobsCountMax &&
-      bytes < limits.bucketCommitBytesMax
+      count < bucketLimits.bucketCommitBlobsCountMax &&
+      bytes < bucketLimits.bucketCommitBytesMax
     ) {
       const { item } = this.#queue[count++]!;
       bytes += itemBytes(item);
       if (item.entry.kind === 'large') this.#largeCount--;
     }
     this.#queueBytes -= bytes;
-    if (this.#queueBytes < limits.bucketQueueBytesMax) {
-      for (const resolve of this.#waitingForSpace.splice(0, limits.appendersWokenCountMax)) resolve();
+    if (this.#queueBytes < bucketQueueBytesMax) {
+      for (const resolve of this.#waitingForSpace.splice(0, storeLimits.appendersWokenCountMax)) resolve();
     }
     return this.#queue.splice(0, count);
   }
@@ -191,7 +204,7 @@ export class CommitWriter {
       bytes: bytes.length,
       contentsBytes: contents.length,
       packedAt: undefined,
-      contents: !isStored || contents.length <= limits.bucketInlineContentsBytesMax ? contents : undefined,
+      contents: !isStored || contents.length <= bucketInlineContentsBytesMax ? contents : undefined,
     });
     try {
       const isMade = await changes.make({

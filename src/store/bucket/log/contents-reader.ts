@@ -3,7 +3,7 @@
 import { backoff } from '../../../base/async/backoff.js';
 import { type Clock, sleep } from '../../../base/clock.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import type { Random } from '../../../base/random.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import type { KvStore } from '../../../meta/kv.js';
@@ -74,12 +74,12 @@ export class ContentsReader {
         const code = errorCode(error);
         if (signal.aborted || !['unavailable', 'timeout', 'corrupt'].includes(code)) throw error;
         onTrouble(error);
-        if (code === 'corrupt' && ++damaged === limits.bucketDamagedAttemptsCount) {
+        if (code === 'corrupt' && ++damaged === bucketLimits.bucketDamagedAttemptsCount) {
           this.#lost.set(name, row);
           return new Contents(name, encodeLogObject(name, { revision: 0, replaces: [] }, []).contents);
         }
       }
-      await sleep(clock, backoff(failures, limits.bucketRetryMilliseconds, random), signal);
+      await sleep(clock, backoff(failures, bucketLimits.bucketRetryMilliseconds, random), signal);
     }
   }
 

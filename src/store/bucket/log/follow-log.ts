@@ -4,7 +4,7 @@
 import { backoff } from '../../../base/async/backoff.js';
 import { type Clock, sleep } from '../../../base/clock.js';
 import { errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import type { Random } from '../../../base/random.js';
 import { prefixRange, textKey } from '../../../meta/keys.js';
 import type { KeyValue, KvStore, WatchBatch } from '../../../meta/kv.js';
@@ -71,7 +71,7 @@ export async function followLog(deps: FollowLogDeps, follower: LogFollower, sign
         })();
         tail.catch(stop);
         steps.push(tail);
-        if (steps.length >= limits.bucketContentsAheadCountMax) await steps.shift();
+        if (steps.length >= bucketLimits.bucketContentsAheadCountMax) await steps.shift();
       }
     } catch (error) {
       const failure = await tail.then(
@@ -86,7 +86,7 @@ export async function followLog(deps: FollowLogDeps, follower: LogFollower, sign
       stop();
       signal.removeEventListener('abort', stop);
     }
-    await sleep(clock, backoff(failures, limits.bucketRetryMilliseconds, random), signal);
+    await sleep(clock, backoff(failures, bucketLimits.bucketRetryMilliseconds, random), signal);
   }
 }
 

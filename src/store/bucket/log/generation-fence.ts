@@ -8,13 +8,16 @@
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { type Clock, sleep } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import type { KvStore } from '../../../meta/kv.js';
 import type { StoreReport } from '../../cas/store-report.js';
 import { differenceKey, encodeDifference, timedOutKey } from '../format/commit-log-rows.js';
 import { type Comparison, findUnstored, Generations, type GenerationsDeps, isProbed } from '../format/generations.js';
 import type { CommitLog } from './commit-log.js';
 import type { Heartbeat } from './heartbeat.js';
+
+/** How often a server polls the bucket for a probe object. */
+export const bucketProbePollMilliseconds = 5000;
 
 export interface GenerationFenceDeps extends GenerationsDeps {
   readonly kv: Pick<KvStore, 'get' | 'txn'>;
@@ -93,7 +96,7 @@ export class GenerationFence {
       });
       await sleep(
         clock,
-        this.isCurrent ? limits.bucketProbePollMilliseconds : limits.bucketHeartbeatMilliseconds,
+        this.isCurrent ? bucketProbePollMilliseconds : bucketLimits.bucketHeartbeatMilliseconds,
         signal,
       );
     }
@@ -139,17 +142,17 @@ export class GenerationFence {
     let comparedAt = probedAt;
     const waitWhile = async (isWaiting: () => boolean) => {
       while (isWaiting() && !hasResponse()) {
-        await sleep(clock, limits.bucketHeartbeatMilliseconds / 8, signal);
+        await sleep(clock, bucketLimits.bucketHeartbeatMilliseconds / 8, signal);
         throwIfCanceled(canceled);
         if (signal.aborted) throw new CairnError('unavailable', "this node's session has ended; try again");
-        if (clock.monotonic() - comparedAt < limits.bucketHeartbeatMilliseconds) continue;
+        if (clock.monotonic() - comparedAt < bucketLimits.bucketHeartbeatMilliseconds) continue;
         await this.#compare();
         comparedAt = clock.monotonic();
       }
     };
     await waitWhile(() => others.some((other) => commitLog.isLive(other) && !heartbeat.hears(other)));
     if (!(await isInDoubt())) return false;
-    await waitWhile(() => clock.monotonic() - probedAt < limits.bucketProbeResponseMilliseconds);
+    await waitWhile(() => clock.monotonic() - probedAt < bucketLimits.bucketProbeResponseMilliseconds);
     return true;
   }
 
@@ -198,13 +201,13 @@ export class GenerationFence {
   /** Resolves when the session is current. Fails with `unavailable` if it is superseded, or stays unverified for too long. */
   async untilCurrent(): Promise<void> {
     const { clock, signal } = this.deps;
-    const end = clock.monotonic() + limits.bucketPendingDeleteTimeoutMilliseconds;
+    const end = clock.monotonic() + bucketLimits.bucketPendingDeleteTimeoutMilliseconds;
     while (!this.isCurrent) {
       this.refuseSuperseded();
       if (signal.aborted || clock.monotonic() >= end) {
         throw new CairnError('unavailable', 'this node has not yet verified that its metadata is current; try again');
       }
-      await sleep(clock, limits.bucketHeartbeatMilliseconds / 8, signal);
+      await sleep(clock, bucketLimits.bucketHeartbeatMilliseconds / 8, signal);
     }
   }
 
@@ -249,6 +252,6 @@ export class GenerationFence {
     await this.#compare();
     this.#isVerified = true;
     // The running servers accept writes again by the time the rebuild ends.
-    if (mustNotice) await sleep(this.deps.clock, 2 * limits.bucketHeartbeatMilliseconds, this.deps.signal);
+    if (mustNotice) await sleep(this.deps.clock, 2 * bucketLimits.bucketHeartbeatMilliseconds, this.deps.signal);
   }
 }

@@ -5,7 +5,7 @@
 
 import { type Clock, sleep } from '../../../base/clock.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import { prefixRange, present, textKey } from '../../../meta/keys.js';
 import type { KvStore, Operation } from '../../../meta/kv.js';
 import {
@@ -21,6 +21,11 @@ import {
   timedOutKey,
   votesPrefix,
 } from '../format/commit-log-rows.js';
+
+/** Other nodes declare a node dead after this long without a heartbeat, measured on their own clocks. */
+export const bucketSilenceMilliseconds = 25_000;
+/** How long a read waits for the node to renew an expired session lease. */
+const bucketRenewalMilliseconds = 1000;
 
 export interface HeartbeatDeps {
   readonly kv: Pick<KvStore, 'txn' | 'range'>;
@@ -79,7 +84,7 @@ export class Heartbeat {
     private readonly deps: HeartbeatDeps,
     begunAt: number,
   ) {
-    this.#validUntil = begunAt + limits.bucketLeaseMilliseconds;
+    this.#validUntil = begunAt + bucketLimits.bucketLeaseMilliseconds;
   }
 
   /** Whether the lease is valid. While it is, other nodes wait for this node's vote before they delete a blob. */
@@ -96,7 +101,7 @@ export class Heartbeat {
   async tryToRenew(): Promise<boolean> {
     if (this.isValid) return true;
     const done = new AbortController();
-    const late = sleep(this.deps.clock, limits.bucketRenewalMilliseconds, done.signal);
+    const late = sleep(this.deps.clock, bucketRenewalMilliseconds, done.signal);
     const renew = async () => {
       // A heartbeat that was already in flight may be too old.
       while (!this.isValid && !done.signal.aborted) await this.beat();
@@ -165,7 +170,7 @@ export class Heartbeat {
     }
     this.#confirmed = revision;
     this.#isFull = false;
-    this.#validUntil = sentAt + limits.bucketLeaseMilliseconds;
+    this.#validUntil = sentAt + bucketLimits.bucketLeaseMilliseconds;
   }
 
   /** Never rejects. */
@@ -180,7 +185,7 @@ export class Heartbeat {
         // The other nodes may have been unable to send heartbeats too, so restart their timeouts.
         this.#heard.clear();
       }
-      await sleep(clock, limits.bucketHeartbeatMilliseconds, signal);
+      await sleep(clock, bucketLimits.bucketHeartbeatMilliseconds, signal);
     }
   }
 
@@ -195,7 +200,7 @@ export class Heartbeat {
       const heard = this.#heard.get(session);
       if (heard?.revision !== revision) {
         this.#heard.set(session, { revision, at: now, isAlive: heard !== undefined });
-      } else if (session !== self && now - heard.at > limits.bucketSilenceMilliseconds) {
+      } else if (session !== self && now - heard.at > bucketSilenceMilliseconds) {
         const isSilent = { key, target: 'revision', is: '=', value: revision } as const;
         const timedOut = { kind: 'put', key: timedOutKey, value: textKey(session) } as const;
         await kv.txn({ compares: [isSilent], success: [...endOfSession(session), timedOut] });

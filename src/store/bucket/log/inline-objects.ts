@@ -1,13 +1,17 @@
 // Lets deletions succeed while the bucket refuses writes, as a full one does. A log object without blobs is only a
 // table of contents, which fits in its metadata row. The object is uploaded once the bucket accepts writes again.
 
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
+import { kib } from '../../../base/units.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import type { KvStore } from '../../../meta/kv.js';
 import { decodeObjectRow, objectKey } from '../format/commit-log-rows.js';
 import type { EncodedObject } from '../format/log-object.js';
 import type { ObjectRows } from './object-rows.js';
 import type { OpenReads } from './open-reads.js';
+
+/** If the bucket rejects an object that has no blobs, it is stored in the metadata instead, up to this size. */
+const bucketInlineObjectBytesMax = 512 * kib;
 
 /** The whole object, if its row holds all of it. */
 export async function readInlineObject(kv: Pick<KvStore, 'get'>, name: string): Promise<Uint8Array | undefined> {
@@ -34,14 +38,14 @@ export class InlineObjects {
       await this.deps.objects.put(name, [bytes]);
       return true;
     } catch (error) {
-      if (bytes.length > Math.min(contents.length, limits.bucketInlineObjectBytesMax)) throw error;
+      if (bytes.length > Math.min(contents.length, bucketInlineObjectBytesMax)) throw error;
       return false;
     }
   }
 
   /** Queues a registered object for upload. If the queue is full, a later inventory finds the object. */
   add(name: string): void {
-    if (this.#names.size < limits.bucketGarbageCountMax) this.#names.add(name);
+    if (this.#names.size < bucketLimits.bucketGarbageCountMax) this.#names.add(name);
   }
 
   get pendingCount(): number {

@@ -1,6 +1,7 @@
 // Applies the registered log objects at the start of a session, in log order, and prefetches their tables of contents.
 
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { KeyValue } from '../../../meta/kv.js';
 import { decodeObjectRow, type ObjectRow } from '../format/commit-log-rows.js';
 import type { Contents } from '../format/log-object.js';
@@ -31,13 +32,13 @@ export async function loadObjects(
   const ahead: Promise<Contents>[] = [];
   let next = 0;
   for (const { row, position } of objects) {
-    while (next < uncovered.length && ahead.length < limits.bucketContentsAheadCountMax) {
+    while (next < uncovered.length && ahead.length < bucketLimits.bucketContentsAheadCountMax) {
       const contents = contentsOf(uncovered[next++]!.row);
       contents.catch(() => {});
       ahead.push(contents);
     }
     rows.load(row, position, loader?.findCovered(row.name) ?? (await ahead.shift()!));
-    if (rows.catalog.changedCount >= limits.indexLagRowsMax) await rows.catalog.keepUp();
+    if (rows.catalog.changedCount >= storeLimits.indexLagRowsMax) await rows.catalog.keepUp();
   }
   await rows.endLoading();
 }

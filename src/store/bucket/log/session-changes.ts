@@ -7,7 +7,7 @@
 import { backoff } from '../../../base/async/backoff.js';
 import { type Clock, sleep } from '../../../base/clock.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import type { Random } from '../../../base/random.js';
 import { present } from '../../../meta/keys.js';
 import type { Compare, KvStore, Operation, TxnResult } from '../../../meta/kv.js';
@@ -50,7 +50,7 @@ export class SessionChanges {
 
   /** False if a compare failed. Fails with `unavailable` if the metadata times out; the outcome is then unknown. */
   make(change: Change): Promise<boolean> {
-    const end = this.deps.clock.monotonic() + limits.bucketTimeoutMilliseconds;
+    const end = this.deps.clock.monotonic() + bucketLimits.bucketTimeoutMilliseconds;
     const made = this.#before.then(() => this.#make(change, end));
     this.#before = made.catch(() => {});
     return made;
@@ -83,7 +83,7 @@ export class SessionChanges {
     };
     let response = await attempt();
     for (let failures = 0; response === undefined; failures++) {
-      await sleep(clock, backoff(failures, limits.bucketRetryMilliseconds, random), shutdownDeadline);
+      await sleep(clock, backoff(failures, bucketLimits.bucketRetryMilliseconds, random), shutdownDeadline);
       response = await attempt();
     }
     if (response.succeeded) {

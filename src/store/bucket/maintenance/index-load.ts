@@ -2,7 +2,7 @@
 
 import { backoff } from '../../../base/async/backoff.js';
 import { type Clock, sleep } from '../../../base/clock.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import type { Random } from '../../../base/random.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import type { KvStore } from '../../../meta/kv.js';
@@ -78,7 +78,7 @@ export class IndexLoad {
         return;
       } catch (err) {
         if (!signal.aborted) report('warn', 'loading the blob index failed; retrying', { err });
-        await sleep(clock, backoff(failures, limits.bucketRetryMilliseconds, random), signal);
+        await sleep(clock, backoff(failures, bucketLimits.bucketRetryMilliseconds, random), signal);
       }
     }
   }

@@ -4,7 +4,8 @@
 
 import { type BlobHash, hashHex } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { KvStore } from '../../../meta/kv.js';
 import type { BlobRow } from '../../cas/rows/blob-table.js';
 import type { StoreReport } from '../../cas/store-report.js';
@@ -43,14 +44,14 @@ export async function findLostBlobs(deps: FindDeps, missing: ReadonlySet<number>
     let after: BlobHash | undefined;
     for (let more = true; more; ) {
       if (commitLog.hasEnded) throw new CairnError('unavailable', "this node's session has ended; try again");
-      const page = await rows.catalog.list({ after, limit: limits.indexStepRowsMax, damagedOnly });
+      const page = await rows.catalog.list({ after, limit: storeLimits.indexStepRowsMax, damagedOnly });
       for (const { hash, size } of page) {
-        if (missing.size === 0 && size <= limits.sharedObjectBlobBytesMax) continue;
+        if (missing.size === 0 && size <= bucketLimits.sharedObjectBlobBytesMax) continue;
         const row = rows.catalog.find(hash);
         if (row !== undefined && (await isLost(hash, row))) found.push({ hash, row });
       }
       after = page.at(-1)?.hash;
-      more = page.length === limits.indexStepRowsMax;
+      more = page.length === storeLimits.indexStepRowsMax;
     }
   }
   return found;
@@ -117,8 +118,8 @@ export class LostObjects {
 
   async #markDamaged(lost: readonly LostBlob[]): Promise<void> {
     const { rows, writer } = this.deps;
-    for (let at = 0; at < lost.length; at += limits.bucketCommitBlobsCountMax) {
-      const marks = lost.slice(at, at + limits.bucketCommitBlobsCountMax).map(async ({ hash, row }) => {
+    for (let at = 0; at < lost.length; at += bucketLimits.bucketCommitBlobsCountMax) {
+      const marks = lost.slice(at, at + bucketLimits.bucketCommitBlobsCountMax).map(async ({ hash, row }) => {
         const object = rows.object(row.segment);
         if (row.damaged || object === undefined) return;
         await writer.append({ entry: { kind: 'damaged', hash, object: object.name, offset: row.offset } });

@@ -5,7 +5,8 @@
 import { nextTurn } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
+import { mib } from '../../../base/units.js';
 import { BlobFilter, filterBlockBytes } from '../../cas/rows/blob-filter.js';
 import type { BlobRow } from '../../cas/rows/blob-table.js';
 import type { Contents } from '../format/log-object.js';
@@ -13,6 +14,11 @@ import type { LogObject } from '../log/object-rows.js';
 import type { OpenReads } from '../log/open-reads.js';
 import { type InventoryDeps, takeInventory } from './inventory.js';
 import { readContents } from './orphans.js';
+
+/** Objects whose contents the scan reads concurrently, and its filter's bits per entry and size. */
+const bucketMentionsReadConcurrencyMax = 4;
+const bucketMentionBits = 10;
+const bucketMentionsBytesMax = 64 * mib;
 
 export interface MentionsDeps extends InventoryDeps {
   readonly reads: Pick<OpenReads, 'begin'>;
@@ -25,7 +31,7 @@ export class Mentions {
   readonly #objects = new Set<number>();
 
   private constructor(entriesCount: number) {
-    const bytes = Math.min((entriesCount * limits.bucketMentionBits) / 8, limits.bucketMentionsBytesMax);
+    const bytes = Math.min((entriesCount * bucketMentionBits) / 8, bucketMentionsBytesMax);
     const filterBytes = filterBlockBytes * Math.max(1, Math.ceil(bytes / filterBlockBytes));
     this.#standalone = new BlobFilter(filterBytes);
     this.#collectable = new BlobFilter(filterBytes);
@@ -53,9 +59,9 @@ export class Mentions {
     { objects, commitLog }: MentionsDeps,
     all: readonly (Pick<LogObject, 'name'> & Partial<Pick<LogObject, 'number'>>)[],
   ): Promise<void> {
-    for (let at = 0; at < all.length; at += limits.bucketMentionsReadConcurrencyMax) {
+    for (let at = 0; at < all.length; at += bucketMentionsReadConcurrencyMax) {
       if (commitLog.hasEnded) throw new CairnError('unavailable', "this node's session has ended");
-      const step = all.slice(at, at + limits.bucketMentionsReadConcurrencyMax);
+      const step = all.slice(at, at + bucketMentionsReadConcurrencyMax);
       await Promise.all(
         step.map(async ({ name, number }) => {
           const contents = await readContents(objects, name).catch((error: unknown) => {
@@ -74,7 +80,7 @@ export class Mentions {
     let count = 0;
     for (const entry of contents.entries()) {
       if ('collectable' in entry) (entry.collectable ? this.#collectable : this.#standalone).add(entry.hash);
-      if (++count % limits.compactionStepRecordsMax === 0) await new Promise<void>(nextTurn);
+      if (++count % storeLimits.compactionStepRecordsMax === 0) await new Promise<void>(nextTurn);
     }
   }
 

@@ -8,7 +8,8 @@ import type { BlobStore } from '../../../base/blob-store.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { formatHash, hashesEqual, toDigest } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { taskLimits } from '../../../base/limits/task.js';
+import { kib } from '../../../base/units.js';
 import { createHasher } from '../../../lib/blake3/hasher.js';
 import type { NewRecord } from '../../../lib/log/record.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
@@ -23,6 +24,9 @@ import type { LogObject, ObjectRows, Placed } from '../log/object-rows.js';
 import type { OpenReads } from '../log/open-reads.js';
 import type { ObjectCache } from '../read-cache/object-cache.js';
 import { readUncached } from './read-uncached.js';
+
+/** For the rate limit of a scheduled scrub, each blob that it lists or checks counts as this many more bytes. */
+const bucketScrubBlobBytes = kib;
 
 export interface ObjectScrubberDeps {
   readonly objects: Pick<ObjectStore, 'get'>;
@@ -80,18 +84,18 @@ export class ObjectScrubber {
       if (!rows.has(object.name)) continue;
       yield object.position;
       await pacing.pause(Math.max(0, object.bytes - rows.catalog.usage.blobBytes(object.number)));
-      for await (const _ of this.#checkObject(object, pacing)) await pacing.pause(limits.bucketScrubBlobBytes);
+      for await (const _ of this.#checkObject(object, pacing)) await pacing.pause(bucketScrubBlobBytes);
     }
     for (let after = typeof cursor === 'number' ? undefined : cursor; ; ) {
-      const listed = await rows.catalog.list({ after, limit: limits.scrubListCountMax });
+      const listed = await rows.catalog.list({ after, limit: taskLimits.scrubListCountMax });
       await rows.catalog.preload(listed.map(({ hash }) => hash));
       for (const { hash } of listed) {
-        await pacing.pause(limits.bucketScrubBlobBytes);
+        await pacing.pause(bucketScrubBlobBytes);
         await this.#checkLarge(hash, pacing);
         yield hash;
         after = hash;
       }
-      if (listed.length < limits.scrubListCountMax) return;
+      if (listed.length < taskLimits.scrubListCountMax) return;
     }
   }
 

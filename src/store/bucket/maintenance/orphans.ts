@@ -4,7 +4,7 @@
 
 import { type BlobHash, hashKey, parseHash } from '../../../base/digest.js';
 import { errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { kib } from '../../../base/units.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import type { KvStore } from '../../../meta/kv.js';
 import { findLargeObject } from '../blob-reader.js';
@@ -16,6 +16,9 @@ import { Contents, contentsBytesOf } from '../format/log-object.js';
 import type { CommitLog } from '../log/commit-log.js';
 import { type FindInBucketDeps, hasCopy } from './find-in-bucket.js';
 import { type Inventory, isSessionOver } from './inventory.js';
+
+/** Size of the first read of an object's table of contents, unless the table is known to be longer. */
+export const bucketContentsReadBytes = 64 * kib;
 
 export interface OrphansDeps extends FindInBucketDeps {
   readonly kv: Pick<KvStore, 'get'>;
@@ -104,7 +107,7 @@ export class Orphans {
 
 /** Reads a table of contents. Undefined if the object is gone; throws `corrupt` if the table is damaged. */
 export async function readContents(objects: Pick<ObjectStore, 'get'>, name: string): Promise<Contents | undefined> {
-  const start = await objects.get(name, { start: 0, end: limits.bucketContentsReadBytes });
+  const start = await objects.get(name, { start: 0, end: bucketContentsReadBytes });
   if (start === undefined) return undefined;
   const length = contentsBytesOf(name, start);
   if (length <= start.length) return new Contents(name, start);

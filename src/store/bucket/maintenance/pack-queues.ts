@@ -5,9 +5,21 @@
 // object of half a pack is final. It is repacked when it is mostly dead, or earlier if all objects together have more
 // than `bucketDeadFractionMax` of dead bytes.
 
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
+import { mib } from '../../../base/units.js';
 import { largeNameBytesMax } from '../format/large-object.js';
 import type { LogObject } from '../log/object-rows.js';
+
+/** Fewest and most small objects that a repack merges into one. */
+export const bucketPackObjectsCountMin = 16;
+const bucketPackObjectsCountMax = 100;
+/** Every server applies a pack's entries in one step. */
+const bucketPackEntriesCountMax = 16_384;
+const bucketPacksConcurrencyMax = 4;
+/** Above this fraction of dead bytes in all the objects that a server maintains, it repacks those that have as many. */
+const bucketDeadFractionMax = 0.2;
+/** Bytes read for one repack, including dead data. Concurrent repacks together read up to twice as much. */
+const bucketPackReadBytesMax = 64 * mib;
 
 export interface Candidate {
   readonly object: LogObject;
@@ -28,7 +40,7 @@ export function measure(object: LogObject, liveBytes: number, earlier?: Candidat
   // A name is less than twice as long as the rest of its record.
   const deadBytes = uncountedBytes - Math.min(namesBytes, 2 * liveBytes);
   const liveCount = entriesCount - (deadBytes === 0 ? 0 : (recordsCount * deadBytes) / recordsBytes);
-  const fill = Math.max((bytes - deadBytes) / limits.bucketPackBytesMax, liveCount / limits.bucketPackEntriesCountMax);
+  const fill = Math.max((bytes - deadBytes) / bucketLimits.bucketPackBytesMax, liveCount / bucketPackEntriesCountMax);
   return { object, deadBytes, namesBytes, fill };
 }
 
@@ -52,7 +64,7 @@ export class PackQueues {
 
   /** Without `mergesFullCommits`, the last tier is omitted: a bulk upload then leaves more objects, but is not copied. */
   constructor(mergesFullCommits: boolean) {
-    const ratio = limits.bucketPackObjectsCountMin;
+    const ratio = bucketPackObjectsCountMin;
     const fills = [1 / ratio ** 2, 1 / ratio, ...(mergesFullCommits ? [1 / 2] : [])];
     this.#tiers = fills.flatMap((fillMax) =>
       [false, true].map((ofRemarks) => ({ fillMax, ofRemarks, queue: new Map() })),
@@ -98,7 +110,7 @@ export class PackQueues {
       const pack = this.#nextPack(queue, taken);
       if (pack === undefined || (queue === this.#partlyDead && !this.#isOverLimit(freedBytes))) continue;
       readBytes += pack.reduce((sum, { object }) => sum + object.bytes, 0);
-      if (packs.length === limits.bucketPacksConcurrencyMax || readBytes > 2 * limits.bucketPackReadBytesMax) break;
+      if (packs.length === bucketPacksConcurrencyMax || readBytes > 2 * bucketPackReadBytesMax) break;
       packs.push(pack);
       freedBytes += deadBytesOf(pack);
       for (const candidate of pack) taken.add(candidate);
@@ -114,7 +126,7 @@ export class PackQueues {
   }
 
   #isOverLimit(freedBytes = 0): boolean {
-    return this.#deadBytes - freedBytes > limits.bucketDeadFractionMax * (this.#bytes - freedBytes);
+    return this.#deadBytes - freedBytes > bucketDeadFractionMax * (this.#bytes - freedBytes);
   }
 
   #due(): Queue[] {
@@ -130,8 +142,8 @@ export class PackQueues {
     const { sources, isFull } = pack;
     const isEnough =
       queue === this.#mostlyDead || queue === this.#partlyDead
-        ? deadBytesOf(sources) >= limits.bucketPackFreedBytesMin
-        : sources.length >= limits.bucketPackObjectsCountMin;
+        ? deadBytesOf(sources) >= bucketLimits.bucketPackFreedBytesMin
+        : sources.length >= bucketPackObjectsCountMin;
     return isFull || isEnough ? sources : undefined;
   }
 
@@ -140,7 +152,7 @@ export class PackQueues {
     const tier = this.#tiers.find(({ fillMax, ofRemarks }) => fill < fillMax && ofRemarks === isMostlyRemarks(object));
     const queues = tier === undefined ? [this.#all] : [this.#all, tier.queue];
     if (2 * deadBytes > object.bytes || isEmpty(candidate)) queues.push(this.#mostlyDead);
-    else if (deadBytes > limits.bucketDeadFractionMax * object.bytes) queues.push(this.#partlyDead);
+    else if (deadBytes > bucketDeadFractionMax * object.bytes) queues.push(this.#partlyDead);
     return queues;
   }
 
@@ -164,7 +176,6 @@ export function* splitPacks(
   candidates: Iterable<Candidate>,
   isWanted: (candidate: Candidate) => boolean = () => true,
 ): Generator<{ readonly sources: Candidate[]; readonly isFull: boolean }> {
-  const { bucketPackObjectsCountMax, bucketPackReadBytesMax } = limits;
   let sources: Candidate[] = [];
   let [total, read] = [0, 0];
   for (const candidate of candidates) {

@@ -8,7 +8,6 @@ import { forEachInTurns } from '../../../base/async/for-each-in-turns.js';
 import { Semaphore } from '../../../base/async/semaphore.js';
 import { hashKey } from '../../../base/digest.js';
 import { errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
 import type { NewRecord } from '../../../lib/log/record.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import { present, textKey } from '../../../meta/keys.js';
@@ -25,6 +24,9 @@ import type { LogObject, ObjectRows } from '../log/object-rows.js';
 import type { SessionChanges } from '../log/session-changes.js';
 import type { ObjectCache } from '../read-cache/object-cache.js';
 import type { Mentions } from './mentions.js';
+
+/** Objects that a repack reads concurrently. More than `bucketCommitsConcurrencyMax`, so that it outruns the writer. */
+export const bucketPackReadsConcurrencyMax = 32;
 
 export interface PackWriterDeps {
   readonly kv: Pick<KvStore, 'get'>;
@@ -46,7 +48,7 @@ interface Source {
 }
 
 export class PackWriter {
-  readonly #reads = new Semaphore(limits.bucketPackReadsConcurrencyMax);
+  readonly #reads = new Semaphore(bucketPackReadsConcurrencyMax);
   #count = 0;
 
   /** `onSkipped` is called for an object that is unreadable or contains a damaged blob. */
@@ -67,7 +69,7 @@ export class PackWriter {
         if (source === undefined) this.onSkipped(object);
         return source;
       });
-    const found = await concurrently(chosen, limits.bucketPackReadsConcurrencyMax, undefined, read);
+    const found = await concurrently(chosen, bucketPackReadsConcurrencyMax, undefined, read);
     if (commitLog.hasEnded) return false;
     const sources = found.filter((source) => source !== undefined);
     const { catalog } = rows;

@@ -7,7 +7,7 @@
 import { concurrently } from '../../../base/async/concurrently.js';
 import { forEachInTurns } from '../../../base/async/for-each-in-turns.js';
 import { Semaphore } from '../../../base/async/semaphore.js';
-import { limits } from '../../../base/limits.js';
+import { savingsLimits } from '../../../base/limits/savings.js';
 import { sessionOf } from '../format/log-names.js';
 import { type Entry, isPlaced } from '../format/log-object.js';
 import type { LogObject } from '../log/object-rows.js';
@@ -83,7 +83,7 @@ export class Packer {
   /** Repacks every node's objects that conversions or deletions have left with many dead bytes. */
   async reclaim(): Promise<void> {
     const isWasteful = ({ object, deadBytes }: Candidate) =>
-      !this.#skipped.has(object) && deadBytes > limits.thoroughCompactionDeadFraction * object.bytes;
+      !this.#skipped.has(object) && deadBytes > savingsLimits.thoroughCompactionDeadFraction * object.bytes;
     // A second round covers the objects of a pack that has lost to another one.
     for (let round = 0; round < 2; round++) {
       for (const { sources } of splitPacks(await this.#findAll(isWasteful))) await this.#writeAlone(sources);

@@ -1,7 +1,8 @@
 // Streams the bytes of a plain or compressed blob from its record and the bucket, bypassing the read cache.
 
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
+import { mib } from '../../../base/units.js';
 import { blockCount } from '../../../lib/log/block-checksums.js';
 import type { NewRecord } from '../../../lib/log/record.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
@@ -11,7 +12,9 @@ import { decodeBlobRecord } from '../../cas/rows/blob-records.js';
 import type { BlobRow } from '../../cas/rows/blob-table.js';
 import { decodeLargeObjectRecord } from '../format/large-object.js';
 
-const { blockBytes } = limits;
+const { blockBytes } = storeLimits;
+/** Size of one read when a large blob is scrubbed. */
+const bucketScrubReadBytes = 8 * mib;
 
 /** Throws `corrupt` if the large object is missing or short, or a frame is invalid. The caller must check the hash. */
 export async function* readUncached(
@@ -38,7 +41,7 @@ async function* readLarge(objects: Pick<ObjectStore, 'get'>, record: NewRecord):
   const table = storedSize === undefined ? undefined : new FrameTable(record.payload);
   const startOf = (block: number) => table?.startOf(block) ?? Math.min(block * blockBytes, digest.size);
   const blocks = blockCount(digest.size);
-  const step = limits.bucketScrubReadBytes / blockBytes;
+  const step = bucketScrubReadBytes / blockBytes;
   for (let first = 0; first < blocks; first += step) {
     const blockEnd = Math.min(blocks, first + step);
     const [start, end] = [startOf(first), startOf(blockEnd)];

@@ -8,7 +8,8 @@ import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { type Clock, sleep } from '../../../base/clock.js';
 import { type BlobHash, hashesEqual, hashKey, hashOfKey } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
+import { metadataLimits } from '../../../base/limits/metadata.js';
 import type { ObjectStore, StoredObject } from '../../../lib/object-store/object-store.js';
 import { keyText, textKey, unchanged } from '../../../meta/keys.js';
 import type { KvStore } from '../../../meta/kv.js';
@@ -138,7 +139,7 @@ export class Rebuilder {
   async rebuild(options: RebuildOptions = {}): Promise<Rebuilt> {
     const { clock } = this.deps;
     while (!(await this.#tryToLock())) {
-      await sleep(clock, limits.bucketHeartbeatMilliseconds, options.signal);
+      await sleep(clock, bucketLimits.bucketHeartbeatMilliseconds, options.signal);
       throwIfCanceled(options.signal);
     }
     try {
@@ -218,7 +219,7 @@ export class Rebuilder {
     while (commitLog.sessions.some((other) => other !== session && !heartbeat.hears(other))) {
       throwIfCanceled(signal);
       if (commitLog.hasEnded) throw new CairnError('unavailable', "this node's session has ended; try again");
-      await sleep(clock, limits.bucketHeartbeatMilliseconds / 4, signal);
+      await sleep(clock, bucketLimits.bucketHeartbeatMilliseconds / 4, signal);
     }
   }
 
@@ -257,9 +258,9 @@ export class Rebuilder {
     signal: AbortSignal | undefined,
     work: (one: T) => Promise<void>,
   ): Promise<void> {
-    for (let at = 0; at < all.length; at += limits.bucketContentsAheadCountMax) {
+    for (let at = 0; at < all.length; at += bucketLimits.bucketContentsAheadCountMax) {
       throwIfCanceled(signal);
-      await Promise.all(all.slice(at, at + limits.bucketContentsAheadCountMax).map(work));
+      await Promise.all(all.slice(at, at + bucketLimits.bucketContentsAheadCountMax).map(work));
     }
   }
 
@@ -317,7 +318,7 @@ export class Rebuilder {
     for (const entry of contents.entries()) {
       if (!isPlaced(entry)) continue;
       step.push(take(entry));
-      if (step.length === limits.bucketCommitBlobsCountMax) await Promise.all(step.splice(0));
+      if (step.length === bucketLimits.bucketCommitBlobsCountMax) await Promise.all(step.splice(0));
     }
     await Promise.all(step);
     return taken;
@@ -364,7 +365,7 @@ export class Rebuilder {
   /** Unregisters the objects. */
   async #dropObjects(missing: readonly LogObject[]): Promise<void> {
     const { changes, session } = this.deps;
-    const step = limits.kvOperationsCountMax / 2;
+    const step = metadataLimits.kvOperationsCountMax / 2;
     for (let at = 0; at < missing.length; at += step) {
       const keys = missing.slice(at, at + step).map(({ name }) => objectKey(name));
       const deletes = keys.map((key) => ({ kind: 'delete', range: { start: key } }) as const);

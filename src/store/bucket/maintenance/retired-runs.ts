@@ -1,7 +1,7 @@
 // Keeps the objects of an unregistered sorted run while a server may still load its index from them. A load can take hours,
 // and holding the read watermark for that long would keep every other dead object too.
 
-import { limits } from '../../../base/limits.js';
+import { metadataLimits } from '../../../base/limits/metadata.js';
 import { prefixRange, present, textKey } from '../../../meta/keys.js';
 import type { KeyValue, KvStore, Operation } from '../../../meta/kv.js';
 import { encodeReplaced } from '../delete/dead-objects.js';
@@ -30,7 +30,7 @@ export async function releaseRetiredRuns(kv: Metadata, changes: Pick<SessionChan
   const loading = (await readRows(kv, sessionsPrefix)).filter(({ value }) => decodeSession(value).index === 'indexing');
   const free = retired
     .filter(({ revision }) => loading.every(({ createRevision }) => createRevision > revision))
-    .slice(0, limits.kvOperationsCountMax / 4);
+    .slice(0, metadataLimits.kvOperationsCountMax / 4);
   if (free.length === 0) return;
   const moves = free.flatMap(({ key, value }): Operation[] => [
     { kind: 'delete', range: { start: key } },

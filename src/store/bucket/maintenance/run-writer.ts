@@ -5,7 +5,8 @@
 import { forEachInTurns } from '../../../base/async/for-each-in-turns.js';
 import { inBatches } from '../../../base/async/in-batches.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
+import { metadataLimits } from '../../../base/limits/metadata.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import { present, textKey } from '../../../meta/keys.js';
 import type { KvStore, Operation } from '../../../meta/kv.js';
@@ -176,7 +177,8 @@ export class RunWriter {
       batch.covered.push({ name: object.name, count, remarksCount });
       batch.entries.push(tagEntries(contents, batch.covered.length));
     };
-    for await (const step of inBatches(chosen, limits.bucketContentsAheadCountMax)) await Promise.all(step.map(add));
+    for await (const step of inBatches(chosen, bucketLimits.bucketContentsAheadCountMax))
+      await Promise.all(step.map(add));
     return batch;
   }
 
@@ -211,7 +213,7 @@ export class RunWriter {
       entriesCount += liveCount;
       objectsCount += live.length;
     }
-    return merged.slice(0, limits.kvOperationsCountMax / 4);
+    return merged.slice(0, metadataLimits.kvOperationsCountMax / 4);
   }
 
   async #write(batch: Batch, merged: readonly LiveRun[], onProgress: () => void): Promise<void> {
@@ -249,7 +251,7 @@ export class RunWriter {
       const old = await Promise.all(sources.map(({ run }, at) => run.read(range, tags[at]!)));
       const name = fileName(row, file);
       const bytes = encodeFile(name, groupByPartition([added, ...old.flat()], range));
-      if (bytes.length > limits.objectReadBytesMax) {
+      if (bytes.length > bucketLimits.objectReadBytesMax) {
         throw new CairnError('failed_precondition', `too many hashes share the prefix of ${name}`);
       }
       await objects.put(name, [bytes], this.deps);

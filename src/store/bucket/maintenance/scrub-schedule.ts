@@ -3,7 +3,7 @@
 
 import { type Clock, sleep } from '../../../base/clock.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { taskLimits } from '../../../base/limits/task.js';
 import type { Task } from '../../../base/tasks/task.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
 import type { KvStore } from '../../../meta/kv.js';
@@ -46,8 +46,8 @@ export class ScrubSchedule {
     const { commitLog, clock, tasks } = deps;
     this.task = tasks.add({
       name: 'bucket-scrub',
-      intervalMilliseconds: limits.scrubDelayMilliseconds,
-      retryMilliseconds: limits.taskSlowRetryMilliseconds,
+      intervalMilliseconds: taskLimits.scrubDelayMilliseconds,
+      retryMilliseconds: taskLimits.taskSlowRetryMilliseconds,
       isDue: () => this.#isResponsible && clock.now() >= commitLog.checkedSince + intervalMilliseconds,
       run: () =>
         this.#runPass().catch((error: unknown) => {
@@ -74,7 +74,7 @@ export class ScrubSchedule {
     try {
       for await (const cursor of scrubber.scrubFrom(pass.cursor, this.#pacing(pass.began))) {
         pass = { began: pass.began, cursor };
-        if (clock.monotonic() - saved.at >= limits.scrubSaveMilliseconds) await save();
+        if (clock.monotonic() - saved.at >= taskLimits.scrubSaveMilliseconds) await save();
       }
     } finally {
       await save();
@@ -102,8 +102,8 @@ export class ScrubSchedule {
     let owedMilliseconds = 0;
     const pause = async (bytes: number) => {
       this.task.progress();
-      owedMilliseconds += (1000 * bytes) / limits.scrubBytesPerSecondMax;
-      if (owedMilliseconds >= limits.scrubPauseMillisecondsMin) {
+      owedMilliseconds += (1000 * bytes) / taskLimits.scrubBytesPerSecondMax;
+      if (owedMilliseconds >= taskLimits.scrubPauseMillisecondsMin) {
         await sleep(clock, owedMilliseconds, signal);
         owedMilliseconds = 0;
       }

@@ -9,7 +9,8 @@ import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { type Clock, sleep } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
+import { taskLimits } from '../../../base/limits/task.js';
 import type { Task } from '../../../base/tasks/task.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
@@ -31,6 +32,16 @@ import { Packer, type PackerDeps } from './packer.js';
 import type { RunWriter } from './run-writer.js';
 import { ScrubSchedule } from './scrub-schedule.js';
 import { withProgress } from './with-progress.js';
+
+/** Maintenance intervals that the coordinator waits after it has failed to write a run. */
+const bucketRunRetryIntervalsCount = 10;
+/** How long a reader that finds an object missing waits for the object's other blobs to be marked damaged. */
+const bucketLostWaitMilliseconds = 2000;
+/** With more objects than this left to merge or repack, packing is behind. */
+const bucketPackBacklogCountMax = 2000;
+/** One node scans the bucket for orphans this long after it starts or another ends, then at this interval. */
+export const bucketFirstOrphanScanMilliseconds = 30_000;
+const bucketOrphanScanMilliseconds = 24 * 3_600_000;
 
 export interface SessionMaintenanceDeps extends LostObjectsDeps, PackerDeps {
   readonly kv: KvStore;
@@ -93,7 +104,7 @@ export class SessionMaintenance {
       intervalMilliseconds,
       isDue: () => fence.isTrusted,
       backlog: () => this.packer.backlog,
-      backlogMax: limits.bucketPackBacklogCountMax,
+      backlogMax: bucketPackBacklogCountMax,
       run: async (task) => {
         if (await this.packer.packSome()) task.wake();
       },
@@ -112,9 +123,9 @@ export class SessionMaintenance {
     });
     this.#orphanScan = tasks.add({
       name: 'bucket-orphans',
-      intervalMilliseconds: limits.bucketOrphanScanMilliseconds,
-      retryMilliseconds: limits.taskSlowRetryMilliseconds,
-      retryMillisecondsMax: limits.taskRetryMillisecondsMax,
+      intervalMilliseconds: bucketOrphanScanMilliseconds,
+      retryMilliseconds: taskLimits.taskSlowRetryMilliseconds,
+      retryMillisecondsMax: taskLimits.taskRetryMillisecondsMax,
       run: async (task) => {
         if (rows.catalog.isLoading || !fence.isCurrent) task.wake(intervalMilliseconds);
         else if (deps.commitLog.isCoordinator) await this.#sweep();
@@ -161,7 +172,7 @@ export class SessionMaintenance {
       tasks.add({
         name: 'bucket-runs',
         intervalMilliseconds,
-        retryMilliseconds: limits.bucketRunRetryIntervalsCount * intervalMilliseconds,
+        retryMilliseconds: bucketRunRetryIntervalsCount * intervalMilliseconds,
         hasFailureCondition: true,
         run: (task) => this.#writeRuns(runWriter, task),
       });
@@ -176,7 +187,7 @@ export class SessionMaintenance {
       writingRuns,
     ];
     for (const task of periodic) task?.start();
-    this.#orphanScan.wake(Math.max(intervalMilliseconds, limits.bucketFirstOrphanScanMilliseconds));
+    this.#orphanScan.wake(Math.max(intervalMilliseconds, bucketFirstOrphanScanMilliseconds));
     const loading = loaded.then(() => this.#scheduledScrub?.start());
     if (!signal.aborted) await once(signal, 'abort');
     await Promise.all([loading, ...[...periodic, this.#scheduledScrub].map((task) => task?.close())]);
@@ -201,7 +212,7 @@ export class SessionMaintenance {
       this.#endedCount = commitLog.endedCount;
       // The session may have left chunk claims behind, or it was a rebuild that added chunked blobs.
       if (commitLog.isCoordinator) encodings.onMissedChanges();
-      this.#orphanScan.wake(limits.bucketFirstOrphanScanMilliseconds);
+      this.#orphanScan.wake(bucketFirstOrphanScanMilliseconds);
     }
     if (fence.isCurrent && this.lost.isOutdated) await this.lost.check();
   }
@@ -243,7 +254,7 @@ export class SessionMaintenance {
     await this.#sweep();
     const [revision, end] = [
       this.deps.commitLog.applied,
-      clock.monotonic() + limits.bucketPendingDeleteTimeoutMilliseconds,
+      clock.monotonic() + bucketLimits.bucketPendingDeleteTimeoutMilliseconds,
     ];
     while (!(await this.deps.deadObjects.isCleanUpTo(revision))) {
       if (clock.monotonic() >= end) {
@@ -251,7 +262,7 @@ export class SessionMaintenance {
       }
       await this.deps.heartbeat.beat();
       await this.deps.deadObjects.clean({ ofAll: true });
-      await sleep(clock, limits.bucketHeartbeatMilliseconds / 4);
+      await sleep(clock, bucketLimits.bucketHeartbeatMilliseconds / 4);
     }
     if (left === 0) return;
     const message = `${left} objects with deleted blobs also contain damaged ones: delete those or store them again, then repeat the purge`;
@@ -265,7 +276,7 @@ export class SessionMaintenance {
     const checking = this.lost
       .check()
       .catch((err: unknown) => report('warn', 'the scan for lost objects failed', { err }));
-    await Promise.race([checking, sleep(clock, limits.bucketLostWaitMilliseconds, done.signal)]);
+    await Promise.race([checking, sleep(clock, bucketLostWaitMilliseconds, done.signal)]);
     done.abort();
   }
 

@@ -2,10 +2,10 @@
 // its page, so small reads need no larger table. Slots are allocated in file order, so the pages of one fetch are
 // contiguous. A slot is not reused while it is being written or read.
 
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import type { ByteRange } from '../../../base/range.js';
 
-const { cachePageBytes: pageBytes, cacheSectorBytes: sectorBytes } = limits;
+const { cachePageBytes: pageBytes, cacheSectorBytes: sectorBytes } = bucketLimits;
 
 /** A range of an object that is contiguous in the file. It stays there until `release`, which must be called once. */
 export interface HeldRange extends ByteRange {

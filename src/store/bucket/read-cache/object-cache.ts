@@ -6,7 +6,8 @@
 
 import { Semaphore } from '../../../base/async/semaphore.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
+import { mib } from '../../../base/units.js';
 import type { FileSystem, OpenFile } from '../../../lib/log/file-system.js';
 import type { GetOptions, ObjectStore } from '../../../lib/object-store/object-store.js';
 import { CacheSlots } from './cache-slots.js';
@@ -25,7 +26,11 @@ import {
   type ReadCache,
 } from './read-cache.js';
 
-const { cachePageBytes: pageBytes, cacheSectorBytes: sectorBytes } = limits;
+const { cachePageBytes: pageBytes, cacheSectorBytes: sectorBytes } = bucketLimits;
+/** Bytes queued for writing to the cache. Beyond this, data is not cached. */
+const cacheWritesBytesMax = 64 * mib;
+/** Prefetch requests in flight. Below `objectConnectionsCountMax`, so that commits and small reads do not queue. */
+export const prefetchConcurrencyMax = 48;
 
 export interface ObjectCacheDeps {
   readonly objects: Pick<ObjectStore, 'get'>;
@@ -81,7 +86,7 @@ export class ObjectCache implements ReadCache, Lender {
   readonly #readAround = new ReadAround();
   readonly #writes = new Set<Promise<void>>();
   readonly #reads = { hits: 0, misses: 0 };
-  readonly #prefetches = new Semaphore(limits.prefetchConcurrencyMax);
+  readonly #prefetches = new Semaphore(prefetchConcurrencyMax);
   readonly #arena = new PrefetchArena();
   readonly #prefetchedBytes = new Int32Array(new SharedArrayBuffer(4));
   #writingBytes = 0;
@@ -163,7 +168,7 @@ export class ObjectCache implements ReadCache, Lender {
       return;
     }
     // The checksums of a huge blob make a longer record than any blob does.
-    const end = Math.max(extent.end, Math.min(recordEnd, extent.end + limits.sharedObjectBlobBytesMax));
+    const end = Math.max(extent.end, Math.min(recordEnd, extent.end + bucketLimits.sharedObjectBlobBytesMax));
     const needed = alignExtent({ ...extent, end }, sectorBytes);
     for (const run of this.#missingRuns(this.#readAround.windowOf(needed))) {
       if (!overlaps(run, needed)) continue;
@@ -194,7 +199,7 @@ export class ObjectCache implements ReadCache, Lender {
   }
 
   get prefetchFreeBytes(): number {
-    return limits.prefetchBytesMax - this.#prefetchedBytes[0]!;
+    return bucketLimits.prefetchBytesMax - this.#prefetchedBytes[0]!;
   }
 
   prefetch(extent: Extent): Pin[] {
@@ -291,7 +296,7 @@ export class ObjectCache implements ReadCache, Lender {
 
   async #write(fetch: Fetch, bytes: Uint8Array): Promise<void> {
     const { name, start, end } = fetch;
-    if (this.#isClosed || this.#writingBytes + bytes.length > limits.cacheWritesBytesMax) return;
+    if (this.#isClosed || this.#writingBytes + bytes.length > cacheWritesBytesMax) return;
     // After `forget`, the fetch is not listed, and the slots that it holds belong to no object.
     for (let at = start; at < end && this.#fetches.get(name)?.has(fetch); ) {
       const space = this.#slots.holdSpace(name, { start: at, end });

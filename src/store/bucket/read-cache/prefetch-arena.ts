@@ -1,9 +1,9 @@
 // The memory of prefetched pages: a first-fit allocator over one buffer that all threads can read. Reuse avoids the page
 // faults and garbage collections of fresh buffers. Only the pages that have been used take physical memory.
 
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 
-const { cachePageBytes: pageBytes, prefetchBytesMax } = limits;
+const { cachePageBytes: pageBytes, prefetchBytesMax } = bucketLimits;
 
 export class PrefetchArena {
   readonly #isUsed = new Uint8Array(prefetchBytesMax / pageBytes);

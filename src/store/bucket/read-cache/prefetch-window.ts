@@ -5,11 +5,19 @@
 import type { Prefetch } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import { errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { ByteRange } from '../../../base/range.js';
+import { mib } from '../../../base/units.js';
 import type { Extent, Pin, ReadCache } from './read-cache.js';
 
-const { prefetchWindowBytes, prefetchSpanBytes, blockBytes } = limits;
+const { blockBytes } = storeLimits;
+/** How far a sequential read is prefetched. */
+export const prefetchWindowBytes = { first: 4 * mib, most: 64 * mib } as const;
+/** The window is fetched in this many spans, within these sizes. A request costs about as much CPU time as a MiB. */
+export const prefetchSpansCount = 4;
+export const prefetchSpanBytes = { least: mib, most: 8 * mib } as const;
+/** Prefetched pages wait this long in memory for their reader. Afterwards only the cache file has them. */
+export const prefetchPinnedMilliseconds = 5000;
 
 /** Calls `fetch` for the extents that store a range. Successive calls have ascending ranges, and may overlap in time. */
 export type Locate = (range: ByteRange, fetch: (extent: Extent) => void, isReleased: () => boolean) => Promise<void>;
@@ -70,7 +78,7 @@ export class PrefetchWindow implements Prefetch {
     // No reader is further ahead than the free memory, so concurrent readers converge on equal shares.
     const aheadBytesMax = Math.min(this.#windowBytes, this.deps.cache.prefetchFreeBytes);
     const { least, most } = prefetchSpanBytes;
-    const spanBytes = Math.max(least, Math.min(most, aheadBytesMax / limits.prefetchSpansCount));
+    const spanBytes = Math.max(least, Math.min(most, aheadBytesMax / prefetchSpansCount));
     while (this.#next < this.range.end && this.#next - position < aheadBytesMax) {
       const start = this.#next;
       this.#next = Math.min(this.range.end, Math.ceil((start + spanBytes) / blockBytes) * blockBytes);
@@ -92,7 +100,7 @@ export class PrefetchWindow implements Prefetch {
     if (span.pins.length > 0) await Promise.all(span.pins.map(({ settled }) => settled));
     span.hasArrived = true;
     if (span.pins.length === 0) return;
-    span.cancelExpiry = clock.after(limits.prefetchPinnedMilliseconds, () => {
+    span.cancelExpiry = clock.after(prefetchPinnedMilliseconds, () => {
       this.#resize(1 / 2);
       release(span);
     });

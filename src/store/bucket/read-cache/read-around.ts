@@ -2,10 +2,20 @@
 // written together are often read together, so the window grows with the bytes that recent misses have fetched nearby.
 // A token bucket, which reads fill, pays for the extra bytes. It bounds the waste under any access pattern.
 
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
+import { mib } from '../../../base/units.js';
 import { alignExtent, type Extent } from './read-cache.js';
 
-const { cacheReadAround, cachePageBytes, cacheSectorBytes } = limits;
+const { cachePageBytes, cacheSectorBytes } = bucketLimits;
+const cacheReadAround = {
+  /** A miss fetches up to `growth` times what the last misses have fetched within this distance, and at most this. */
+  windowBytesMax: mib,
+  growth: 4,
+  missesCountMax: 128,
+  /** The extra bytes that each byte read pays for, and how many can be saved up. */
+  creditPerByte: 2,
+  creditBytesMax: 32 * mib,
+} as const;
 
 export class ReadAround {
   /** What the last misses have fetched. */

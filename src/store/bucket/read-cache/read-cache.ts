@@ -1,7 +1,7 @@
 // The read cache as the readers in any thread see it. A read is a loan: the cache says where the bytes are, in memory or
 // in its file, and keeps them there until the reader has copied them.
 
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import { copyShared } from '../../../base/node/copy-shared.js';
 import type { ByteRange } from '../../../base/range.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
@@ -81,7 +81,7 @@ export async function copyPieces(file: CacheFile, pieces: readonly Piece[], targ
     const part = target.subarray(at, at + length);
     at += length;
     if (!('position' in piece)) copyShared(piece, part, 0);
-    else if (length > limits.promptReadBytesMax || file.readNow?.(part, piece.position) !== length) {
+    else if (length > storeLimits.promptReadBytesMax || file.readNow?.(part, piece.position) !== length) {
       reads.push(
         file.read(part, piece.position).then(
           (got) => got === length,

@@ -17,7 +17,7 @@ import { type BlobHash, emptyDigest, formatHash } from '../../../base/digest.js'
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { checkExpected } from '../../../base/expected-blob.js';
 import type { KeyRecordStore } from '../../../base/key-record-store.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import type { ByteRange } from '../../../base/range.js';
 import { digestBlob } from '../../../lib/blake3/hasher.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
@@ -102,7 +102,7 @@ export class WorkerBucketStore extends WorkerStore<WorkerBucketStoreDeps> {
 
   /** Bytes that will share an object need no temporary file. */
   protected override async spoolAndCommit(source: BlobSource, options: WriteOptions): Promise<WriteResult> {
-    if (!(source instanceof Uint8Array) || source.length > limits.sharedObjectBlobBytesMax) {
+    if (!(source instanceof Uint8Array) || source.length > bucketLimits.sharedObjectBlobBytesMax) {
       return super.spoolAndCommit(source, options);
     }
     throwIfCanceled(options.signal);

@@ -1,7 +1,7 @@
 // The main thread's read cache as seen from a worker. The worker copies lent bytes from the cache file or from shared
 // memory by itself.
 
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import type { SharedCache } from '../read-cache/object-cache.js';
 import {
   type CachedFile,
@@ -69,7 +69,7 @@ export class WorkerCache implements ReadCache, Lender {
   }
 
   get prefetchFreeBytes(): number {
-    return limits.prefetchBytesMax - Atomics.load(this.deps.prefetchedBytes, 0);
+    return bucketLimits.prefetchBytesMax - Atomics.load(this.deps.prefetchedBytes, 0);
   }
 
   forget(name: string): void {

@@ -5,7 +5,8 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BlobHandle, Collectable } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
 import { assert } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { Manifest } from '../../../format/chunk/manifest-builder.js';
 import { blockCount, writeChecksums } from '../../../lib/log/block-checksums.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
@@ -59,7 +60,7 @@ export class BlobItems {
   async #plain(spooled: Spooled, collectable: Flag): Promise<BlobItem> {
     const { digest } = spooled;
     const { hash, size } = digest;
-    if (size <= limits.sharedObjectBlobBytesMax) {
+    if (size <= bucketLimits.sharedObjectBlobBytesMax) {
       const bytes = spooled.kind === 'packed' ? spooled.bytes : new Uint8Array(size);
       if (spooled.kind === 'large') await spooled.file.read(bytes, 0);
       return { entry: { kind: 'packed', hash, size, collectable }, record: packedBlobRecord(hash, bytes, collectable) };
@@ -80,7 +81,7 @@ export class BlobItems {
     const table = await compressBlob({ digest, read }, (some) => void frames.push(...some), pause);
     if (table === undefined) return undefined;
     const { storedSize } = table;
-    if (storedSize > limits.sharedObjectBlobBytesMax) {
+    if (storedSize > bucketLimits.sharedObjectBlobBytesMax) {
       return this.#upload(digest, flag, { source: frames, table: table.bytes, storedSize });
     }
     return { entry: entryOf('packed', digest, flag, storedSize), record: compressedPackedRecord(digest, frames, flag) };
@@ -132,8 +133,8 @@ function entryOf(
 }
 
 async function* piecesOf(file: OpenFile, start: number, end: number): AsyncGenerator<Uint8Array> {
-  for (let at = start; at < end; at += limits.readBytesMax) {
-    const piece = new Uint8Array(Math.min(limits.readBytesMax, end - at));
+  for (let at = start; at < end; at += storeLimits.readBytesMax) {
+    const piece = new Uint8Array(Math.min(storeLimits.readBytesMax, end - at));
     await file.read(piece, at);
     yield piece;
   }

@@ -1,7 +1,7 @@
 // Lets items that take time to make share a commit. Without it, each would get its own PUT as soon as it is compressed.
 
 import { deferred } from '../../../base/async/deferred.js';
-import { limits } from '../../../base/limits.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
 import { itemBytes, type LogItem } from '../format/log-object.js';
 
 export class CommitGroup {
@@ -17,7 +17,7 @@ export class CommitGroup {
     const released = this.#released;
     this.#makingCount--;
     this.#waitingBytes += item === undefined ? 0 : itemBytes(item);
-    if (this.#makingCount === 0 || this.#waitingBytes >= limits.bucketCommitBytesMax) {
+    if (this.#makingCount === 0 || this.#waitingBytes >= bucketLimits.bucketCommitBytesMax) {
       this.#waitingBytes = 0;
       this.#released = deferred();
       released.resolve();

@@ -3,8 +3,11 @@
 // after a start, every blob counts as just used. A cache has exact times, which replace these: see `deferTo`.
 
 import type { BlobHash } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
 import { lowWord } from '../rows/table-slot.js';
+
+/** Cells that record when blobs were last used, 4 bytes each, and cells that count the readers of chunked blobs. */
+const lastUseCellsCount = 2 ** 21;
+const chunkedReaderCellsCount = 2 ** 14;
 
 export interface SharedBlobUses {
   /** Seconds since the start, as counted by `tick`. */
@@ -21,9 +24,9 @@ export class BlobUses {
   constructor(
     readonly shared: SharedBlobUses = {
       now: new Uint32Array(new SharedArrayBuffer(4)),
-      lastUse: new Uint32Array(new SharedArrayBuffer(4 * limits.lastUseCellsCount)),
+      lastUse: new Uint32Array(new SharedArrayBuffer(4 * lastUseCellsCount)),
       isDeferred: new Uint8Array(new SharedArrayBuffer(1)),
-      readers: new Int32Array(new SharedArrayBuffer(4 * limits.chunkedReaderCellsCount)),
+      readers: new Int32Array(new SharedArrayBuffer(4 * chunkedReaderCellsCount)),
     },
   ) {}
 

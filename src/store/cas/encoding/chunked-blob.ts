@@ -4,8 +4,9 @@
 import type { BlobHandle } from '../../../base/blob-store.js';
 import { type Digest, formatHash } from '../../../base/digest.js';
 import { errorCode, lostContent } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { savingsLimits } from '../../../base/limits/savings.js';
 import type { ByteRange } from '../../../base/range.js';
+import { mib } from '../../../base/units.js';
 import { type LocatedChunk, locateChunks } from '../../../format/chunk/locate-chunks.js';
 import type { Manifest } from '../../../format/chunk/manifest-builder.js';
 import { ManifestReader } from '../../../format/chunk/manifest-reader.js';
@@ -13,6 +14,9 @@ import { joinChunks, readChunks } from '../../../format/chunk/read-chunks.js';
 import { compress, rawFrame } from '../../../lib/zstd/zstd.js';
 import { frameOf } from './compress-blob.js';
 import type { ChunkSource } from './encodable-store.js';
+
+/** How far ahead a reader of a chunked blob resolves the manifest. */
+const chunkWindowBytes = 32 * mib;
 
 export interface ChunkedBlobDeps {
   readonly digest: Digest;
@@ -67,7 +71,7 @@ export class ChunkedBlob {
       return chunks;
     }
     if (window === undefined || start < window.range.start || end > window.range.end) {
-      const range = { start, end: window === undefined ? end : Math.max(end, start + limits.chunkWindowBytes) };
+      const range = { start, end: window === undefined ? end : Math.max(end, start + chunkWindowBytes) };
       const chunks: LocatedChunk[] = [];
       for await (const chunk of new ManifestReader(this.deps.chunks, this.deps.manifest).chunksIn(range)) {
         chunks.push(chunk);
@@ -92,9 +96,9 @@ async function readFrames(chunk: BlobHandle, part: ByteRange, scratch?: Uint8Arr
 
 /** Most plain chunks are incompressible, so this tries a sample first. */
 function transientFrame(bytes: Uint8Array): Uint8Array {
-  const sample = bytes.subarray(0, limits.compressionSampleBytes);
-  const gain = 1 - compress(sample, limits.transientCompressionLevel).length / sample.length;
-  return gain < limits.compressionSampleGainFractionMin
+  const sample = bytes.subarray(0, savingsLimits.compressionSampleBytes);
+  const gain = 1 - compress(sample, savingsLimits.transientCompressionLevel).length / sample.length;
+  return gain < savingsLimits.compressionSampleGainFractionMin
     ? rawFrame(bytes)
-    : frameOf(bytes, limits.transientCompressionLevel);
+    : frameOf(bytes, savingsLimits.transientCompressionLevel);
 }

@@ -5,7 +5,9 @@
 import type { BlobHandle } from '../../../base/blob-store.js';
 import { formatHash, hashesEqual } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { savingsLimits } from '../../../base/limits/savings.js';
+import { storeLimits } from '../../../base/limits/store.js';
+import { gib, kib } from '../../../base/units.js';
 import { createHasher } from '../../../lib/blake3/hasher.js';
 import { blockCount } from '../../../lib/log/block-checksums.js';
 import { frameBytesMax } from '../../../lib/zstd/frame-format.js';
@@ -13,14 +15,25 @@ import { compress, compressInto, decompress, rawFrame } from '../../../lib/zstd/
 import type { Pause } from './encodable-store.js';
 import { FrameTable } from './frame-table.js';
 
-const { blockBytes } = limits;
+const { blockBytes } = storeLimits;
+const compressionSamplesCountMax = 32;
+/** The zstd level of stored frames. Higher levels save little more in blocks of 64 KiB. */
+const storedCompressionLevel = 3;
+/** The zstd level with which a cache compresses uploads, and the least gain that it takes. */
+const uploadCompressionLevel = 2;
+const uploadCompressionGainFractionMin = 1 / 32;
+/** The sizes of blobs that may be compressed. The upper limit bounds the frame table, at 12 MiB. */
+export const compressedBlobBytesMin = kib;
+const compressedBlobBytesMax = 64 * gib;
+/** A block or a blob stays plain unless compression saves this fraction of it. */
+export const compressionGainFractionMin = 1 / 8;
 
 type Source = Pick<BlobHandle, 'digest' | 'read' | 'willRead'> & {
   readonly verifiedFrames?: AsyncIterable<Uint8Array>;
 };
 
 export function isCompressibleSize(size: number): boolean {
-  return size >= limits.compressedBlobBytesMin && size <= limits.compressedBlobBytesMax;
+  return size >= compressedBlobBytesMin && size <= compressedBlobBytesMax;
 }
 
 /**
@@ -36,20 +49,20 @@ export async function compressBlob(
   if (source.verifiedFrames !== undefined) return keepFrames(source.verifiedFrames, write);
   const { hash, size } = source.digest;
   if (size > blockBytes && !(await samplesShrink(source))) return undefined;
-  const storedSizeMax = (1 - limits.compressionGainFractionMin) * size;
+  const storedSizeMax = (1 - compressionGainFractionMin) * size;
   const table = FrameTable.empty(blockCount(size));
   const decoded = new Uint8Array(Math.min(size, blockBytes));
   const hasher = createHasher();
   let isHashed = false;
   try {
     source.willRead?.({ start: 0, end: size });
-    for (let start = 0; start < size; start += limits.readBytesMax) {
-      const piece = await source.read({ start, end: Math.min(start + limits.readBytesMax, size) });
+    for (let start = 0; start < size; start += storeLimits.readBytesMax) {
+      const piece = await source.read({ start, end: Math.min(start + storeLimits.readBytesMax, size) });
       const frames: Uint8Array[] = [];
       for (let at = 0; at < piece.length; at += blockBytes) {
         await pause();
         const block = piece.subarray(at, at + blockBytes);
-        const frame = frameOf(block, limits.storedCompressionLevel);
+        const frame = frameOf(block, storedCompressionLevel);
         table.append(frame);
         if (table.storedSize > storedSizeMax) return undefined;
         hasher.update(decompress(frame, block.length, decoded));
@@ -80,12 +93,12 @@ async function keepFrames(
 /** A compressed frame, or a raw one if that is nearly as small, because a raw frame is much faster to read. */
 export function frameOf(bytes: Uint8Array, level: number): Uint8Array {
   const frame = compress(bytes, level);
-  return frame.length <= (1 - limits.compressionGainFractionMin) * bytes.length ? frame : rawFrame(bytes);
+  return frame.length <= (1 - compressionGainFractionMin) * bytes.length ? frame : rawFrame(bytes);
 }
 
 /** Like `frameOf`, for an upload to a cache, where even a small gain raises the hit rate. Writes to the start of `target`. */
 export function uploadFrameOf(block: Uint8Array, target: Uint8Array): Uint8Array {
-  const frame = compressInto(target, block, limits.uploadCompressionLevel);
+  const frame = compressInto(target, block, uploadCompressionLevel);
   // libzstd has made a raw frame itself if the block does not shrink at all.
   return frame.length > block.length || uploadShrinks(frame.length, block.length) ? frame : rawFrame(block, target);
 }
@@ -96,19 +109,19 @@ export function uploadFramesBytesMax(size: number): number {
 }
 
 export function uploadShrinks(storedSize: number, size: number): boolean {
-  return storedSize <= (1 - limits.uploadCompressionGainFractionMin) * size;
+  return storedSize <= (1 - uploadCompressionGainFractionMin) * size;
 }
 
 /** Compresses a few evenly spaced samples, so that incompressible blobs cost little. */
 export async function samplesShrink(source: Source): Promise<boolean> {
   const { size } = source.digest;
-  const { compressionSampleBytes, compressionSampleSpacingBytes, compressionSamplesCountMax } = limits;
+  const { compressionSampleBytes, compressionSampleSpacingBytes } = savingsLimits;
   const count = Math.min(1 + Math.ceil(size / compressionSampleSpacingBytes), compressionSamplesCountMax);
   let compressedBytes = 0;
   for (let i = 0; i < count; i++) {
     const start = Math.floor(((i + 0.5) / count) * (size - compressionSampleBytes));
     const sample = await source.read({ start, end: start + compressionSampleBytes });
-    compressedBytes += compress(sample, limits.transientCompressionLevel).length;
+    compressedBytes += compress(sample, savingsLimits.transientCompressionLevel).length;
   }
-  return compressedBytes <= (1 - limits.compressionSampleGainFractionMin) * count * compressionSampleBytes;
+  return compressedBytes <= (1 - savingsLimits.compressionSampleGainFractionMin) * count * compressionSampleBytes;
 }

@@ -2,7 +2,8 @@
 
 import { joinInto } from '../../../base/bytes.js';
 import type { Digest } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
+import { savingsLimits } from '../../../base/limits/savings.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import { withBuffer } from '../../../base/node/buffers.js';
 import type { ByteRange } from '../../../base/range.js';
 import { frameBytesMax } from '../../../lib/zstd/frame-format.js';
@@ -10,7 +11,7 @@ import { frameOf } from './compress-blob.js';
 import { decodeFrame, decodeFrameCached } from './decode-frame.js';
 import type { StoredFrames } from './stored-frames.js';
 
-const { blockBytes } = limits;
+const { blockBytes } = storeLimits;
 
 /** Shared by all reads, since decoding is synchronous. */
 const partialBlock = new Uint8Array(blockBytes);
@@ -62,7 +63,10 @@ export class CompressedBlob {
     const frameFor = ({ block, frame, from, to, isWhole }: TouchedBlock) =>
       isWhole
         ? frame
-        : frameOf(decodeFrameCached(this.digest, block, frame).subarray(from, to), limits.transientCompressionLevel);
+        : frameOf(
+            decodeFrameCached(this.digest, block, frame).subarray(from, to),
+            savingsLimits.transientCompressionLevel,
+          );
     return this.#withBlocks(range, (blocks) => joinInto(scratch, blocks.map(frameFor)));
   }
 

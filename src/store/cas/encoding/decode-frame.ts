@@ -5,15 +5,19 @@
 import { boundedMap } from '../../../base/bounded-map.js';
 import { type Digest, formatHash, hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import { freeBuffer } from '../../../base/node/buffers.js';
+import { mib } from '../../../base/units.js';
 import { decompress } from '../../../lib/zstd/zstd.js';
 
-const { blockBytes } = limits;
+const { blockBytes } = storeLimits;
+/** Memory per thread for recently decompressed blocks of larger blobs, and for blobs of one block. */
+const decodedBlocksBytesMax = 16 * mib;
+const decodedBlobsBytesMax = 4 * mib;
 
 const cacheOf = (bytesMax: number) =>
   boundedMap<string, Uint8Array>(bytesMax, (bytes) => Math.max(1, bytes.length), freeBuffer);
-const [recentBlocks, recentBlobs] = [cacheOf(limits.decodedBlocksBytesMax), cacheOf(limits.decodedBlobsBytesMax)];
+const [recentBlocks, recentBlobs] = [cacheOf(decodedBlocksBytesMax), cacheOf(decodedBlobsBytesMax)];
 
 /** Decompresses the frame of a block, into `target` if it is given. Throws `corrupt` if the frame is invalid. */
 export function decodeFrame({ hash, size }: Digest, block: number, frame: Uint8Array, target?: Uint8Array): Uint8Array {

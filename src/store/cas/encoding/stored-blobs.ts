@@ -1,7 +1,7 @@
 // Describes how blobs are stored, from the rows of a catalog.
 
 import type { BlobHash, Digest } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
+import { savingsLimits } from '../../../base/limits/savings.js';
 import type { Catalog } from '../rows/catalog.js';
 import { type BlobRow, type Encoding, storedSizeOf } from '../rows/table-slot.js';
 
@@ -55,7 +55,7 @@ export async function listStored(
   options: StoredListOptions,
   isPathKnown: IsPathKnown,
 ): Promise<StoredPage> {
-  const limit = limits.savingsListCountMax;
+  const limit = savingsLimits.savingsListCountMax;
   const hashes = (await catalog.list({ ...options, limit })).map(({ hash }) => hash);
   const rows = await catalog.rows(hashes);
   return {

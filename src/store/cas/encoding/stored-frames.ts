@@ -2,13 +2,16 @@
 // is that payload.
 
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { ByteRange } from '../../../base/range.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
 import { readPromptly } from '../../../lib/log/read-promptly.js';
 import type { RecordReader } from '../../../lib/log/record-reader.js';
 import { frameEntryBytes } from '../rows/blob-records.js';
 import { FrameTable } from './frame-table.js';
+
+/** Entries of a frame table that an open blob keeps in memory. They cover 256 MiB, and take 48 KiB. */
+export const framePageBlocks = 4096;
 
 export interface StoredFrames {
   /** One frame for each block in [firstBlock, blockEnd). Throws `corrupt` if one is damaged. They may be in `scratch`. */
@@ -56,7 +59,10 @@ export class FileFrames implements StoredFrames {
 
   /** The part of the file that has the frames for a range of the blob. */
   async locate({ start, end }: ByteRange): Promise<ByteRange> {
-    const [firstBlock, blockEnd] = [Math.floor(start / limits.blockBytes), Math.ceil(end / limits.blockBytes)];
+    const [firstBlock, blockEnd] = [
+      Math.floor(start / storeLimits.blockBytes),
+      Math.ceil(end / storeLimits.blockBytes),
+    ];
     const page = this.#page?.covers(firstBlock, blockEnd) ? this.#page : await this.#loadPage(firstBlock);
     return { start: page.startOf(firstBlock), end: page.startOf(blockEnd) };
   }
@@ -65,8 +71,8 @@ export class FileFrames implements StoredFrames {
   async #loadPage(firstBlock: number): Promise<FrameTable> {
     const { record } = this.deps;
     const blocks = record.payloadBytes / frameEntryBytes;
-    const from = Math.max(0, Math.min(firstBlock - 1, blocks - limits.framePageBlocks));
-    const to = Math.min(from + limits.framePageBlocks, blocks);
+    const from = Math.max(0, Math.min(firstBlock - 1, blocks - framePageBlocks));
+    const to = Math.min(from + framePageBlocks, blocks);
     const entries = await record.read({ start: frameEntryBytes * from, end: frameEntryBytes * to });
     const page = new FrameTable(entries, from);
     this.#page = page;

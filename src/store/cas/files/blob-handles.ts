@@ -5,7 +5,7 @@
 import type { BlobHandle } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
 import { assert, type CairnError, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { ByteRange } from '../../../base/range.js';
 
 export function emptyHandle(digest: Digest): BlobHandle {
@@ -85,7 +85,7 @@ export class LocalHandle implements BlobHandle {
   #check({ start, end }: ByteRange): void {
     assert(this.#closing === undefined, 'a closed blob is not read');
     assert(start >= 0 && start <= end && end <= this.digest.size, 'the range is inside the blob');
-    assert(end - start <= limits.readBytesMax, 'a read is within readBytesMax');
+    assert(end - start <= storeLimits.readBytesMax, 'a read is within readBytesMax');
   }
 
   close(): Promise<void> {

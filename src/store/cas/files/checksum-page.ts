@@ -3,12 +3,15 @@
 // touch. Piece checksums are cached only if they combine to the block's, so they are as trustworthy as the table.
 
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import { crc32 } from '../../../base/node/crc32.js';
 import type { ByteRange } from '../../../base/range.js';
+import { kib } from '../../../base/units.js';
 import { blockMatches, readChecksum } from '../../../lib/log/block-checksums.js';
 
-const { blockBytes, blockPieceBytes } = limits;
+const { blockBytes } = storeLimits;
+/** Granularity of cached checksums within a block, so that a range need not verify its edge blocks in full. */
+export const blockPieceBytes = 4 * kib;
 const piecesInBlock = blockBytes / blockPieceBytes;
 
 /** The most memory that a page of this many blocks takes. */

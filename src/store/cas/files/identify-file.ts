@@ -3,7 +3,7 @@
 
 import { type Digest, hashesEqual } from '../../../base/digest.js';
 import { errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import { createHasher } from '../../../lib/blake3/hasher.js';
 import { BlockChecksums, blockCount } from '../../../lib/log/block-checksums.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
@@ -14,7 +14,7 @@ import { FrameTable } from '../encoding/frame-table.js';
 import { largeBlobRecord } from '../rows/blob-records.js';
 import type { LargeFileName } from './large-files.js';
 
-const { blockBytes } = limits;
+const { blockBytes } = storeLimits;
 
 /**
  * Undefined unless the content has the hash. The record is the cautious one: the blob is standalone, and the path of a
@@ -49,7 +49,7 @@ async function digestOf(pieces: AsyncIterable<{ readonly content: Uint8Array }>)
 }
 
 async function* piecesOf(file: OpenFile, size: number, checksums: BlockChecksums) {
-  const buffer = new Uint8Array(Math.min(size, limits.readBytesMax));
+  const buffer = new Uint8Array(Math.min(size, storeLimits.readBytesMax));
   for (let at = 0; at < size; at += buffer.length) {
     const content = buffer.subarray(0, await file.read(buffer, at));
     checksums.update(content);

@@ -5,15 +5,20 @@
 import { allDone } from '../../../base/async/all-done.js';
 import type { Digest } from '../../../base/digest.js';
 import { assert, CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { ByteRange } from '../../../base/range.js';
+import { mib } from '../../../base/units.js';
 import { blockCount } from '../../../lib/log/block-checksums.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
 import type { RecordReader } from '../../../lib/log/log.js';
 import { readPromptly } from '../../../lib/log/read-promptly.js';
 import { ChecksumPage, checksumPageBytes } from './checksum-page.js';
 
-const { blockBytes, checksumPageBlocks, cachedChecksumBytesMax } = limits;
+const { blockBytes } = storeLimits;
+/** Entries per page of a large blob's checksum table. A page covers 256 MiB and takes 16 KiB of memory. */
+const checksumPageBlocks = 4096;
+/** Memory for the checksums of one cached blob: the table of 144 GiB, or the table and the pieces of 8 GiB. */
+const cachedChecksumBytesMax = 9 * mib;
 
 export interface LargeFileDeps {
   readonly digest: Digest;

@@ -6,7 +6,7 @@
 import { dirname, join } from 'node:path';
 import { type BlobHash, hashHex, parseHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { Random } from '../../../base/random.js';
 import type { FileSystem, OpenFile } from '../../../lib/log/file-system.js';
 import { TemporaryFiles } from './temporary-files.js';
@@ -34,7 +34,7 @@ function pathOf(root: string, { hash, file }: LargeFileName): string {
 }
 
 async function openForReading(fs: FileSystem, path: string, expected: FileSize): Promise<OpenFile> {
-  const file = await fs.open(path, 'read', { isSmall: expected.size <= limits.promptFileBytesMax });
+  const file = await fs.open(path, 'read', { isSmall: expected.size <= storeLimits.promptFileBytesMax });
   if (file === undefined) throw new CairnError('corrupt', `${path} is missing`);
   try {
     const size = await file.size();

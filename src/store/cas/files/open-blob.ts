@@ -5,7 +5,7 @@
 import type { BlobHandle } from '../../../base/blob-store.js';
 import { type BlobHash, emptyDigest, formatHash, hashesEqual } from '../../../base/digest.js';
 import { CairnError, damagedContent, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
 import type { Log } from '../../../lib/log/log.js';
 import type { LogPosition } from '../../../lib/log/record.js';
@@ -80,7 +80,7 @@ export async function openBlob(
 }
 
 /** Shared by all calls of `readBlobNow`, which is synchronous. */
-const recordScratch = new Uint8Array(limits.promptReadBytesMax);
+const recordScratch = new Uint8Array(storeLimits.promptReadBytesMax);
 
 /** Implements `BlobStore.readNow`. `find` returns the blob's row if it is available synchronously. */
 export function readBlobNow(
@@ -93,7 +93,7 @@ export function readBlobNow(
   try {
     const row = find();
     if (row === undefined || row.large || row.encoding === 'chunked') return undefined;
-    if (row.size > Math.min(target.length, limits.packedBlobBytesMax)) return undefined;
+    if (row.size > Math.min(target.length, storeLimits.packedBlobBytesMax)) return undefined;
     record = openRecordNow(row, blobRecordBytes(row), recordScratch);
     const blob = record && decodeBlobRecord(record);
     if (blob?.kind !== 'packed' || !hashesEqual(blob.digest.hash, hash)) return undefined;
@@ -179,6 +179,6 @@ export async function recordAt(
 function firstReadBytes(row: BlobRow): number {
   const bytes = blobRecordBytes(row);
   // A long blob is read into its caller's buffers instead.
-  const isShort = bytes <= (row.large ? limits.recordFirstReadBytesMax : limits.promptReadBytesMax);
-  return isShort ? bytes : limits.recordHeadReadBytes;
+  const isShort = bytes <= (row.large ? storeLimits.recordFirstReadBytesMax : storeLimits.promptReadBytesMax);
+  return isShort ? bytes : storeLimits.recordHeadReadBytes;
 }

@@ -7,10 +7,19 @@ import { ByteBudget } from '../../../base/async/byte-budget.js';
 import type { BlobHandle } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, type Digest, hashKey } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
+import { mib } from '../../../base/units.js';
 import type { BlobRow } from '../rows/blob-table.js';
 import { type BlobContent, type DamageReporter, LocalHandle } from './blob-handles.js';
 import { cachedChecksumBytes } from './large-file.js';
+
+/** Open files of large blobs cached per thread, and memory for their checksums. */
+export const openLargeFilesCountMax = 256;
+const openLargeFilesBytesMax = 64 * mib;
+/** A full cache admits one of this many small files. The number is prime, so that no short cycle of reads is left out. */
+export const smallFileMissesPerAdmission = 17;
+/** Idle time after which a cached file is closed. */
+export const openLargeFileIdleMilliseconds = 60_000;
 
 /** The open file of a large blob, plain or compressed. */
 export interface BlobFile extends BlobContent {
@@ -31,7 +40,7 @@ interface Entry {
 }
 
 export class OpenLargeFiles {
-  readonly #budget = new ByteBudget(limits.openLargeFilesBytesMax);
+  readonly #budget = new ByteBudget(openLargeFilesBytesMax);
   /** The cached files, least recently used first. */
   readonly #cached = new Map<string, Entry>();
   readonly #closing = new Set<Promise<unknown>>();
@@ -114,16 +123,16 @@ export class OpenLargeFiles {
       return;
     }
     entry.idleSince = this.clock.monotonic();
-    this.#cancelSweep ??= this.clock.after(limits.openLargeFileIdleMilliseconds, () => this.#sweep());
+    this.#cancelSweep ??= this.clock.after(openLargeFileIdleMilliseconds, () => this.#sweep());
   }
 
   /** Evicts idle files to fit a blob of this size. Returns the bytes taken from the budget, or 0 on failure. */
   #takeSpace(size: number): number {
     // Random reads of many chunks would replace an entry each time, which costs more than opening a small file.
-    const isChurn = size <= limits.promptFileBytesMax && this.#cached.size >= limits.openLargeFilesCountMax;
-    if (isChurn && ++this.#smallMisses % limits.smallFileMissesPerAdmission !== 0) return 0;
+    const isChurn = size <= storeLimits.promptFileBytesMax && this.#cached.size >= openLargeFilesCountMax;
+    if (isChurn && ++this.#smallMisses % smallFileMissesPerAdmission !== 0) return 0;
     const bytes = cachedChecksumBytes(size);
-    while (this.#cached.size >= limits.openLargeFilesCountMax || !this.#budget.take(bytes)) {
+    while (this.#cached.size >= openLargeFilesCountMax || !this.#budget.take(bytes)) {
       const idle = firstIdle(this.#cached.values());
       if (idle === undefined) return 0;
       this.#evict(idle);
@@ -151,7 +160,7 @@ export class OpenLargeFiles {
     let wait = Number.POSITIVE_INFINITY;
     for (const entry of [...this.#cached.values()]) {
       if (entry.readers > 0) continue;
-      const left = entry.idleSince + limits.openLargeFileIdleMilliseconds - now;
+      const left = entry.idleSince + openLargeFileIdleMilliseconds - now;
       if (left <= 0) this.#evict(entry);
       else wait = Math.min(wait, left);
     }

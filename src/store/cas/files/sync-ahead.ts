@@ -2,8 +2,11 @@
 // only after `syncAheadBytes` of new data. After a failed sync the file must be discarded: the kernel may have dropped
 // the dirty pages, and the next sync would not report that.
 
-import { limits } from '../../../base/limits.js';
+import { mib } from '../../../base/units.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
+
+/** Bytes of a large blob written before a background sync starts. */
+export const syncAheadBytes = 16 * mib;
 
 export class SyncAhead {
   #unsyncedBytes = 0;
@@ -16,7 +19,7 @@ export class SyncAhead {
   wrote(bytes: number): void {
     if (this.#failure !== undefined) throw this.#failure.reason;
     this.#unsyncedBytes += bytes;
-    if (this.#running !== undefined || this.#unsyncedBytes < limits.syncAheadBytes) return;
+    if (this.#running !== undefined || this.#unsyncedBytes < syncAheadBytes) return;
     this.#unsyncedBytes = 0;
     this.#running = this.file.sync().then(
       () => this.#end(undefined),

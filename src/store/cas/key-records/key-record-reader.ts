@@ -3,7 +3,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BlobHash } from '../../../base/digest.js';
 import { errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import { smallBytes } from '../../../base/small-bytes.js';
 import { type BlobLocator, isSameRow, openBlob, readBlobNow } from '../files/open-blob.js';
 import type { BlobRow } from '../rows/blob-table.js';
@@ -20,10 +20,10 @@ export class KeyRecordReader {
   async read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
     const keyRecords: (Uint8Array | undefined)[] = [];
     for (let index = 0; index < keys.length; index++) {
-      if (index % limits.keyRecordsPerTurnCountMax === 0 && keys.length > 1) {
+      if (index % storeLimits.keyRecordsPerTurnCountMax === 0 && keys.length > 1) {
         // Reads from the page cache are synchronous, so yield now and then.
         if (index > 0) await nextTurn();
-        this.locator.prefetch?.(keys.slice(index, index + limits.keyRecordsPerTurnCountMax));
+        this.locator.prefetch?.(keys.slice(index, index + storeLimits.keyRecordsPerTurnCountMax));
       }
       // Most reads are synchronous, and an `await` would cost more than the read.
       const keyRecord = this.#readOne(keys[index]!);

@@ -12,7 +12,7 @@ import {
   type LocalKeyRecordStore,
   writeMissing,
 } from '../../../base/key-record-store.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { DiskReserve } from '../../../lib/log/disk-reserve.js';
 import type { Log } from '../../../lib/log/log.js';
 import type { Exemptions } from '../exempt-blobs.js';
@@ -82,7 +82,7 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
 
   #write(keyRecord: KeyRecord, replaces: Replaces): Promise<boolean> {
     const { key, bytes } = keyRecord;
-    assert(bytes.length <= limits.keyRecordBytesMax, 'the key record is within keyRecordBytesMax');
+    assert(bytes.length <= storeLimits.keyRecordBytesMax, 'the key record is within keyRecordBytesMax');
     const { log, catalog, commits, syncFailure, reserve, recentKeyRecords } = this.deps;
     const append = async () => {
       syncFailure.refuseWrites();
@@ -139,9 +139,9 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
   async check(firstByte: number): Promise<void> {
     const end = hashBeforeRange(firstByte + 1);
     for (let after = hashBeforeRange(firstByte); ; ) {
-      const keyRecords = await this.list(after, limits.keyRecordsListedCountMax, end);
+      const keyRecords = await this.list(after, storeLimits.keyRecordsListedCountMax, end);
       const last = keyRecords.at(-1);
-      if (last === undefined || last.key[0] !== firstByte || keyRecords.length < limits.keyRecordsListedCountMax)
+      if (last === undefined || last.key[0] !== firstByte || keyRecords.length < storeLimits.keyRecordsListedCountMax)
         return;
       after = last.key;
     }

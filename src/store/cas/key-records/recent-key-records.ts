@@ -5,9 +5,11 @@
 // memory. Any thread may fill a cell. Each cell has a seqlock, as the shards in `rows/table-view.ts` do; a reader or
 // writer that meets a writer gives up, and the caller reads the log.
 
-import { limits } from '../../../base/limits.js';
 import type { BlobRow } from '../rows/blob-table.js';
 import { loadAfterReads } from '../rows/table-view.js';
+
+/** The least capacity of the cache, at 60 bytes for each record. */
+const recentKeyRecordsCountMin = 16_384;
 
 type Place = Pick<BlobRow, 'segment' | 'offset' | 'size'>;
 
@@ -19,7 +21,7 @@ const cellsPerSet = 8;
 const setWords = cellsPerSet * (1 + cellWords);
 /** Word 0 of the memory is the number of sets in use. */
 const headWords = 16;
-const setsCountMin = limits.recentKeyRecordsCountMin / cellsPerSet;
+const setsCountMin = recentKeyRecordsCountMin / cellsPerSet;
 const recordsPerSetMax = 6;
 const splitsPerWrite = 4;
 

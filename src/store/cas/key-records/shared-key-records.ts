@@ -3,7 +3,7 @@
 import type { Clock } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { type KeyRecord, type KeyRecordStore, writeMissing } from '../../../base/key-record-store.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { BlobLocator } from '../files/open-blob.js';
 import type { MainThreadStore } from '../main-thread-store.js';
 import { KeyRecordReader } from './key-record-reader.js';
@@ -60,7 +60,7 @@ export class SharedKeyRecords implements KeyRecordStore {
   written(key: BlobHash, signal: AbortSignal): Promise<void> {
     const { mainThread, clock } = this.deps;
     return new Promise((resolve, reject) => {
-      const cancel = clock.after(limits.sharedStoredPollMilliseconds, () =>
+      const cancel = clock.after(storeLimits.sharedStoredPollMilliseconds, () =>
         mainThread.keyRecordWritten(key, signal).then(resolve, reject),
       );
       const end = () => {

@@ -3,7 +3,7 @@
 import type { BlobStore } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { Random } from '../../../base/random.js';
 import type { ByteRange } from '../../../base/range.js';
 import { computeParents, type ParentsJob } from '../../../lib/blake3/slice/compute-parents.js';
@@ -54,7 +54,7 @@ export async function computeOutboard(
   const handle = await source.open(digest.hash);
   if (handle === undefined) throw new CairnError('not_found', `there is no blob ${formatHash(digest.hash)}`);
   handle.willRead?.({ start: 0, end: digest.size });
-  const scratch = new Uint8Array(Math.min(digest.size, limits.readBytesMax));
+  const scratch = new Uint8Array(Math.min(digest.size, storeLimits.readBytesMax));
   const read = async (range: ByteRange) => {
     await source.beforeRead();
     return handle.read(range, scratch);

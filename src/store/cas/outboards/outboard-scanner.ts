@@ -3,13 +3,19 @@
 
 import type { BlobHash, Digest } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
 import type { Task } from '../../../base/tasks/task.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
+import { mib } from '../../../base/units.js';
 import { allParentsBytes } from '../../../lib/blake3/slice/compute-parents.js';
 import type { EncodableStore, Pause } from '../encoding/encodable-store.js';
 import { type OutboardFilesDeps, outboardFileBytes, writeOutboard } from './outboard-files.js';
 import { needsEarlyOutboard } from './upload-outboard.js';
+
+/** Delay of the first scan for missing outboards, and the pause between scans. */
+export const outboardFirstScanMilliseconds = 5 * 60_000;
+export const outboardScanMilliseconds = 24 * 60 * 60_000;
+/** The free space that an outboard must leave to be built in the background. */
+export const outboardFreeBytesMin = 64 * mib;
 
 export interface OutboardScannerDeps extends OutboardFilesDeps {
   readonly store: Pick<EncodableStore, 'listStored' | 'findStored' | 'openStored'>;
@@ -22,13 +28,13 @@ export class OutboardScanner {
   constructor(private readonly deps: OutboardScannerDeps) {
     this.#scans = deps.tasks.add({
       name: 'outboard-scan',
-      intervalMilliseconds: limits.outboardScanMilliseconds,
+      intervalMilliseconds: outboardScanMilliseconds,
       run: (task) => this.#scan(task),
     });
   }
 
   start(): this {
-    this.#scans.wake(limits.outboardFirstScanMilliseconds);
+    this.#scans.wake(outboardFirstScanMilliseconds);
     return this;
   }
 
@@ -52,7 +58,7 @@ export class OutboardScanner {
     try {
       await beforeRead();
       const { totalBytes, freeBytes } = await fs.space(directory);
-      if (totalBytes > 0 && freeBytes - allParentsBytes(digest.size) < limits.outboardFreeBytesMin) return;
+      if (totalBytes > 0 && freeBytes - allParentsBytes(digest.size) < outboardFreeBytesMin) return;
       await writeOutboard(this.deps, { open: (hash) => store.openStored(hash), beforeRead }, digest);
     } catch (error) {
       task.throwIfStopped();

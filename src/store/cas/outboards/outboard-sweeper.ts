@@ -5,10 +5,15 @@
 import { unlessCanceled } from '../../../base/async/interruptible.js';
 import type { BlobStore } from '../../../base/blob-store.js';
 import { type BlobHash, isHashText, parseHash } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
 import type { Task } from '../../../base/tasks/task.js';
+import { mib } from '../../../base/units.js';
 import { type OutboardFilesDeps, outboardFileBytes } from './outboard-files.js';
 import { outboardPath, outboardsDirectory } from './outboard-paths.js';
+
+/** Budget for the outboards of blobs on other machines: a share of the disk, or a size if the disk reports none. */
+export const remoteOutboardsDiskFractionMax = 0.05;
+const remoteOutboardsBytesDefault = 1024 * mib;
 
 export interface OutboardSweeperDeps extends Pick<OutboardFilesDeps, 'fs' | 'directory'> {
   /** All blobs of the deployment. */
@@ -49,7 +54,7 @@ export class OutboardSweeper {
   async #removeDeleted(task: SweepTask): Promise<void> {
     const names = [...this.#remote.keys()];
     while (names.length > 0) {
-      const batch = names.splice(0, limits.batchItemsCountMax);
+      const batch = names.splice(0, protocolLimits.batchItemsCountMax);
       const stats = await unlessCanceled(this.deps.blobs.stat(batch.map(parseHash)), task.signal);
       for (const [at, name] of batch.entries()) if (stats[at] === undefined) await this.#remove(name);
       task.progress();
@@ -59,8 +64,7 @@ export class OutboardSweeper {
   /** Keeps the newest file at any size, since each rebuild would read its whole blob. */
   async #removeOldest(): Promise<void> {
     const { totalBytes } = await this.deps.fs.space(this.deps.directory);
-    const bytesMax =
-      totalBytes === 0 ? limits.remoteOutboardsBytesDefault : totalBytes * limits.remoteOutboardsDiskFractionMax;
+    const bytesMax = totalBytes === 0 ? remoteOutboardsBytesDefault : totalBytes * remoteOutboardsDiskFractionMax;
     let bytes = [...this.#remote.values()].reduce((sum, size) => sum + size, 0);
     for (const [name, size] of this.#remote) {
       if (bytes <= bytesMax || this.#remote.size === 1) return;

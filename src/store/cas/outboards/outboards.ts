@@ -10,13 +10,24 @@ import type { BlobStore } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import { type Digest, hashKey } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { mib } from '../../../base/units.js';
 import { allParentsBytes } from '../../../lib/blake3/slice/compute-parents.js';
 import type { Parents } from '../../../lib/blake3/slice/slice-encoder.js';
 import { parentBytes } from '../../../lib/blake3/slice/subtree-hasher.js';
 import { computeOutboard, type OutboardFilesDeps, type OutboardSource, writeOutboard } from './outboard-files.js';
 import { outboardPath } from './outboard-paths.js';
 import { StoredParents } from './stored-parents.js';
+
+/** Larger blobs get an outboard file with their hash tree's parent nodes. Smaller ones recompute them per slice. */
+export const outboardlessBlobBytesMax = mib;
+/** Blobs hashed concurrently per thread: to build outboard files, and to compute parent nodes for a single slice. */
+const outboardFilesInFlightCountMax = 2;
+const outboardsInMemoryInFlightCountMax = 8;
+/** Idle outboard files kept open per thread, and for how long. */
+export const idleOutboardsCountMax = 64;
+export const idleOutboardMillisecondsMax = 5000;
+/** Largest outboard held in memory when no file can be written: that of a 4 GiB blob. */
+const outboardInMemoryBytesMax = 16 * mib;
 
 export interface OpenParents extends Parents {
   close(): Promise<void>;
@@ -31,8 +42,8 @@ export class Outboards {
   readonly #home: OutboardsHome;
   /** Files that are being built or are queued, by blob. */
   readonly #making = new SingleFlight<void>();
-  readonly #files = new Semaphore(limits.outboardFilesInFlightCountMax);
-  readonly #inMemory = new Semaphore(limits.outboardsInMemoryInFlightCountMax);
+  readonly #files = new Semaphore(outboardFilesInFlightCountMax);
+  readonly #inMemory = new Semaphore(outboardsInMemoryInFlightCountMax);
   /** Idle files kept open for later slices, least recently used first. */
   readonly #idle: { readonly key: string; readonly parents: StoredParents }[] = [];
   #cancelIdleTimer: (() => void) | undefined;
@@ -58,12 +69,12 @@ export class Outboards {
         this.#inMemory.run(() => this.#compute(digest)),
         signal,
       );
-    if (digest.size <= limits.outboardlessBlobBytesMax) return computed();
+    if (digest.size <= outboardlessBlobBytesMax) return computed();
     try {
       return await this.#openStored(digest, signal);
     } catch (error) {
       // A full or failed disk must not stop reads: the blob may even be stored elsewhere.
-      const fits = allParentsBytes(digest.size) <= limits.outboardInMemoryBytesMax;
+      const fits = allParentsBytes(digest.size) <= outboardInMemoryBytesMax;
       if (['no_space', 'storage'].includes(errorCode(error)) && fits) return computed();
       throw error;
     }
@@ -92,10 +103,10 @@ export class Outboards {
     if (this.#isClosed || !parents.isOpen) return parents.close();
     this.#idle.push({ key, parents });
     // An open file keeps its disk space after it is removed. Nothing is lost if a read-only file fails to close.
-    this.#cancelIdleTimer ??= this.#home.clock.after(limits.idleOutboardMillisecondsMax, () => {
+    this.#cancelIdleTimer ??= this.#home.clock.after(idleOutboardMillisecondsMax, () => {
       this.#closeIdle().catch(() => {});
     });
-    if (this.#idle.length > limits.idleOutboardsCountMax) await this.#idle.shift()?.parents.close();
+    if (this.#idle.length > idleOutboardsCountMax) await this.#idle.shift()?.parents.close();
   }
 
   async #closeIdle(): Promise<void> {

@@ -1,10 +1,15 @@
 // Reads one blob's parent nodes from its outboard file, page by page. Builds the file if it is missing.
 
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { kib } from '../../../base/units.js';
 import type { Parents } from '../../../lib/blake3/slice/slice-encoder.js';
 import { parentBytes } from '../../../lib/blake3/slice/subtree-hasher.js';
 import type { FileSystem, OpenFile } from '../../../lib/log/file-system.js';
+
+/** Attempts to build an outboard file and open it before it is removed. */
+const outboardBuildsCountMax = 2;
+/** Size of one read from an outboard file. */
+const outboardPageBytes = 8 * kib;
 
 export interface StoredParentsDeps {
   readonly fs: FileSystem;
@@ -16,7 +21,7 @@ export interface StoredParentsDeps {
 export class StoredParents implements Parents {
   #file: OpenFile | undefined;
   #signal: AbortSignal | undefined;
-  readonly #page = new Uint8Array(limits.outboardPageBytes);
+  readonly #page = new Uint8Array(outboardPageBytes);
   /** The page's offset in the file. */
   #pageStart = Number.POSITIVE_INFINITY;
 
@@ -52,7 +57,7 @@ export class StoredParents implements Parents {
 
   /** The file may be removed before it is opened. If its blob was deleted too, the next build fails with `not_found`. */
   async #openNew(): Promise<void> {
-    for (let count = 0; count < limits.outboardBuildsCountMax; count++) {
+    for (let count = 0; count < outboardBuildsCountMax; count++) {
       await this.deps.make(this.#signal);
       if (await this.#openFile()) return;
     }

@@ -2,7 +2,8 @@
 // any failure it is dropped and hashing continues, so no method rejects. Calls must not overlap.
 
 import type { Digest } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { Hasher } from '../../../lib/blake3/hash-engine.js';
 import { parentBytes, SubtreeHasher } from '../../../lib/blake3/slice/subtree-hasher.js';
 import { TreeHasher } from '../../../lib/blake3/slice/tree-hasher.js';
@@ -12,7 +13,7 @@ import { outboardPath } from './outboard-paths.js';
 
 /** Whether a blob of this size gets its outboard before its first slice. A declared size may exceed that of any blob. */
 export function needsEarlyOutboard(size: number): boolean {
-  return size > limits.lazyOutboardBlobBytesMax && size <= limits.blobBytesMax;
+  return size > storeLimits.lazyOutboardBlobBytesMax && size <= protocolLimits.blobBytesMax;
 }
 
 export class UploadOutboard {

@@ -6,7 +6,7 @@ import type { Collectable } from '../../../base/blob-store.js';
 import { concatBytes } from '../../../base/bytes.js';
 import { type BlobHash, type Digest, hashLength, toDigest, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
 import type { Manifest } from '../../../format/chunk/manifest-builder.js';
 import { blockCount } from '../../../lib/log/block-checksums.js';
 import { type LogPosition, type NewRecord, recordBytes } from '../../../lib/log/record.js';
@@ -236,7 +236,8 @@ function decodeChunked(meta: Uint8Array, collectable: Collectable | undefined): 
 
 function digestIn(meta: Uint8Array): Digest {
   const size = Number(viewOf(meta).getBigUint64(hashLength, true));
-  if (size > limits.blobBytesMax) throw new CairnError('corrupt', `a record has an invalid blob size of ${size} bytes`);
+  if (size > protocolLimits.blobBytesMax)
+    throw new CairnError('corrupt', `a record has an invalid blob size of ${size} bytes`);
   return toDigest(hashOf(meta), size);
 }
 

@@ -1,7 +1,7 @@
 // Decides when a catalog's rows in memory are worth saving, and presents them for saving while they keep changing.
 
 import { hashOfKey } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
+import { mib } from '../../../base/units.js';
 import type { LogPosition } from '../../../lib/log/record.js';
 import { blobRecordBytes } from './blob-records.js';
 import type { BlobRow } from './blob-table.js';
@@ -9,6 +9,15 @@ import type { IndexEntry } from './index-db.js';
 import type { MemoryRows } from './memory-rows.js';
 import type { SegmentUsage } from './segment-usage.js';
 import type { TableSource } from './table-file.js';
+
+/**
+ * The in-memory blob table is checkpointed when its changes exceed both `tableSaveChangesMin` and one per
+ * `tableSaveRowsPerChange` rows, or when the log has grown by more than both `tableSaveLogBytesMin` and
+ * `tableSaveLogBytesPerByte` times the table's size.
+ */
+const tableSaveRowsPerChange = 4;
+const tableSaveLogBytesMin = 256 * mib;
+const tableSaveLogBytesPerByte = 8;
 
 /** Writes a checkpoint, and returns whether it completed. */
 export type SaveTable = (source: TableSource) => Promise<boolean>;
@@ -44,11 +53,10 @@ export class CatalogCheckpoints {
 
   get isDue(): boolean {
     const { changes, logBytes } = this.#unsaved;
-    const changesMax = this.deps.usage.rows / limits.tableSaveRowsPerChange;
-    const logBytesMax = this.deps.memory.byteLength * limits.tableSaveLogBytesPerByte;
+    const changesMax = this.deps.usage.rows / tableSaveRowsPerChange;
+    const logBytesMax = this.deps.memory.byteLength * tableSaveLogBytesPerByte;
     return (
-      changes > Math.max(this.deps.saveChangesMin, changesMax) ||
-      logBytes > Math.max(limits.tableSaveLogBytesMin, logBytesMax)
+      changes > Math.max(this.deps.saveChangesMin, changesMax) || logBytes > Math.max(tableSaveLogBytesMin, logBytesMax)
     );
   }
 

@@ -3,7 +3,7 @@
 import type { ListOptions } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, hashHex, hashOfKey, toDigest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { BlobRow } from './blob-table.js';
 import type { IndexDb } from './index-db.js';
 import type { SegmentUsage } from './segment-usage.js';
@@ -77,7 +77,7 @@ export class CatalogListing {
         keyRecordsOnly ||
         chunkedOnly ||
         (withoutChunks && this.deps.usage.chunkBytes > 0);
-      const wanted = isSparse ? limits.indexStepRowsMax : limit - found.length;
+      const wanted = isSparse ? storeLimits.indexStepRowsMax : limit - found.length;
       const entries = await this.deps.index.list(from, wanted);
       for (const { hash, row } of entries) {
         if (isListed(row, options) && this.deps.isStillPresent(hash)) found.push(toDigest(hash, row.size));

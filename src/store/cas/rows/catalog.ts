@@ -9,7 +9,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BlobStat, StatOptions } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, hashKey, hashOfKey } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import { isSamePosition, type LogPosition } from '../../../lib/log/record.js';
 import type { BlobRow, BlobTable } from './blob-table.js';
 import { CatalogCheckpoints, type SaveTable } from './catalog-checkpoints.js';
@@ -18,6 +18,9 @@ import type { IndexChange, IndexDb } from './index-db.js';
 import type { MemoryRows } from './memory-rows.js';
 import type { SegmentUsage } from './segment-usage.js';
 import { hiddenFlags, isHidden } from './table-slot.js';
+
+/** Hashes that are remembered as absent from the index, although the filter may hold them. */
+const indexMissesCountMax = 65_536;
 
 /** What the catalog needs of the log it follows. */
 export interface CatalogLog {
@@ -182,8 +185,8 @@ export class Catalog {
     for (let i = 0; i < hashes.length; i++) {
       if (results[i] === undefined && this.#isElsewhere(hashes[i]!)) elsewhere.push(i);
     }
-    for (let start = 0; start < elsewhere.length; start += limits.indexStepRowsMax) {
-      const step = elsewhere.slice(start, start + limits.indexStepRowsMax);
+    for (let start = 0; start < elsewhere.length; start += storeLimits.indexStepRowsMax) {
+      const step = elsewhere.slice(start, start + storeLimits.indexStepRowsMax);
       const rows = await this.#storedRows(step.map((index) => hashes[index]!));
       for (const [i, row] of rows.entries()) results[step[i]!] = row && resultOf(row);
     }
@@ -194,7 +197,7 @@ export class Catalog {
     const rows = await this.#index.rows(hashes);
     // If a flush has ended meanwhile, these rows may be stale and must not be cached.
     if (flushCount !== this.#flushCount) return rows;
-    if (this.#misses.size >= limits.indexMissesCountMax) this.#misses.clear();
+    if (this.#misses.size >= indexMissesCountMax) this.#misses.clear();
     for (const [i, row] of rows.entries()) {
       const hash = hashes[i]!;
       if (this.#memory.table.sizeOf(hash) >= 0 || !this.#isEvictable(hash)) continue;
@@ -223,7 +226,7 @@ export class Catalog {
     this.#changed.add(key);
     this.#misses.delete(key);
     this.#checkpoints.recordChange(row);
-    if (this.#changed.size === limits.indexLagRowsMax) this.onLag();
+    if (this.#changed.size === storeLimits.indexLagRowsMax) this.onLag();
   }
 
   /** Marks the copy at this location as damaged. Returns false if it is already marked, or the row points elsewhere. */
@@ -348,7 +351,7 @@ export class Catalog {
    */
   async #collectChanges(): Promise<{ changes: IndexChange[]; position: LogPosition }> {
     const changes: IndexChange[] = [];
-    for (let step: number = limits.indexStepRowsMax; ; step *= 2) {
+    for (let step: number = storeLimits.indexStepRowsMax; ; step *= 2) {
       const keys = this.#changed;
       this.#changed = new Set();
       this.#inFlush.push(keys);
@@ -372,9 +375,9 @@ export class Catalog {
       await this.flush();
       let after: BlobHash | undefined;
       for (;;) {
-        const entries = await this.#index.list(after, limits.indexStepRowsMax);
+        const entries = await this.#index.list(after, storeLimits.indexStepRowsMax);
         for (const { hash } of entries) filter.add(hash);
-        if (entries.length < limits.indexStepRowsMax) break;
+        if (entries.length < storeLimits.indexStepRowsMax) break;
         after = entries.at(-1)!.hash;
         if (isStopped()) {
           this.#memory.abandonFilter();

@@ -6,8 +6,9 @@ import { access, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type BlobHash, hashKey } from '../../../base/digest.js';
 import { assert, CairnError, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import { inheritOwner } from '../../../base/node/inherit-owner.js';
+import { mib } from '../../../base/units.js';
 import { LevelDb, type LevelDbOptions, type SetRow } from '../../../lib/leveldb/level-db.js';
 import { damagedTable } from '../../../lib/leveldb/level-files.js';
 import { nodeFileSystem } from '../../../lib/log/node-file-system.js';
@@ -45,6 +46,10 @@ import { SegmentUsage } from './segment-usage.js';
 const walkMarker = 'WALK';
 /** This marker file makes the next start rebuild the index, since that start might not run into the damage itself. */
 const damageMarker = 'DAMAGED';
+/** LevelDB's block cache for the index. The table keeps the rows that are used, and random hashes share no blocks. */
+const indexCacheBytes = mib;
+/** The newest tables of the index are verified when it opens, up to this size. */
+const indexCheckAtStartBytesMax = 2 ** 22;
 
 export class LevelIndex implements IndexDb {
   readonly #db: LevelDb;
@@ -69,9 +74,9 @@ export class LevelIndex implements IndexDb {
       throw new CairnError('corrupt', `damage was found in the index ${directory}`);
     }
     // LevelDB aborts the process if it compacts a table whose keys are out of order. It reports missing files itself.
-    const flaw = await damagedTable(directory, limits.indexCheckAtStartBytesMax).catch(() => undefined);
+    const flaw = await damagedTable(directory, indexCheckAtStartBytesMax).catch(() => undefined);
     if (flaw !== undefined) throw new CairnError('corrupt', `the index table ${flaw.path} is damaged: ${flaw.what}`);
-    const db = await LevelDb.open(directory, 'the index', { cacheBytes: limits.indexCacheBytes, ...options });
+    const db = await LevelDb.open(directory, 'the index', { cacheBytes: indexCacheBytes, ...options });
     try {
       await checkFormat(db);
       return new LevelIndex(db, directory);
@@ -136,8 +141,8 @@ export class LevelIndex implements IndexDb {
     const [usage] = await this.#db.getMany([usageKey]);
     const change = new SegmentUsage();
     const inBatch = new Map<string, Uint8Array | undefined>();
-    for (let i = 0; i < changes.length; i += limits.indexStepRowsMax) {
-      const step = changes.slice(i, i + limits.indexStepRowsMax);
+    for (let i = 0; i < changes.length; i += storeLimits.indexStepRowsMax) {
+      const step = changes.slice(i, i + storeLimits.indexStepRowsMax);
       const keys = step.map(({ hash }) => encodeRowKey(hash));
       const stored = await this.#db.getMany(keys);
       for (const [k, { hash, row }] of step.entries()) {
@@ -167,7 +172,7 @@ export class LevelIndex implements IndexDb {
     let sum = 0;
     try {
       for (;;) {
-        const pairs = await this.#guard(() => cursor.next(limits.indexStepRowsMax));
+        const pairs = await this.#guard(() => cursor.next(storeLimits.indexStepRowsMax));
         if (pairs.length === 0) break;
         const entries: IndexEntry[] = [];
         for (const [key, value] of pairs) {

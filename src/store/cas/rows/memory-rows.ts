@@ -5,7 +5,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BlobHash } from '../../../base/digest.js';
 import { assert } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import { BlobFilter, filterBlockBytes } from './blob-filter.js';
 import type { BlobRow, BlobTable } from './blob-table.js';
 import { shardCount } from './table-slot.js';
@@ -16,6 +16,8 @@ const rowBytes = 64;
 const filterFraction = 1 / 16;
 /** The first filter is built when the table reaches this fraction of its capacity. */
 const nearlyFull = 7 / 8;
+/** The Bloom filter is rebuilt when its insertions exceed twice the blob count by this many. */
+const filterStaleCountMin = 100_000;
 
 export interface MemoryShares {
   readonly rowsMax: number;
@@ -95,7 +97,7 @@ export class MemoryRows {
   /** Whether to build a filter: the first one, or a replacement without the deleted hashes. */
   needsFilter(blobCount: number): boolean {
     if (this.#filter === undefined) return this.table.count >= this.shares.rowsMax * nearlyFull;
-    return this.#filter.addedCount > 2 * blobCount + limits.filterStaleCountMin;
+    return this.#filter.addedCount > 2 * blobCount + filterStaleCountMin;
   }
 
   /** Begins a new filter, which gets every hash that is set from now on. The caller must add those from before. */
@@ -124,7 +126,7 @@ export class MemoryRows {
         if (this.#isComplete) this.table.becomePartial();
         this.#isComplete = false;
         if (!this.table.dropOne(shard, isEvictable)) break;
-        if (++dropped % limits.indexStepRowsMax === 0) await nextTurn();
+        if (++dropped % storeLimits.indexStepRowsMax === 0) await nextTurn();
       }
     }
   }

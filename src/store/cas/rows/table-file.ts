@@ -8,14 +8,17 @@
 
 import { dirname } from 'node:path';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
 import { crc32 } from '../../../base/node/crc32.js';
+import { mib } from '../../../base/units.js';
 import type { FileSystem, OpenFile } from '../../../lib/log/file-system.js';
 import type { LogPosition } from '../../../lib/log/record.js';
 import { BlobFilter, filterBlockBytes } from './blob-filter.js';
 import { BlobTable, type TableSecret } from './blob-table.js';
 import type { IndexEntry } from './index-db.js';
 import { decodeSlots, shardCount, slotBytes } from './table-slot.js';
+
+/** Bytes of the blob table's checkpoint written or read per step. */
+export const tablePieceBytesMax = mib;
 
 /** The rows in memory; see `memory-rows.ts`. */
 export interface TableImage {
@@ -143,8 +146,8 @@ async function readTable(reader: PieceReader): Promise<LoadedTable | undefined> 
   if (decoded.filterBytes > 0) {
     if (decoded.filterBytes > reader.left) return undefined;
     filter = new BlobFilter(decoded.filterBytes);
-    for (let at = 0; at < filter.bytes.length; at += limits.tablePieceBytesMax) {
-      const piece = await reader.take(Math.min(limits.tablePieceBytesMax, filter.bytes.length - at));
+    for (let at = 0; at < filter.bytes.length; at += tablePieceBytesMax) {
+      const piece = await reader.take(Math.min(tablePieceBytesMax, filter.bytes.length - at));
       if (piece === undefined) return undefined;
       filterChecksum = crc32(piece, filterChecksum);
       filter.bytes.set(piece, at);
@@ -266,7 +269,7 @@ function decodeShardHeader(
 
 /** A buffered sequential writer. */
 class PieceWriter {
-  readonly #piece = new Uint8Array(limits.tablePieceBytesMax);
+  readonly #piece = new Uint8Array(tablePieceBytesMax);
   #filled = 0;
   #position = 0;
   /** Once set, a running CRC-32 of all further bytes. */
@@ -297,7 +300,7 @@ class PieceWriter {
 /** A buffered sequential reader. */
 class PieceReader {
   readonly #file: OpenFile;
-  readonly #piece = new Uint8Array(limits.tablePieceBytesMax);
+  readonly #piece = new Uint8Array(tablePieceBytesMax);
   #start = 0;
   #end = 0;
   #position = 0;

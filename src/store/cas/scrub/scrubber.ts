@@ -8,7 +8,7 @@ import { Semaphore } from '../../../base/async/semaphore.js';
 import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, type Digest, formatHash } from '../../../base/digest.js';
 import { errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { taskLimits } from '../../../base/limits/task.js';
 import type { Task } from '../../../base/tasks/task.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
 import type { LocalStore } from '../local-store.js';
@@ -21,6 +21,13 @@ import {
   scrubRangeCount,
 } from '../scrub-record.js';
 import type { StoreReport } from '../store-report.js';
+
+/** Longest time that a full-speed scrub runs without yielding the event loop. */
+const scrubTurnMillisecondsMax = 5;
+/** Concurrent blob reads of an on-demand scrub. */
+const scrubConcurrencyMax = 8;
+/** Unreadable blobs that are logged individually, per shard of the store. */
+const scrubUnreadableLoggedCountMax = 10;
 
 export interface ScrubberDeps {
   readonly store: Pick<LocalStore, 'list' | 'listDamaged' | 'verify' | 'damagedCount'>;
@@ -56,7 +63,7 @@ export interface ScrubOptions {
   readonly onProgress?: ((scrubbed: Scrubbed) => void) | undefined;
 }
 
-const { scrubRoundMilliseconds: roundTime } = limits;
+const { scrubRoundMilliseconds: roundTime } = taskLimits;
 const rangeTime = roundTime / scrubRangeCount;
 
 export class Scrubber {
@@ -75,7 +82,7 @@ export class Scrubber {
     this.#task = deps.tasks.add({
       name: 'scrub',
       intervalMilliseconds: () => this.#dueIn(),
-      retryMilliseconds: limits.taskSlowRetryMilliseconds,
+      retryMilliseconds: taskLimits.taskSlowRetryMilliseconds,
       backlog: () => this.#record.checkedAt.filter((time) => time <= deps.clock.now() - roundTime).length,
       run: () =>
         this.#turns.run(() =>
@@ -95,7 +102,7 @@ export class Scrubber {
 
   /** Starts background scrubbing. */
   start(): void {
-    this.#task.wake(limits.scrubDelayMilliseconds);
+    this.#task.wake(taskLimits.scrubDelayMilliseconds);
   }
 
   get state(): ScrubState {
@@ -175,12 +182,15 @@ export class Scrubber {
     await this.#recheckDamaged(range, rest);
     for (let isLast = false; !isLast; ) {
       this.#task.throwIfStopped(signal);
-      const listed = await store.list({ after: at.after ?? hashBeforeRange(range), limit: limits.scrubListCountMax });
+      const listed = await store.list({
+        after: at.after ?? hashBeforeRange(range),
+        limit: taskLimits.scrubListCountMax,
+      });
       const digests = listed.filter(({ hash }) => hash[0] === range);
-      isLast = digests.length < limits.scrubListCountMax;
+      isLast = digests.length < taskLimits.scrubListCountMax;
       while (digests.length > 0) {
         this.#task.throwIfStopped(signal);
-        const group = digests.splice(0, this.#task.isHurried ? limits.scrubConcurrencyMax : 1);
+        const group = digests.splice(0, this.#task.isHurried ? scrubConcurrencyMax : 1);
         // If one check fails, wait for the others, so that the store can be closed safely.
         const checks = group.map((digest) => this.#check(digest, at.unreadable, rest));
         const found = (await allDone<Scrubbed[]>(checks)).reduce(sum);
@@ -204,7 +214,7 @@ export class Scrubber {
   /** A blob may have been marked while its file, or a chunk's, was away only briefly. */
   async #recheckDamaged(range: number, rest: (bytes: number) => Promise<void>): Promise<void> {
     const { store } = this.deps;
-    const [limit, end] = [limits.scrubListCountMax, hashBeforeRange(range + 1)];
+    const [limit, end] = [taskLimits.scrubListCountMax, hashBeforeRange(range + 1)];
     for (let after = hashBeforeRange(range); store.damagedCount > 0; ) {
       const digests = (await store.listDamaged({ after, limit, end })).filter(({ hash }) => hash[0] === range);
       for (const { hash } of digests) {
@@ -227,7 +237,7 @@ export class Scrubber {
       return { ...found, damaged: 1 };
     } catch (err) {
       if (errorCode(err) !== 'storage') throw err;
-      if (unreadable < limits.scrubUnreadableLoggedCountMax) {
+      if (unreadable < scrubUnreadableLoggedCountMax) {
         report('error', 'the disk cannot read a blob', { blob: formatHash(hash), err });
       }
       return { ...found, unreadable: 1 };
@@ -244,13 +254,13 @@ export class Scrubber {
       this.#task.progress();
       const step = clock.monotonic() - resumed;
       if (this.#task.isHurried) {
-        if (step < limits.scrubTurnMillisecondsMax) return;
+        if (step < scrubTurnMillisecondsMax) return;
         await nextTurn();
       } else {
         worked += step;
         bytesRead += bytes;
-        const atRate = (1000 * bytesRead) / limits.scrubBytesPerSecondMax - worked;
-        if (Math.max(atRate, (limits.backgroundTimeDivisor - 1) * worked) >= limits.scrubPauseMillisecondsMin) {
+        const atRate = (1000 * bytesRead) / taskLimits.scrubBytesPerSecondMax - worked;
+        if (Math.max(atRate, (taskLimits.backgroundTimeDivisor - 1) * worked) >= taskLimits.scrubPauseMillisecondsMin) {
           await this.#task.rest(worked, atRate);
           worked = 0;
           bytesRead = 0;
@@ -262,7 +272,7 @@ export class Scrubber {
   }
 
   async #saveSometimes(): Promise<void> {
-    if (this.deps.clock.monotonic() - this.#savedAt >= limits.scrubSaveMilliseconds) await this.#save();
+    if (this.deps.clock.monotonic() - this.#savedAt >= taskLimits.scrubSaveMilliseconds) await this.#save();
   }
 
   /** Never rejects: if the record cannot be written, a restart only checks more blobs again. */

@@ -10,7 +10,7 @@ import type { Collectable, WriteResult } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, emptyDigest, hashKey } from '../../../base/digest.js';
 import { assert, errorCode } from '../../../base/errors.js';
 import type { KeyRecord } from '../../../base/key-record-store.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import { TurnBudget } from '../../../base/node/turn-budget.js';
 import type { Quota } from '../../../base/quota.js';
 import type { DiskReserve } from '../../../lib/log/disk-reserve.js';
@@ -87,7 +87,7 @@ export class BlobCommits {
     this.#batchDeps = {
       ...deps,
       queue: this.queue,
-      turns: new TurnBudget(limits.writeSliceCountMax),
+      turns: new TurnBudget(storeLimits.writeSliceCountMax),
       appear: (blob, place, collectable) => this.#appear(blob.digest, place, packedKindOf(blob, collectable)),
       commitOne: (blob, collectable) => this.#commit({ ...blob, kind: 'packed' }, collectable),
     };

@@ -1,7 +1,8 @@
 // Turns the bytes of an upload into those of its file, and makes the file's table. With compression, the first block
 // decides whether the file has frames. The rest of a plain file is only sampled, for the `incompressible` hint.
 
-import { limits } from '../../../base/limits.js';
+import { savingsLimits } from '../../../base/limits/savings.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import { BlockChecksums } from '../../../lib/log/block-checksums.js';
 import { compressInto } from '../../../lib/zstd/zstd.js';
 import { uploadFrameOf, uploadShrinks } from '../encoding/compress-blob.js';
@@ -33,10 +34,10 @@ export class FileEncoder {
       if (uploadShrinks(frame.length, piece.length)) this.#frames ??= FrameTable.empty(1);
       this.#frames?.append(frame);
       if (this.#frames !== undefined) return frame;
-    } else if (this.compresses && offset % limits.compressionSampleSpacingBytes === limits.blockBytes) {
-      const sample = piece.subarray(0, limits.compressionSampleBytes);
+    } else if (this.compresses && offset % savingsLimits.compressionSampleSpacingBytes === storeLimits.blockBytes) {
+      const sample = piece.subarray(0, savingsLimits.compressionSampleBytes);
       this.#sampledBytes += sample.length;
-      this.#savedBytes += sample.length - compressInto(target, sample, limits.transientCompressionLevel).length;
+      this.#savedBytes += sample.length - compressInto(target, sample, savingsLimits.transientCompressionLevel).length;
     }
     return piece;
   }
@@ -48,7 +49,7 @@ export class FileEncoder {
 
   finish(): FileForm {
     if (this.#frames !== undefined) return { table: this.#frames.bytes, storedSize: this.#frames.storedSize };
-    const samplesShrink = this.#savedBytes > limits.compressionSampleGainFractionMin * this.#sampledBytes;
+    const samplesShrink = this.#savedBytes > savingsLimits.compressionSampleGainFractionMin * this.#sampledBytes;
     return { table: this.#checksums.finish(), isIncompressible: this.compresses && !samplesShrink };
   }
 }

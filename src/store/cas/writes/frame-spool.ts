@@ -2,7 +2,7 @@
 // they decompress to. Anything but one valid frame for each block fails with `digest_mismatch`.
 
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import { createHasher } from '../../../lib/blake3/hasher.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
 import { frameBytesMax, splitFrames } from '../../../lib/zstd/frame-format.js';
@@ -14,7 +14,7 @@ import type { TemporaryFiles } from '../files/temporary-files.js';
 import { roundStoredSize } from '../rows/table-slot.js';
 import type { Spooled } from './spool.js';
 
-const { blockBytes } = limits;
+const { blockBytes } = storeLimits;
 
 /** Shared by all spools, since decoding is synchronous. */
 const decoded = new Uint8Array(blockBytes);
@@ -43,7 +43,7 @@ export class FrameSpool {
     this.#decodedBytes += length;
     const position = this.#table.storedSize;
     this.#table.append(frame);
-    if (this.size <= limits.packedBlobBytesMax) {
+    if (this.size <= storeLimits.packedBlobBytesMax) {
       this.#frame = new Uint8Array(frame);
       return;
     }

@@ -1,13 +1,13 @@
 // Divides a batch of blobs into the slices that one turn of the event loop works on.
 
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 
 /** The end of the slice that starts here, and its cost in a budget of `writeSliceCountMax` for each turn. */
 export function nextSlice(
   blobs: readonly { readonly bytes: Uint8Array }[],
   start: number,
 ): { readonly end: number; readonly cost: number } {
-  const { writeSliceCountMax, writeSliceBytesMax } = limits;
+  const { writeSliceCountMax, writeSliceBytesMax } = storeLimits;
   const endMax = Math.min(blobs.length, start + writeSliceCountMax);
   let end = start;
   let bytes = 0;

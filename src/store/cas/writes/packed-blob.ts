@@ -1,14 +1,16 @@
 // A blob on its way into the log, and its compression by a store that compresses during the write.
 
 import type { Collectable, NamedBlob } from '../../../base/blob-store.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { BufferScope } from '../../../base/node/buffer-scope.js';
 import type { NewRecord } from '../../../lib/log/record.js';
 import { isCompressibleSize, uploadFrameOf, uploadFramesBytesMax, uploadShrinks } from '../encoding/compress-blob.js';
 import { framesRecord, packedBlobRecord } from '../rows/blob-records.js';
 import { type BlobRow, roundStoredSize } from '../rows/table-slot.js';
 
-const { blockBytes } = limits;
+const { blockBytes } = storeLimits;
+/** A cache keeps a client's frame that has at most this fraction of the blob's size. */
+const keptFrameFractionMax = 7 / 8;
 
 /** The digest is verified. */
 export interface PackedBlob extends NamedBlob {
@@ -17,7 +19,9 @@ export interface PackedBlob extends NamedBlob {
 }
 
 export function isPackable({ digest, bytes, form }: PackedBlob, packs: true | undefined): boolean {
-  return (form ? digest.size : bytes.length) <= (packs ? limits.packableBlobBytesMax : limits.packedBlobBytesMax);
+  return (
+    (form ? digest.size : bytes.length) <= (packs ? storeLimits.packableBlobBytesMax : storeLimits.packedBlobBytesMax)
+  );
 }
 
 /** Idempotent. New frames are in one of `buffers`. */
@@ -25,7 +29,7 @@ export function compressPacked(blob: PackedBlob, buffers: BufferScope): PackedBl
   const { digest, bytes, form, frame } = blob;
   if (form !== undefined || !isCompressibleSize(digest.size)) return blob;
   // A frame that saves little may come from a client that has hardly tried.
-  if (frame !== undefined && frame.length <= limits.keptFrameFractionMax * digest.size) {
+  if (frame !== undefined && frame.length <= keptFrameFractionMax * digest.size) {
     return { digest, bytes: frame, form: [frame.length] };
   }
   const frames = buffers.take(uploadFramesBytesMax(bytes.length));

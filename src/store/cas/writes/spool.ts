@@ -7,9 +7,12 @@ import type { Durability, WriteOptions } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
 import { assert, CairnError } from '../../../base/errors.js';
 import { checkExpected } from '../../../base/expected-blob.js';
-import { limits } from '../../../base/limits.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
+import { storeLimits } from '../../../base/limits/store.js';
+import { transferLimits } from '../../../base/limits/transfer.js';
 import { withBuffer } from '../../../base/node/buffers.js';
 import { GrowingBuffer } from '../../../base/node/growing-buffer.js';
+import { kib } from '../../../base/units.js';
 import type { Hasher } from '../../../lib/blake3/hash-engine.js';
 import { createHasher, digestBlob } from '../../../lib/blake3/hasher.js';
 import { blockCount } from '../../../lib/log/block-checksums.js';
@@ -24,6 +27,9 @@ import type { UploadOutboard } from '../outboards/upload-outboard.js';
 import { roundStoredSize } from '../rows/table-slot.js';
 import { FileEncoder, type FileForm } from './file-encoder.js';
 import type { PackedBlob } from './packed-blob.js';
+
+/** Pieces of a large blob from this size are written directly; smaller ones go through the spool buffer. */
+const spoolBufferedBytesMax = 32 * kib;
 
 export type Spooled = (PackedBlob & { readonly kind: 'packed' }) | SpooledFile;
 
@@ -48,7 +54,7 @@ interface Spilled {
   position: number;
 }
 
-const { blockBytes } = limits;
+const { blockBytes } = storeLimits;
 
 export class Spool {
   readonly #files: TemporaryFiles;
@@ -70,9 +76,9 @@ export class Spool {
   ) {
     this.#files = files;
     this.#durability = durability;
-    this.#sizeMax = Math.min(size ?? limits.blobBytesMax, limits.blobBytesMax);
+    this.#sizeMax = Math.min(size ?? protocolLimits.blobBytesMax, protocolLimits.blobBytesMax);
     this.#compresses = compresses && (size === undefined || isCompressibleSize(size));
-    this.#announcedLarge = (size ?? 0) > limits.packedBlobBytesMax;
+    this.#announcedLarge = (size ?? 0) > storeLimits.packedBlobBytesMax;
   }
 
   /** Takes the next piece. Throws `digest_mismatch` or `too_large` as soon as there are more bytes than the blob can have. */
@@ -80,8 +86,8 @@ export class Spool {
     this.#size += piece.length;
     if (this.#size > this.#sizeMax) this.#refuseSize();
     if (this.#compresses) return this.#takeBlocks(piece);
-    if (piece.length >= limits.spoolBufferedBytesMax && this.#isLarge) return this.#spill([piece]);
-    if (this.#buffer.length + piece.length > limits.spoolBufferBytes) await this.#spill([]);
+    if (piece.length >= spoolBufferedBytesMax && this.#isLarge) return this.#spill([piece]);
+    if (this.#buffer.length + piece.length > storeLimits.spoolBufferBytes) await this.#spill([]);
     this.#append(piece);
   }
 
@@ -96,7 +102,11 @@ export class Spool {
       }
       const blocks: Uint8Array[] = [];
       let bytes = this.#buffer.length;
-      for (; at + blockBytes <= piece.length && bytes < limits.zstdTurnBytes; at += blockBytes, bytes += blockBytes) {
+      for (
+        ;
+        at + blockBytes <= piece.length && bytes < transferLimits.zstdTurnBytes;
+        at += blockBytes, bytes += blockBytes
+      ) {
         blocks.push(piece.subarray(at, at + blockBytes));
       }
       await takeTurn(bytes);
@@ -107,18 +117,18 @@ export class Spool {
 
   /** Whether the blob is too large to be packed, by its bytes so far or by its announced size. */
   get #isLarge(): boolean {
-    return this.#spilled !== undefined || this.#size > limits.packedBlobBytesMax || this.#announcedLarge;
+    return this.#spilled !== undefined || this.#size > storeLimits.packedBlobBytesMax || this.#announcedLarge;
   }
 
   #refuseSize(): never {
-    if (this.#sizeMax === limits.blobBytesMax) {
-      throw new CairnError('too_large', `a blob must not exceed ${limits.blobBytesMax} bytes`);
+    if (this.#sizeMax === protocolLimits.blobBytesMax) {
+      throw new CairnError('too_large', `a blob must not exceed ${protocolLimits.blobBytesMax} bytes`);
     }
     throw new CairnError('digest_mismatch', `expected ${this.#sizeMax} bytes, got more`);
   }
 
   #append(piece: Uint8Array): void {
-    this.#buffer.append(piece, Math.min(this.#sizeMax, limits.spoolBufferBytes));
+    this.#buffer.append(piece, Math.min(this.#sizeMax, storeLimits.spoolBufferBytes));
   }
 
   /** Writes the buffered bytes to the file, and then these pieces. */
@@ -143,7 +153,7 @@ export class Spool {
 
   /** Returns the whole blob, which the caller must commit, or drop with `dropSpooled`. Its bytes are valid until `close`. */
   async finish(): Promise<Spooled> {
-    if (this.#spilled === undefined && this.#size <= limits.packedBlobBytesMax) {
+    if (this.#spilled === undefined && this.#size <= storeLimits.packedBlobBytesMax) {
       const bytes = this.#buffer.bytes;
       return { kind: 'packed', digest: digestBlob(bytes), bytes };
     }

@@ -17,7 +17,7 @@ import type { BlobHash, Digest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { checkExpected, type ExpectedBlob } from '../../../base/expected-blob.js';
 import type { KeyRecord } from '../../../base/key-record-store.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import { type BufferScope, withBuffers } from '../../../base/node/buffer-scope.js';
 import type { TurnBudget } from '../../../base/node/turn-budget.js';
 import { digestBlob } from '../../../lib/blake3/hasher.js';
@@ -66,7 +66,7 @@ export async function writeBlob(
 ): Promise<WriteResult> {
   const { expect, signal, isFrames } = options;
   throwIfCanceled(signal);
-  if (source instanceof Uint8Array && source.length <= limits.packedBlobBytesMax) {
+  if (source instanceof Uint8Array && source.length <= storeLimits.packedBlobBytesMax) {
     return verifyAndCommit(
       committer,
       temporary,

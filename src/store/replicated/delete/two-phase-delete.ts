@@ -13,7 +13,7 @@ import type { Clock } from '../../../base/clock.js';
 import type { DeletionCause } from '../../../base/deletion-cause.js';
 import { type BlobHash, hashKey } from '../../../base/digest.js';
 import type { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { clusterLimits } from '../../../base/limits/cluster.js';
 import { type Random, uniqueName } from '../../../base/random.js';
 import { isUnreachable, NodeStores } from '../peers/node-stores.js';
 import { type ClusterMap, cutOff } from '../placement/cluster-map.js';
@@ -201,7 +201,7 @@ export class TwoPhaseDeletes {
   ): Promise<CommitResult> {
     const { map, clock, staleMarks, tombstones } = this.deps;
     // After a long pause the replicas may have aborted the transaction.
-    const isLate = clock.monotonic() - beganAt > limits.pendingDeleteMilliseconds / 2;
+    const isLate = clock.monotonic() - beganAt > clusterLimits.pendingDeleteMilliseconds / 2;
     const deletable = isLate || !map.isCurrent ? [] : unreachable;
     const requests = new Map(
       [...prepared].map(([nodeId, keys]) => [nodeId, deletable.filter((blob) => keys.has(hashKey(blob)))]),

@@ -7,10 +7,13 @@ import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import type { FoundKeyRecord, KeyRecord, LocalKeyRecordStore } from '../../../base/key-record-store.js';
-import { limits } from '../../../base/limits.js';
+import { clusterLimits } from '../../../base/limits/cluster.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { partitionEndAfter, partitionOf } from '../placement/placement.js';
 import type { NodeKeyRecords } from './node-key-records.js';
+
+/** Key records per message between nodes. They fit even at their maximum length. */
+const keyRecordsMoveBatchCountMax = 128;
 
 export interface ReplicaKeyRecordsDeps {
   readonly keyRecords: LocalKeyRecordStore;
@@ -50,7 +53,7 @@ export class ReplicaKeyRecords implements NodeKeyRecords {
     };
     const onChange = (listener: () => void) => map.onChange(listener);
     // The sender may have a newer placement, which this node will see shortly.
-    if (!(await untilTrue(() => keyRecords.every(keeps), onChange, clock, limits.placementLagMilliseconds))) {
+    if (!(await untilTrue(() => keyRecords.every(keeps), onChange, clock, clusterLimits.placementLagMilliseconds))) {
       throw new CairnError(
         'conflict',
         `${self} is not a replica for these key records: the sender's placement is outdated`,
@@ -67,7 +70,7 @@ export class ReplicaKeyRecords implements NodeKeyRecords {
     if (keyRecords.count === 0) return [];
     // Stop at the end of the partition, which is all that the caller wants: records may be sparse among many blobs.
     const end = partitionEndAfter(map.placement, after);
-    const found = await keyRecords.list(after, limits.keyRecordsMoveBatchCountMax, end);
+    const found = await keyRecords.list(after, keyRecordsMoveBatchCountMax, end);
     if (found.length === 0 && end !== undefined) return [{ key: end, bytes: nothing }];
     return found.map(({ key, bytes = nothing }) => ({ key, bytes }));
   }

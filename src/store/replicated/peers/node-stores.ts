@@ -5,7 +5,9 @@
 import type { BlobStore } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+
+/** Backoff before an unresponsive node is tried again. It must later backfill the writes that it missed. */
+export const nodeBackoffMilliseconds = { first: 250, most: 2000 } as const;
 
 export interface NodeStoresDeps<Store> {
   /** Called for each request. The store's methods fail with `unavailable` or `timeout` if the node does not respond. */
@@ -67,7 +69,7 @@ export class NodeStores<Store = BlobStore> {
     // Concurrent calls fail together, and count as one failure.
     if (before !== undefined && sentAt <= before.begunAt) return;
     const begunAt = this.deps.clock.monotonic();
-    const { first, most } = limits.nodeBackoffMilliseconds;
+    const { first, most } = nodeBackoffMilliseconds;
     const milliseconds = Math.min(Math.max(2 * (before?.milliseconds ?? 0), first), most);
     this.#backoffs.set(nodeId, { milliseconds, begunAt, until: begunAt + milliseconds });
   }

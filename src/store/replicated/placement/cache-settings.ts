@@ -4,7 +4,7 @@
 import { untilTrue } from '../../../base/async/until-true.js';
 import type { Clock } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { clusterLimits } from '../../../base/limits/cluster.js';
 import type { KnownNode } from '../../../cluster/cluster-member.js';
 import type { ClusterNode } from '../../../cluster/node-rows.js';
 import type { Nodes } from '../../../cluster/nodes.js';
@@ -38,7 +38,7 @@ export async function checkCacheSettings({ self, keepSeconds, nodes, known, cloc
     const alive = (await known()).filter(({ heartbeat }) => heartbeat !== undefined).map(({ nodeId }) => nodeId);
     // A node's new registration may become visible slightly later than its heartbeat.
     const isAgreed = () => others().length === 0;
-    await untilTrue(isAgreed, (listener) => nodes.onChange(listener), clock, limits.placementLagMilliseconds);
+    await untilTrue(isAgreed, (listener) => nodes.onChange(listener), clock, clusterLimits.placementLagMilliseconds);
     const other = others().find(({ nodeId }) => alive.includes(nodeId));
     if (other !== undefined) throw mismatchError(other);
   }

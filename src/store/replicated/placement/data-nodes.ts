@@ -1,8 +1,10 @@
 // Translates the node registry into the input of the placement algorithm.
 
-import { limits } from '../../../base/limits.js';
 import type { ClusterNode } from '../../../cluster/node-rows.js';
 import type { DataNode } from './placement-target.js';
+
+/** After a node has been down this long, its replicas are rebuilt on other nodes. */
+export const nodeDownMillisecondsMax = 15 * 60_000;
 
 /** The capability of a node with pre-existing blobs. It stores blobs locally until there is a placement. */
 export const holdsBlobs = 'holds-blobs';
@@ -24,7 +26,7 @@ export function dataNodes(nodes: readonly ClusterNode[], now: number): DataNode[
 
 function useOf({ state, isOnline, since }: ClusterNode, now: number): DataNode['use'] {
   if (state === 'maintenance') return 'kept';
-  if (!isOnline && now - since >= limits.nodeDownMillisecondsMax) return 'lost';
+  if (!isOnline && now - since >= nodeDownMillisecondsMax) return 'lost';
   if (state === 'draining') return 'draining';
   return isOnline ? 'open' : 'kept';
 }

@@ -4,7 +4,7 @@
 import { untilTrue } from '../../../base/async/until-true.js';
 import type { Clock } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { clusterLimits } from '../../../base/limits/cluster.js';
 import type { Random } from '../../../base/random.js';
 import { untilCommitted } from '../../../meta/commit-retry.js';
 import { textKey } from '../../../meta/keys.js';
@@ -15,6 +15,9 @@ import { encodePlacement, majority, type Placement, placementKey } from './place
 import type { DataNode } from './placement-target.js';
 import { draw, nameSeed } from './rendezvous.js';
 import { staleMarkKey } from './stale-marks.js';
+
+/** Lost partitions abandoned per placement update. */
+const lossesPerChangeCountMax = 3;
 
 export interface LostPartitionsDeps {
   readonly kv: Pick<KvStore, 'txn'>;
@@ -48,7 +51,7 @@ export async function acceptLoss(
     await changePlacement(deps, (placement) => {
       const partitions = [...placement.partitions];
       const rows: KeyRange[] = [];
-      for (const index of lostPartitions(deps, isKnown).slice(0, limits.lossesPerChangeCountMax)) {
+      for (const index of lostPartitions(deps, isKnown).slice(0, lossesPerChangeCountMax)) {
         const { replicas, joining, leaving } = partitions[index]!;
         const [first = newcomerFor(index, nodes), ...others] = [...replicas, ...leaving, ...joining].filter(isKnown);
         // The leaving nodes hand off what the first one lacks, provided that they are not marked stale.
@@ -94,7 +97,7 @@ async function changePlacement(
       ],
     });
     const isNewer = () => map.placementRevision !== placementRevision;
-    await untilTrue(isNewer, (listener) => map.onChange(listener), clock, limits.ownChangeMillisecondsMax);
+    await untilTrue(isNewer, (listener) => map.onChange(listener), clock, clusterLimits.ownChangeMillisecondsMax);
     return succeeded || undefined;
   });
 }

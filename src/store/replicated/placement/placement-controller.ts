@@ -2,7 +2,6 @@
 // towards its target. Each change is one transaction, conditional on the coordinator's term and on the placement that
 // it was computed from, so two concurrent coordinators do no harm.
 
-import { limits } from '../../../base/limits.js';
 import type { Task } from '../../../base/tasks/task.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
 import { absent, prefixRange, textKey, unchanged } from '../../../meta/keys.js';
@@ -14,6 +13,13 @@ import { firstPlacement, withFilled, withLeft } from './placement-events.js';
 import type { PlacementTarget } from './placement-target.js';
 import { mustBeCurrent } from './settle-partition.js';
 import { type PartitionReplica, staleMarkKey, staleMarksPrefix, unclaimedMark } from './stale-marks.js';
+
+/** Pause between placement updates, and the interval of the check whether one is due. */
+const placementStepMilliseconds = 50;
+const placementCheckMilliseconds = 1000;
+/** Move reports applied per placement update, and partition moves started by one. */
+const moveReportsPerChangeCountMax = 30;
+export const joinsPerChangeCountMax = 24;
 
 export interface PlacementState {
   readonly row: KeyValue | undefined;
@@ -43,8 +49,8 @@ export class PlacementController {
     this.#task = deps.tasks.add({
       name: 'placement',
       // After a change, the map takes a short time to reflect it.
-      intervalMilliseconds: () => (isChanged ? limits.placementStepMilliseconds : limits.placementCheckMilliseconds),
-      retryMilliseconds: limits.placementCheckMilliseconds,
+      intervalMilliseconds: () => (isChanged ? placementStepMilliseconds : placementCheckMilliseconds),
+      retryMilliseconds: placementCheckMilliseconds,
       run: async (task) => {
         isChanged = await this.#step();
         if (!isChanged) task.markEmpty();
@@ -71,7 +77,7 @@ export class PlacementController {
     // A node that was marked stale after its backfill has to repeat it. The other reports do not wait for that.
     const isDue = ({ nodeId, partition, outcome }: MoveReport) =>
       outcome !== 'filled' || !target.isStale(nodeId, partition);
-    const reports = now.reports.filter(isDue).slice(0, limits.moveReportsPerChangeCountMax);
+    const reports = now.reports.filter(isDue).slice(0, moveReportsPerChangeCountMax);
     const reported = after(now, reports);
     const wanted = row === undefined ? firstPlacement(target, holders) : nextPlacement(reported, target);
     const { placement, joins, losses, whole: current } = withFewMoves(reported, wanted);
@@ -176,7 +182,7 @@ function withFewMoves(before: Placement, wanted: Placement): Moves {
     const replaced = partition.leaving.filter((nodeId) => was.replicas.includes(nodeId));
     const staying = mustBeCurrent(was.replicas.length, partition.replicas.length) ? partition.replicas : [];
     const movesCount = [joins, losses, current, coming, replaced, staying].reduce((sum, { length }) => sum + length, 0);
-    if (movesCount > limits.joinsPerChangeCountMax) return was;
+    if (movesCount > joinsPerChangeCountMax) return was;
     const inPartition = (nodeId: string): PartitionReplica => ({ nodeId, partition: index });
     joins.push(...coming.map(inPartition));
     losses.push(...replaced.map(inPartition));

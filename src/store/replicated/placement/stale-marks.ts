@@ -8,7 +8,8 @@
 import { Batcher } from '../../../base/async/batcher.js';
 import { untilTrue } from '../../../base/async/until-true.js';
 import type { Clock } from '../../../base/clock.js';
-import { limits } from '../../../base/limits.js';
+import { clusterLimits } from '../../../base/limits/cluster.js';
+import { metadataLimits } from '../../../base/limits/metadata.js';
 import type { FollowedRows } from '../../../meta/followed-rows.js';
 import { textKey } from '../../../meta/keys.js';
 import type { Compare, KvStore } from '../../../meta/kv.js';
@@ -63,7 +64,7 @@ export class StaleMarks {
       const keys = [...new Set(waiting.flatMap((missed) => missed().map(staleMarkKey)))].map(textKey);
       isDone = true;
       // One compare is reserved for the placement.
-      const countMax = limits.kvOperationsCountMax - 1;
+      const countMax = metadataLimits.kvOperationsCountMax - 1;
       for (let at = 0; at < keys.length && isDone; at += countMax) {
         const write = () => this.#write(keys.slice(at, at + countMax), placementRevision);
         // Retry once: the unresponsive replica may also have been the metadata's leader.
@@ -75,7 +76,7 @@ export class StaleMarks {
       if (isDone) return;
       const isNewer = () => this.#map.placementRevision !== placementRevision;
       const onChange = (listener: () => void) => this.#map.onChange(listener);
-      await untilTrue(isNewer, onChange, this.#clock, limits.placementLagMilliseconds);
+      await untilTrue(isNewer, onChange, this.#clock, clusterLimits.placementLagMilliseconds);
     }
   }
 

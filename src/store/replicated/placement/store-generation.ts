@@ -8,11 +8,14 @@
 // store. So after an unclean shutdown a node compares all its partitions with the other replicas.
 
 import { type Clock, sleep } from '../../../base/clock.js';
-import { limits } from '../../../base/limits.js';
 import { decodeJsonRow, encodeJsonRow } from '../../../meta/json-row.js';
 import { textKey, unchanged } from '../../../meta/keys.js';
 import type { KeyValue, KvStore } from '../../../meta/kv.js';
 import { demoteStore } from './lost-store.js';
+
+/** How often a changing store increments its generation, and the timeout of the last increment at shutdown. */
+export const generationMilliseconds = 1000;
+const generationCloseMillisecondsMax = 1000;
 
 export interface GenerationRecord {
   readonly clusterId: string;
@@ -108,7 +111,7 @@ export class StoreGeneration {
     const done = new AbortController();
     const closing = this.#running.then(() => this.#attempt(() => this.#step(true, isClean)));
     void closing.then(() => done.abort());
-    await sleep(this.deps.clock, limits.generationCloseMillisecondsMax, done.signal);
+    await sleep(this.deps.clock, generationCloseMillisecondsMax, done.signal);
     this.#isClosed = true;
     await this.#writing.catch(() => {});
   }
@@ -123,7 +126,7 @@ export class StoreGeneration {
       this.#isReplica ||= isNewReplica;
       await this.#attempt(() => this.#step(count !== counted || isNewReplica || this.#isFailing, false));
       counted = count;
-      await sleep(this.deps.clock, limits.generationMilliseconds, signal);
+      await sleep(this.deps.clock, generationMilliseconds, signal);
     }
   }
 

@@ -3,8 +3,10 @@
 import { setMaxListeners } from 'node:events';
 import { type Clock, nextTurn } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
 import { tooSlow } from '../peers/node-stores.js';
+
+/** Once a quorum is durable, a write waits as long again for the remaining replicas, within these bounds. */
+export const replicaTimeoutMilliseconds = { least: 200, most: 5000 } as const;
 
 export interface NodeCall<T> {
   readonly nodeId: string;
@@ -49,7 +51,7 @@ export async function awaitQuorum<T>(
     if (verdict === 'over') stopping.abort(notNeeded);
     if (verdict !== 'enough' || cancel !== undefined) return;
     // The grace period is as long as the quorum took, within limits.
-    const { least, most } = limits.replicaTimeoutMilliseconds;
+    const { least, most } = replicaTimeoutMilliseconds;
     const grace = Math.min(Math.max(clock.monotonic() - began, least), most);
     // Wait one more event loop turn: if this process was busy, responses may have arrived meanwhile.
     cancel = clock.after(grace, () => nextTurn(() => stopping.abort(tooSlow)));

@@ -10,13 +10,20 @@
 
 import { Semaphore } from '../../../base/async/semaphore.js';
 import { type BlobHash, hashHex, hashKey } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
+import { metadataLimits } from '../../../base/limits/metadata.js';
 import type { Random } from '../../../base/random.js';
 import { keyText, prefixRange, textKey, unchanged } from '../../../meta/keys.js';
 import type { KeyValue, KvStore } from '../../../meta/kv.js';
 import { isUnreachable } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { partitionOf } from '../placement/placement.js';
+
+/**
+ * Tombstones of each kind that each of the 256 shards keeps, and how many of explicit deletes while a node is stale in the shard's
+ * partition. Multiples of 4.
+ */
+export const tombstonesPerShardCount = { usually: 1024, whileStale: 16_384 } as const;
+const tombstoneReadsConcurrencyMax = 64;
 
 /** `deleted` by a user, or `collected` by garbage collection or eviction. */
 export type TombstoneKind = 'deleted' | 'collected';
@@ -62,7 +69,7 @@ export class Tombstones {
   async find(blobs: readonly BlobHash[]): Promise<ReadonlyMap<string, number>> {
     const { kv, map } = this.deps;
     if (!map.recordsDeletions) return new Map(blobs.map((blob) => [hashKey(blob), Infinity]));
-    const semaphore = new Semaphore(limits.tombstoneReadsConcurrencyMax);
+    const semaphore = new Semaphore(tombstoneReadsConcurrencyMax);
     const pages = await Promise.all(blobs.map((blob) => semaphore.run(() => kv.range({ start: keyOf(blob) }))));
     return new Map(blobs.flatMap((blob, at) => pages[at]!.items.map(({ revision }) => [hashKey(blob), revision])));
   }
@@ -73,7 +80,7 @@ export class Tombstones {
     const partition = partitionOf(map.placement, blob);
     const { replicas, joining, leaving } = map.placement.partitions[partition]!;
     const isNeeded = [...replicas, ...joining, ...leaving].some((nodeId) => map.isStale(nodeId, partition));
-    return limits.tombstonesPerShardCount[isNeeded && kind === 'deleted' ? 'whileStale' : 'usually'];
+    return tombstonesPerShardCount[isNeeded && kind === 'deleted' ? 'whileStale' : 'usually'];
   }
 
   async #prune(shard: string, kind: TombstoneKind, countMax: number): Promise<void> {
@@ -102,6 +109,6 @@ function keyOf(blob: BlobHash): Uint8Array {
 
 /** Splits the items into batches that fit into a transaction. */
 function batchesOf<T>(items: readonly T[]): T[][] {
-  const size = limits.kvOperationsCountMax;
+  const size = metadataLimits.kvOperationsCountMax;
   return Array.from({ length: Math.ceil(items.length / size) }, (_, at) => items.slice(at * size, (at + 1) * size));
 }

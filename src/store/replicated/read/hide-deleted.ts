@@ -3,7 +3,7 @@
 
 import { Semaphore } from '../../../base/async/semaphore.js';
 import { type BlobHash, emptyDigest, hashesEqual, hashKey } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
+import { clusterLimits } from '../../../base/limits/cluster.js';
 import { isUnreachable } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { partitionOf } from '../placement/placement.js';
@@ -64,7 +64,7 @@ export async function findDeleted(
     if (verdict === 'deleted' || verdict === 'probably deleted') deleted.add(hashKey(hash));
     else if (verdict === 'unknown') onUndecided();
   };
-  const semaphore = new Semaphore(limits.copiesConcurrencyMax);
+  const semaphore = new Semaphore(clusterLimits.copiesConcurrencyMax);
   const doubtful = hashes.filter((hash) => recorded.has(hashKey(hash)));
   await Promise.all(doubtful.map((hash) => semaphore.run(() => check(hash)).catch(giveUp)));
   return deleted;

@@ -2,7 +2,7 @@
 
 import type { BlobStore } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, hashKey } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
+import { clusterLimits } from '../../../base/limits/cluster.js';
 import { lastBefore, type Placement } from '../placement/placement.js';
 
 export interface HeldBlob {
@@ -17,7 +17,7 @@ export async function* comparePartition(
   stores: ReadonlyMap<string, Pick<BlobStore, 'list'>>,
 ): AsyncGenerator<readonly HeldBlob[]> {
   const last = partition + 1 < 2 ** placement.bits ? lastBefore(placement, partition + 1) : undefined;
-  const limit = limits.comparisonWindowCountMax;
+  const limit = clusterLimits.comparisonWindowCountMax;
   const isAfter = (hash: BlobHash, end: BlobHash | undefined) => end !== undefined && Buffer.compare(hash, end) > 0;
   for (let after = lastBefore(placement, partition); ; ) {
     const lists = await Promise.all(

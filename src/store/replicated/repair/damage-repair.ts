@@ -6,7 +6,7 @@ import { backoff } from '../../../base/async/backoff.js';
 import type { ListOptions } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import type { BlobHash, Digest } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
+import { clusterLimits } from '../../../base/limits/cluster.js';
 import type { Random } from '../../../base/random.js';
 import type { Task } from '../../../base/tasks/task.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
@@ -15,6 +15,10 @@ import { partitionAt } from '../quorum/replica-set.js';
 import { findDeleted, type HideDeletedDeps } from '../read/hide-deleted.js';
 import type { LocalReplica } from '../replica/local-replica.js';
 import { type RepairBlobDeps, repairBlob } from './repair-blob.js';
+
+/** How often a node checks for damaged replicas, and the backoff for those that no other replica could repair. */
+export const damageCheckMilliseconds = 1000;
+const damageRetryMilliseconds = { first: 5000, most: 600_000 } as const;
 
 export interface DamagedReplicas {
   readonly damagedCount: number;
@@ -37,7 +41,7 @@ export function repairDamage(deps: DamageRepairDeps): Task {
   let left = { count: 0, failuresCount: 0, retryAt: 0 };
   const task = tasks.add({
     name: 'replica-repair',
-    intervalMilliseconds: limits.damageCheckMilliseconds,
+    intervalMilliseconds: damageCheckMilliseconds,
     backlog: () => store.damagedCount,
     hasFailureCondition: true,
     isDue() {
@@ -48,7 +52,7 @@ export function repairDamage(deps: DamageRepairDeps): Task {
     run: (running) =>
       repairAll(deps, running).finally(() => {
         const failuresCount = store.damagedCount === 0 ? 0 : left.failuresCount + 1;
-        const retryAt = clock.monotonic() + backoff(left.failuresCount, limits.damageRetryMilliseconds, random);
+        const retryAt = clock.monotonic() + backoff(left.failuresCount, damageRetryMilliseconds, random);
         left = { count: store.damagedCount, failuresCount, retryAt };
       }),
   });
@@ -57,7 +61,7 @@ export function repairDamage(deps: DamageRepairDeps): Task {
 }
 
 async function repairAll(deps: DamageRepairDeps, task: Task): Promise<void> {
-  const limit = limits.comparisonWindowCountMax;
+  const limit = clusterLimits.comparisonWindowCountMax;
   for (let after: BlobHash | undefined; ; ) {
     const damaged = await deps.store.listDamaged({ after, limit });
     for (const { hash } of damaged) {

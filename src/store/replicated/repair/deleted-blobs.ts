@@ -10,7 +10,8 @@ import { allDone } from '../../../base/async/all-done.js';
 import { Semaphore } from '../../../base/async/semaphore.js';
 import { type BlobHash, formatHash, hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { clusterLimits } from '../../../base/limits/cluster.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import {
   isCurrent,
@@ -70,8 +71,8 @@ export async function classifyBlobs(
     undecided: new Map<string, CairnError>(),
   };
   if (hashes.length === 0) return found;
-  for (let at = 0; at < hashes.length; at += limits.batchItemsCountMax) {
-    await writesSettled(hashes.slice(at, at + limits.batchItemsCountMax));
+  for (let at = 0; at < hashes.length; at += protocolLimits.batchItemsCountMax) {
+    await writesSettled(hashes.slice(at, at + protocolLimits.batchItemsCountMax));
   }
   const [recorded, states] = await Promise.all([tombstones.find(hashes), readStates(deps, partition, asked)]);
   const awaited = unread.find(isExpected);
@@ -92,7 +93,7 @@ export async function classifyBlobs(
       found.underReplicated.set(key, lacking);
     }
   };
-  const semaphore = new Semaphore(limits.copiesConcurrencyMax);
+  const semaphore = new Semaphore(clusterLimits.copiesConcurrencyMax);
   await allDone<unknown[]>(hashes.map((hash) => semaphore.run(() => decide(hash))));
   return found;
 }

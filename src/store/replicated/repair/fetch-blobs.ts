@@ -5,7 +5,7 @@ import { allDone } from '../../../base/async/all-done.js';
 import { throwIfCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
 import type { Semaphore } from '../../../base/async/semaphore.js';
 import { type BlobHash, type Digest, hashKey } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { CopyDeps } from '../../copy/copy-blobs.js';
 import { copyBlobs } from '../../copy/copy-blobs.js';
 import type { CopySource, Loss } from '../../copy/copy-source.js';
@@ -17,6 +17,9 @@ import type { NodeStores } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import type { LocalReplica, Recording } from '../replica/local-replica.js';
 import type { HeldBlob } from './compare-partition.js';
+
+/** Small blobs are batched into one copy of up to this size. */
+const copyBatchBytesMax = 1024 * 1024;
 
 export interface FetchBlobsDeps {
   readonly map: Pick<ClusterMap, 'distance'>;
@@ -93,10 +96,10 @@ function batchesOf(
     const { hash, size } = blob.digest;
     const [nodeId] = holdersOf(deps, blob);
     const collectable = isCollectable(hash);
-    const isSmall = size <= limits.packedBlobBytesMax;
+    const isSmall = size <= storeLimits.packedBlobBytesMax;
     const name = `${collectable} ${nodeId}`;
     const batch = isSmall ? open.get(name) : undefined;
-    if (batch !== undefined && batch.bytes + size <= limits.copyBatchBytesMax) {
+    if (batch !== undefined && batch.bytes + size <= copyBatchBytesMax) {
       batch.blobs.push(blob);
       batch.bytes += size;
       continue;

@@ -4,7 +4,7 @@
 import { throwIfCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
 import { hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
 import { majority } from '../placement/placement.js';
 import { type MoveDeps, type MoveProgress, nothingMoved } from './backfill.js';
 import { comparePartition } from './compare-partition.js';
@@ -63,8 +63,8 @@ export async function* handOffPartition(
       sent.map(({ hash }) => hash),
       signal,
     );
-    for (let at = 0; at < hashes.length; at += limits.batchItemsCountMax) {
-      await local.delete(hashes.slice(at, at + limits.batchItemsCountMax));
+    for (let at = 0; at < hashes.length; at += protocolLimits.batchItemsCountMax) {
+      await local.delete(hashes.slice(at, at + protocolLimits.batchItemsCountMax));
     }
     progress = {
       examined: progress.examined + window.length,

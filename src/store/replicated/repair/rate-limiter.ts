@@ -2,7 +2,9 @@
 
 import { Semaphore } from '../../../base/async/semaphore.js';
 import { type Clock, sleep } from '../../../base/clock.js';
-import { limits } from '../../../base/limits.js';
+
+/** How quickly a throttled move picks up a changed rate limit. */
+export const rateLimiterCheckMilliseconds = 1000;
 
 export class RateLimiter {
   readonly #lock = new Semaphore(1);
@@ -32,7 +34,7 @@ export class RateLimiter {
         }
         await sleep(
           this.clock,
-          Math.min(Math.ceil((1000 * this.#debtBytes) / rate), limits.rateLimiterCheckMilliseconds),
+          Math.min(Math.ceil((1000 * this.#debtBytes) / rate), rateLimiterCheckMilliseconds),
           signal,
         );
       }

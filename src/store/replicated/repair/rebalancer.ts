@@ -6,7 +6,7 @@ import { setMaxListeners } from 'node:events';
 import { backoff } from '../../../base/async/backoff.js';
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { errorCode } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { taskLimits } from '../../../base/limits/task.js';
 import type { Task } from '../../../base/tasks/task.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
 import { textKey } from '../../../meta/keys.js';
@@ -15,6 +15,16 @@ import { encodeOutcome, type MoveOutcome, movedKey } from '../placement/move-rep
 import { lastBefore, partitionOf } from '../placement/placement.js';
 import { backfillPartition, type MoveDeps } from './backfill.js';
 import { handOffPartition } from './hand-off.js';
+
+/** Concurrent backfills and hand-offs per node; backoff after one fails; backoff of all while the disk is full. */
+const partitionMovesConcurrencyMax = 8;
+const moveRetryMilliseconds = { first: 500, most: 5000 } as const;
+const freeSpaceRetryMilliseconds = { first: 2000, most: 30_000 } as const;
+/** Anti-entropy: the period in which a node compares all its partitions, and the longest pause between two. */
+const antiEntropyMilliseconds = 7 * 24 * 3600 * 1000;
+export const antiEntropyPauseMillisecondsMax = 3600 * 1000;
+/** Interval of the scan for stray blobs: those that a node stored before it joined and that belong on other nodes. */
+export const strayScanMilliseconds = 60_000;
 
 export interface RebalancerDeps extends MoveDeps {
   readonly kv: Pick<KvStore, 'txn'>;
@@ -63,16 +73,13 @@ export class Rebalancer {
     this.#antiEntropy = tasks.add({
       name: 'anti-entropy',
       intervalMilliseconds: () =>
-        Math.min(
-          limits.antiEntropyMilliseconds / map.placement.partitions.length,
-          limits.antiEntropyPauseMillisecondsMax,
-        ),
-      retryMilliseconds: limits.taskSlowRetryMilliseconds,
+        Math.min(antiEntropyMilliseconds / map.placement.partitions.length, antiEntropyPauseMillisecondsMax),
+      retryMilliseconds: taskLimits.taskSlowRetryMilliseconds,
       run: () => this.#compareNext(),
     });
     this.#strayScan = tasks.add({
       name: 'stray-scan',
-      intervalMilliseconds: limits.strayScanMilliseconds,
+      intervalMilliseconds: strayScanMilliseconds,
       isDue: () => this.#strayScan.isRetrying || hasPreexistingBlobs(),
       run: () => this.#scanForStrays(),
     });
@@ -132,7 +139,7 @@ export class Rebalancer {
   /** Joins may be throttled, so they have their own slots, and a repair never waits for them. */
   #hasSlot({ kind }: Move): boolean {
     const rivals = [...this.#inFlight.values()].filter((other) => (other.kind === 'join') === (kind === 'join'));
-    return rivals.length < limits.partitionMovesConcurrencyMax;
+    return rivals.length < partitionMovesConcurrencyMax;
   }
 
   /** Whether the partition has writes in flight. If so, schedules the moves again when they have ended. */
@@ -192,7 +199,7 @@ export class Rebalancer {
     const failures = this.#failures.get(obstacle) ?? 0;
     this.#failures.set(obstacle, failures + 1);
     this.#backedOff.add(obstacle);
-    const range = obstacle === 'no space' ? limits.freeSpaceRetryMilliseconds : limits.moveRetryMilliseconds;
+    const range = obstacle === 'no space' ? freeSpaceRetryMilliseconds : moveRetryMilliseconds;
     clock.after(backoff(failures, range, random), () => {
       this.#backedOff.delete(obstacle);
       this.#schedule();

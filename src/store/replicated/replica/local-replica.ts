@@ -20,7 +20,7 @@ import type { DeletionCause } from '../../../base/deletion-cause.js';
 import { type BlobHash, hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { ForwardingStore } from '../../../base/forwarding-store.js';
-import { limits } from '../../../base/limits.js';
+import { clusterLimits } from '../../../base/limits/cluster.js';
 import type { ReplicaStatOptions } from '../../../base/replica-store.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { partitionOf } from '../placement/placement.js';
@@ -294,7 +294,7 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
     const isFree = (hash: BlobHash) => this.#keeps(hash) && this.#deletionOf(hash) === undefined;
     for (;;) {
       // The sender may have a newer placement, which this node will see shortly.
-      if (!(await untilTrue(isReplicaForAny, onChange, this.#clock, limits.placementLagMilliseconds))) {
+      if (!(await untilTrue(isReplicaForAny, onChange, this.#clock, clusterLimits.placementLagMilliseconds))) {
         throw new CairnError(
           'conflict',
           `${this.#map.self} is not a replica for these blobs: the sender's placement is outdated`,

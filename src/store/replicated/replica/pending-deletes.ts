@@ -7,7 +7,12 @@ import { type Clock, sleep } from '../../../base/clock.js';
 import type { DeletionCause } from '../../../base/deletion-cause.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { hashKey } from '../../../base/digest.js';
-import { limits } from '../../../base/limits.js';
+import { clusterLimits } from '../../../base/limits/cluster.js';
+
+/** Two-phase deletes that a node may have prepared concurrently. */
+const pendingDeletesCountMax = 64;
+/** A request that relies on a blob of a prepared delete waits this long, then treats it as missing. */
+export const pendingDeleteWaitMilliseconds = 2000;
 
 interface DeleteTransaction {
   readonly cause: DeletionCause;
@@ -30,7 +35,7 @@ export class PendingDeletes {
   constructor(private readonly options: PendingDeletesOptions) {}
 
   get isFull(): boolean {
-    return this.#transactions.size >= limits.pendingDeletesCountMax;
+    return this.#transactions.size >= pendingDeletesCountMax;
   }
 
   has(blob: BlobHash): boolean {
@@ -64,7 +69,7 @@ export class PendingDeletes {
     const { clock, onLost } = this.options;
     const { signal } = transaction.ending;
     for (;;) {
-      await sleep(clock, limits.pendingDeleteMilliseconds, signal);
+      await sleep(clock, clusterLimits.pendingDeleteMilliseconds, signal);
       if (signal.aborted) return;
       const isMarked = await onLost([...transaction.blobs.values()]).then(
         () => true,
@@ -99,7 +104,7 @@ export class PendingDeletes {
   async decided(asked: readonly BlobHash[]): Promise<void> {
     for (const { blobs, ending } of [...this.#transactions.values()]) {
       if (!asked.some((blob) => blobs.has(hashKey(blob)))) continue;
-      await sleep(this.options.clock, limits.pendingDeleteWaitMilliseconds, ending.signal);
+      await sleep(this.options.clock, pendingDeleteWaitMilliseconds, ending.signal);
     }
   }
 }

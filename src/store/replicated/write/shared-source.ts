@@ -3,11 +3,12 @@
 
 import { Interruptible } from '../../../base/async/interruptible.js';
 import type { Clock } from '../../../base/clock.js';
-import { limits } from '../../../base/limits.js';
 import { tooSlow } from '../peers/node-stores.js';
 
 /** The stall timeout is measured in this many steps, so that a pause of this process costs a reader only one step. */
 const stallStepsCount = 4;
+/** How long a streamed write waits for one stalled replica before the others continue without it. */
+export const replicaStallMillisecondsMax = 3000;
 
 interface Reader {
   /** Resolves the reader's pending `next`; undefined while the reader is processing a piece. */
@@ -94,7 +95,7 @@ export class SharedSource {
   }
 
   #startStallTimer(steps: number): void {
-    this.#cancelStallTimer = this.#clock.after(limits.replicaStallMillisecondsMax / stallStepsCount, () => {
+    this.#cancelStallTimer = this.#clock.after(replicaStallMillisecondsMax / stallStepsCount, () => {
       if (steps > 1) this.#startStallTimer(steps - 1);
       else this.#dropStalled();
     });

@@ -9,7 +9,7 @@ import { concatBytes } from '../../../base/bytes.js';
 import { toDigest } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { checkExpected, type ExpectedBlob } from '../../../base/expected-blob.js';
-import { limits } from '../../../base/limits.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import { refuseMoreReplicas } from '../../../base/replicas-min.js';
 import { digestBlob } from '../../../lib/blake3/hasher.js';
 import { throwIfCutOff } from '../placement/cluster-map.js';
@@ -17,6 +17,9 @@ import { partitionAt } from '../quorum/replica-set.js';
 import { findOnQuorum } from '../read/find-replicas.js';
 import { SharedSource } from './shared-source.js';
 import { type QuorumWriteDeps, type ReplicaWriter, writeManyQuorum, writeQuorum } from './write-quorum.js';
+
+/** A node forwards an upload without a digest to another node if storing it would leave less free space than this. */
+const spoolFreeBytesMin = 64 * 1024 * 1024;
 
 export async function writeBlob(
   deps: QuorumWriteDeps,
@@ -27,14 +30,14 @@ export async function writeBlob(
   throwIfCanceled(signal);
   if (source instanceof Uint8Array) return writeBytes(deps, source, options);
   if (options.isFrames) return writeStream(deps, source, options);
-  if (expect?.size === undefined || expect.size > limits.packedBlobBytesMax) {
+  if (expect?.size === undefined || expect.size > storeLimits.packedBlobBytesMax) {
     // Check for an existing blob first. For a small blob the check would cost as much as the write.
     const present = expect && (await findPresent(deps, expect, options));
     if (present !== undefined) return present;
     // Replicas need the full digest, including the size.
     if (expect?.size !== undefined) return writeStream(deps, source, options);
   }
-  const start = await readStart(source, limits.packedBlobBytesMax, signal);
+  const start = await readStart(source, storeLimits.packedBlobBytesMax, signal);
   if (start.isWhole) return writeBytes(deps, start.bytes, options);
   return stageAndReplicate(deps, start, options).finally(() => start.close());
 }
@@ -46,7 +49,7 @@ async function writeBytes(deps: QuorumWriteDeps, bytes: Uint8Array, options: Wri
   const { map, nodes } = deps;
   // Every store has the empty blob.
   if (digest.size === 0) return nodes.call(map.self, (store) => store.write(bytes));
-  if (digest.size <= limits.packedBlobBytesMax) {
+  if (digest.size <= storeLimits.packedBlobBytesMax) {
     const [result] = await writeManyQuorum(deps, [{ digest, bytes }], options);
     if (result instanceof CairnError) throw result;
     return result!;
@@ -127,7 +130,7 @@ async function stageAndReplicate(
   const { expect, size, collectable, isValue, signal } = options;
   // The check is for nodes of release 0.2.0, which cannot stage a stream for another node.
   const otherStager = () => (map.recordsDeletions ? nearestWriter(deps) : undefined);
-  const isShort = ((await deps.freeBytes?.()) ?? Infinity) < (size ?? 0) + limits.spoolFreeBytesMin;
+  const isShort = ((await deps.freeBytes?.()) ?? Infinity) < (size ?? 0) + spoolFreeBytesMin;
   let holder = (isShort ? otherStager() : undefined) ?? map.self;
   const take = (stream: AsyncIterable<Uint8Array>) =>
     nodes.call(holder, (store) => store.write(stream, { expect, size, collectable, isValue, signal }));

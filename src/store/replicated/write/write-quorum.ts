@@ -7,7 +7,7 @@ import type { BlobStore, NamedBlob, WriteManyOptions, WriteOptions, WriteResult 
 import type { Clock } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { limits } from '../../../base/limits.js';
+import { clusterLimits } from '../../../base/limits/cluster.js';
 import { throwIfCutOff } from '../placement/cluster-map.js';
 import { majority, quorumSize } from '../placement/placement.js';
 import type { StaleMarks } from '../placement/stale-marks.js';
@@ -190,5 +190,5 @@ async function writeManyToAll(
 /** Waits for a placement newer than `revision`, up to a timeout. */
 async function nextPlacementAfter({ map, clock }: QuorumWriteDeps, revision: number): Promise<void> {
   const isLater = () => map.placementRevision > revision;
-  await untilTrue(isLater, (listener) => map.onChange(listener), clock, limits.placementLagMilliseconds);
+  await untilTrue(isLater, (listener) => map.onChange(listener), clock, clusterLimits.placementLagMilliseconds);
 }

@@ -1,8 +1,11 @@
 import { decodeJwt, SignJWT, UnsecuredJWT } from 'jose';
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
+import {
+  issuerFetchPauseMilliseconds,
+  issuerKeysRefreshMilliseconds,
+} from '../../../../src/api/auth/oidc/issuer-keys.js';
 import type { IssuerSettings } from '../../../../src/api/auth/oidc/issuer-settings.js';
 import { Issuers } from '../../../../src/api/auth/oidc/issuers.js';
-import { limits } from '../../../../src/base/limits.js';
 import { accessCheck } from '../../../../src/server/health/access-check.js';
 import { basic } from '../../../support/accounts.js';
 import { ManualClock } from '../../../support/manual-clock.js';
@@ -85,7 +88,7 @@ it('follows a rotation of the keys', async () => {
   await issuers.authenticate(before);
   await issuer.rotate();
   await expect(grantsOf(pullRequest)).rejects.toMatchObject({ code: 'unavailable' });
-  passed = limits.issuerFetchPauseMilliseconds;
+  passed = issuerFetchPauseMilliseconds;
   expect(await grantsOf(pullRequest)).toContain('web/pr/7');
   passed *= 2;
   await expect(issuers.authenticate(before)).rejects.toMatchObject({ code: 'unauthenticated' });
@@ -108,9 +111,9 @@ it('tries each key on a token without a kid, and fetches again if none fits', as
   const present = async ({ sign }: typeof first) => issuers.authenticate(await sign(pullRequest));
   await present(second);
   keys = [third.jwk];
-  passed += limits.issuerFetchPauseMilliseconds;
+  passed += issuerFetchPauseMilliseconds;
   await present(third);
-  passed += limits.issuerFetchPauseMilliseconds;
+  passed += issuerFetchPauseMilliseconds;
   await expect(present(second)).rejects.toMatchObject({ code: 'unauthenticated' });
 });
 
@@ -118,7 +121,7 @@ it('drops a withdrawn key although no token arrives, and stops fetching when it 
   const token = await issuer.token(audience, pullRequest);
   await issuers.authenticate(token);
   await issuer.rotate();
-  timers.advance(limits.issuerKeysRefreshMilliseconds);
+  timers.advance(issuerKeysRefreshMilliseconds);
   await expect.poll(() => timers.waiting).toBe(1);
   await expect(issuers.authenticate(token)).rejects.toMatchObject({ code: 'unavailable' });
   issuers.close();
@@ -131,7 +134,7 @@ it('admits known keys while a fetch hangs, and reports that the issuer is away f
   await issuer.rotate();
   const unknown = await issuer.token(audience, pullRequest);
   issuer.isSilent = true;
-  passed = limits.issuerKeysRefreshMilliseconds + 1;
+  passed = issuerKeysRefreshMilliseconds + 1;
   const waiting = Promise.allSettled([unknown, unknown].map((token) => issuers.authenticate(token)));
   expect(await Promise.race([waiting, issuers.authenticate(known)])).toMatchObject({ name: 'oidc:job' });
   await expect.poll(() => issuer.discoveriesCount).toBe(2);

@@ -4,7 +4,7 @@ import { Issuers } from '../../../../src/api/auth/oidc/issuers.js';
 import type { Principal } from '../../../../src/api/auth/principal.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { errorCode } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
+import { protocolLimits } from '../../../../src/base/limits/protocol.js';
 import { signingKey } from '../../../support/signing-key.js';
 
 const { jwk, sign } = signingKey();
@@ -38,7 +38,9 @@ it.each<[Record<string, string>, object, string]>([
 
 it('limits the combinations of lists', async () => {
   const issuers = open(withRule({ a: '{x}', b: '{y}' }, '{x}/{y}'));
-  expect((await issuers.authenticate(await sign({ a: groups, b: groups }))).grants).toHaveLength(limits.grantsCountMax);
+  expect((await issuers.authenticate(await sign({ a: groups, b: groups }))).grants).toHaveLength(
+    protocolLimits.grantsCountMax,
+  );
 });
 
 const teams = { teams: 'team-{x}' };

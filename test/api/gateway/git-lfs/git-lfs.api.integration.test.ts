@@ -4,7 +4,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { limits } from '../../../../src/base/limits.js';
+import { lfsObjectsCountMax } from '../../../../src/api/gateway/git-lfs/batch.js';
+import { lfsLockPathCharactersMax } from '../../../../src/api/gateway/git-lfs/lock-routes.js';
 import { connect } from '../../../../src/client/connect.js';
 import { password } from '../../../support/accounts.js';
 import { type Served, serve } from '../../../support/served.js';
@@ -57,7 +58,7 @@ describe('batches', () => {
 
   it.each<[string, Caller, object, number]>([
     ['an upload by a reader', 'reader', {}, 403],
-    ['too many objects', 'ann', { objects: Array(limits.lfsObjectsCountMax + 1).fill({ oid, size: 1 }) }, 413],
+    ['too many objects', 'ann', { objects: Array(lfsObjectsCountMax + 1).fill({ oid, size: 1 }) }, 413],
     ['only other transfers', 'ann', { transfers: ['ssh'] }, 422],
     ['an upload of only invalid objects', 'ann', { objects: [{ oid: 'x', size: 1 }] }, 422],
   ])('refuses %s', async (_, caller, fields, status) => {
@@ -158,7 +159,7 @@ describe('locks', () => {
     ['a/locks?cursor=x'],
     ['a/locks/verify', { limit: -1 }],
     ['a/locks', { path: '' }],
-    ['a/locks', { path: 'p'.repeat(limits.lfsLockPathCharactersMax + 1) }],
+    ['a/locks', { path: 'p'.repeat(lfsLockPathCharactersMax + 1) }],
   ])('refuses bad input to %s', async (path, body) => {
     expect((await call('ann', path, body)).status).toBe(400);
   });

@@ -2,10 +2,9 @@
 
 import { randomBytes } from 'node:crypto';
 import { expect, it } from 'vitest';
-import { gradleDiscards } from '../../../../src/api/gateway/http-cache/gradle-discards.js';
+import { discardLogMilliseconds, gradleDiscards } from '../../../../src/api/gateway/http-cache/gradle-discards.js';
 import type { Exchange } from '../../../../src/api/http/exchange.js';
 import { CairnError, type ErrorCode } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
 import { HeldClock } from '../../../support/accounts.js';
 import { directoryWithAccounts, startTestServer } from '../../../support/tiers.js';
 
@@ -46,7 +45,7 @@ it('logs each cause once in a while, and does not hide a lockout', () => {
     200,
     undefined,
   ]);
-  clock.pass(limits.discardLogMilliseconds);
+  clock.pass(discardLogMilliseconds);
   fail('no_space');
   expect(logged).toEqual(
     ['no_space', 'unavailable', 'no_space'].map((code) => ({ code, path: '/cache/g/k', reason: 'why' })),

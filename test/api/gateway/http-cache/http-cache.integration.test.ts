@@ -8,7 +8,7 @@ import { brotliCompressSync, gzipSync } from 'node:zlib';
 import { create, toBinary } from '@bufbuild/protobuf';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { hashHex } from '../../../../src/base/digest.js';
-import { limits } from '../../../../src/base/limits.js';
+import { storeLimits } from '../../../../src/base/limits/store.js';
 import { ActionResultSchema } from '../../../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { hashBytes } from '../../../../src/lib/blake3/hasher.js';
 import { encodeCacheKey, recordKeyOf } from '../../../../src/names/cache-key/cache-key.js';
@@ -65,7 +65,7 @@ describe.each([
   { base: '/cache/team/project/main', hashOf: sha256, hashName: 'SHA-256' },
   { base: '/cache/team/project/main', hashOf: blake3, hashName: 'BLAKE3' },
 ])('$hashName below $base', ({ base, hashOf }) => {
-  it.each([100, limits.packedBlobBytesMax + 1])('stores a blob of %i bytes only under its hash', async (size) => {
+  it.each([100, storeLimits.packedBlobBytesMax + 1])('stores a blob of %i bytes only under its hash', async (size) => {
     const [content, other] = [randomBytes(size), randomBytes(size)];
     const path = `${base}/cas/${hashOf(content)}`;
     const refused = await send('PUT', path, other);

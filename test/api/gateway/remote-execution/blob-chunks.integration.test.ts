@@ -5,6 +5,7 @@ import { Code, createClient } from '@connectrpc/connect';
 import { createGrpcTransport } from '@connectrpc/connect-node';
 import { describe, expect, it } from 'vitest';
 import { hashHex } from '../../../../src/base/digest.js';
+import { gatewayLimits } from '../../../../src/base/limits/gateway.js';
 import { connect } from '../../../../src/client/connect.js';
 import {
   Capabilities,
@@ -152,7 +153,7 @@ it('without chunk sharing, lets the client fall back to the whole blob, and stor
 
 it('lets the client fall back from a blob with too many chunks', () =>
   withServer(SHA256, {}, async (server) => {
-    lowerLimits({ remoteChunksCountMax: 2 });
+    lowerLimits(gatewayLimits, { remoteChunksCountMax: 2 });
     await server.upload(blob);
     await expect(server.split(blob)).rejects.toMatchObject({ code: Code.NotFound });
   }));

@@ -8,8 +8,9 @@ import { create, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
 import { type Client, Code, createClient } from '@connectrpc/connect';
 import { createGrpcTransport } from '@connectrpc/connect-node';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { storedMessageFieldsCountMax } from '../../../../src/api/gateway/remote-execution/read-message.js';
 import { hashHex } from '../../../../src/base/digest.js';
-import { limits } from '../../../../src/base/limits.js';
+import { callLimits } from '../../../../src/base/limits/call.js';
 import {
   ActionCache,
   type ActionResultSchema,
@@ -289,7 +290,7 @@ export function remoteExecutionSuite({ fastPath = true, withLargeMessages = fals
   });
 
   it('refuses to decode a stored message of millions of fields', async () => {
-    const fields = Buffer.alloc(2 * limits.storedMessageFieldsCountMax + 2, '\x78\0');
+    const fields = Buffer.alloc(2 * storedMessageFieldsCountMax + 2, '\x78\0');
     await write(fields, { pieceBytes: 1 << 20 });
     const pages = storage.getTree({ rootDigest: digestOf(fields) })[Symbol.asyncIterator]();
     expect(await code(pages.next())).toBe('InvalidArgument');
@@ -384,7 +385,7 @@ export function remoteExecutionSuite({ fastPath = true, withLargeMessages = fals
     const digest = digestOf(new Uint8Array(0));
     const files = Array.from({ length: 45_000 }, () => ({ digest: { ...digest, sizeBytes: 1n << 30n } }));
     const directory = toBinary(DirectorySchema, create(DirectorySchema, { files }));
-    expect(directory.length).toBeGreaterThan(limits.responseBytesMax);
+    expect(directory.length).toBeGreaterThan(callLimits.responseBytesMax);
     await write(directory, { pieceBytes: 1 << 20 });
     const counts: number[] = [];
     for await (const { directories } of storage.getTree({ rootDigest: digestOf(directory) })) {

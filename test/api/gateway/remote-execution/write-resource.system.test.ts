@@ -7,12 +7,12 @@ import { join } from 'node:path';
 import { Code, createClient } from '@connectrpc/connect';
 import { createGrpcTransport, Http2SessionManager } from '@connectrpc/connect-node';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { limits } from '../../../../src/base/limits.js';
+import { gatewayLimits } from '../../../../src/base/limits/gateway.js';
 import { ByteStream } from '../../../../src/gen/google/bytestream/bytestream_pb.js';
 import { compress } from '../../../../src/lib/zstd/zstd.js';
 import { type Served, serve } from '../../../support/served.js';
 
-const size = limits.resumableBlobBytesMin + 12_345;
+const size = gatewayLimits.resumableBlobBytesMin + 12_345;
 const half = 2 ** 21;
 const pieceBytes = 2 ** 18;
 

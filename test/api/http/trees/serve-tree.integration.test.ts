@@ -3,9 +3,9 @@ import { connect as http2Connect } from 'node:http2';
 import { connect } from 'node:net';
 import { extract } from 'tar-stream';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { archiveFilesAheadCountMax } from '../../../../src/api/http/tar-archive.js';
 import { type BlobHash, formatHash, hashHex, parseHash } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
 import { type CairnClient, connect as connectClient } from '../../../../src/client/client.js';
 import { buildTree } from '../../../../src/format/tree/build-tree.js';
 import type { TreeItem } from '../../../../src/format/tree/tree-item.js';
@@ -378,7 +378,7 @@ describe.each<HttpVersion>(['h1', 'h2'])('archives over %s', (version) => {
     }
     expect(bytesRead).toBeLessThan(25_000_000);
     expect(store.openHandles).toBeGreaterThan(0);
-    expect(store.openHandles).toBeLessThanOrEqual(limits.archiveFilesAheadCountMax + 1);
+    expect(store.openHandles).toBeLessThanOrEqual(archiveFilesAheadCountMax + 1);
     leave();
     await expect.poll(() => store.openHandles).toBe(0);
     expect(bytesRead).toBeLessThan(25_000_000);
@@ -424,7 +424,7 @@ it('a large tree is archived in little memory', async () => {
     memoryMax = Math.max(memoryMax, process.memoryUsage().arrayBuffers);
   }
   expect(bytes).toBe(files * (512 + fileBytes) + 1024);
-  expect(openMax).toBeLessThanOrEqual(limits.archiveFilesAheadCountMax + 1);
+  expect(openMax).toBeLessThanOrEqual(archiveFilesAheadCountMax + 1);
   expect(memoryMax - before).toBeLessThan(100_000_000);
 });
 

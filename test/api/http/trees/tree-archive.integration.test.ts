@@ -6,9 +6,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { archiveFilesAheadCountMax } from '../../../../src/api/http/tar-archive.js';
 import { archiveItems } from '../../../../src/api/http/trees/tree-archive.js';
 import { CairnError } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
+import { memoryLimits } from '../../../../src/base/limits/memory.js';
+import { storeLimits } from '../../../../src/base/limits/store.js';
 import { comparePaths, type FileItem, type TreeItem } from '../../../../src/format/tree/tree-item.js';
 import { seededRandom } from '../../../support/random.js';
 import { WatchedStore } from '../../../support/served.js';
@@ -112,8 +114,8 @@ describe('an archive', () => {
       const mode = 0o444 | (item.readonly ? 0 : 0o200) | (item.executable ? 0o111 : 0);
       const handle = (await store.open(item.digest.hash))!;
       const pieces: Uint8Array[] = [];
-      for (let start = 0; start < item.digest.size; start += limits.readBytesMax) {
-        pieces.push(await handle.read({ start, end: Math.min(start + limits.readBytesMax, item.digest.size) }));
+      for (let start = 0; start < item.digest.size; start += storeLimits.readBytesMax) {
+        pieces.push(await handle.read({ start, end: Math.min(start + storeLimits.readBytesMax, item.digest.size) }));
       }
       await handle.close();
       const time = Math.floor((item.modifiedAt ?? 0) / 1000) * 1000;
@@ -187,7 +189,7 @@ describe('an archive that cannot be finished', () => {
     await archive.next();
     await archive.next();
     expect(store.openHandles).toBeGreaterThan(0);
-    expect(store.openHandles).toBeLessThanOrEqual(limits.archiveFilesAheadCountMax);
+    expect(store.openHandles).toBeLessThanOrEqual(archiveFilesAheadCountMax);
     await archive.return();
     expect(store.openHandles).toBe(0);
     expect((await source.next()).done).toBe(true);
@@ -204,6 +206,8 @@ it('applies backpressure, and prefetches a bounded number of files', async () =>
   const archive = archiveItems(store, inOrder(items), never, streamMemory());
   await archive.next();
   await new Promise((resolve) => setTimeout(resolve, 50));
-  expect(bytesRead).toBeLessThan(limits.archiveFilesAheadCountMax * limits.firstReadBytes + 2 * limits.readBytesMax);
+  expect(bytesRead).toBeLessThan(
+    archiveFilesAheadCountMax * memoryLimits.firstReadBytes + 2 * storeLimits.readBytesMax,
+  );
   await archive.return();
 });

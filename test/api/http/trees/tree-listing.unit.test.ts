@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { listDirectory } from '../../../../src/api/http/trees/tree-listing.js';
+import { listDirectory, treeListingCountMax } from '../../../../src/api/http/trees/tree-listing.js';
 import { formatHash } from '../../../../src/base/digest.js';
-import { limits } from '../../../../src/base/limits.js';
+import { callLimits } from '../../../../src/base/limits/call.js';
 import type { TreeItem } from '../../../../src/format/tree/tree-item.js';
 import { TreeReader } from '../../../../src/format/tree/tree-reader.js';
 import { itRandom } from '../../../support/it-random.js';
@@ -68,14 +68,14 @@ describe('listDirectory', () => {
   });
 
   it('truncates a long listing, and reports it', async () => {
-    const many = Array.from({ length: limits.treeListingCountMax + 1 }, (_, i) => file(`${i}`));
+    const many = Array.from({ length: treeListingCountMax + 1 }, (_, i) => file(`${i}`));
     const full = await listDirectory((await readerOf(many)).reader, '');
-    expect([full.entries.length, full.goesOn]).toEqual([limits.treeListingCountMax, true]);
+    expect([full.entries.length, full.goesOn]).toEqual([treeListingCountMax, true]);
     const whole = await listDirectory((await readerOf(many.slice(1))).reader, '');
-    expect([whole.entries.length, whole.goesOn]).toEqual([limits.treeListingCountMax, false]);
+    expect([whole.entries.length, whole.goesOn]).toEqual([treeListingCountMax, false]);
     const long = Array.from({ length: 1000 }, (_, i) => link(`${i}`, 'x'.repeat(4000)));
     const cut = await listDirectory((await readerOf(long)).reader, '');
     expect(cut.goesOn).toBe(true);
-    expect(JSON.stringify(cut).length).toBeLessThan(limits.responseBytesMax);
+    expect(JSON.stringify(cut).length).toBeLessThan(callLimits.responseBytesMax);
   });
 });

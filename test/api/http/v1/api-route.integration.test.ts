@@ -2,9 +2,9 @@ import { gzipSync } from 'node:zlib';
 import { Type } from '@sinclair/typebox';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type ApiRoute, apiRoute } from '../../../../src/api/http/v1/api-route.js';
+import { jsonBodyBytesMax } from '../../../../src/api/http/v1/json-body.js';
 import { oneOf, pageQuery } from '../../../../src/api/http/v1/schemas.js';
 import { CairnError } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
 import { type ServedRoutes, serveRoutes } from '../../../support/api-routes.js';
 import { ask } from '../../../support/http-client.js';
 
@@ -160,7 +160,7 @@ describe('a JSON body', () => {
       status: 400,
       parameter: 'numbers',
     },
-    { name: 'too long', body: `{"numbers": [${' '.repeat(limits.jsonBodyBytesMax)}]}`, status: 413 },
+    { name: 'too long', body: `{"numbers": [${' '.repeat(jsonBodyBytesMax)}]}`, status: 413 },
     { name: 'invalid UTF-8', body: Buffer.from([0x22, 0xff, 0x22]), status: 400 },
     { name: 'a bomb', body: gzipSync(Buffer.alloc(100_000_000, ' ')), encoding: 'gzip', status: 413 },
     { name: 'invalid gzip', body: '{"numbers": [1]}', encoding: 'gzip', status: 400 },

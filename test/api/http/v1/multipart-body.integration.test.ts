@@ -2,8 +2,7 @@ import { connect } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type ApiRoute, apiRoute } from '../../../../src/api/http/v1/api-route.js';
-import { readFileParts, readOnlyFilePart } from '../../../../src/api/http/v1/multipart-body.js';
-import { limits } from '../../../../src/base/limits.js';
+import { formFieldsCountMax, readFileParts, readOnlyFilePart } from '../../../../src/api/http/v1/multipart-body.js';
 import { type ServedRoutes, serveRoutes } from '../../../support/api-routes.js';
 import { ask } from '../../../support/http-client.js';
 import { itRandom } from '../../../support/it-random.js';
@@ -211,7 +210,7 @@ describe('invalid bodies', () => {
     { name: 'two files', body: `${file('a', '1')}${whole}`, status: 413 },
     {
       name: 'many fields',
-      body: `${part('name="x"', 'y').repeat(limits.formFieldsCountMax + 1)}${whole}`,
+      body: `${part('name="x"', 'y').repeat(formFieldsCountMax + 1)}${whole}`,
       status: 413,
     },
     { name: 'many headers', body: part('name="file"; filename="a"', '', 'X: y\r\n'.repeat(10_000)), status: 400 },

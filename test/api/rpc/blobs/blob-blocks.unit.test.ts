@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { blobBlocks } from '../../../../src/api/rpc/blobs/blob-blocks.js';
 import { CairnError } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
+import { memoryLimits } from '../../../../src/base/limits/memory.js';
+import { storeLimits } from '../../../../src/base/limits/store.js';
 import type { ByteRange } from '../../../../src/base/range.js';
 import { collect, freshBlob } from '../../../conformance/wire-blobs.js';
 import { settle } from '../../../support/settle.js';
@@ -31,14 +32,14 @@ function heldBlob(size: number, read: (range: ByteRange) => Promise<void> = asyn
 const never = new AbortController().signal;
 
 describe('blobBlocks', () => {
-  it.each([0, 1, limits.firstReadBytes, 5_000_000])(
+  it.each([0, 1, memoryLimits.firstReadBytes, 5_000_000])(
     'yields %i bytes in reads that double up to the limit',
     async (size) => {
       const { blob, held, handle } = heldBlob(size);
       const blocks = await collect(blobBlocks(handle, { start: 0, end: size }, never, streamMemory()));
       expect(Buffer.concat(blocks).equals(blob.bytes)).toBe(true);
       expect(held.closedCount).toBe(1);
-      for (const { start, end } of held.reads) expect(end - start).toBeLessThanOrEqual(limits.readBytesMax);
+      for (const { start, end } of held.reads) expect(end - start).toBeLessThanOrEqual(storeLimits.readBytesMax);
     },
   );
 
@@ -98,7 +99,7 @@ describe('blobBlocks', () => {
       if (start > 0) throw new CairnError('corrupt', 'bad block');
     });
     const blocks = blobBlocks(handle, { start: 0, end: 200_000 }, never, streamMemory());
-    expect((await blocks.next()).value).toHaveLength(limits.firstReadBytes);
+    expect((await blocks.next()).value).toHaveLength(memoryLimits.firstReadBytes);
     await settle();
     await expect(blocks.next()).rejects.toMatchObject({ code: 'corrupt' });
     expect(held.closedCount).toBe(1);

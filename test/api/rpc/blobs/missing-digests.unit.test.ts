@@ -2,7 +2,7 @@ import { create } from '@bufbuild/protobuf';
 import { expect, it } from 'vitest';
 import { missingDigests } from '../../../../src/api/rpc/blobs/missing-digests.js';
 import type { BlobHash } from '../../../../src/base/digest.js';
-import { limits } from '../../../../src/base/limits.js';
+import { callLimits } from '../../../../src/base/limits/call.js';
 import { TurnBudget } from '../../../../src/base/node/turn-budget.js';
 import { DigestSchema } from '../../../../src/gen/zako/v1/digest/digest_pb.js';
 import { freshBlob } from '../../../conformance/wire-blobs.js';
@@ -10,7 +10,7 @@ import { MemoryStore } from '../../../support/memory-store.js';
 import { settle } from '../../../support/settle.js';
 
 const never = new AbortController().signal;
-const lookups = new TurnBudget(limits.lookupSliceCountMax);
+const lookups = new TurnBudget(callLimits.lookupSliceCountMax);
 
 /** Records its calls, and how many ran concurrently. */
 class AskedStore extends MemoryStore {
@@ -37,7 +37,7 @@ function digests(count: number) {
 
 it('looks up slices with bounded concurrency, and keeps the order', async () => {
   const store = new AskedStore();
-  const asked = digests(2 * limits.lookupSliceCountMax);
+  const asked = digests(2 * callLimits.lookupSliceCountMax);
   const blob = freshBlob(9);
   await store.write(blob.bytes);
   asked[100] = create(DigestSchema, blob.message);
@@ -48,13 +48,13 @@ it('looks up slices with bounded concurrency, and keeps the order', async () => 
   );
   expect(missing).toEqual(asked.filter((_, index) => index !== 100));
   expect(store.asked).toHaveLength(7);
-  expect(3 * Math.max(...store.asked)).toBeLessThan(limits.lookupSliceCountMax + 3);
+  expect(3 * Math.max(...store.asked)).toBeLessThan(callLimits.lookupSliceCountMax + 3);
   expect(store.inFlightMax).toBe(3);
 });
 
 it('refuses too many digests before any lookup', async () => {
   const store = new AskedStore();
-  const asked = digests(limits.digestsPerRequestCountMax + 1);
+  const asked = digests(callLimits.digestsPerRequestCountMax + 1);
   await expect(missingDigests({ store, negotiateConcurrency: 3, lookups }, asked, never)).rejects.toMatchObject({
     code: 'too_large',
   });
@@ -82,7 +82,7 @@ it('yields between slices', async () => {
   setImmediate(count);
   await missingDigests({ store: new MemoryStore(), negotiateConcurrency: 4, lookups }, asked, never);
   counting = false;
-  expect(turns).toBeGreaterThan(1.7 * (65_536 / limits.lookupSliceCountMax));
+  expect(turns).toBeGreaterThan(1.7 * (65_536 / callLimits.lookupSliceCountMax));
 });
 
 it('distinguishes digests with a common prefix or different sizes', async () => {

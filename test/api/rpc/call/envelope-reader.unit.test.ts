@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { EnvelopeReader } from '../../../../src/api/rpc/call/envelope-reader.js';
 import { messageLimitsOf } from '../../../../src/api/rpc/call/message-limits.js';
 import { envelopeOf } from '../../../../src/base/envelope.js';
-import { limits } from '../../../../src/base/limits.js';
+import { protocolLimits } from '../../../../src/base/limits/protocol.js';
 import { itRandom } from '../../../support/it-random.js';
 import { randomSplit } from '../../../support/random.js';
 
@@ -58,7 +58,7 @@ describe('EnvelopeReader', () => {
   it('refuses an oversized message from its head', () => {
     const reader = new EnvelopeReader(messageLimitsOf('zako.v1.transport.Transport/Upload'));
     const head = Buffer.alloc(5);
-    head.writeUInt32BE(limits.requestMessageBytesMax + 1, 1);
+    head.writeUInt32BE(protocolLimits.requestMessageBytesMax + 1, 1);
     reader.push(head);
     expect(() => reader.readHead()).toThrow('must not exceed');
   });

@@ -1,7 +1,6 @@
 import { expect, it } from 'vitest';
 import type { Caller } from '../../../../src/api/auth/credentials.js';
-import { TokenHolders } from '../../../../src/api/rpc/call/token-holders.js';
-import { limits } from '../../../../src/base/limits.js';
+import { TokenHolders, tokenHoldersCountMax } from '../../../../src/api/rpc/call/token-holders.js';
 
 const caller = (authorization: string | undefined): Caller => ({
   authorization,
@@ -22,7 +21,7 @@ it("finds a token's holder, and after redemption only through its session", () =
 
 it('keeps a bounded number of the latest tokens', () => {
   const holders = new TokenHolders();
-  for (let i = 0; i <= limits.tokenHoldersCountMax; i++) holders.hold(String(i), caller('Bearer x'));
+  for (let i = 0; i <= tokenHoldersCountMax; i++) holders.hold(String(i), caller('Bearer x'));
   expect(holders.holder('0', undefined)).toBeUndefined();
   expect(holders.holder('1', undefined)).toBeDefined();
 });

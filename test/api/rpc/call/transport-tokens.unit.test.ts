@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { TransportTokens } from '../../../../src/api/rpc/call/transport-tokens.js';
 import { type Clock, systemClock } from '../../../../src/base/clock.js';
-import { limits } from '../../../../src/base/limits.js';
+import { accessLimits } from '../../../../src/base/limits/access.js';
 import { systemRandom } from '../../../../src/base/random.js';
 import { lowerLimits } from '../../../support/lower-limits.js';
 
@@ -72,7 +72,7 @@ describe('TransportTokens', () => {
   it('bounds the tokens of a session', () => {
     const { tokens } = setUp();
     const session = {};
-    for (let i = 0; i < limits.tokensPerSessionCountMax; i++) {
+    for (let i = 0; i < accessLimits.tokensPerSessionCountMax; i++) {
       expect(tokens.redeem(tokens.issue(), session)).toBe('redeemed');
     }
     const token = tokens.issue();
@@ -82,8 +82,8 @@ describe('TransportTokens', () => {
 
   it('bounds the spent tokens, and forgets them when they expire', () => {
     const { tokens, pass } = setUp();
-    lowerLimits({ spentTokensCountMax: 100 });
-    for (let i = 0; i < limits.spentTokensCountMax; i++) tokens.redeem(tokens.issue(), undefined);
+    lowerLimits(accessLimits, { spentTokensCountMax: 100 });
+    for (let i = 0; i < accessLimits.spentTokensCountMax; i++) tokens.redeem(tokens.issue(), undefined);
     expect(tokens.redeem(tokens.issue(), undefined)).toBe('overloaded');
     pass(60);
     expect(tokens.redeem(tokens.issue(), undefined)).toBe('redeemed');

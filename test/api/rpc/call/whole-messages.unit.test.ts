@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { MessageCost } from '../../../../src/api/rpc/call/message-limits.js';
 import { wholeMessages } from '../../../../src/api/rpc/call/whole-messages.js';
 import { envelopeOf } from '../../../../src/base/envelope.js';
-import { limits } from '../../../../src/base/limits.js';
+import { callLimits } from '../../../../src/base/limits/call.js';
 import { Transport } from '../../../../src/gen/zako/v1/transport/transport_pb.js';
 import { randomSplit, seededRandom } from '../../../support/random.js';
 
@@ -43,7 +43,7 @@ describe('a body of envelopes', () => {
       const { messages, charged } = await read(randomSplit(random, Buffer.concat(envelopes), pieceBytesMax), stream);
       expect(messages).toEqual(envelopes);
       const longest = Math.max(0, ...envelopes.map(({ length }) => length - 5));
-      expect(charged).toEqual({ now: 0, most: longest > limits.fastPathHeldBytesMax ? longest : 0 });
+      expect(charged).toEqual({ now: 0, most: longest > callLimits.fastPathHeldBytesMax ? longest : 0 });
     }
   });
 

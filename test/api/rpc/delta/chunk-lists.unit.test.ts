@@ -1,11 +1,15 @@
 import { expect, it } from 'vitest';
-import { ChunkLists } from '../../../../src/api/rpc/delta/chunk-lists.js';
-import { limits } from '../../../../src/base/limits.js';
+import {
+  ChunkLists,
+  chunkListConcurrencyMax,
+  chunkListPageMilliseconds,
+} from '../../../../src/api/rpc/delta/chunk-lists.js';
+import { transferLimits } from '../../../../src/base/limits/transfer.js';
 import { ChunkList, listChunks } from '../../../../src/format/delta/chunk-list.js';
 import { seededRandom } from '../../../support/random.js';
 
 const bytes = seededRandom(1).bytes(400_000);
-const averageBytes = limits.deltaChunkBytesMin;
+const averageBytes = transferLimits.deltaChunkBytesMin;
 const { signal } = new AbortController();
 
 /** Content whose reads are counted. Each piece advances the clock. */
@@ -47,11 +51,11 @@ it('evicts the least recently used page', async () => {
 it('computes only a few pages concurrently, and shares a page with the calls that wait', async () => {
   const { state, page } = setUp();
   await Promise.all(Array.from({ length: 20 }, () => page('a')));
-  expect(state).toMatchObject({ reads: limits.chunkListConcurrencyMax, readingMax: limits.chunkListConcurrencyMax });
+  expect(state).toMatchObject({ reads: chunkListConcurrencyMax, readingMax: chunkListConcurrencyMax });
 });
 
 it('ends a page when the store is slow, and the pages add up to the whole list', async () => {
-  const { page } = setUp({ pieceMilliseconds: limits.chunkListPageMilliseconds + 1 });
+  const { page } = setUp({ pieceMilliseconds: chunkListPageMilliseconds + 1 });
   const pages: Uint8Array[] = [];
   for (let start = 0; start < bytes.length; start += new ChunkList(pages.at(-1)!).bytes)
     pages.push(await page('a', start));
@@ -68,11 +72,11 @@ it('ends a page of a sample at the deadline, and refuses a stride that would rea
   let now = 0;
   const lists = new ChunkLists({ monotonic: () => now });
   async function* read([range]: readonly { start: number; end: number }[]) {
-    now += 0.6 * limits.chunkListPageMilliseconds;
+    now += 0.6 * chunkListPageMilliseconds;
     yield bytes.subarray(range!.start, range!.end);
   }
   const request = { content: { key: '', size: bytes.length, read }, averageBytes, start: 10, signal };
-  const windowBytes = limits.sampleWindowChunksCount * averageBytes;
+  const windowBytes = transferLimits.sampleWindowChunksCount * averageBytes;
   const { rows, nextStart } = await lists.sample(request, windowBytes + 1);
   expect([new ChunkList(rows).bytes, nextStart]).toEqual([2 * windowBytes, 12 + 2 * windowBytes]);
   expect(() => lists.sample(request, windowBytes - 1)).toThrow(expect.objectContaining({ code: 'invalid_argument' }));

@@ -2,7 +2,8 @@ import type { MessageInitShape } from '@bufbuild/protobuf';
 import { type ConnectError, createClient } from '@connectrpc/connect';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { deferred } from '../../../../src/base/async/deferred.js';
-import { limits } from '../../../../src/base/limits.js';
+import { connectionLimits } from '../../../../src/base/limits/connection.js';
+import { protocolLimits } from '../../../../src/base/limits/protocol.js';
 import { connect, FileClient, parseHash } from '../../../../src/client/client.js';
 import { codeOfCall } from '../../../../src/client/transport/error-codes.js';
 import { encodeDigest } from '../../../../src/client/transport/wire.js';
@@ -120,7 +121,7 @@ describe('Assemble', () => {
     ['a tiny copy', 'invalid_argument', header, { steps: [copy(0, 4095)] }],
     ['too many copies of the base', 'too_large', sized(2 ** 30), ...many(5, { steps: [copy(0, base.length)] })],
     ['too many steps', 'too_large', header, { steps: many(1025, { length: 1n }), data: new Uint8Array(1025) }],
-    ['an oversized blob', 'too_large', sized(limits.blobBytesMax + 1), body],
+    ['an oversized blob', 'too_large', sized(protocolLimits.blobBytesMax + 1), body],
     ['more replicas than exist', 'failed_precondition', { ...header, copiesMin: 2 }, body],
   ];
 
@@ -155,7 +156,7 @@ describe('Assemble', () => {
     const writesBefore = store.writesBegun;
     const call = codeOf(all(createClient(DeltaService, connection.transport).assemble(stalled())));
     await expect.poll(() => store.writesBegun).toBeGreaterThan(writesBefore);
-    clock.advance(limits.stalledBodyMillisecondsMax);
+    clock.advance(connectionLimits.stalledBodyMillisecondsMax);
     expect(await call).toBe('timeout');
   });
 
@@ -228,7 +229,7 @@ describe('Promote', () => {
   });
 
   it('rejects too many digests', async () => {
-    const digests = Array.from({ length: limits.batchItemsCountMax + 1 }, () => header.digest);
+    const digests = Array.from({ length: protocolLimits.batchItemsCountMax + 1 }, () => header.digest);
     expect(await codeOf(all(service.promote({ digests })))).toBe('too_large');
   });
 });

@@ -1,9 +1,8 @@
 import { create } from '@bufbuild/protobuf';
 import { expect, it } from 'vitest';
 import { positionAfter, sendEvent } from '../../../../src/api/rpc/events/event-source.js';
-import { eventsWithProgress } from '../../../../src/api/rpc/events/events-with-progress.js';
+import { eventMarkMilliseconds, eventsWithProgress } from '../../../../src/api/rpc/events/events-with-progress.js';
 import { errorCode } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
 import { EventSchema } from '../../../../src/gen/cairn/v1/event_service_pb.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 import { seededRandom } from '../../../support/random.js';
@@ -20,7 +19,7 @@ it('reports progress, so that a client can resume after a long quiet period', as
   for (let minutes = 0; minutes < 2; minutes++) {
     const next = silent.next();
     await expect.poll(() => clock.waiting).toBe(1);
-    clock.advance(limits.eventMarkMilliseconds.most);
+    clock.advance(eventMarkMilliseconds.most);
     places.push((await next).value);
   }
   await silent.return(undefined);

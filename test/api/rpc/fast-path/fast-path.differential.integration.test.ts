@@ -4,11 +4,11 @@
 
 import { type ClientHttp2Session, connect } from 'node:http2';
 import { afterAll, beforeAll, expect } from 'vitest';
+import { failedLoginByNameMilliseconds } from '../../../../src/api/auth/failed-logins.js';
 import type { CallRecord } from '../../../../src/api/common/call-log.js';
 import type { BlobHandle, BlobSource, WriteOptions, WriteResult } from '../../../../src/base/blob-store.js';
 import { type BlobHash, hashesEqual } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
 import { textKey } from '../../../../src/meta/keys.js';
 import { KvState } from '../../../../src/meta/kv-state.js';
 import { LevelKv } from '../../../../src/meta/level-kv.js';
@@ -96,7 +96,7 @@ async function startSide(withFastPath: boolean, kind: 'optional' | 'required' | 
     await test.accounts.close();
     await kv.close();
   };
-  const forgetFailures = () => test.clock.pass(concurrentCalls * limits.failedLoginByNameMilliseconds);
+  const forgetFailures = () => test.clock.pass(concurrentCalls * failedLoginByNameMilliseconds);
   return { server, session, spentToken, presents, close, forgetFailures };
 }
 

@@ -9,7 +9,7 @@ import { messageHead } from '../../../../src/api/rpc/fast-path/download.js';
 import { ByteBudget } from '../../../../src/base/async/byte-budget.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { envelopeOf } from '../../../../src/base/envelope.js';
-import { limits } from '../../../../src/base/limits.js';
+import { connectionLimits } from '../../../../src/base/limits/connection.js';
 import { BatchReadRequestSchema, BatchWriteRequestSchema } from '../../../../src/gen/cairn/v1/blob_service_pb.js';
 import { NegotiateBlobsRequestSchema } from '../../../../src/gen/zako/v1/cas/cas_pb.js';
 import {
@@ -79,7 +79,8 @@ describe('the fast path', () => {
     const { stream, server } = await open('Upload', { clock: { ...systemClock, after } });
     stream.write(encode(chunkMessage(new Uint8Array(10))));
     expect(await status(stream)).toBe(Code.FailedPrecondition);
-    const lingering = () => waits.filter(({ milliseconds }) => milliseconds === limits.lingerSilentMilliseconds);
+    const lingering = () =>
+      waits.filter(({ milliseconds }) => milliseconds === connectionLimits.lingerSilentMilliseconds);
     await expect.poll(lingering).toHaveLength(1);
     expect(server.calls).toEqual([]);
     lingering()[0]!.callback();
@@ -91,7 +92,8 @@ describe('the fast path', () => {
     const clock = {
       ...systemClock,
       after(milliseconds: number, callback: () => void) {
-        if (milliseconds !== limits.stalledBodyMillisecondsMax) return systemClock.after(milliseconds, callback);
+        if (milliseconds !== connectionLimits.stalledBodyMillisecondsMax)
+          return systemClock.after(milliseconds, callback);
         lookAgain = callback;
         return () => {
           if (lookAgain === callback) lookAgain = undefined;
@@ -153,7 +155,7 @@ describe('the fast path', () => {
           code = ended;
         });
         const codeLater = () => {
-          clock.advance(limits.stalledBodyMillisecondsMax);
+          clock.advance(connectionLimits.stalledBodyMillisecondsMax);
           return code;
         };
         return { server, stream, codeLater };

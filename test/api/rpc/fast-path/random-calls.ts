@@ -10,7 +10,8 @@ import {
   toBinary,
   toJsonString,
 } from '@bufbuild/protobuf';
-import { limits } from '../../../../src/base/limits.js';
+import { metadataLimits } from '../../../../src/base/limits/metadata.js';
+import { protocolLimits } from '../../../../src/base/limits/protocol.js';
 import {
   BatchReadRequestSchema,
   type BatchWriteRequest_ItemSchema,
@@ -442,7 +443,7 @@ function rangeMessages(random: SeededRandom, _: KnownBlobs, isValid: boolean, st
   const odd: Record<string, Fields> = {
     'no start': { range: {} },
     'an end before the start': { range: { start: Buffer.from('b'), end: Buffer.from('a') } },
-    'a long key': { range: { start: new Uint8Array(limits.kvKeyBytesMax + 1) } },
+    'a long key': { range: { start: new Uint8Array(metadataLimits.kvKeyBytesMax + 1) } },
   };
   return mistakenOr(random, isValid, story, ordinary, odd, ask);
 }
@@ -461,7 +462,7 @@ function txnMessages(random: SeededRandom, _: KnownBlobs, isValid: boolean, stor
     'no operation': { success: [{}] },
     'no comparison': { compares: [{ key }], success: [] },
     'two puts of one key': { success: [put, put] },
-    'too much of it': { success: Array.from({ length: limits.kvOperationsCountMax + 1 }, () => read) },
+    'too much of it': { success: Array.from({ length: metadataLimits.kvOperationsCountMax + 1 }, () => read) },
   };
   return mistakenOr(random, isValid, story, ordinary, odd, ask);
 }
@@ -526,7 +527,7 @@ function spoil(
     },
     'first message too large': () => {
       const head = Buffer.from([0, 0, 0, 0, 0, 1]);
-      head.writeUInt32BE(limits.requestMessageBytesMax + 1 + random.below(2 ** 31), 1);
+      head.writeUInt32BE(protocolLimits.requestMessageBytesMax + 1 + random.below(2 ** 31), 1);
       envelopes.splice(0, envelopes.length, head);
     },
     'a bomb': () => {
@@ -540,7 +541,7 @@ function spoil(
   spoils[spoil]!();
 }
 
-const bomb = gzipSync(new Uint8Array(limits.requestMessageBytesMax + 1));
+const bomb = gzipSync(new Uint8Array(protocolLimits.requestMessageBytesMax + 1));
 
 /** Never right after a head, where the general handler overlooks the missing message. */
 function truncated(random: SeededRandom, envelopes: readonly Buffer[], body: Uint8Array): Uint8Array {

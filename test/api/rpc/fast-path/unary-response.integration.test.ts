@@ -7,7 +7,8 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { AnonymousRequests } from '../../../../src/api/auth/anonymous-requests.js';
 import { ByteBudget } from '../../../../src/base/async/byte-budget.js';
 import { CairnError } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
+import { callLimits } from '../../../../src/base/limits/call.js';
+import { connectionLimits } from '../../../../src/base/limits/connection.js';
 import { KvState } from '../../../../src/meta/kv-state.js';
 import { LevelKv } from '../../../../src/meta/level-kv.js';
 import { ManualClock } from '../../../support/manual-clock.js';
@@ -16,7 +17,7 @@ import { type GivenDeps, startRpcServer } from '../rpc-server.js';
 
 const path = '/cairn.v1.BlobService/FindMissing';
 const admit = () => Promise.reject(new CairnError('unauthenticated', 'no credentials'));
-const { bytesMax } = limits.listMessage;
+const { bytesMax } = callLimits.listMessage;
 
 describe.each([true, false])('a unary Connect call (fast path: %s)', (withFastPath) => {
   async function start(given: GivenDeps) {
@@ -64,7 +65,7 @@ describe.each([true, false])('a unary Connect call (fast path: %s)', (withFastPa
     socket.write(`POST ${path} HTTP/1.1\r\nhost: a\r\ncontent-type: application/proto\r\ncontent-length: 9\r\n\r\n`);
     expect(String(await once(socket, 'data'))).toContain(' 401 ');
     const isClosedLater = () => {
-      clock.advance(limits.lingerSilentMilliseconds);
+      clock.advance(connectionLimits.lingerSilentMilliseconds);
       return socket.closed;
     };
     await expect.poll(isClosedLater).toBe(true);

@@ -1,19 +1,19 @@
 import { Code } from '@connectrpc/connect';
 import { expect, it } from 'vitest';
 import { BatchBuffers } from '../../../../src/api/flow/batch-buffers.js';
-import { abortWhenSuspended } from '../../../../src/api/rpc/fast-path/upload.js';
+import { abortWhenSuspended, drainedUploadPauseMilliseconds } from '../../../../src/api/rpc/fast-path/upload.js';
 import { ByteBudget } from '../../../../src/base/async/byte-budget.js';
-import { limits } from '../../../../src/base/limits.js';
+import { gatewayLimits } from '../../../../src/base/limits/gateway.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 
 it("ends another node's upload only if the replica drains, and waits for the sender", () => {
   const memory = { clock: new ManualClock(), budget: new ByteBudget(0) };
-  const size = limits.resumableBlobBytesMin;
+  const size = gatewayLimits.resumableBlobBytesMin;
   const batches = new BatchBuffers(size, memory);
   const reasons: unknown[] = [];
   let isDraining = false;
   abortWhenSuspended({ memory, abort: (reason) => reasons.push(reason) }, size, batches, () => isDraining);
-  const pause = () => memory.clock.advance(limits.drainedUploadPauseMilliseconds);
+  const pause = () => memory.clock.advance(drainedUploadPauseMilliseconds);
   pause();
   isDraining = true;
   batches.add(Uint8Array.of(1));

@@ -4,7 +4,7 @@ import { request as http1Request } from 'node:http';
 import { connect as http2Connect } from 'node:http2';
 import { type Client, Code, ConnectError, createClient } from '@connectrpc/connect';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { limits } from '../../../../src/base/limits.js';
+import { accessTokenSeconds } from '../../../../src/api/auth/sign-in.js';
 import { AccountService, Operation, Role } from '../../../../src/gen/cairn/v1/account_service_pb.js';
 import { BlobService } from '../../../../src/gen/cairn/v1/blob_service_pb.js';
 import { Health } from '../../../../src/gen/grpc/health/v1/health_pb.js';
@@ -118,7 +118,7 @@ describe.each([true, false])('with the fast path: %s', (withFastPath) => {
     it('logs in, refreshes and logs out', async () => {
       const { user, accessToken, refreshToken, expiresIn } = await accounts.login({ username: 'rob', password });
       expect(user).toMatchObject({ username: 'rob', roles: [Role.READER] });
-      expect(expiresIn).toBe(BigInt(limits.accessTokenSeconds));
+      expect(expiresIn).toBe(BigInt(accessTokenSeconds));
       const with_ = (token: string) => ({ headers: { authorization: `Bearer ${token}` } });
       expect(await accounts.getUser({}, with_(accessToken))).toMatchObject({
         user: { username: 'rob' },

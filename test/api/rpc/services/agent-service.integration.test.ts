@@ -4,7 +4,7 @@ import type { AgentDeps } from '../../../../src/api/rpc/services/agent-service.j
 import { systemClock } from '../../../../src/base/clock.js';
 import { hashesEqual, hashHex, toHash } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
+import { protocolLimits } from '../../../../src/base/limits/protocol.js';
 import { transportOver } from '../../../../src/client/grpc/connect-transport.js';
 import { openNodeTransport } from '../../../../src/client/node-transport.js';
 import { AgentClient } from '../../../../src/client/services/agent-client.js';
@@ -110,7 +110,7 @@ describe('AgentService', () => {
     await withAgent(async (_agent, _store, client) => {
       const other = toHash(random.bytes(32));
       expect(await client.readNotes([record.key, other])).toEqual([record.bytes, undefined]);
-      const many = [...Array(limits.batchItemsCountMax).fill(other), record.key];
+      const many = [...Array(protocolLimits.batchItemsCountMax).fill(other), record.key];
       expect((await client.readNotes(many)).findIndex((found) => found !== undefined)).toBe(many.length - 1);
       expect(await client.listNotes(undefined)).toEqual([record]);
       expect(await client.listNotes(record.key)).toEqual([]);

@@ -1,7 +1,7 @@
 import { Code, createClient } from '@connectrpc/connect';
 import { createGrpcTransport } from '@connectrpc/connect-node';
 import { expect, it } from 'vitest';
-import { limits } from '../../../../src/base/limits.js';
+import { callLimits } from '../../../../src/base/limits/call.js';
 import { crc32 } from '../../../../src/base/node/crc32.js';
 import { BlockService } from '../../../../src/gen/cairn/v1/block_service_pb.js';
 import type { StorageService } from '../../../../src/gen/hugo/v1/storage/storage_pb.js';
@@ -71,7 +71,7 @@ export function storageSuite(url: () => string, schema: () => typeof StorageServ
     await refused(files.write({ ino, blockData, crc32: 1 }), Code.InvalidArgument);
     await refused(files.write({ ino, blockData, blockIdx: 2n ** 60n }), Code.OutOfRange);
     await refused(
-      files.write({ ino, blockData: new Uint8Array(limits.numberedBlockBytesMax + 1) }),
+      files.write({ ino, blockData: new Uint8Array(callLimits.numberedBlockBytesMax + 1) }),
       Code.ResourceExhausted,
     );
     await refused(files.read({ ino: from + 999n }), Code.NotFound);
@@ -89,7 +89,7 @@ export function storageSuite(url: () => string, schema: () => typeof StorageServ
   it('sends more than fits one response only as a stream', async () => {
     const { files } = open();
     const ino = from + 3n;
-    const blockData = new Uint8Array(limits.numberedBlockBytesMax);
+    const blockData = new Uint8Array(callLimits.numberedBlockBytesMax);
     for (let i = 0; i < 2; i++) await files.write({ ino, blockData });
     expect((await files.read({ ino, endBlockIdx: { val: 0n } })).blocks[0]!.data).toHaveLength(blockData.length);
     const message = expect.stringContaining('StreamRead');

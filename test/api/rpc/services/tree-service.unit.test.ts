@@ -4,7 +4,7 @@ import { Code } from '@connectrpc/connect';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { type BlobHash, hashHex } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
+import { callLimits } from '../../../../src/base/limits/call.js';
 import { buildTree } from '../../../../src/format/tree/build-tree.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { projectItems } from '../../../support/trees.js';
@@ -57,7 +57,7 @@ describe('a tree of 50,000 files', () => {
     expect(await trees.checkTree({ tree })).toMatchObject({ complete: true, missing: [] });
     counting = false;
     expect(turns).toBeGreaterThan(nodes);
-    expect(Math.max(...store.asked)).toBeLessThanOrEqual(limits.lookupSliceCountMax);
+    expect(Math.max(...store.asked)).toBeLessThanOrEqual(callLimits.lookupSliceCountMax);
     expect(store.openHandles).toBe(0);
     const gone = [...Array(500).keys()].map((i) => digestBlob(Buffer.from(String(100 * i + 7))).hash);
     await store.delete(gone);

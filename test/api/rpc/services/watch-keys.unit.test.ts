@@ -1,8 +1,7 @@
 import { create } from '@bufbuild/protobuf';
 import { expect, it } from 'vitest';
-import { watchKeys } from '../../../../src/api/rpc/services/watch-keys.js';
+import { watchKeys, watchProgressMilliseconds } from '../../../../src/api/rpc/services/watch-keys.js';
 import { errorCode } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
 import { WatchKeysRequestSchema } from '../../../../src/gen/cairn/v1/meta_service_pb.js';
 import { prefixRange, textKey } from '../../../../src/meta/keys.js';
 import { putOne } from '../../../conformance/kv-kit.js';
@@ -23,7 +22,7 @@ it('reports the progress of a quiet watch, so that a client can resume', async (
     reported = value;
   });
   const minuteLater = () => {
-    clock.advance(limits.watchProgressMilliseconds);
+    clock.advance(watchProgressMilliseconds);
     return reported;
   };
   await expect.poll(minuteLater).toEqual({ revision: 4n });

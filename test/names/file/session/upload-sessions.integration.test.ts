@@ -5,14 +5,20 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { ByteBudget } from '../../../../src/base/async/byte-budget.js';
-import { limits } from '../../../../src/base/limits.js';
+import { fileLimits } from '../../../../src/base/limits/file.js';
+import { protocolLimits } from '../../../../src/base/limits/protocol.js';
 import { systemRandom } from '../../../../src/base/random.js';
 import { formatChunkId } from '../../../../src/format/chunk/chunk.js';
 import type { Chunking } from '../../../../src/format/chunk/chunking.js';
 import { nodeFileSystem } from '../../../../src/lib/log/node-file-system.js';
 import { LevelKv } from '../../../../src/meta/level-kv.js';
 import { FileService } from '../../../../src/names/file/file-service.js';
-import { UploadSessions, type UploadSessionsDeps } from '../../../../src/names/file/session/upload-sessions.js';
+import {
+  UploadSessions,
+  type UploadSessionsDeps,
+  uploadStartupGraceMilliseconds,
+} from '../../../../src/names/file/session/upload-sessions.js';
+import { uploadSaveBytes, uploadSaveMilliseconds } from '../../../../src/names/file/session/upload-writer.js';
 import { StagingFiles } from '../../../../src/store/cas/files/staging-files.js';
 import { bytesOf, streamOf } from '../../../support/file-service.js';
 import { itRandom } from '../../../support/it-random.js';
@@ -169,12 +175,12 @@ describe('upload sessions', () => {
           for await (const piece of source()) {
             yield piece;
             seen.push((await sessions.info(uploadId)).offset);
-            clock.advance(limits.uploadSaveMilliseconds / 8);
+            clock.advance(uploadSaveMilliseconds / 8);
           }
         }
         expect((await sessions.append(uploadId, 0, watched())).offset).toBe(size);
         // The byte threshold was reached before the time threshold.
-        expect(8 * bytes.length).toBeGreaterThan(limits.uploadSaveBytes);
+        expect(8 * bytes.length).toBeGreaterThan(uploadSaveBytes);
         expect(new Set(seen)).toEqual(new Set([0, 9 * bytes.length]));
         expect((await sessions.complete(uploadId)).manifest).toEqual(whole.manifest);
       },
@@ -231,7 +237,7 @@ describe('upload sessions', () => {
         expect(at).toBe(offset);
       }
       // More chunks than fit in one manifest node, so some nodes are already stored.
-      expect(total).toBeGreaterThan(limits.manifestRowsCountMax);
+      expect(total).toBeGreaterThan(protocolLimits.manifestRowsCountMax);
       await expect(sessions.chunks('u_0')).rejects.toMatchObject({ code: 'not_found' });
     }));
 
@@ -289,7 +295,7 @@ describe('upload sessions', () => {
         const one = sessions.append(uploadId, 0, stuck.source);
         one.catch(() => {});
         await stuck.started;
-        clock.advance(limits.uploadStalledMilliseconds);
+        clock.advance(fileLimits.uploadStalledMilliseconds);
         await expect(sessions.append(uploadId, 0, streamOf([]))).rejects.toMatchObject({ code: 'conflict' });
         await expect(one).rejects.toMatchObject({ code: 'conflict' });
         expect((await sessions.append(uploadId, 2, streamOf([Buffer.from('cd')]))).offset).toBe(4);
@@ -307,7 +313,7 @@ describe('upload sessions', () => {
         const one = sessions.append(uploadId, 0, first.source);
         one.catch(() => {});
         await first.started;
-        clock.advance(limits.uploadStalledMilliseconds);
+        clock.advance(fileLimits.uploadStalledMilliseconds);
         const next = sessions.append(uploadId, 2, second.source);
         const refused = expect(next).rejects.toMatchObject({ code: 'unavailable' });
         await sessions.close();
@@ -343,7 +349,7 @@ describe('upload sessions', () => {
         const left = await sessions.create('left', 4);
         const kept = await sessions.create('kept', 4);
         await sessions.append(left.uploadId, 0, streamOf([Buffer.from('ab')]));
-        clock.advance(limits.uploadLifetimeMilliseconds - 1);
+        clock.advance(fileLimits.uploadLifetimeMilliseconds - 1);
         await sessions.append(kept.uploadId, 0, streamOf([Buffer.from('ab')]));
         await deps.staging.open('u_00000000000000000000000000000000.0', 0);
         clock.advance(1);
@@ -364,10 +370,10 @@ describe('upload sessions', () => {
         const { uploadId } = await sessions.create('name', 4);
         await sessions.append(uploadId, 0, streamOf([Buffer.from('ab')]));
         await sessions.close();
-        clock.advance(7 * limits.uploadLifetimeMilliseconds);
+        clock.advance(7 * fileLimits.uploadLifetimeMilliseconds);
         const later = new UploadSessions(deps);
         await later.sweep();
-        clock.advance(limits.uploadStartupGraceMilliseconds - 1);
+        clock.advance(uploadStartupGraceMilliseconds - 1);
         await later.sweep();
         expect(await later.info(uploadId)).toMatchObject({ offset: 2, expiresAt: clock.now() + 1 });
         clock.advance(1);

@@ -3,9 +3,10 @@
 import { expect, it } from 'vitest';
 import { type Clock, sleep } from '../../../../src/base/clock.js';
 import type { Digest } from '../../../../src/base/digest.js';
-import { limits } from '../../../../src/base/limits.js';
+import { bucketLimits } from '../../../../src/base/limits/bucket.js';
 import { prefixRange, textKey } from '../../../../src/meta/keys.js';
 import { replacedPrefix } from '../../../../src/store/bucket/format/commit-log-rows.js';
+import { bucketPackObjectsCountMin } from '../../../../src/store/bucket/maintenance/pack-queues.js';
 import { type BucketNodes, readWhole, withTurningNodes } from '../../../support/bucket-nodes.js';
 import { seededRandom } from '../../../support/random.js';
 
@@ -17,12 +18,12 @@ const random = seededRandom(1);
 async function outdateBackup(nodes: BucketNodes, clock: Clock) {
   const store = await nodes.start(keeping);
   const digests: Digest[] = [];
-  for (const size of [2 * limits.sharedObjectBlobBytesMax, 100, 100])
+  for (const size of [2 * bucketLimits.sharedObjectBlobBytesMax, 100, 100])
     digests.push((await store.write(random.bytes(size))).digest);
   const backup = await nodes.backUp();
   const names = [...nodes.objects.keys()].filter((name) => /^(log|large)\//.test(name));
   await store.delete([digests[0]!.hash]);
-  for (let i = 0; i < 2 * limits.bucketPackObjectsCountMin; i++) await store.write(random.bytes(100));
+  for (let i = 0; i < 2 * bucketPackObjectsCountMin; i++) await store.write(random.bytes(100));
   await sleep(clock, 10_000);
   await store.close();
   return { digests, backup, names, left: () => names.filter((name) => nodes.objects.has(name)) };

@@ -5,7 +5,7 @@ import { deferred } from '../../../../src/base/async/deferred.js';
 import { sleep } from '../../../../src/base/clock.js';
 import { type Digest, toHash } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
+import { bucketLimits } from '../../../../src/base/limits/bucket.js';
 import type { ByteRange } from '../../../../src/base/range.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { prefixRange, textKey } from '../../../../src/meta/keys.js';
@@ -151,7 +151,7 @@ it.each([
     const loaded = await whileLoading(nodes, async () => {
       await nodes.kv.txn({ success: [{ kind: 'delete', range: { start: older.key } }] });
       await Promise.all(Array.from({ length: 200 }, () => writer.write(random.bytes(20))));
-      const { digest } = await writer.write(random.bytes(limits.sharedObjectBlobBytesMax + 1));
+      const { digest } = await writer.write(random.bytes(bucketLimits.sharedObjectBlobBytesMax + 1));
       await writer.delete([digest.hash]);
       await sleep(clock, 20_000);
       expect(await registeredRuns(nodes)).not.toContain(runs[0]);

@@ -8,7 +8,7 @@ import { deferred } from '../../../../src/base/async/deferred.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import type { KeyRecord } from '../../../../src/base/key-record-store.js';
-import { limits } from '../../../../src/base/limits.js';
+import { storeLimits } from '../../../../src/base/limits/store.js';
 import { TaskRunner } from '../../../../src/base/tasks/task-runner.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { encodeRecordHead, recordHeadBytes } from '../../../../src/lib/log/record.js';
@@ -16,6 +16,7 @@ import type { BucketStore } from '../../../../src/store/bucket/bucket-store.js';
 import { entryBytes, type LogItem, objectChecksum } from '../../../../src/store/bucket/format/log-object.js';
 import { recordIn } from '../../../../src/store/bucket/format/record-in.js';
 import { levelKeyBlocksHome } from '../../../../src/store/bucket/keys/key-blocks.js';
+import { bucketPackObjectsCountMin } from '../../../../src/store/bucket/maintenance/pack-queues.js';
 import type { BucketStoreOptions } from '../../../../src/store/bucket/open-bucket-store.js';
 import { blobRecordBytes, encodeKeyRecord } from '../../../../src/store/cas/rows/blob-records.js';
 import { levelIndexHome } from '../../../../src/store/cas/rows/level-index.js';
@@ -112,7 +113,7 @@ async function scan({ keyRecords }: BucketStore): Promise<number> {
 
 it.each([
   { size: 200, requests: 1 },
-  { size: limits.keyRecordBytesMax, requests: 5 },
+  { size: storeLimits.keyRecordBytesMax, requests: 5 },
 ])('copies exactly the keys to a new node, with values of $size bytes', async ({ size, requests }) => {
   const records = recordsOf(300, size);
   await nodes.plant('log/gone/1-0', itemsOf(records));
@@ -141,7 +142,7 @@ it('fetches each key once for scans that precede the background copy', async () 
 it('follows overwrites and packs, and drops the replaced objects', async () => {
   const [writer, reader] = [await start({ cacheBytesMax: 64 << 20 }), await start()];
   let records: KeyRecord[] = [];
-  for (let i = 0; i < limits.bucketPackObjectsCountMin; i++) {
+  for (let i = 0; i < bucketPackObjectsCountMin; i++) {
     records = recordsOf(3, 100 + i);
     await writer.store.keyRecords.write(records);
   }

@@ -1,9 +1,10 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { limits } from '../../../../src/base/limits.js';
+import { bucketLimits } from '../../../../src/base/limits/bucket.js';
 import type { ByteRange } from '../../../../src/base/range.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import type { KeyRange, KvStore, WatchBatch, WatchOptions } from '../../../../src/meta/kv.js';
 import type { BucketStore } from '../../../../src/store/bucket/bucket-store.js';
+import { bucketPackObjectsCountMin } from '../../../../src/store/bucket/maintenance/pack-queues.js';
 import { BucketNodes } from '../../../support/bucket-nodes.js';
 import { blobItem } from '../../../support/fill-bucket.js';
 import { MemoryObjectStore } from '../../../support/memory-object-store.js';
@@ -17,7 +18,7 @@ class ForgetfulObjects extends MemoryObjectStore {
   constructor(
     objects: Map<string, Uint8Array>,
     forgotten: RegExp,
-    denials: number = limits.bucketDamagedAttemptsCount,
+    denials: number = bucketLimits.bucketDamagedAttemptsCount,
   ) {
     super(objects);
     this.#forgotten = forgotten;
@@ -48,7 +49,7 @@ function withoutPacks(kv: KvStore): KvStore {
 }
 
 const random = seededRandom(1);
-const blobs = Array.from({ length: limits.bucketPackObjectsCountMin }, () => random.bytes(100));
+const blobs = Array.from({ length: bucketPackObjectsCountMin }, () => random.bytes(100));
 const packs = /\/p\d/;
 let nodes: BucketNodes;
 beforeEach(async () => {

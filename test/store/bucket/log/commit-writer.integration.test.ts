@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { sleep } from '../../../../src/base/clock.js';
-import { limits } from '../../../../src/base/limits.js';
+import { bucketLimits } from '../../../../src/base/limits/bucket.js';
 import { withTurningNodes } from '../../../support/bucket-nodes.js';
 import { seededRandom } from '../../../support/random.js';
 
@@ -22,8 +22,8 @@ it.each([
 );
 
 it.each([
-  { name: 'a full commit', count: 4, bytes: limits.sharedObjectBlobBytesMax },
-  { name: 'a large blob', count: 1, bytes: limits.sharedObjectBlobBytesMax + 1 },
+  { name: 'a full commit', count: 4, bytes: bucketLimits.sharedObjectBlobBytesMax },
+  { name: 'a large blob', count: 1, bytes: bucketLimits.sharedObjectBlobBytesMax + 1 },
 ])('does not hold back $name for the window', ({ count, bytes }) =>
   withTurningNodes(async (nodes) => {
     const random = seededRandom(1);

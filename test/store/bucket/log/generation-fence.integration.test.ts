@@ -3,14 +3,17 @@
 import { expect, it } from 'vitest';
 import { deferred } from '../../../../src/base/async/deferred.js';
 import { sleep } from '../../../../src/base/clock.js';
-import type { Digest } from '../../../../src/base/digest.js';
-import { toHash } from '../../../../src/base/digest.js';
+import { type Digest, toHash } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
+import { bucketLimits } from '../../../../src/base/limits/bucket.js';
 import { keyText, textKey } from '../../../../src/meta/keys.js';
 import type { KvStore, Operation } from '../../../../src/meta/kv.js';
 import type { BucketStore } from '../../../../src/store/bucket/bucket-store.js';
 import { beatPrefix, generationKey } from '../../../../src/store/bucket/format/commit-log-rows.js';
+import { bucketProbePollMilliseconds } from '../../../../src/store/bucket/log/generation-fence.js';
+import { bucketSilenceMilliseconds } from '../../../../src/store/bucket/log/heartbeat.js';
+import { bucketPackObjectsCountMin } from '../../../../src/store/bucket/maintenance/pack-queues.js';
+import { bucketFirstOrphanScanMilliseconds } from '../../../../src/store/bucket/maintenance/session-maintenance.js';
 import { type BucketNodes, readWhole, withTurningNodes } from '../../../support/bucket-nodes.js';
 import { MemoryObjectStore } from '../../../support/memory-object-store.js';
 import { MemoryRowDb } from '../../../support/memory-row-db.js';
@@ -19,7 +22,7 @@ import { openMemoryKv } from '../../../support/retained.js';
 
 const maintained = { maintenanceIntervalMilliseconds: 1000 };
 const random = seededRandom(1);
-const large = () => random.bytes(2 * limits.sharedObjectBlobBytesMax);
+const large = () => random.bytes(2 * bucketLimits.sharedObjectBlobBytesMax);
 const blobObjects = (nodes: BucketNodes) => [...nodes.objects.keys()].filter((name) => /^(log|large)\//.test(name));
 
 async function writeSmall(store: BucketStore, count: number): Promise<Digest[]> {
@@ -43,8 +46,8 @@ it('keeps a copy of the metadata from deleting the objects of an idle deployment
     const kv = await cloneMetadata(nodes);
     const copy = await nodes.start({ ...maintained, kv });
     // Enough for a pack, before the original has responded to the probe.
-    await writeSmall(copy, limits.bucketPackObjectsCountMin).catch(() => {});
-    await sleep(clock, 2 * limits.bucketFirstOrphanScanMilliseconds);
+    await writeSmall(copy, bucketPackObjectsCountMin).catch(() => {});
+    await sleep(clock, 2 * bucketFirstOrphanScanMilliseconds);
 
     expect([original.isSuperseded, copy.isSuperseded]).toEqual([false, true]);
     await expect(copy.write(random.bytes(10))).rejects.toMatchObject({ code: 'unavailable' });
@@ -82,10 +85,10 @@ it('probes even if a command has already ended the sessions in the copy', () =>
     await writeSmall(original, 1);
     const kv = await cloneMetadata(nodes);
     const command = await nodes.start({ kv, isGuest: true });
-    await sleep(clock, 2 * limits.bucketSilenceMilliseconds);
+    await sleep(clock, 2 * bucketSilenceMilliseconds);
     await command.close();
     const copy = await nodes.start({ ...maintained, kv });
-    await sleep(clock, 2 * limits.bucketProbeResponseMilliseconds);
+    await sleep(clock, 2 * bucketLimits.bucketProbeResponseMilliseconds);
     expect([original.isSuperseded, copy.isSuperseded]).toEqual([false, true]);
   }));
 
@@ -111,7 +114,7 @@ it('refuses writes with restored metadata from startup until a rebuild', () =>
     const command = await nodes.start({ isGuest: true });
     expect(await command.rebuild()).toMatchObject({ blobs: 2, lost: 1 });
     await command.close();
-    await sleep(clock, 2 * limits.bucketHeartbeatMilliseconds);
+    await sleep(clock, 2 * bucketLimits.bucketHeartbeatMilliseconds);
     expect(second.difference).toEqual({ forgotten: 0, missing: 0 });
     expect((await second.write(bytes)).existed).toBe(false);
     for (const each of [digest, ...later]) await readWhole(second, each);
@@ -123,7 +126,7 @@ it('rebuilds without an operator if a server has seen the rollback, but never on
     const earlier = await writeSmall(first, 2);
     const [drill, lateDrill] = [await cloneMetadata(nodes), await cloneMetadata(nodes)];
     const copy = await nodes.start({ kv: drill });
-    await sleep(clock, 2 * limits.bucketSilenceMilliseconds);
+    await sleep(clock, 2 * bucketSilenceMilliseconds);
     const backup = await nodes.backUp();
     const later = await writeSmall(first, 3);
     const key = toHash(random.bytes(32));
@@ -182,10 +185,10 @@ it('resumes deleting after a crash, and keeps few generations', () =>
 it('detects restored metadata that lacks a single write of a killed server', () =>
   withTurningNodes(async (nodes, clock) => {
     const first = await nodes.start();
-    await sleep(clock, limits.bucketProbePollMilliseconds);
+    await sleep(clock, bucketProbePollMilliseconds);
     const backup = await nodes.backUp();
     await writeSmall(first, 1);
-    await sleep(clock, 2 * limits.bucketProbePollMilliseconds);
+    await sleep(clock, 2 * bucketProbePollMilliseconds);
     await first.close();
     for (const name of nodes.objects.keys()) if (name.includes('/end-')) nodes.objects.delete(name);
     await nodes.restore(backup);
@@ -214,9 +217,9 @@ it.each(['its own writes', 'the writes of a server that is gone'])(
       const store = await nodes.start({ ...maintained, kv: own.kv });
       const writer = lost === 'its own writes' ? store : await nodes.start({ kv: other.kv });
       const { digest } = await store.write(large(), { collectable: true });
-      await sleep(clock, 2 * limits.bucketProbePollMilliseconds);
+      await sleep(clock, 2 * bucketProbePollMilliseconds);
       for (const { link } of [own, other]) link.isDelayingUpkeep = true;
-      await sleep(clock, limits.bucketHeartbeatMilliseconds / 4);
+      await sleep(clock, bucketLimits.bucketHeartbeatMilliseconds / 4);
       const restored = await cloneMetadata(nodes);
       const later = await writeSmall(writer, 3);
       await store.list({ limit: 1 });
@@ -226,7 +229,7 @@ it.each(['its own writes', 'the writes of a server that is gone'])(
       }
       Object.assign(own.link, { kv: restored, isDelayingUpkeep: false });
 
-      await sleep(clock, 2 * limits.bucketHeartbeatMilliseconds);
+      await sleep(clock, 2 * bucketLimits.bucketHeartbeatMilliseconds);
       const collecting = store.prepare([digest.hash], 'unneeded');
       await expect(collecting).rejects.toMatchObject({ code: 'failed_precondition' });
       expect(store.difference.forgotten).toBeGreaterThanOrEqual(later.length);

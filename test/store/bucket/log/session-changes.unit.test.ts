@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { systemClock } from '../../../../src/base/clock.js';
 import { CairnError, errorCode } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
+import { bucketLimits } from '../../../../src/base/limits/bucket.js';
 import { textKey } from '../../../../src/meta/keys.js';
 import { encodeNumber, lastChangeKey, sessionKey } from '../../../../src/store/bucket/format/commit-log-rows.js';
 import { endOfSession } from '../../../../src/store/bucket/log/heartbeat.js';
@@ -19,7 +19,7 @@ it('fails each queued change at its own deadline while the metadata is unavailab
   const began = clock.monotonic();
   const outcomes = await Promise.all(Array.from({ length: 10 }, () => changes.make({ success: [] }).catch(errorCode)));
   expect(new Set(outcomes)).toEqual(new Set(['unavailable']));
-  expect(clock.monotonic() - began).toBeLessThan(2 * limits.bucketTimeoutMilliseconds);
+  expect(clock.monotonic() - began).toBeLessThan(2 * bucketLimits.bucketTimeoutMilliseconds);
   clock.stop();
 });
 

@@ -3,9 +3,10 @@
 import { expect, it } from 'vitest';
 import { sleep } from '../../../../src/base/clock.js';
 import { CairnError } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
+import { bucketLimits } from '../../../../src/base/limits/bucket.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { logName } from '../../../../src/store/bucket/format/log-names.js';
+import { bucketFirstOrphanScanMilliseconds } from '../../../../src/store/bucket/maintenance/session-maintenance.js';
 import { packedBlobRecord } from '../../../../src/store/cas/rows/blob-records.js';
 import { type BucketNodes, readWhole, withTurningNodes } from '../../../support/bucket-nodes.js';
 import { MemoryObjectStore } from '../../../support/memory-object-store.js';
@@ -14,7 +15,7 @@ import { seededRandom } from '../../../support/random.js';
 const maintained = { maintenanceIntervalMilliseconds: 1000, cacheBytesMax: 0 };
 const random = seededRandom(1);
 const named = (bytes: Uint8Array) => ({ bytes, digest: digestBlob(bytes) });
-const large = named(random.bytes(2 * limits.sharedObjectBlobBytesMax));
+const large = named(random.bytes(2 * bucketLimits.sharedObjectBlobBytesMax));
 const below = (nodes: BucketNodes, folder: string) =>
   [...nodes.objects.keys()].filter((name) => name.startsWith(folder));
 const none = { forgotten: 0, missing: 0 };
@@ -41,7 +42,7 @@ it('finds a lost large object without a read, and a rebuild deletes its blob', (
     const store = await nodes.start(maintained);
     await store.write(large.bytes);
     nodes.objects.delete(below(nodes, 'large/')[0]!);
-    await sleep(clock, limits.bucketFirstOrphanScanMilliseconds);
+    await sleep(clock, bucketFirstOrphanScanMilliseconds);
     await expect.poll(() => [store.difference.missing, store.damagedCount]).toEqual([1, 1]);
     expect(await store.rebuild()).toMatchObject({ lost: 1 });
     await expect.poll(() => [store.difference.missing, store.damagedCount]).toEqual([0, 0]);
@@ -97,7 +98,7 @@ it('deletes blobs and frees their objects while the bucket refuses every write',
     objects.put = () => Promise.reject(new CairnError('no_space', 'the quota is reached'));
     const hashes = [large, ...small].map(({ digest }) => digest.hash);
     expect(await store.delete(hashes)).not.toContain(false);
-    await sleep(clock, 2 * limits.bucketFirstOrphanScanMilliseconds);
+    await sleep(clock, 2 * bucketFirstOrphanScanMilliseconds);
     expect([...nodes.objects.values()].reduce((sum, { length }) => sum + length, 0)).toBeLessThan(10_000);
     expect(store.difference).toEqual(none);
 
@@ -119,7 +120,7 @@ it.each([
     const { digest } = await store.write(large.bytes);
     const txn = nodes.kv.txn.bind(nodes.kv);
     nodes.kv.txn = () => Promise.reject(new CairnError(code, 'refused'));
-    await sleep(clock, 2 * limits.bucketLeaseMilliseconds);
+    await sleep(clock, 2 * bucketLimits.bucketLeaseMilliseconds);
     try {
       expect(await store.stat([digest.hash])).toEqual([{ size: digest.size }]);
       expect(await store.stat([digest.hash], { intent: 'keep' }).catch((error) => error.code)).toEqual(relied);

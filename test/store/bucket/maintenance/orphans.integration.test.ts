@@ -2,17 +2,16 @@ import { expect, it } from 'vitest';
 import type { BlobStore } from '../../../../src/base/blob-store.js';
 import { type Clock, sleep } from '../../../../src/base/clock.js';
 import type { Digest } from '../../../../src/base/digest.js';
-import { limits } from '../../../../src/base/limits.js';
+import { bucketLimits } from '../../../../src/base/limits/bucket.js';
+import { bucketFirstOrphanScanMilliseconds } from '../../../../src/store/bucket/maintenance/session-maintenance.js';
 import { type BucketNodes, withTurningNodes } from '../../../support/bucket-nodes.js';
 import { blobItem } from '../../../support/fill-bucket.js';
 import { seededRandom } from '../../../support/random.js';
 
 const random = seededRandom(1);
-const [small, large, unknown] = [100, 2 * limits.sharedObjectBlobBytesMax, 200].map((size) => random.bytes(size)) as [
-  Uint8Array,
-  Uint8Array,
-  Uint8Array,
-];
+const [small, large, unknown] = [100, 2 * bucketLimits.sharedObjectBlobBytesMax, 200].map((size) =>
+  random.bytes(size),
+) as [Uint8Array, Uint8Array, Uint8Array];
 
 async function endOf(store: BlobStore, { hash, size }: Digest): Promise<Uint8Array> {
   const handle = await store.open(hash);
@@ -32,7 +31,7 @@ async function useBucket(nodes: BucketNodes, clock: Clock) {
   const session = needed.find((name) => name.startsWith('large/'))!.split('/')[1]!;
   const sweep = async () => {
     const second = await nodes.start();
-    await sleep(clock, 2 * limits.bucketFirstOrphanScanMilliseconds);
+    await sleep(clock, 2 * bucketFirstOrphanScanMilliseconds);
     return second;
   };
   return { written, needed, session, sweep };

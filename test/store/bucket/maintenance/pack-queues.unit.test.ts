@@ -1,8 +1,7 @@
 import { expect, it } from 'vitest';
-import { limits } from '../../../../src/base/limits.js';
 import { entryBytes } from '../../../../src/store/bucket/format/log-object.js';
 import type { LogObject } from '../../../../src/store/bucket/log/object-rows.js';
-import { PackQueues } from '../../../../src/store/bucket/maintenance/pack-queues.js';
+import { bucketPackObjectsCountMin, PackQueues } from '../../../../src/store/bucket/maintenance/pack-queues.js';
 
 const [kib, mib] = [2 ** 10, 2 ** 20];
 let lastNumber = 0;
@@ -65,6 +64,6 @@ it.each([
     }
   }
   const bytes = commitsCount * commitBytes;
-  expect(objectsCount).toBeLessThan(bytes / (24 * mib) + 3 * limits.bucketPackObjectsCountMin);
+  expect(objectsCount).toBeLessThan(bytes / (24 * mib) + 3 * bucketPackObjectsCountMin);
   expect(copiedBytes / bytes).toBeLessThanOrEqual(copiesMax);
 });

@@ -1,10 +1,10 @@
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { sleep } from '../../../../src/base/clock.js';
 import { type BlobHash, toHash } from '../../../../src/base/digest.js';
-import { limits } from '../../../../src/base/limits.js';
+import { bucketLimits } from '../../../../src/base/limits/bucket.js';
 import { Contents, type LogItem } from '../../../../src/store/bucket/format/log-object.js';
 import { ObjectRows } from '../../../../src/store/bucket/log/object-rows.js';
-import { PackQueues } from '../../../../src/store/bucket/maintenance/pack-queues.js';
+import { bucketPackObjectsCountMin, PackQueues } from '../../../../src/store/bucket/maintenance/pack-queues.js';
 import { ObjectCache } from '../../../../src/store/bucket/read-cache/object-cache.js';
 import { encodeKeyRecord } from '../../../../src/store/cas/rows/blob-records.js';
 import { BucketNodes, readWhole, smallRunSizes, withTurningNodes } from '../../../support/bucket-nodes.js';
@@ -26,7 +26,7 @@ describe('Packer', () => {
   afterEach(() => nodes.close());
 
   it('leaves objects alone that would stay as large as they are', async () => {
-    const dead = blobItem(random.bytes(limits.sharedObjectBlobBytesMax));
+    const dead = blobItem(random.bytes(bucketLimits.sharedObjectBlobBytesMax));
     // An older object may still hold a blob that was deleted later.
     await nodes.plant('log/gone/1', [blobItem(random.bytes(10))]);
     await nodes.plant('log/gone/2', randomHashes(30_000).map(deletion));
@@ -56,7 +56,7 @@ describe('Packer', () => {
 
   it.each([
     { cache: 'intact', getsCount: 0 },
-    { cache: 'damaged', getsCount: limits.bucketPackObjectsCountMin },
+    { cache: 'damaged', getsCount: bucketPackObjectsCountMin },
   ])('sends $getsCount GETs to pack its own commits if its cache is $cache', async ({ cache, getsCount }) => {
     const objects = new MemoryObjectStore(nodes.objects);
     const get = vi.spyOn(objects, 'get');
@@ -66,7 +66,7 @@ describe('Packer', () => {
       onTestFinished(() => read.mockRestore());
     }
     const store = await nodes.start({ objects, maintenanceIntervalMilliseconds: 3_600_000 });
-    for (let i = 0; i < limits.bucketPackObjectsCountMin; i++) await store.write(random.bytes(100));
+    for (let i = 0; i < bucketPackObjectsCountMin; i++) await store.write(random.bytes(100));
     await store.runMaintenance();
     const countGets = () => get.mock.calls.filter(([name]) => name.startsWith('log/')).length;
     expect([...nodes.objects.keys()].filter((name) => /\/p\d/.test(name))).toHaveLength(1);
@@ -80,20 +80,20 @@ describe('Packer', () => {
       entry: { kind: 'keyRecord', hash: key, size: bytes.length, collectable: undefined },
       record: encodeKeyRecord(key, bytes),
     });
-    for (const [i, key] of randomHashes(limits.bucketPackObjectsCountMin).entries()) {
+    for (const [i, key] of randomHashes(bucketPackObjectsCountMin).entries()) {
       await nodes.plant(`log/gone/${i}`, [blobItem(random.bytes(10)), keyRecord(key, random.bytes(100))]);
     }
     await nodes.start({ maintenanceIntervalMilliseconds: 10 });
     const findPack = () => [...nodes.objects].find(([name]) => /\/p\d/.test(name));
     await expect.poll(findPack).toBeDefined();
     const kinds = [...new Contents(...findPack()!).entries()].map(({ kind }) => kind);
-    expect(kinds.lastIndexOf('keyRecord')).toBe(limits.bucketPackObjectsCountMin - 1);
+    expect(kinds.lastIndexOf('keyRecord')).toBe(bucketPackObjectsCountMin - 1);
   });
 });
 
 it('visits no object while idle, and only the changed ones after a delete', () =>
   withTurningNodes(async (nodes, clock) => {
-    lowerLimits({ bucketPackBytesMax: 4096 });
+    lowerLimits(bucketLimits, { bucketPackBytesMax: 4096 });
     const random = seededRandom(1);
     const items = Array.from({ length: 50 }, () => blobItem(random.bytes(3000)));
     await (await nodes.start()).close();
@@ -112,7 +112,7 @@ it('takes over the objects of a server that has stopped', () =>
   withTurningNodes(async (nodes, clock) => {
     const leaving = await nodes.start({ maintenanceIntervalMilliseconds: 3_600_000 });
     await nodes.start({ maintenanceIntervalMilliseconds: 100 });
-    for (let i = 0; i < limits.bucketPackObjectsCountMin; i++) await leaving.write(Buffer.from(`blob ${i}`));
+    for (let i = 0; i < bucketPackObjectsCountMin; i++) await leaving.write(Buffer.from(`blob ${i}`));
     const hasPack = () => [...nodes.objects.keys()].some((name) => /^log.*\/p\d/.test(name));
     await sleep(clock, 10_000);
     expect(hasPack()).toBe(false);

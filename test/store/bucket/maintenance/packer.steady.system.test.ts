@@ -3,7 +3,7 @@
 import { expect, it } from 'vitest';
 import { sleep } from '../../../../src/base/clock.js';
 import type { Digest } from '../../../../src/base/digest.js';
-import { limits } from '../../../../src/base/limits.js';
+import { bucketLimits } from '../../../../src/base/limits/bucket.js';
 import { BucketNodes, readWhole } from '../../../support/bucket-nodes.js';
 import { FaultFileSystem } from '../../../support/fault-file-system.js';
 import { FaultyObjectStore } from '../../../support/faulty-object-store.js';
@@ -24,9 +24,9 @@ const noFaults = {
 };
 
 it('keeps the bucket within 1.5 times the live bytes, in few objects, for an hour', async () => {
-  lowerLimits({
-    bucketPackBytesMax: limits.bucketPackBytesMax / 64,
-    bucketPackFreedBytesMin: limits.bucketPackFreedBytesMin / 64,
+  lowerLimits(bucketLimits, {
+    bucketPackBytesMax: bucketLimits.bucketPackBytesMax / 64,
+    bucketPackFreedBytesMin: bucketLimits.bucketPackFreedBytesMin / 64,
   });
   const [clock, random] = [new TurnClock(30), seededRandom(1)];
   const nodes = await BucketNodes.open(clock);

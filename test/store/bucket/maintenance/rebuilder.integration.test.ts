@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import type { BlobStore } from '../../../../src/base/blob-store.js';
 import { type BlobHash, formatHash } from '../../../../src/base/digest.js';
 import { errorCode } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
+import { bucketLimits } from '../../../../src/base/limits/bucket.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { prefixRange, textKey } from '../../../../src/meta/keys.js';
 import type { BucketStore } from '../../../../src/store/bucket/bucket-store.js';
@@ -26,7 +26,7 @@ class Ledger {
   /** Stores blobs one at a time, so that each has its own log object, and deletes some of them. */
   async fill(store: BlobStore, count: number): Promise<void> {
     for (let i = 0; i < count; i++) {
-      const bytes = this.#random.bytes(i % 10 === 0 ? 2 * limits.sharedObjectBlobBytesMax : 100 + i);
+      const bytes = this.#random.bytes(i % 10 === 0 ? 2 * bucketLimits.sharedObjectBlobBytesMax : 100 + i);
       const { digest } = await store.write(bytes, i % 7 === 0 ? { collectable: true } : {});
       this.there.set(formatHash(digest.hash), bytes);
     }
@@ -134,7 +134,7 @@ it('keeps a lost blob that a client of another node stores concurrently', () =>
 
 it('does not report a blob as present that was deleted after the backup', () =>
   withTurningNodes(async (nodes) => {
-    const bytes = seededRandom(6).bytes(2 * limits.sharedObjectBlobBytesMax);
+    const bytes = seededRandom(6).bytes(2 * bucketLimits.sharedObjectBlobBytesMax);
     const first = await nodes.start(maintained);
     const { digest } = await first.write(bytes);
     const backup = await nodes.backUp();

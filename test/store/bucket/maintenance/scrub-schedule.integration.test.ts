@@ -1,16 +1,18 @@
 import { expect, it } from 'vitest';
 import { deferred } from '../../../../src/base/async/deferred.js';
 import { sleep } from '../../../../src/base/clock.js';
-import { limits } from '../../../../src/base/limits.js';
+import { bucketLimits } from '../../../../src/base/limits/bucket.js';
+import { taskLimits } from '../../../../src/base/limits/task.js';
 import type { ObjectStore } from '../../../../src/lib/object-store/object-store.js';
+import { bucketPackObjectsCountMin } from '../../../../src/store/bucket/maintenance/pack-queues.js';
 import { type BucketNodes, withTurningNodes } from '../../../support/bucket-nodes.js';
 import { MemoryObjectStore } from '../../../support/memory-object-store.js';
 import { seededRandom } from '../../../support/random.js';
 
 const random = seededRandom(1);
 const small = random.bytes(200);
-const large = [1, 2, 3].map(() => random.bytes(limits.sharedObjectBlobBytesMax + 1));
-const tick = limits.scrubDelayMilliseconds;
+const large = [1, 2, 3].map(() => random.bytes(bucketLimits.sharedObjectBlobBytesMax + 1));
+const tick = taskLimits.scrubDelayMilliseconds;
 
 /** Starts a node that scrubs every other tick or so, and awaits `onRead` before it reads a large object. */
 function startScrubbing(nodes: BucketNodes, onRead: (name: string) => unknown) {
@@ -72,7 +74,7 @@ it('marks a damaged blob whose record is packed during its check', () =>
     let reads = 0;
     const store = await startScrubbing(nodes, async () => {
       if (reads++ > 0) return;
-      for (let i = 0; i < limits.bucketPackObjectsCountMin; i++) await store.write(random.bytes(10));
+      for (let i = 0; i < bucketPackObjectsCountMin; i++) await store.write(random.bytes(10));
       await sleep(clock, 10_000);
     });
     await store.write(large[0]!);

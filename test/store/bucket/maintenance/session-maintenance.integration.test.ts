@@ -1,8 +1,9 @@
 import { expect, it } from 'vitest';
 import { deferred } from '../../../../src/base/async/deferred.js';
 import { sleep } from '../../../../src/base/clock.js';
-import { limits } from '../../../../src/base/limits.js';
+import { bucketLimits } from '../../../../src/base/limits/bucket.js';
 import { largeFolder } from '../../../../src/store/bucket/format/large-object.js';
+import { bucketPackReadsConcurrencyMax } from '../../../../src/store/bucket/maintenance/pack-writer.js';
 import { withTurningNodes } from '../../../support/bucket-nodes.js';
 import { blobItem } from '../../../support/fill-bucket.js';
 import { MemoryObjectStore } from '../../../support/memory-object-store.js';
@@ -11,7 +12,7 @@ import { tasksOn } from '../../../support/tasks.js';
 it('frees the space of a deleted blob while the packer waits for its concurrent reads', () =>
   withTurningNodes(async (nodes, clock) => {
     const [objects, tasks, responding] = [new MemoryObjectStore(nodes.objects), tasksOn(clock), deferred()];
-    const plantedCount = limits.bucketPackReadsConcurrencyMax + 10;
+    const plantedCount = bucketPackReadsConcurrencyMax + 10;
     await (await nodes.start()).close();
     for (let at = 1; at <= plantedCount; at++)
       await nodes.plant(`log/gone/${at}`, [blobItem(Buffer.from(`blob ${at}`))]);
@@ -30,16 +31,16 @@ it('frees the space of a deleted blob while the packer waits for its concurrent 
     const store = await nodes.start({ objects, tasks, maintenanceIntervalMilliseconds: 100 });
     try {
       await sleep(clock, 1000);
-      const { digest } = await store.write(new Uint8Array(limits.sharedObjectBlobBytesMax + 1));
+      const { digest } = await store.write(new Uint8Array(bucketLimits.sharedObjectBlobBytesMax + 1));
       expect(countBelow(largeFolder)).toBe(1);
       await store.delete([digest.hash]);
-      await sleep(clock, 4 * limits.bucketHeartbeatMilliseconds);
+      await sleep(clock, 4 * bucketLimits.bucketHeartbeatMilliseconds);
       expect(countBelow(largeFolder)).toBe(0);
-      expect(readsCount).toBe(limits.bucketPackReadsConcurrencyMax);
+      expect(readsCount).toBe(bucketPackReadsConcurrencyMax);
       expect(packing()).toMatchObject({ state: 'running', backlog: plantedCount });
     } finally {
       responding.resolve();
     }
-    await sleep(clock, 4 * limits.bucketHeartbeatMilliseconds);
+    await sleep(clock, 4 * bucketLimits.bucketHeartbeatMilliseconds);
     expect([countBelow('log/gone/'), packing()?.backlog]).toEqual([0, 0]);
   }));

@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { errorCode } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
+import { bucketLimits } from '../../../../src/base/limits/bucket.js';
 import type { ByteRange } from '../../../../src/base/range.js';
 import type { OpenFile } from '../../../../src/lib/log/file-system.js';
 import { ObjectCache } from '../../../../src/store/bucket/read-cache/object-cache.js';
@@ -9,7 +9,7 @@ import { FaultFileSystem } from '../../../support/fault-file-system.js';
 import { MemoryObjectStore } from '../../../support/memory-object-store.js';
 import { seededRandom } from '../../../support/random.js';
 
-const page = limits.cachePageBytes;
+const page = bucketLimits.cachePageBytes;
 let cache: ObjectCache;
 
 /** Counts the requests. */
@@ -57,7 +57,7 @@ describe('a cache of objects', () => {
     const bytes = seededRandom(1).bytes(3 * page);
     await objects.put('a', [bytes]);
     await open(objects, 1);
-    const sector = limits.cacheSectorBytes;
+    const sector = bucketLimits.cacheSectorBytes;
     const starts = [page, page + 5 * sector, 2 * page - sector];
     for (const start of [...starts, ...starts]) {
       const found = await read('a', bytes.length, { start: start + 7, end: start + 99 }, true);

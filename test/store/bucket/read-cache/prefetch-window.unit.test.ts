@@ -1,16 +1,22 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { CairnError } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
+import { bucketLimits } from '../../../../src/base/limits/bucket.js';
 import type { ObjectStore } from '../../../../src/lib/object-store/object-store.js';
-import { ObjectCache } from '../../../../src/store/bucket/read-cache/object-cache.js';
-import { PrefetchWindow } from '../../../../src/store/bucket/read-cache/prefetch-window.js';
+import { ObjectCache, prefetchConcurrencyMax } from '../../../../src/store/bucket/read-cache/object-cache.js';
+import {
+  PrefetchWindow,
+  prefetchPinnedMilliseconds,
+  prefetchSpanBytes,
+  prefetchSpansCount,
+  prefetchWindowBytes,
+} from '../../../../src/store/bucket/read-cache/prefetch-window.js';
 import { FaultFileSystem } from '../../../support/fault-file-system.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 
 const mib = 2 ** 20;
 const objectBytes = 1024 * mib;
-const zeros = new Uint8Array(limits.prefetchSpanBytes.most);
+const zeros = new Uint8Array(prefetchSpanBytes.most);
 /** The requests in flight. Each ends when the test says so, or is canceled. */
 const pending = new Set<{ readonly bytes: number; end(error?: CairnError): void }>();
 let requestedBytes: number;
@@ -59,12 +65,12 @@ afterEach(async () => {
   for (const window of windows) window.close();
   await respond();
   await cache.close();
-  expect(cache.prefetchFreeBytes).toBe(limits.prefetchBytesMax);
+  expect(cache.prefetchFreeBytes).toBe(bucketLimits.prefetchBytesMax);
 });
 
 it.each([
-  { reader: 'waits for the bucket', isFast: true, windowBytes: limits.prefetchWindowBytes.most },
-  { reader: 'is slower than the bucket', isFast: false, windowBytes: 2 * limits.prefetchWindowBytes.first },
+  { reader: 'waits for the bucket', isFast: true, windowBytes: prefetchWindowBytes.most },
+  { reader: 'is slower than the bucket', isFast: false, windowBytes: 2 * prefetchWindowBytes.first },
 ])('sizes the window for a reader that $reader', async ({ isFast, windowBytes }) => {
   const window = await begin('a');
   for (let start = 0; start <= 100 * mib; start += mib) {
@@ -74,7 +80,7 @@ it.each([
   }
   await respond();
   expect(requestedBytes - 100 * mib).toBeGreaterThanOrEqual(windowBytes);
-  expect(requestedBytes - 100 * mib).toBeLessThan(windowBytes * (1 + 1 / limits.prefetchSpansCount));
+  expect(requestedBytes - 100 * mib).toBeLessThan(windowBytes * (1 + 1 / prefetchSpansCount));
 });
 
 it('cancels the requests that no other reader needs', async () => {
@@ -91,12 +97,12 @@ it('cancels the requests that no other reader needs', async () => {
 
 it('bounds the memory and requests of all readers, and frees the memory of those that stall', async () => {
   for (let i = 0; i < 100; i++) await begin(`${i}`);
-  expect(pending.size).toBe(limits.prefetchConcurrencyMax);
+  expect(pending.size).toBe(prefetchConcurrencyMax);
   expect(cache.prefetch({ name: 'more', objectBytes, start: 0, end: 1 })).toEqual([]);
   await respond();
-  expect(requestedBytes).toBe(limits.prefetchBytesMax);
-  clock.advance(limits.prefetchPinnedMilliseconds);
-  expect(cache.prefetchFreeBytes).toBe(limits.prefetchBytesMax);
+  expect(requestedBytes).toBe(bucketLimits.prefetchBytesMax);
+  clock.advance(prefetchPinnedMilliseconds);
+  expect(cache.prefetchFreeBytes).toBe(bucketLimits.prefetchBytesMax);
 });
 
 it('does not fail a read because an earlier prefetch failed', async () => {

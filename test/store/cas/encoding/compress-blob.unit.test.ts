@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { concatBytes } from '../../../../src/base/bytes.js';
-import { limits } from '../../../../src/base/limits.js';
+import { storeLimits } from '../../../../src/base/limits/store.js';
 import type { ByteRange } from '../../../../src/base/range.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { decompress } from '../../../../src/lib/zstd/zstd.js';
@@ -8,7 +8,7 @@ import { compressBlob } from '../../../../src/store/cas/encoding/compress-blob.j
 import { compressibleBytes, noPause } from '../../../support/converted-blobs.js';
 import { seededRandom } from '../../../support/random.js';
 
-const { blockBytes } = limits;
+const { blockBytes } = storeLimits;
 
 async function compressed(bytes: Uint8Array, digest = digestBlob(bytes), pause = noPause) {
   const frames: Uint8Array[] = [];

@@ -2,16 +2,15 @@
 
 import { expect, it } from 'vitest';
 import { concatBytes } from '../../../../src/base/bytes.js';
-import { limits } from '../../../../src/base/limits.js';
+import { storeLimits } from '../../../../src/base/limits/store.js';
 import type { ByteRange } from '../../../../src/base/range.js';
 import type { RecordReader } from '../../../../src/lib/log/record-reader.js';
 import { FrameTable } from '../../../../src/store/cas/encoding/frame-table.js';
-import { FileFrames } from '../../../../src/store/cas/encoding/stored-frames.js';
+import { FileFrames, framePageBlocks } from '../../../../src/store/cas/encoding/stored-frames.js';
 import { seededRandom } from '../../../support/random.js';
 
-const { framePageBlocks } = limits;
 const blocksCount = 2 * framePageBlocks + 100;
-const readBlocksMax = limits.readBytesMax / limits.blockBytes + 1;
+const readBlocksMax = storeLimits.readBytesMax / storeLimits.blockBytes + 1;
 const random = seededRandom(1);
 const frames = Array.from({ length: blocksCount }, () => Buffer.from(random.bytes(random.between(1, 9))));
 const table = FrameTable.empty(blocksCount);

@@ -3,14 +3,14 @@
 import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { errorCode } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
+import { storeLimits } from '../../../../src/base/limits/store.js';
 import type { ByteRange } from '../../../../src/base/range.js';
-import { ChecksumPage } from '../../../../src/store/cas/files/checksum-page.js';
+import { blockPieceBytes, ChecksumPage } from '../../../../src/store/cas/files/checksum-page.js';
 import { checksumTable } from '../../../support/checksum-table.js';
 import { itRandom } from '../../../support/it-random.js';
 import { type SeededRandom, seededRandom } from '../../../support/random.js';
 
-const { blockBytes, blockPieceBytes } = limits;
+const { blockBytes } = storeLimits;
 const size = 5 * blockBytes + 1000;
 const blob = seededRandom(1).bytes(size);
 

@@ -7,10 +7,15 @@ import { describe, expect, it } from 'vitest';
 import type { BlobHandle, BlobStore } from '../../../../src/base/blob-store.js';
 import { type BlobHash, type Digest, hashHex } from '../../../../src/base/digest.js';
 import { errorCode } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
+import { storeLimits } from '../../../../src/base/limits/store.js';
 import { systemRandom } from '../../../../src/base/random.js';
 import type { FileSystem, OpenFile } from '../../../../src/lib/log/file-system.js';
 import { nodeFileSystem } from '../../../../src/lib/log/node-file-system.js';
+import {
+  openLargeFileIdleMilliseconds,
+  openLargeFilesCountMax,
+  smallFileMissesPerAdmission,
+} from '../../../../src/store/cas/files/open-large-files.js';
 import type { LocalStore } from '../../../../src/store/cas/local-store.js';
 import type { SharedChange } from '../../../../src/store/cas/main-thread-store.js';
 import { SharedStore } from '../../../../src/store/cas/shared-store.js';
@@ -18,7 +23,7 @@ import { openStoreIn, withDirectory } from '../../../support/local-store.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 import { seededRandom } from '../../../support/random.js';
 
-const { blockBytes } = limits;
+const { blockBytes } = storeLimits;
 const size = 6 * blockBytes + 10;
 const [bytes, otherBytes] = [seededRandom(1).bytes(size), seededRandom(2).bytes(size)];
 
@@ -152,7 +157,7 @@ describe.each(['main', 'beside'] as const)('OpenLargeFiles, of a store (%s)', (k
 
   it('closes only the files that stay idle', () =>
     withStore(kind, async ({ store, mainThread, clock, files }) => {
-      const idle = limits.openLargeFileIdleMilliseconds;
+      const idle = openLargeFileIdleMilliseconds;
       const [one, other] = [(await mainThread.write(bytes)).digest, (await mainThread.write(otherBytes)).digest];
       await readOnce(store, one);
       const held = await opened(store, other);
@@ -255,7 +260,7 @@ describe.each(['main', 'beside'] as const)('OpenLargeFiles, of a store (%s)', (k
 
   it('limits the number of cached files without refusing readers', () =>
     withStore(kind, async ({ store, mainThread, files }) => {
-      const count = limits.openLargeFilesCountMax + 3;
+      const count = openLargeFilesCountMax + 3;
       const all = Array.from({ length: count }, (_, i) => {
         const one = bytes.slice(0, 2 * blockBytes + 7);
         new DataView(one.buffer).setUint32(0, i);
@@ -267,12 +272,11 @@ describe.each(['main', 'beside'] as const)('OpenLargeFiles, of a store (%s)', (k
       expect(files.large).toBe(count);
       for (const [i, handle] of held.entries()) await expectRange(handle, all[i]!, 5, blockBytes + 5);
       for (const handle of held) await handle.close();
-      expect(files.large).toBe(limits.openLargeFilesCountMax);
+      expect(files.large).toBe(openLargeFilesCountMax);
       // A small file enters the full cache only after several misses, and evicts the least recently used one.
-      for (let i = 0; i < 2 * limits.smallFileMissesPerAdmission; i++)
-        await readOnce(store, digests.at(-1)!, all.at(-1)!);
-      expect(files.opened).toBe(limits.openLargeFilesCountMax + limits.smallFileMissesPerAdmission);
-      await until(() => files.large === limits.openLargeFilesCountMax);
+      for (let i = 0; i < 2 * smallFileMissesPerAdmission; i++) await readOnce(store, digests.at(-1)!, all.at(-1)!);
+      expect(files.opened).toBe(openLargeFilesCountMax + smallFileMissesPerAdmission);
+      await until(() => files.large === openLargeFilesCountMax);
       const before = files.opened;
       await readOnce(store, digests[1]!, all[1]!);
       expect(files.opened).toBe(before);

@@ -1,14 +1,14 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { Durability } from '../../../../src/base/blob-store.js';
-import { limits } from '../../../../src/base/limits.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
+import { syncAheadBytes } from '../../../../src/store/cas/files/sync-ahead.js';
 import type { LocalStore } from '../../../../src/store/cas/local-store.js';
 import { type Disk, emptyDisk } from '../../../fault/machine.js';
 import type { Operation } from '../../../support/fault-file-system.js';
 import { openStoreIn } from '../../../support/local-store.js';
 
 const mib = 1024 * 1024;
-const pieces = (2.5 * limits.syncAheadBytes) / mib;
+const pieces = (2.5 * syncAheadBytes) / mib;
 
 let disk: Disk;
 let store: LocalStore | undefined;
@@ -44,7 +44,7 @@ it('syncs a large blob while it arrives, and a smaller one once', async () => {
   expect(names().filter((name) => name === 'sync')).toHaveLength(3);
   expect(names().indexOf('sync')).toBeLessThan(names().lastIndexOf('write'));
   operations.length = 0;
-  await opened.write(source(limits.syncAheadBytes / mib - 1));
+  await opened.write(source(syncAheadBytes / mib - 1));
   expect(names().filter((name) => name === 'sync')).toHaveLength(1);
 });
 

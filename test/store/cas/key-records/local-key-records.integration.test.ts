@@ -4,7 +4,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { hashHex } from '../../../../src/base/digest.js';
-import { limits } from '../../../../src/base/limits.js';
+import { storeLimits } from '../../../../src/base/limits/store.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import type { LocalStore } from '../../../../src/store/cas/local-store.js';
 import { LevelIndex } from '../../../../src/store/cas/rows/level-index.js';
@@ -56,7 +56,7 @@ it('is invisible to blob operations', () =>
 it('scans only one hash range when it checks that range', () =>
   withDirectory(async (directory) => {
     const store = await openStoreIn(directory);
-    const blobs = Array.from({ length: 3 * limits.indexStepRowsMax }, (_, index) => Buffer.from(`${index}`));
+    const blobs = Array.from({ length: 3 * storeLimits.indexStepRowsMax }, (_, index) => Buffer.from(`${index}`));
     await store.writeMany(blobs.map((bytes) => ({ digest: digestBlob(bytes), bytes })));
     const list = vi.spyOn(LevelIndex.prototype, 'list');
     await store.keyRecords.check(0);

@@ -3,11 +3,17 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { type Digest, hashHex } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
+import { savingsLimits } from '../../../../src/base/limits/savings.js';
+import { storeLimits } from '../../../../src/base/limits/store.js';
 import { systemRandom as random } from '../../../../src/base/random.js';
 import { nodeFileSystem } from '../../../../src/lib/log/node-file-system.js';
 import { outboardPath } from '../../../../src/store/cas/outboards/outboard-paths.js';
-import { OutboardScanner } from '../../../../src/store/cas/outboards/outboard-scanner.js';
+import {
+  OutboardScanner,
+  outboardFirstScanMilliseconds,
+  outboardFreeBytesMin,
+  outboardScanMilliseconds,
+} from '../../../../src/store/cas/outboards/outboard-scanner.js';
 import { openStoreIn } from '../../../support/local-store.js';
 import { lowerLimits } from '../../../support/lower-limits.js';
 import { ManualClock } from '../../../support/manual-clock.js';
@@ -20,7 +26,8 @@ const namesOf = (...blobs: Digest[]) => blobs.map(({ hash }) => hashHex(hash)).s
 
 /** The store has two large blobs and a small one, and no outboards. */
 async function start() {
-  lowerLimits({ lazyOutboardBlobBytesMax: 100_000, savingsListCountMax: 1 });
+  lowerLimits(storeLimits, { lazyOutboardBlobBytesMax: 100_000 });
+  lowerLimits(savingsLimits, { savingsListCountMax: 1 });
   const directory = await testDirectory();
   const store = await openStoreIn(directory, { durability: 'memory' });
   const write = async (size: number) => (await store.write(large.subarray(0, size))).digest;
@@ -45,10 +52,10 @@ async function start() {
 
 it('scans for large blobs, and reads only those whose outboard is missing or truncated', async () => {
   const { directory, blobs, builtAfter, open } = await start();
-  expect(await builtAfter(limits.outboardFirstScanMilliseconds)).toEqual(namesOf(blobs[0], blobs[1]));
+  expect(await builtAfter(outboardFirstScanMilliseconds)).toEqual(namesOf(blobs[0], blobs[1]));
   const path = outboardPath(directory, blobs[0].hash);
   await truncate(path, 64);
-  await builtAfter(limits.outboardScanMilliseconds);
+  await builtAfter(outboardScanMilliseconds);
   expect(open).toHaveBeenCalledTimes(3);
   expect((await readFile(path)).equals(await parentsOf(large))).toBe(true);
 });
@@ -56,19 +63,19 @@ it('scans for large blobs, and reads only those whose outboard is missing or tru
 it('reports a failed build, continues with the next blob, and retries in the next scan', async () => {
   const { builtAfter, open, errors } = await start();
   open.mockRejectedValueOnce(new CairnError('storage', 'a failed read'));
-  expect(await builtAfter(limits.outboardFirstScanMilliseconds)).toHaveLength(1);
+  expect(await builtAfter(outboardFirstScanMilliseconds)).toHaveLength(1);
   expect(errors).toMatchObject([{ code: 'storage' }]);
-  expect(await builtAfter(limits.outboardScanMilliseconds)).toHaveLength(2);
+  expect(await builtAfter(outboardScanMilliseconds)).toHaveLength(2);
 });
 
 it('abandons a blob that is deleted during its build', async () => {
   const { store, builtAfter, open, errors } = await start();
   open.mockImplementation((hash) => store.open(hash).finally(() => store.delete([hash])));
-  expect([await builtAfter(limits.outboardFirstScanMilliseconds), errors]).toEqual([[], []]);
+  expect([await builtAfter(outboardFirstScanMilliseconds), errors]).toEqual([[], []]);
 });
 
 it('leaves the last free space to writes', async () => {
   const { builtAfter, space } = await start();
-  space.mockResolvedValue({ totalBytes: 2 ** 40, freeBytes: limits.outboardFreeBytesMin });
-  expect(await builtAfter(limits.outboardFirstScanMilliseconds)).toEqual([]);
+  space.mockResolvedValue({ totalBytes: 2 ** 40, freeBytes: outboardFreeBytesMin });
+  expect(await builtAfter(outboardFirstScanMilliseconds)).toEqual([]);
 });

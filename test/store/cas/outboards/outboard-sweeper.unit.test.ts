@@ -1,9 +1,11 @@
 import { expect, it, vi } from 'vitest';
 import { type BlobHash, hashHex } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
 import { outboardPath } from '../../../../src/store/cas/outboards/outboard-paths.js';
-import { OutboardSweeper } from '../../../../src/store/cas/outboards/outboard-sweeper.js';
+import {
+  OutboardSweeper,
+  remoteOutboardsDiskFractionMax,
+} from '../../../../src/store/cas/outboards/outboard-sweeper.js';
 import { FaultFileSystem } from '../../../support/fault-file-system.js';
 import { MemoryStore } from '../../../support/memory-store.js';
 
@@ -12,7 +14,7 @@ const task = { pacer: () => async () => {}, progress() {}, signal: new AbortCont
 /** The budget is 250 bytes. Only the blob `local` is on this disk. */
 async function start() {
   const fs = new FaultFileSystem();
-  fs.capacityBytes = 250 / limits.remoteOutboardsDiskFractionMax;
+  fs.capacityBytes = 250 / remoteOutboardsDiskFractionMax;
   await fs.makeDirectory('/data/outboards');
   const blobs = new MemoryStore();
   const labels = new Map<string, string>();

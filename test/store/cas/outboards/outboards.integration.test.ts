@@ -4,7 +4,6 @@ import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { CairnError } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
 import { systemRandom } from '../../../../src/base/random.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { SliceEncoder } from '../../../../src/lib/blake3/slice/slice-encoder.js';
@@ -12,7 +11,11 @@ import { SubtreeHasher } from '../../../../src/lib/blake3/slice/subtree-hasher.j
 import type { FileSystem } from '../../../../src/lib/log/file-system.js';
 import { nodeFileSystem } from '../../../../src/lib/log/node-file-system.js';
 import type { LocalStore } from '../../../../src/store/cas/local-store.js';
-import { Outboards } from '../../../../src/store/cas/outboards/outboards.js';
+import {
+  idleOutboardMillisecondsMax,
+  idleOutboardsCountMax,
+  Outboards,
+} from '../../../../src/store/cas/outboards/outboards.js';
 import { openStoreIn, withDirectory } from '../../../support/local-store.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 import { seededRandom } from '../../../support/random.js';
@@ -143,8 +146,8 @@ it('keeps a limited number of files open for later slices, for a limited time', 
     const readers = await Promise.all(Array.from({ length: 70 }, () => outboards.open(digest)));
     expect(openCount).toBe(70);
     for (const reader of readers) await reader.close();
-    expect(openCount).toBe(limits.idleOutboardsCountMax);
-    clock.advance(limits.idleOutboardMillisecondsMax);
+    expect(openCount).toBe(idleOutboardsCountMax);
+    clock.advance(idleOutboardMillisecondsMax);
     await expect.poll(() => openCount).toBe(0);
   }));
 

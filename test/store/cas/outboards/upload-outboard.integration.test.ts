@@ -2,7 +2,8 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { CairnError } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
+import { protocolLimits } from '../../../../src/base/limits/protocol.js';
+import { storeLimits } from '../../../../src/base/limits/store.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { groupBytes } from '../../../../src/lib/blake3/slice/slice-walk.js';
 import { SubtreeHasher } from '../../../../src/lib/blake3/slice/subtree-hasher.js';
@@ -21,7 +22,7 @@ const digest = digestBlob(blob);
 const halves = [blob.subarray(0, 150_000), blob.subarray(150_000)];
 const fail = () => Promise.reject(new CairnError('storage', 'a failure'));
 
-beforeEach(() => lowerLimits({ lazyOutboardBlobBytesMax: 100_000, outboardRunBytes: 4 * groupBytes }));
+beforeEach(() => lowerLimits(storeLimits, { lazyOutboardBlobBytesMax: 100_000, outboardRunBytes: 4 * groupBytes }));
 
 async function* stream(pieces: readonly Uint8Array[], atEnd?: () => Promise<unknown>) {
   yield* pieces;
@@ -50,7 +51,7 @@ itRandom("concurrent uploads get the library's digest, and an outboard if they h
       const { digest } = await store.write(stream(pieces), { size });
       expect(digest).toEqual(digestBlob(bytes));
       const outboard = await readFile(outboardPath(directory, digest.hash)).catch(() => undefined);
-      if (size > bytes.length || size <= limits.lazyOutboardBlobBytesMax) expect(outboard).toBeUndefined();
+      if (size > bytes.length || size <= storeLimits.lazyOutboardBlobBytesMax) expect(outboard).toBeUndefined();
       else expect(outboard?.equals(await parentsOf(bytes))).toBe(true);
     };
     await Promise.all(Array.from({ length: 12 }, upload)).finally(() => store.close());
@@ -80,7 +81,7 @@ it.each([
     stop.abort();
     await new Promise(() => {});
   });
-  const writing = store.write(source, { size: limits.blobBytesMax, signal: stop.signal });
+  const writing = store.write(source, { size: protocolLimits.blobBytesMax, signal: stop.signal });
   await expect(writing).rejects.toMatchObject({ code: 'canceled' });
   expect(await files()).toEqual([]);
 });

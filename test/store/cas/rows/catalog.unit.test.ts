@@ -4,7 +4,7 @@ import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { type BlobHash, toHash } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
+import { storeLimits } from '../../../../src/base/limits/store.js';
 import { BlobTable } from '../../../../src/store/cas/rows/blob-table.js';
 import { Catalog } from '../../../../src/store/cas/rows/catalog.js';
 import { MemoryRows, sharesOf } from '../../../../src/store/cas/rows/memory-rows.js';
@@ -51,7 +51,7 @@ describe('the catalog', () => {
     });
     let turns = 0;
     for (; !isDone && turns < 300; turns++) {
-      play.place(2 * limits.indexStepRowsMax);
+      play.place(2 * storeLimits.indexStepRowsMax);
       await setImmediate();
     }
     expect(isDone).toBe(true);

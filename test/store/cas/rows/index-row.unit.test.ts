@@ -2,9 +2,9 @@
 
 import { expect, it } from 'vitest';
 import { toDigest, toHash } from '../../../../src/base/digest.js';
-import { limits } from '../../../../src/base/limits.js';
 import { blockCount } from '../../../../src/lib/log/block-checksums.js';
 import { type NewRecord, recordBytes } from '../../../../src/lib/log/record.js';
+import { compressionGainFractionMin } from '../../../../src/store/cas/encoding/compress-blob.js';
 import {
   blobRecordBytes,
   chunkedBlobRecord,
@@ -34,7 +34,7 @@ function randomRecord(random: SeededRandom): { record: NewRecord; want: Partial<
   const large = random.pick([65_537, 2 ** 17, 2 ** 17 + 1, 2 ** 32, 2 ** 32 + 1, random.between(65_537, 2 ** 30)]);
   const size = kind === 'packed' ? random.pick([1024, 65_536, random.between(1024, 65_536)]) : large;
   const digest = toDigest(toHash(random.bytes(32)), size);
-  const storedSizeMax = Math.floor((1 - limits.compressionGainFractionMin) * size);
+  const storedSizeMax = Math.floor((1 - compressionGainFractionMin) * size);
   const storedSize = random.pick([9, storedSizeMax, random.between(9, storedSizeMax)]);
   const file = { file: random.below(2 ** 32), unsynced: false, collectable };
   const want = { size, collectable };

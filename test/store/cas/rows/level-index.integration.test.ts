@@ -6,7 +6,7 @@ import { Level } from 'level';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { type BlobHash, hashHex, toHash } from '../../../../src/base/digest.js';
 import { errorCode } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
+import { storeLimits } from '../../../../src/base/limits/store.js';
 import type { LogPosition } from '../../../../src/lib/log/record.js';
 import type { BlobRow } from '../../../../src/store/cas/rows/blob-table.js';
 import type { IndexChange, IndexDb, IndexEntry } from '../../../../src/store/cas/rows/index-db.js';
@@ -139,7 +139,7 @@ describe.each(kinds)('$name', ({ open, reopen }) => {
 describe('LevelIndex on disk', () => {
   test('reads more rows than one step takes', async () => {
     const random = seededRandom(1);
-    const count = limits.indexStepRowsMax + 10;
+    const count = storeLimits.indexStepRowsMax + 10;
     const index = await LevelIndex.open(directory);
     const changes = Array.from({ length: count }, () => ({ hash: toHash(random.bytes(32)), row: row(1) }));
     await index.apply(changes, at(1, 1));
@@ -223,14 +223,17 @@ describe('LevelIndex on disk', () => {
 
   test('within a batch the last change of a hash wins, also across steps', async () => {
     const index = await LevelIndex.open(directory);
-    const fillers = Array.from({ length: limits.indexStepRowsMax }, (_, i) => ({ hash: hashOf(i % 50), row: row(i) }));
+    const fillers = Array.from({ length: storeLimits.indexStepRowsMax }, (_, i) => ({
+      hash: hashOf(i % 50),
+      row: row(i),
+    }));
     const gone = { hash: hashOf(60), row: undefined };
     await index.apply(
       [{ hash: hashOf(60), row: row(1) }, ...fillers, gone, { hash: hashOf(49), row: row(7) }],
       at(1, 1),
     );
     const rows = plain(await collect(index));
-    const last = limits.indexStepRowsMax - 50;
+    const last = storeLimits.indexStepRowsMax - 50;
     expect(rows.map(({ size }) => size)).toEqual([...Array.from({ length: 49 }, (_, i) => last + i), 7]);
     await index.close();
   });

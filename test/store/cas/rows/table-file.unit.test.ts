@@ -1,10 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { toHash } from '../../../../src/base/digest.js';
 import { errorCode } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
 import type { FileSystem } from '../../../../src/lib/log/file-system.js';
 import { type BlobRow, BlobTable } from '../../../../src/store/cas/rows/blob-table.js';
-import { loadTable, saveTable } from '../../../../src/store/cas/rows/table-file.js';
+import { loadTable, saveTable, tablePieceBytesMax } from '../../../../src/store/cas/rows/table-file.js';
 import { CrashError, FaultFileSystem } from '../../../support/fault-file-system.js';
 import { itRandom } from '../../../support/it-random.js';
 import { type SeededRandom, seededRandom } from '../../../support/random.js';
@@ -90,7 +89,7 @@ describe('a table checkpoint', () => {
       path,
       tableSource(table, position),
     );
-    expect(Math.max(...pieces)).toBeLessThanOrEqual(limits.tablePieceBytesMax);
+    expect(Math.max(...pieces)).toBeLessThanOrEqual(tablePieceBytesMax);
     const loaded = await loadTable(fs, path);
     expect(loaded?.position).toEqual(position);
     expectSame(loaded?.table, table);

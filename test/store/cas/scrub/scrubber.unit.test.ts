@@ -4,7 +4,8 @@ import { expect, it } from 'vitest';
 import type { ListOptions } from '../../../../src/base/blob-store.js';
 import { type BlobHash, type Digest, hashHex, toDigest, toHash } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
+import { storeLimits } from '../../../../src/base/limits/store.js';
+import { taskLimits } from '../../../../src/base/limits/task.js';
 import { Scrubber, type ScrubberDeps } from '../../../../src/store/cas/scrub/scrubber.js';
 import { type ScrubRecord, scrubRangeCount } from '../../../../src/store/cas/scrub-record.js';
 import type { BlobCondition, OnRead } from '../../../../src/store/cas/verify-blob.js';
@@ -12,7 +13,7 @@ import { ManualClock } from '../../../support/manual-clock.js';
 import { seededRandom } from '../../../support/random.js';
 import { tasksOn } from '../../../support/tasks.js';
 
-const roundTime = limits.scrubRoundMilliseconds;
+const roundTime = taskLimits.scrubRoundMilliseconds;
 const rangeTime = roundTime / scrubRangeCount;
 
 class AskedStore {
@@ -44,8 +45,8 @@ class AskedStore {
   async verify(hash: BlobHash, onRead: OnRead): Promise<BlobCondition> {
     this.read.push(hashHex(hash));
     const { size } = this.digests.find((digest) => digest.hash === hash)!;
-    for (let at = 0; at < size; at += limits.readBytesMax) {
-      const bytes = Math.min(limits.readBytesMax, size - at);
+    for (let at = 0; at < size; at += storeLimits.readBytesMax) {
+      const bytes = Math.min(storeLimits.readBytesMax, size - at);
       this.bytesRead += bytes;
       await onRead(bytes);
     }
@@ -86,7 +87,7 @@ it('reads every blob after startup, then once per round at an even pace', async 
   const store = new AskedStore(500);
   const { clock, scrubber } = await open(store);
   scrubber.start();
-  await pass(clock, limits.scrubDelayMilliseconds - 1000, 1000);
+  await pass(clock, taskLimits.scrubDelayMilliseconds - 1000, 1000);
   expect(store.read).toEqual([]);
   expect(scrubber.state).toEqual({ checkedSince: 0, checkedPart: 0, damaged: 0, unreadable: 0 });
   const began = clock.now();
@@ -153,12 +154,12 @@ it('throttles itself unless a caller is waiting', async () => {
   const store = new AskedStore(10, 1000 * mib);
   const { clock, scrubber } = await open(store);
   scrubber.start();
-  await pass(clock, limits.scrubDelayMilliseconds, 1000);
+  await pass(clock, taskLimits.scrubDelayMilliseconds, 1000);
   const before = store.bytesRead;
   await pass(clock, 10_000, 10);
   const rate = (store.bytesRead - before) / 10;
-  expect(rate).toBeLessThanOrEqual(limits.scrubBytesPerSecondMax * 1.1);
-  expect(rate).toBeGreaterThan(limits.scrubBytesPerSecondMax / 4);
+  expect(rate).toBeLessThanOrEqual(taskLimits.scrubBytesPerSecondMax * 1.1);
+  expect(rate).toBeGreaterThan(taskLimits.scrubBytesPerSecondMax / 4);
   const progress: number[] = [];
   const scrubbing = scrubber.scrubNow({ onProgress: ({ bytes }) => progress.push(bytes) });
   // The current pause is the last.

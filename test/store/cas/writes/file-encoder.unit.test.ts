@@ -4,7 +4,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { BlobStore, NamedBlob } from '../../../../src/base/blob-store.js';
 import { concatBytes } from '../../../../src/base/bytes.js';
 import { systemClock } from '../../../../src/base/clock.js';
-import { limits } from '../../../../src/base/limits.js';
+import { storeLimits } from '../../../../src/base/limits/store.js';
 import type { Quota } from '../../../../src/base/quota.js';
 import { storeProxy, storeService } from '../../../../src/server/threads/store-proxy.js';
 import type { LocalStoreOptions } from '../../../../src/store/cas/open-local-store.js';
@@ -14,7 +14,7 @@ import { compressibleBytes, cut, named, openStoreOn, readBlob } from '../../../s
 import { streamOf } from '../../../support/file-service.js';
 import { seededRandom } from '../../../support/random.js';
 
-const { blockBytes } = limits;
+const { blockBytes } = storeLimits;
 const random = seededRandom(1);
 const text = (size: number) => compressibleBytes(random, size);
 const cases = (

@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { concatBytes } from '../../../../src/base/bytes.js';
-import { limits } from '../../../../src/base/limits.js';
+import { storeLimits } from '../../../../src/base/limits/store.js';
 import { rawFrame } from '../../../../src/lib/zstd/frame-format.js';
 import { compress } from '../../../../src/lib/zstd/zstd.js';
 import { writeFramed } from '../../../../src/store/copy/copy-target.js';
@@ -9,7 +9,7 @@ import { compressibleBytes, cut, named, openStoreOn, readBlob } from '../../../s
 import { seededRandom } from '../../../support/random.js';
 
 const blobOf = (size: number, seed = 1) => named(compressibleBytes(seededRandom(seed), size));
-const blocksOf = (bytes: Uint8Array) => cut(bytes, limits.blockBytes).map((block) => block.bytes);
+const blocksOf = (bytes: Uint8Array) => cut(bytes, storeLimits.blockBytes).map((block) => block.bytes);
 const framesOf = (bytes: Uint8Array) => blocksOf(bytes).map((block) => compress(block, 1));
 
 async function open() {
@@ -19,19 +19,22 @@ async function open() {
   return { disk, store };
 }
 
-it.each([2000, limits.blockBytes, limits.blockBytes + 1, 200_000])('keeps the frames of %i bytes', async (size) => {
-  const { store } = await open();
-  const { digest, bytes } = blobOf(size);
-  await writeFramed(store, [{ digest, frames: framesOf(bytes) }], undefined);
-  expect(await readBlob(store, digest.hash)).toEqual(bytes);
-  const handle = (await store.open(digest.hash))!;
-  const stored = await handle.readCompressed!({ start: 0, end: size }).finally(() => handle.close());
-  expect(Buffer.compare(stored, concatBytes(framesOf(bytes)))).toBe(0);
-});
+it.each([2000, storeLimits.blockBytes, storeLimits.blockBytes + 1, 200_000])(
+  'keeps the frames of %i bytes',
+  async (size) => {
+    const { store } = await open();
+    const { digest, bytes } = blobOf(size);
+    await writeFramed(store, [{ digest, frames: framesOf(bytes) }], undefined);
+    expect(await readBlob(store, digest.hash)).toEqual(bytes);
+    const handle = (await store.open(digest.hash))!;
+    const stored = await handle.readCompressed!({ start: 0, end: size }).finally(() => handle.close());
+    expect(Buffer.compare(stored, concatBytes(framesOf(bytes)))).toBe(0);
+  },
+);
 
 const { digest, bytes } = blobOf(150_000);
 const good = framesOf(bytes);
-const halves = cut(blocksOf(bytes)[0]!, limits.blockBytes / 2).map((half) => compress(half.bytes, 1));
+const halves = cut(blocksOf(bytes)[0]!, storeLimits.blockBytes / 2).map((half) => compress(half.bytes, 1));
 
 it.each([
   { name: 'of other content', frames: framesOf(blobOf(150_000, 2).bytes) },

@@ -3,12 +3,13 @@
 import { afterEach, expect, it } from 'vitest';
 import { type BlobHash, hashKey } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
+import { clusterLimits } from '../../../../src/base/limits/cluster.js';
 import { Leases, shareLeases } from '../../../../src/store/gc/leases.js';
 import { holdersOf, TwoPhaseDeletes } from '../../../../src/store/replicated/delete/two-phase-delete.js';
 import { InFlightChanges } from '../../../../src/store/replicated/quorum/in-flight-changes.js';
 import type { DeleteParticipant } from '../../../../src/store/replicated/replica/delete-participant.js';
 import { LocalReplica } from '../../../../src/store/replicated/replica/local-replica.js';
+import { pendingDeleteWaitMilliseconds } from '../../../../src/store/replicated/replica/pending-deletes.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.js';
 import { seededRandom } from '../../../support/random.js';
@@ -185,11 +186,11 @@ it('aborts a transaction that times out, and marks the replicas stale', async ()
   const isThere = async () => {
     const asking = nodes.get('a')!.stat([collectable], { intent: 'hold' });
     await new Promise(setImmediate);
-    clock.advance(limits.pendingDeleteWaitMilliseconds);
+    clock.advance(pendingDeleteWaitMilliseconds);
     return (await asking)[0] !== undefined;
   };
   expect(await isThere()).toBe(false);
-  clock.advance(limits.pendingDeleteMilliseconds);
+  clock.advance(clusterLimits.pendingDeleteMilliseconds);
   await expect.poll(isThere).toBe(true);
   expect(await cluster.readBehind()).toEqual(['a/0', 'b/0', 'c/0']);
   expect((await commit([collectable])).deleted).toEqual([]);

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { limits } from '../../../../src/base/limits.js';
 import type { ClusterNode } from '../../../../src/cluster/node-rows.js';
-import { dataNodes } from '../../../../src/store/replicated/placement/data-nodes.js';
+import { dataNodes, nodeDownMillisecondsMax } from '../../../../src/store/replicated/placement/data-nodes.js';
 
 const now = 1_800_000_000_000;
 
@@ -24,7 +23,7 @@ describe('dataNodes', () => {
     ['that has just stopped', { isOnline: false, state: 'offline' }, 'kept'],
     [
       'that has been away for long',
-      { isOnline: false, state: 'offline', since: now - limits.nodeDownMillisecondsMax },
+      { isOnline: false, state: 'offline', since: now - nodeDownMillisecondsMax },
       'lost',
     ],
     ['in maintenance', { isOnline: false, state: 'maintenance', since: 0 }, 'kept'],

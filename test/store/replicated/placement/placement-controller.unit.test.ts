@@ -3,7 +3,6 @@
 
 import { expect, it } from 'vitest';
 import { systemClock } from '../../../../src/base/clock.js';
-import { limits } from '../../../../src/base/limits.js';
 import { coordinatorKey } from '../../../../src/cluster/coordinator-election.js';
 import { absent, textKey } from '../../../../src/meta/keys.js';
 import type { MoveOutcome, MoveReport } from '../../../../src/store/replicated/placement/move-reports.js';
@@ -14,7 +13,10 @@ import {
   type Placement,
   placementKey,
 } from '../../../../src/store/replicated/placement/placement.js';
-import { PlacementController } from '../../../../src/store/replicated/placement/placement-controller.js';
+import {
+  joinsPerChangeCountMax,
+  PlacementController,
+} from '../../../../src/store/replicated/placement/placement-controller.js';
 import type { DataNode } from '../../../../src/store/replicated/placement/placement-target.js';
 import { mayHideWrite } from '../../../../src/store/replicated/quorum/replica-set.js';
 import { MemoryCluster } from '../../../support/memory-cluster.js';
@@ -122,7 +124,7 @@ it.each([
 });
 
 it('loses no report when more joins are due than fit into one transaction', async () => {
-  const bits = Math.ceil(Math.log2(limits.joinsPerChangeCountMax + 2));
+  const bits = Math.ceil(Math.log2(joinsPerChangeCountMax + 2));
   const groupsCount = 2 ** bits;
   const alone = { replicas: ['a'], joining: [], leaving: [] };
   const partitions: Partition[] = Array(groupsCount).fill(alone);

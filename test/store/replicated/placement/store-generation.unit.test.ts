@@ -2,11 +2,9 @@
 
 import { expect, it } from 'vitest';
 import { sleep } from '../../../../src/base/clock.js';
-import { limits } from '../../../../src/base/limits.js';
+import { generationMilliseconds as interval } from '../../../../src/store/replicated/placement/store-generation.js';
 import { seededRandom } from '../../../support/random.js';
 import { SimulatedCluster } from '../../../support/simulated-cluster.js';
-
-const interval = limits.generationMilliseconds;
 
 it.each([
   { name: 'an old copy', pause: 5 * interval, isThirdAway: false, rollbacksCount: 1 },

@@ -1,11 +1,11 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { type BlobHash, hashKey, toHash } from '../../../../src/base/digest.js';
-import { limits } from '../../../../src/base/limits.js';
 import { prefixRange, textKey } from '../../../../src/meta/keys.js';
+import { tombstonesPerShardCount } from '../../../../src/store/replicated/quorum/tombstones.js';
 import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.js';
 
 const names = ['a', 'b', 'c'];
-const kept = limits.tombstonesPerShardCount.usually;
+const kept = tombstonesPerShardCount.usually;
 let cluster: MemoryCluster;
 
 beforeEach(async () => {

@@ -3,7 +3,7 @@
 import { expect, it } from 'vitest';
 import { hashHex } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
+import { storeLimits } from '../../../../src/base/limits/store.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { backfillPartition } from '../../../../src/store/replicated/repair/backfill.js';
 import type { LocalReplica } from '../../../../src/store/replicated/replica/local-replica.js';
@@ -188,7 +188,7 @@ it('backfills a joining node only once all nodes know about the join', async () 
 it('fetches small blobs in batches, and falls back to other nodes', async () => {
   const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
   const blobs = Array.from({ length: 50 }, (_, i) => Buffer.from(`small ${i}`));
-  const large = Buffer.alloc(limits.packedBlobBytesMax + 1);
+  const large = Buffer.alloc(storeLimits.packedBlobBytesMax + 1);
   for (const name of ['b', 'c']) for (const bytes of [...blobs, large]) await cluster.stores.get(name)!.write(bytes);
   const deps = cluster.moveDepsAt('a');
   const asked: number[] = [];

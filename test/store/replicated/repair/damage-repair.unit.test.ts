@@ -1,8 +1,7 @@
 import { expect, it } from 'vitest';
 import { sleep } from '../../../../src/base/clock.js';
-import { limits } from '../../../../src/base/limits.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
-import { repairDamage } from '../../../../src/store/replicated/repair/damage-repair.js';
+import { damageCheckMilliseconds, repairDamage } from '../../../../src/store/replicated/repair/damage-repair.js';
 import { MemoryCluster } from '../../../support/memory-cluster.js';
 import { tasksOn } from '../../../support/tasks.js';
 import { TurnClock } from '../../../support/turn-clock.js';
@@ -31,7 +30,7 @@ it.each([
   const store = { damagedCount: 1, listDamaged: async () => [digest] };
   const onFailed = (error: unknown) => errors.push(error);
   const repairing = repairDamage({ ...cluster.moveDepsAt('a'), store, tasks: tasksOn(clock, onFailed) });
-  await sleep(clock, 3 * limits.damageCheckMilliseconds);
+  await sleep(clock, 3 * damageCheckMilliseconds);
   await repairing.close();
   expect([(await cluster.stores.get('a')!.usage()).blobs, errors]).toEqual([Number(isKept), []]);
   await cluster.close();

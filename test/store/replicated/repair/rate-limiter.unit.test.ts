@@ -1,7 +1,6 @@
 import { expect, it } from 'vitest';
 import { sleep } from '../../../../src/base/clock.js';
-import { limits } from '../../../../src/base/limits.js';
-import { RateLimiter } from '../../../../src/store/replicated/repair/rate-limiter.js';
+import { RateLimiter, rateLimiterCheckMilliseconds } from '../../../../src/store/replicated/repair/rate-limiter.js';
 import { TurnClock } from '../../../support/turn-clock.js';
 
 it('keeps to the rate, and releases the waiting callers when the rate ends', async () => {
@@ -13,7 +12,7 @@ it('keeps to the rate, and releases the waiting callers when the rate ends', asy
   await sleep(clock, 25_000);
   expect(takenCount).toBe(3);
   rate = undefined;
-  await sleep(clock, 2 * limits.rateLimiterCheckMilliseconds);
+  await sleep(clock, 2 * rateLimiterCheckMilliseconds);
   expect(takenCount).toBe(10);
   clock.stop();
 });

@@ -3,10 +3,13 @@
 import { expect, it } from 'vitest';
 import { sleep, systemClock } from '../../../../src/base/clock.js';
 import { CairnError } from '../../../../src/base/errors.js';
-import { limits } from '../../../../src/base/limits.js';
 import { prefixRange, textKey } from '../../../../src/meta/keys.js';
 import { movedPrefix } from '../../../../src/store/replicated/placement/move-reports.js';
-import { Rebalancer } from '../../../../src/store/replicated/repair/rebalancer.js';
+import {
+  antiEntropyPauseMillisecondsMax,
+  Rebalancer,
+  strayScanMilliseconds,
+} from '../../../../src/store/replicated/repair/rebalancer.js';
 import { MemoryCluster } from '../../../support/memory-cluster.js';
 import { tasksOn } from '../../../support/tasks.js';
 import { TurnClock } from '../../../support/turn-clock.js';
@@ -20,7 +23,7 @@ it.each([
     isNotified: false,
   },
 ])('$name', async ({ replicas, leaving, isNotified }) => {
-  const clock = new TurnClock(limits.antiEntropyPauseMillisecondsMax / 2);
+  const clock = new TurnClock(antiEntropyPauseMillisecondsMax / 2);
   const placement = { bits: 0, partitions: [{ replicas, joining: [], leaving }] };
   const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement, clock });
   cluster.down.add('b');
@@ -32,7 +35,7 @@ it.each([
     tasks: tasksOn(clock),
   });
   mover.start();
-  await sleep(clock, 5 * limits.antiEntropyPauseMillisecondsMax);
+  await sleep(clock, 5 * antiEntropyPauseMillisecondsMax);
   await mover.close();
   expect(notifiedCount > 0).toBe(isNotified);
   await cluster.close();
@@ -40,7 +43,7 @@ it.each([
 });
 
 it.each(['blobs', 'key records'])('reports stray pre-existing %s soon after the first placement', async (what) => {
-  const clock = new TurnClock(limits.strayScanMilliseconds / 2);
+  const clock = new TurnClock(strayScanMilliseconds / 2);
   const nowhere = { bits: 0, partitions: [{ replicas: [], joining: [], leaving: [] }] };
   const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement: nowhere, clock });
   if (what === 'blobs') await cluster.stores.get('a')!.write(Buffer.from('from before'));
@@ -54,10 +57,10 @@ it.each(['blobs', 'key records'])('reports stray pre-existing %s soon after the 
   });
   mover.start();
   const readReports = async () => (await cluster.kv.range(prefixRange(textKey(movedPrefix)))).items.length;
-  await sleep(clock, 3 * limits.strayScanMilliseconds);
+  await sleep(clock, 3 * strayScanMilliseconds);
   expect(await readReports()).toBe(0);
   cluster.placement = { bits: 0, partitions: [{ replicas: ['b'], joining: [], leaving: [] }] };
-  await sleep(clock, 3 * limits.strayScanMilliseconds);
+  await sleep(clock, 3 * strayScanMilliseconds);
   expect(await readReports()).toBe(1);
   await mover.close();
   await cluster.close();

@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest';
-import { limits } from '../../../../src/base/limits.js';
-import { SharedSource } from '../../../../src/store/replicated/write/shared-source.js';
+import { replicaStallMillisecondsMax, SharedSource } from '../../../../src/store/replicated/write/shared-source.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 
 async function* pieces() {
@@ -39,7 +38,7 @@ it('drops a reader that stalls the others', async () => {
   const quickPieces = quick.pieces[Symbol.asyncIterator]();
   await Promise.all([slowPieces.next(), quickPieces.next()]);
   const next = quickPieces.next();
-  for (let collectable = 0; collectable < 4; collectable++) clock.advance(limits.replicaStallMillisecondsMax / 4);
+  for (let collectable = 0; collectable < 4; collectable++) clock.advance(replicaStallMillisecondsMax / 4);
   expect((await next).value).toEqual(Uint8Array.of(1));
   expect(slow.left.aborted).toBe(true);
   await expect(slowPieces.next()).rejects.toMatchObject({ code: 'timeout' });
