@@ -142,7 +142,7 @@ describe('modules', () => {
     const bound = sources
       .filter((file) => moduleOf(file.path) === 'base' && !file.path.startsWith('src/base/node/'))
       .flatMap((file) => file.imports.map(({ specifier }) => `${file.path} imports ${specifier}`))
-      .filter((line) => /imports (node:|\.\/node\/)/.test(line));
+      .filter((line) => /imports (node:|[./]+\/node\/)/.test(line));
     expect(bound).toEqual([]);
   });
 

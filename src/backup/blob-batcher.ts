@@ -1,9 +1,9 @@
 // Batches writes of small, newly created blobs.
 
-import type { BlobStore, NamedBlob } from '../base/blob-store.js';
 import type { Digest } from '../base/digest.js';
 import { clientLimits } from '../base/limits/client.js';
 import { taskLimits } from '../base/limits/task.js';
+import type { BlobStore, NamedBlob } from '../base/store/blob-store.js';
 import { digestBlob } from '../lib/blake3/hasher.js';
 import { storeAll } from '../store/copy/copy-target.js';
 

@@ -4,10 +4,10 @@
 
 import { createHash } from 'node:crypto';
 import { throwIfCanceled } from '../base/async/interruptible.js';
-import type { BlobStore } from '../base/blob-store.js';
 import type { BlobHash, Digest } from '../base/digest.js';
-import type { ListedKeyRecord } from '../base/key-record-store.js';
 import { protocolLimits } from '../base/limits/protocol.js';
+import type { BlobStore } from '../base/store/blob-store.js';
+import type { ListedKeyRecord } from '../base/store/key-record-store.js';
 import { currentRevision } from '../meta/current-revision.js';
 import { textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';

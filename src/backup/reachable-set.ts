@@ -1,9 +1,9 @@
 // The mark phase of mark and sweep: finds every blob that is reachable from the GC roots in some metadata. Neither the
 // metadata nor the blobs may change while it runs.
 
-import type { BlobStore } from '../base/blob-store.js';
 import { type BlobHash, emptyDigest, formatHash, hashesEqual } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
+import type { BlobStore } from '../base/store/blob-store.js';
 import type { KvStore } from '../meta/kv.js';
 import type { DataKinds } from '../store/gc/data-kind.js';
 import { HashSet } from '../store/gc/hash-set.js';

@@ -2,16 +2,16 @@
 // use a repository at a time.
 
 import { yieldTurn } from '../base/async/interruptible.js';
-import type { BlobStore, ListOptions } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import { type BlobHash, type Digest, emptyDigest, formatHash } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
-import type { KeepRule } from '../base/keep-rule.js';
 import { fileLimits } from '../base/limits/file.js';
 import { gcLimits } from '../base/limits/gc.js';
 import { storeLimits } from '../base/limits/store.js';
-import { noWriteRules } from '../base/namespace.js';
+import type { KeepRule } from '../base/names/keep-rule.js';
+import { noWriteRules } from '../base/names/namespace.js';
 import type { Random } from '../base/random.js';
+import type { BlobStore, ListOptions } from '../base/store/blob-store.js';
 import { nodesOf } from '../format/tree/node-source.js';
 import { decodeNode } from '../format/tree/tree-node.js';
 import { decodeJsonRow, encodeJsonRow } from '../meta/json-row.js';

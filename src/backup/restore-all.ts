@@ -1,9 +1,9 @@
 // Restores a whole snapshot into an empty store, or only its blobs into any store. A retry skips what an interrupted restore has copied.
 
-import type { BlobStore } from '../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash, toHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
-import type { KeyRecordStore } from '../base/key-record-store.js';
+import type { BlobStore } from '../base/store/blob-store.js';
+import type { KeyRecordStore } from '../base/store/key-record-store.js';
 import { allRows } from '../meta/all-rows.js';
 import { compareKeys } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';

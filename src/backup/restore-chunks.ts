@@ -2,9 +2,9 @@
 // where a chunk's bytes are. A damaged manifest node is in no blob: restoring its blobs replaces it, or makes it garbage.
 
 import { throwIfCanceled } from '../base/async/interruptible.js';
-import { blobPieces } from '../base/blob-pieces.js';
 import { type BlobHash, hashesEqual, hashKey } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
+import { blobPieces } from '../base/store/blob-pieces.js';
 import { ManifestReader } from '../format/chunk/manifest-reader.js';
 import { manifestsReferrer } from '../names/file/file-roots.js';
 import { allClaims, type Claim } from '../savings/claim-rows.js';

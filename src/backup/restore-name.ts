@@ -1,12 +1,12 @@
 // Looks up a single tree, file or folder in a snapshot, so that it can be restored to a running server.
 
 import { ByteBudget } from '../base/async/byte-budget.js';
-import type { BlobStore } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import type { BlobHash, Digest } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
 import { storeLimits } from '../base/limits/store.js';
-import type { TreeOmissions } from '../base/tree-omissions.js';
+import type { TreeOmissions } from '../base/names/tree-omissions.js';
+import type { BlobStore } from '../base/store/blob-store.js';
 import { nodesOf } from '../format/tree/node-source.js';
 import { treeBlobs } from '../format/tree/tree-blobs.js';
 import { prefixRange } from '../meta/keys.js';

@@ -1,9 +1,9 @@
 // The share of a local repository that one backup rereads. Shares follow each other in hash order, and their size is
 // proportional to the time since the previous backup, because disks decay with time and not with the number of backups.
 
-import type { BlobStore } from '../base/blob-store.js';
 import { type BlobHash, type Digest, toHash } from '../base/digest.js';
 import { taskLimits } from '../base/limits/task.js';
+import type { BlobStore } from '../base/store/blob-store.js';
 import { mib } from '../base/units.js';
 import { textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';

@@ -1,11 +1,11 @@
 // A read-only key-value view of the metadata pages of a snapshot.
 
-import { blobPieces } from '../base/blob-pieces.js';
-import type { BlobStore } from '../base/blob-store.js';
 import { concatBytes } from '../base/bytes.js';
 import { type Digest, formatHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { metadataLimits } from '../base/limits/metadata.js';
+import { blobPieces } from '../base/store/blob-pieces.js';
+import type { BlobStore } from '../base/store/blob-store.js';
 import { compareKeys, spanOf } from '../meta/keys.js';
 import type { KeyRange, KeyValue, KvStore, RangeOptions, RangePage } from '../meta/kv.js';
 import { decodePage, type MetadataRow } from './metadata-pages.js';

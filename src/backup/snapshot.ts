@@ -2,10 +2,10 @@
 // Because it is an ordinary named tree, snapshots share unchanged data, each is a GC root, and any code that reads
 // trees can read them. Layout: docs/reference/formats.md, "Backups".
 
-import type { BlobStore, ListOptions } from '../base/blob-store.js';
 import { type Digest, hashHex } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { protocolLimits } from '../base/limits/protocol.js';
+import type { BlobStore, ListOptions } from '../base/store/blob-store.js';
 import { nodesOf } from '../format/tree/node-source.js';
 import type { FileItem } from '../format/tree/tree-item.js';
 import { TreeReader } from '../format/tree/tree-reader.js';

@@ -2,11 +2,11 @@
 // copies them again.
 
 import { throwIfCanceled } from '../base/async/interruptible.js';
-import { blobPieces } from '../base/blob-pieces.js';
-import type { BlobStore } from '../base/blob-store.js';
 import { type Digest, hashesEqual } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
 import { storeLimits } from '../base/limits/store.js';
+import { blobPieces } from '../base/store/blob-pieces.js';
+import type { BlobStore } from '../base/store/blob-store.js';
 import { createHasher, hashBytes } from '../lib/blake3/hasher.js';
 import type { CopyProgress } from '../store/copy/copy-blobs.js';
 

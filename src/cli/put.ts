@@ -2,10 +2,10 @@
 // order of the arguments.
 
 import type { Command } from 'commander';
-import type { BlobSource } from '../base/blob-store.js';
 import type { BlobHash, Digest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { clientLimits } from '../base/limits/client.js';
+import type { BlobSource } from '../base/store/blob-store.js';
 import type { PutOutcome, PutSummary } from '../client/blobs/put-many.js';
 import { copyFile, type TemporaryFile } from '../client/local/copy-file.js';
 import { fileChunks, unreadable } from '../client/local/file-chunks.js';

@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';
 import { formatHash } from '../base/digest.js';
 import { CairnError, withMessage } from '../base/errors.js';
-import type { KeepRule } from '../base/keep-rule.js';
+import type { KeepRule } from '../base/names/keep-rule.js';
 import type { NamedTree, NamedTreeClient } from '../client/services/named-tree-client.js';
 import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { addCommand } from './command/help.js';

@@ -3,7 +3,7 @@
 
 import { type BlobHash, type Digest, hashLength, parseHash, toDigest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
-import type { ExpectedBlob } from '../base/expected-blob.js';
+import type { ExpectedBlob } from '../base/store/expected-blob.js';
 
 /** A hash and the blob's size. The text form is `blake3:<64 hex digits> <size>`, as from `formatDigest`. */
 export type DigestInput = Digest | string | { readonly hash: BlobHash | string; readonly size: number };

@@ -5,9 +5,9 @@
 import type { Transport } from '@connectrpc/connect';
 import type { Bytes } from '../base/bytes.js';
 import { type Digest, digestKey, isHashText, toDigest } from '../base/digest.js';
-import { withFlag2 } from '../base/envelope.js';
 import { CairnError } from '../base/errors.js';
 import { clientLimits } from '../base/limits/client.js';
+import { withFlag2 } from '../base/network/envelope.js';
 import { type ByteRange, resolveRange } from '../base/range.js';
 import type { HashEngine } from '../lib/blake3/hash-engine.js';
 import {

@@ -1,9 +1,9 @@
 // The calls of `BlobClient` that transfer no content: lookups, listings and deletes. `BlobClient` documents them.
 
-import type { BlobStat } from '../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { protocolLimits } from '../base/limits/protocol.js';
+import type { BlobStat } from '../base/store/blob-store.js';
 import { arrayArgument, type HashInput, hashArgument } from './arguments.js';
 import type { Services } from './services/services.js';
 import type { BlobConnection } from './transport/blob-connection.js';

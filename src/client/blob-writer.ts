@@ -2,13 +2,13 @@
 // a delta or as an upload.
 
 import { interruptible, throwIfCanceled } from '../base/async/interruptible.js';
-import type { BlobSource, NamedBlob, WriteResult } from '../base/blob-store.js';
 import { slicesOf } from '../base/bytes.js';
 import { type Digest, toDigest } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
-import { checkExpected, type ExpectedBlob } from '../base/expected-blob.js';
 import { clientLimits } from '../base/limits/client.js';
 import { protocolLimits } from '../base/limits/protocol.js';
+import type { BlobSource, NamedBlob, WriteResult } from '../base/store/blob-store.js';
+import { checkExpected, type ExpectedBlob } from '../base/store/expected-blob.js';
 import { mib } from '../base/units.js';
 import type { HashEngine } from '../lib/blake3/hash-engine.js';
 import { arrayArgument, blobArgument, type HashInput, isExactDigest } from './arguments.js';

@@ -4,8 +4,8 @@
 
 export { type BlobHash, type Digest, formatDigest, formatHash, parseHash, toDigest } from '../base/digest.js';
 export { CairnError, type ErrorCode, type ErrorReason } from '../base/errors.js';
-export type { TreeOmissions } from '../base/tree-omissions.js';
-export type { Writer } from '../base/writer.js';
+export type { TreeOmissions } from '../base/names/tree-omissions.js';
+export type { Writer } from '../base/names/writer.js';
 export type { TreeItem } from '../format/tree/tree-item.js';
 export type { DigestInput, HashInput } from './arguments.js';
 export type { TreeCheck } from './blob-client.js';

@@ -1,8 +1,8 @@
 // Validates content at the library boundary. Accepts any binary type, and encodes strings as UTF-8. Anything else
 // throws `invalid_argument` with the argument's name, so that no value is silently coerced and stored.
 
-import type { BlobSource } from '../base/blob-store.js';
 import { slicesOf } from '../base/bytes.js';
+import type { BlobSource } from '../base/store/blob-store.js';
 import { wrongArgument, wrongType } from './arguments.js';
 
 /** Bytes in memory, or text to be stored as UTF-8. */

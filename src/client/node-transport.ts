@@ -3,8 +3,8 @@
 
 import { type Clock, systemClock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
-import { failedToConnect } from '../base/failed-to-connect.js';
 import { clientLimits } from '../base/limits/client.js';
+import { failedToConnect } from '../base/network/failed-to-connect.js';
 import { type Random, systemRandom } from '../base/random.js';
 import type { Failover } from './blobs/resume-upload.js';
 import { upload } from './blobs/upload.js';

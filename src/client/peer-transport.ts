@@ -3,7 +3,7 @@
 import type { Clock } from '../base/clock.js';
 import { CairnError, errorCode } from '../base/errors.js';
 import { clientLimits } from '../base/limits/client.js';
-import type { Span, Tracer } from '../base/tracer.js';
+import type { Span, Tracer } from '../base/monitoring/tracer.js';
 import { GrpcConnection, type KnownServer, type ResponseStream, type StreamedCall } from './grpc/grpc-connection.js';
 import type { SessionOptions } from './grpc/http2-session.js';
 import { type ClientTransport, transfersOver } from './node-transport.js';

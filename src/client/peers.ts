@@ -1,6 +1,8 @@
 // The pool of connections to the other nodes. Each is opened on first use, and closed when its address no longer
 // belongs to a node.
 
+import type { Clock } from '../base/clock.js';
+import { CairnError } from '../base/errors.js';
 import type {
   BlobSource,
   Durability,
@@ -8,10 +10,8 @@ import type {
   WriteManyOptions,
   WriteOptions,
   WriteResult,
-} from '../base/blob-store.js';
-import type { Clock } from '../base/clock.js';
-import { CairnError } from '../base/errors.js';
-import { writeEach } from '../base/write-each.js';
+} from '../base/store/blob-store.js';
+import { writeEach } from '../base/store/write-each.js';
 import { CairnClient } from './cairn-client.js';
 import { transportOver } from './grpc/connect-transport.js';
 import type { ClientTransport } from './node-transport.js';

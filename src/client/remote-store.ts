@@ -2,6 +2,11 @@
 //   - an open handle does not keep a deleted blob readable: further reads throw `not_found`;
 //   - responses do not report durability, so the caller supplies the server's guarantee in `durability`.
 
+import { targetFor } from '../base/bytes.js';
+import { type BlobHash, type Digest, toDigest } from '../base/digest.js';
+import { assert, CairnError } from '../base/errors.js';
+import { clientLimits } from '../base/limits/client.js';
+import { storeLimits } from '../base/limits/store.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -15,15 +20,10 @@ import type {
   WriteManyOptions,
   WriteOptions,
   WriteResult,
-} from '../base/blob-store.js';
-import { storeUsage } from '../base/blob-store.js';
-import { targetFor } from '../base/bytes.js';
-import { type BlobHash, type Digest, toDigest } from '../base/digest.js';
-import { assert, CairnError } from '../base/errors.js';
-import { clientLimits } from '../base/limits/client.js';
-import { storeLimits } from '../base/limits/store.js';
-import type { ReplicaStatOptions } from '../base/replica-store.js';
-import { writeEach } from '../base/write-each.js';
+} from '../base/store/blob-store.js';
+import { storeUsage } from '../base/store/blob-store.js';
+import type { ReplicaStatOptions } from '../base/store/replica-store.js';
+import { writeEach } from '../base/store/write-each.js';
 import type { CairnClient } from './cairn-client.js';
 import { freedAfterUse } from './local/freed-after-use.js';
 

@@ -1,7 +1,7 @@
 // The cluster as protocol handlers see it: status queries and operator commands. `member-cluster.ts` implements it.
 
 import type { BlobHash } from '../base/digest.js';
-import type { Condition, HealthReport } from '../base/health.js';
+import type { Condition, HealthReport } from '../base/monitoring/health.js';
 
 export const nodeRoles = ['master', 'datanode'] as const;
 export type NodeRole = (typeof nodeRoles)[number];

@@ -1,5 +1,6 @@
 // A `BlobStore` that rejects writes with `no_node` while its node is in maintenance, and forwards everything else.
 
+import type { CairnError } from '../base/errors.js';
 import type {
   BlobSource,
   BlobStore,
@@ -7,9 +8,8 @@ import type {
   WriteManyOptions,
   WriteOptions,
   WriteResult,
-} from '../base/blob-store.js';
-import type { CairnError } from '../base/errors.js';
-import { ForwardingStore } from '../base/forwarding-store.js';
+} from '../base/store/blob-store.js';
+import { ForwardingStore } from '../base/store/forwarding-store.js';
 import type { Cluster } from './cluster.js';
 
 export class MaintenanceStore extends ForwardingStore {

@@ -1,7 +1,7 @@
 // The statistics that this node reports with each heartbeat.
 
 import { cpus, freemem, totalmem } from 'node:os';
-import type { BlobStore } from '../base/blob-store.js';
+import type { BlobStore } from '../base/store/blob-store.js';
 import type { NodeStats } from './heartbeats.js';
 
 export interface NodeStatsDeps {

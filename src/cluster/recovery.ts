@@ -3,13 +3,13 @@
 // highest priority first, and the most recent completed ones stay queryable.
 
 import { throwIfCanceled } from '../base/async/interruptible.js';
-import { blobPieces } from '../base/blob-pieces.js';
-import type { BlobStore } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import { type BlobHash, hashHex } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
 import { clusterLimits } from '../base/limits/cluster.js';
 import { type Random, uniqueName } from '../base/random.js';
+import { blobPieces } from '../base/store/blob-pieces.js';
+import type { BlobStore } from '../base/store/blob-store.js';
 import { type RecoveryPriority, type RecoveryTask, recoveryPriorities } from './cluster.js';
 
 export const recoveryTasksWaitingCountMax = 16;

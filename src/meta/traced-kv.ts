@@ -1,6 +1,6 @@
 // A decorator for the metadata, which records a span for each request.
 
-import { type Tracer, traced } from '../base/tracer.js';
+import { type Tracer, traced } from '../base/monitoring/tracer.js';
 import type { KvStore } from './kv.js';
 
 export function tracedKv(kv: KvStore, tracer: Tracer | undefined): KvStore {

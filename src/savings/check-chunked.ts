@@ -6,10 +6,10 @@
 //   - a record that the log has lost is written again from its claim.
 
 import { yieldTurn } from '../base/async/interruptible.js';
-import { blobPieces } from '../base/blob-pieces.js';
-import type { BlobStore } from '../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash, hashesEqual, toDigest } from '../base/digest.js';
 import { CairnError, damagedContent, errorCode } from '../base/errors.js';
+import { blobPieces } from '../base/store/blob-pieces.js';
+import type { BlobStore } from '../base/store/blob-store.js';
 import type { Manifest } from '../format/chunk/manifest-builder.js';
 import { manifestNodes } from '../format/chunk/manifest-nodes.js';
 import { createHasher } from '../lib/blake3/hasher.js';

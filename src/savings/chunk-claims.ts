@@ -9,10 +9,10 @@
 // it returns, it drops its record, or finds the chunks missing and gets a new copy (`check-chunked.ts`).
 
 import { NameLocks } from '../base/async/name-locks.js';
-import type { BlobStore } from '../base/blob-store.js';
 import { type BlobHash, hashesEqual, hashKey } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
 import { savingsLimits } from '../base/limits/savings.js';
+import type { BlobStore } from '../base/store/blob-store.js';
 import type { Manifest } from '../format/chunk/manifest-builder.js';
 import { unchanged } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';

@@ -5,12 +5,12 @@
 import { createHash } from 'node:crypto';
 import { allDone } from '../base/async/all-done.js';
 import { TaskGroup } from '../base/async/task-group.js';
-import { blobPieces } from '../base/blob-pieces.js';
-import type { BlobStore, Collectable, NamedBlob, WriteOptions } from '../base/blob-store.js';
 import type { BlobHash, Digest } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
-import { checkExpected } from '../base/expected-blob.js';
 import { storeLimits } from '../base/limits/store.js';
+import { blobPieces } from '../base/store/blob-pieces.js';
+import type { BlobStore, Collectable, NamedBlob, WriteOptions } from '../base/store/blob-store.js';
+import { checkExpected } from '../base/store/expected-blob.js';
 import { kib, mib } from '../base/units.js';
 import { type Chunking, createCutter, defaultChunking } from '../format/chunk/chunking.js';
 import { type Cutter, wholeChunks } from '../format/chunk/cutter.js';

@@ -4,12 +4,12 @@
 
 import { concurrently } from '../base/async/concurrently.js';
 import { yieldTurn } from '../base/async/interruptible.js';
-import type { BlobStore } from '../base/blob-store.js';
 import type { BlobHash, Digest } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
 import { savingsLimits } from '../base/limits/savings.js';
 import { storeLimits } from '../base/limits/store.js';
 import { taskLimits } from '../base/limits/task.js';
+import type { BlobStore } from '../base/store/blob-store.js';
 import type { Manifest } from '../format/chunk/manifest-builder.js';
 import type { KvStore } from '../meta/kv.js';
 import { manifestsReferrer } from '../names/file/file-roots.js';

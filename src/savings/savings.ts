@@ -2,11 +2,11 @@
 // steps of `cairn gc`, and splits and splices blobs for build tools. docs/internals/savings.md has the design.
 
 import { unlessCanceled } from '../base/async/interruptible.js';
-import { blobPieces } from '../base/blob-pieces.js';
-import type { BlobStore, Durability, WriteOptions, WriteResult } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import type { BlobHash, Digest } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
+import { blobPieces } from '../base/store/blob-pieces.js';
+import type { BlobStore, Durability, WriteOptions, WriteResult } from '../base/store/blob-store.js';
 import type { TaskRunner } from '../base/tasks/task-runner.js';
 import type { Chunking } from '../format/chunk/chunking.js';
 import type { Manifest } from '../format/chunk/manifest-builder.js';

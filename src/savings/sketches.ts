@@ -7,7 +7,6 @@
 // Sketches are metadata rows, so that a blob is read once, and finds relatives on other nodes and after a restart. They
 // are hints and protect nothing: a lost one is computed again.
 
-import type { BlobHandle, BlobStore } from '../base/blob-store.js';
 import { concatBytes } from '../base/bytes.js';
 import { type BlobHash, hashHex, hashKey, hashLength, hashOfKey, parseHash, toHash } from '../base/digest.js';
 import { fileLimits } from '../base/limits/file.js';
@@ -15,6 +14,7 @@ import { savingsLimits } from '../base/limits/savings.js';
 import { storeLimits } from '../base/limits/store.js';
 import { withBuffer } from '../base/node/buffers.js';
 import { GrowingBuffer } from '../base/node/growing-buffer.js';
+import type { BlobHandle, BlobStore } from '../base/store/blob-store.js';
 import { createCutter } from '../format/chunk/chunking.js';
 import { StreamCutter } from '../format/chunk/cutter.js';
 import { hashBytes } from '../lib/blake3/hasher.js';

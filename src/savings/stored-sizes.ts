@@ -1,8 +1,8 @@
 // What blobs take of a cache's size limit, which applies after compression and chunk sharing.
 
-import type { BlobSizes, SizedBlob } from '../base/blob-sizes.js';
 import { type BlobHash, type Digest, hashKey } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
+import type { BlobSizes, SizedBlob } from '../base/store/blob-sizes.js';
 import { manifestNodes } from '../format/chunk/manifest-nodes.js';
 import type { SavingsBackend } from './savings-backend.js';
 

@@ -13,7 +13,7 @@ import { type Clock, sleep } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import { connectionLimits } from '../base/limits/connection.js';
 import { memoryLimits } from '../base/limits/memory.js';
-import type { Logger } from '../base/logger.js';
+import type { Logger } from '../base/monitoring/logger.js';
 import type { WorkerConfig } from './compose/worker.js';
 import type { ServerConfig } from './config/config.js';
 import type { WorkerStart } from './request-worker.js';

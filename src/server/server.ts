@@ -7,8 +7,8 @@ import { createProtocolListener, type ProtocolListener } from '../api/listener/p
 import { deferred } from '../base/async/deferred.js';
 import { type Clock, systemClock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
-import type { Logger } from '../base/logger.js';
-import { isLoopback } from '../base/loopback.js';
+import type { Logger } from '../base/monitoring/logger.js';
+import { isLoopback } from '../base/network/loopback.js';
 import { commandName } from '../base/node/command-name.js';
 import { listenFailure } from '../base/node/listen-failure.js';
 import { systemRandom } from '../base/random.js';

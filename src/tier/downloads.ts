@@ -1,10 +1,10 @@
 // The downloads that become local copies. All readers of a blob follow one download, which runs at the link's pace, and
 // continues if they leave, since they may retry. Its bytes are unchecked: the local store and each reader hash them.
 
-import type { BlobStore } from '../base/blob-store.js';
 import { type BlobHash, type Digest, hashKey } from '../base/digest.js';
 import { tierLimits } from '../base/limits/tier.js';
 import { freeBuffer } from '../base/node/buffers.js';
+import type { BlobStore } from '../base/store/blob-store.js';
 import type { TemporaryFiles } from '../store/cas/files/temporary-files.js';
 import { GrowingBlob } from './growing-blob.js';
 import { Transfer, type TransferDeps } from './transfer.js';

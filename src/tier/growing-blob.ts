@@ -2,7 +2,6 @@
 // pace. The first block stays in memory, and the rest goes to a temporary file, which is never synced.
 
 import { deferred } from '../base/async/deferred.js';
-import type { BlobStore } from '../base/blob-store.js';
 import { targetFor } from '../base/bytes.js';
 import type { Digest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
@@ -10,6 +9,7 @@ import { callLimits } from '../base/limits/call.js';
 import { protocolLimits } from '../base/limits/protocol.js';
 import { storeLimits } from '../base/limits/store.js';
 import type { ByteRange } from '../base/range.js';
+import type { BlobStore } from '../base/store/blob-store.js';
 import type { TemporaryFiles } from '../store/cas/files/temporary-files.js';
 
 export class GrowingBlob {

@@ -1,9 +1,9 @@
 // A bounded table whose entries expire. When it is full, the oldest entry goes.
 
-import { boundedMap } from '../base/bounded-map.js';
 import type { Clock } from '../base/clock.js';
 import { type BlobHash, hashKey } from '../base/digest.js';
 import { tierLimits } from '../base/limits/tier.js';
+import { boundedMap } from '../base/memory/bounded-map.js';
 
 export class Recent<Value> {
   readonly #entries = boundedMap<string, { readonly value: Value; readonly until: number }>(

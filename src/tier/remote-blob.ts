@@ -2,12 +2,12 @@
 // arrive, and the last ones only if the hash matches. Every other read is verified before it returns.
 
 import { Semaphore } from '../base/async/semaphore.js';
-import type { BlobHandle } from '../base/blob-store.js';
 import { concatBytes } from '../base/bytes.js';
 import type { Digest } from '../base/digest.js';
 import { assert } from '../base/errors.js';
 import { storeLimits } from '../base/limits/store.js';
 import { type ByteRange, clampRange, coversBlob, emptyRange } from '../base/range.js';
+import type { BlobHandle } from '../base/store/blob-store.js';
 import { SliceDecoder } from '../lib/blake3/slice/slice-decoder.js';
 import { SubtreeHasher } from '../lib/blake3/slice/subtree-hasher.js';
 import type { CopyDeps, Download, Downloads } from './downloads.js';

@@ -1,8 +1,8 @@
 // Remembers that the upstream has refused a blob for lack of space, for the tier's health.
 
-import type { WriteResult } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
+import type { WriteResult } from '../base/store/blob-store.js';
 
 /** How long a tier reports that its upstream has refused a blob for lack of space. */
 const upstreamRefusalReportedMilliseconds = 60_000;

@@ -1,11 +1,11 @@
 // The gateways' calls that a tier forwards as a whole, and the copies that they leave.
 
 import { Interruptible } from '../base/async/interruptible.js';
-import { blobPieces } from '../base/blob-pieces.js';
-import type { BlobSource, WriteOptions } from '../base/blob-store.js';
 import { type BlobHash, type Digest, hashesEqual, hashKey, toHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import type { WholeBlobs } from '../base/node/whole-blobs.js';
+import { blobPieces } from '../base/store/blob-pieces.js';
+import type { BlobSource, WriteOptions } from '../base/store/blob-store.js';
 import type { ValueResult } from '../client/services/tier-client.js';
 import { protectionFields, storedRecord } from '../client/services/tier-client.js';
 import { digestBlob } from '../lib/blake3/hasher.js';

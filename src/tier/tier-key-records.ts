@@ -4,13 +4,13 @@
 // hashed its blob, except that of a git-lfs object, because only the upstream knows its readers.
 
 import { Batcher, type Queued } from '../base/async/batcher.js';
-import type { BlobStore } from '../base/blob-store.js';
 import { nextTurn } from '../base/clock.js';
 import { type BlobHash, type Digest, emptyDigest, hashesEqual, hashKey } from '../base/digest.js';
-import type { KeyReadOptions, KeyRecord, KeyRecordStore, LocalKeyRecordStore } from '../base/key-record-store.js';
-import type { LfsAccess, LfsReaders } from '../base/lfs-access.js';
 import { protocolLimits } from '../base/limits/protocol.js';
 import { tierLimits } from '../base/limits/tier.js';
+import type { LfsAccess, LfsReaders } from '../base/names/lfs-access.js';
+import type { BlobStore } from '../base/store/blob-store.js';
+import type { KeyReadOptions, KeyRecord, KeyRecordStore, LocalKeyRecordStore } from '../base/store/key-record-store.js';
 import type { UpstreamRecord } from '../client/services/tier-client.js';
 import { inRunsOf } from '../client/transport/wire.js';
 import { emptySha256 } from '../names/cache-key/sha256-store.js';

@@ -3,15 +3,15 @@
 // `unavailable`.
 
 import { SingleFlight } from '../base/async/single-flight.js';
-import type { BlobHandle, BlobStat, NamedBlob, OpenOptions, StatOptions } from '../base/blob-store.js';
-import { boundedMap } from '../base/bounded-map.js';
 import type { Clock } from '../base/clock.js';
 import { type BlobHash, type Digest, formatHash, hashesEqual, hashKey, toDigest } from '../base/digest.js';
 import { damagedContent, errorCode } from '../base/errors.js';
 import { callLimits } from '../base/limits/call.js';
 import { tierLimits } from '../base/limits/tier.js';
+import { boundedMap } from '../base/memory/bounded-map.js';
 import { type ByteRange, coversBlob, fullRange } from '../base/range.js';
-import { isReadLookup, withReadable } from '../base/readable-blobs.js';
+import type { BlobHandle, BlobStat, NamedBlob, OpenOptions, StatOptions } from '../base/store/blob-store.js';
+import { isReadLookup, withReadable } from '../base/store/readable-blobs.js';
 import { protectionFields } from '../client/services/tier-client.js';
 import { decodeTarget } from '../names/cache-key/target.js';
 import { type CopyDeps, Downloads } from './downloads.js';

@@ -2,6 +2,9 @@
 // the SHA-256 before its last bytes, and only then does the alias get a copy. A range relies on the upstream's alias.
 
 import { Interruptible } from '../base/async/interruptible.js';
+import { type BlobHash, type Digest, hashesEqual, hashKey, toDigest } from '../base/digest.js';
+import { assert, CairnError, damagedContent } from '../base/errors.js';
+import { protocolLimits } from '../base/limits/protocol.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -13,11 +16,8 @@ import type {
   WriteManyOptions,
   WriteOptions,
   WriteResult,
-} from '../base/blob-store.js';
-import { type BlobHash, type Digest, hashesEqual, hashKey, toDigest } from '../base/digest.js';
-import { assert, CairnError, damagedContent } from '../base/errors.js';
-import { protocolLimits } from '../base/limits/protocol.js';
-import { isReadLookup } from '../base/readable-blobs.js';
+} from '../base/store/blob-store.js';
+import { isReadLookup } from '../base/store/readable-blobs.js';
 import { storedRecord } from '../client/services/tier-client.js';
 import { inRunsOf } from '../client/transport/wire.js';
 import { digestBlob } from '../lib/blake3/hasher.js';

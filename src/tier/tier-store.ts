@@ -1,5 +1,8 @@
 // The `BlobStore` of a tier: the upstream's blobs, with local copies.
 
+import type { BlobHash, Digest } from '../base/digest.js';
+import { CairnError } from '../base/errors.js';
+import { protocolLimits } from '../base/limits/protocol.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -11,10 +14,7 @@ import type {
   StatOptions,
   StoreUsage,
   WriteResult,
-} from '../base/blob-store.js';
-import type { BlobHash, Digest } from '../base/digest.js';
-import { CairnError } from '../base/errors.js';
-import { protocolLimits } from '../base/limits/protocol.js';
+} from '../base/store/blob-store.js';
 import { RemoteStore } from '../client/remote-store.js';
 import { inRunsOf } from '../client/transport/wire.js';
 import type { TierOpenOptions, TierReads } from './tier-reads.js';

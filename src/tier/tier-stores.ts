@@ -1,10 +1,10 @@
 // Assembles the blobs and key records of a tier, from its upstream and its local store.
 
-import type { BlobStore } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
-import type { LocalKeyRecordStore } from '../base/key-record-store.js';
 import { tierLimits } from '../base/limits/tier.js';
 import type { WholeBlobs } from '../base/node/whole-blobs.js';
+import type { BlobStore } from '../base/store/blob-store.js';
+import type { LocalKeyRecordStore } from '../base/store/key-record-store.js';
 import type { TemporaryFiles } from '../store/cas/files/temporary-files.js';
 import { SpaceRefusals } from './space-refusals.js';
 import { TierCalls } from './tier-calls.js';

@@ -3,12 +3,12 @@
 // value of a key, because only the upstream could hold a collectable one.
 
 import { interruptible, throwIfCanceled } from '../base/async/interruptible.js';
-import type { BlobSource, NamedBlob, WriteManyOptions, WriteOptions, WriteResult } from '../base/blob-store.js';
 import { type BlobHash, type Digest, hashesEqual, toDigest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
-import { checkExpected } from '../base/expected-blob.js';
 import { protocolLimits } from '../base/limits/protocol.js';
-import { writerProperty } from '../base/writer.js';
+import { writerProperty } from '../base/names/writer.js';
+import type { BlobSource, NamedBlob, WriteManyOptions, WriteOptions, WriteResult } from '../base/store/blob-store.js';
+import { checkExpected } from '../base/store/expected-blob.js';
 import { RemoteStore } from '../client/remote-store.js';
 import type { UpstreamRecord, ValueName } from '../client/services/tier-client.js';
 import { inRunsOf } from '../client/transport/wire.js';

@@ -1,10 +1,10 @@
 // Looks up a key or a hash and requests its blob in one call, since the digest is known only after a round trip. Of
 // concurrent lookups of one name, only the first requests the whole blob, and the others follow its download.
 
-import type { OpenOptions } from '../base/blob-store.js';
 import type { BlobHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { clampRange, coversBlob, emptyRange, fullRange } from '../base/range.js';
+import type { OpenOptions } from '../base/store/blob-store.js';
 import type { ValueRequest, ValueResult } from '../client/services/tier-client.js';
 import { decodeTarget } from '../names/cache-key/target.js';
 import { RemoteBlob, type RemoteBlobDeps } from './remote-blob.js';

@@ -15,7 +15,7 @@ import {
   errorReasonHeader,
   errorReasons,
 } from '../../src/base/errors.js';
-import { healthReport } from '../../src/base/health.js';
+import { healthReport } from '../../src/base/monitoring/health.js';
 import { environmentVariables } from '../../src/cli/command/environment.js';
 import { commandPath, examplesOf, FormerOption, globalOptionsHeading } from '../../src/cli/command/help.js';
 import { createProgram } from '../../src/cli/program.js';

@@ -5,8 +5,8 @@ import { type AddressInfo, createServer as createTcpServer, type Server } from '
 import { create, toBinary } from '@bufbuild/protobuf';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Clock, systemClock } from '../../src/base/clock.js';
-import { envelopeOf } from '../../src/base/envelope.js';
 import { clientLimits } from '../../src/base/limits/client.js';
+import { envelopeOf } from '../../src/base/network/envelope.js';
 import { batchWrite } from '../../src/client/blobs/batch.js';
 import { packBlobs } from '../../src/client/blobs/blob-pack.js';
 import { type ClientTransport, openNodeTransport } from '../../src/client/node-transport.js';

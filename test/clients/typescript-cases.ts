@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
 import { toLumeoError } from '../../src/api/common/error-map.js';
-import { failedToConnect } from '../../src/base/failed-to-connect.js';
+import { failedToConnect } from '../../src/base/network/failed-to-connect.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import type { ResumableSession } from '../../src/client/files/resumable-session.js';
 

@@ -1,10 +1,10 @@
 // Shared helpers of the blob store suite: opening a store, its declared capabilities, and misbehaving sources.
 
 import { expect, it } from 'vitest';
-import type { BlobHandle, BlobStore, Durability } from '../../src/base/blob-store.js';
 import { type BlobHash, type Digest, hashesEqual, hashHex, toHash } from '../../src/base/digest.js';
 import { CairnError, type ErrorCode, errorCode } from '../../src/base/errors.js';
 import { storeLimits } from '../../src/base/limits/store.js';
+import type { BlobHandle, BlobStore, Durability } from '../../src/base/store/blob-store.js';
 import { compressibleBytes } from '../support/converted-blobs.js';
 import { seededRandom } from '../support/random.js';
 

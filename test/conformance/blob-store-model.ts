@@ -1,9 +1,9 @@
 // Random operations against a Map.
 
 import { expect } from 'vitest';
-import type { BlobHandle, BlobStore } from '../../src/base/blob-store.js';
 import { type Digest, hashHex, toHash } from '../../src/base/digest.js';
 import { storeLimits } from '../../src/base/limits/store.js';
+import type { BlobHandle, BlobStore } from '../../src/base/store/blob-store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { itRandom } from '../support/it-random.js';
 import { randomSplit, type SeededRandom } from '../support/random.js';

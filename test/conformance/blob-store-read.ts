@@ -2,8 +2,8 @@
 
 import { readFile } from 'node:fs/promises';
 import { expect } from 'vitest';
-import type { BlobHandle } from '../../src/base/blob-store.js';
 import { storeLimits } from '../../src/base/limits/store.js';
+import type { BlobHandle } from '../../src/base/store/blob-store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { seededRandom } from '../support/random.js';
 import {

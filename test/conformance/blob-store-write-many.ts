@@ -1,10 +1,10 @@
 // Batch writes of in-memory blobs: each has the same outcome as if written alone.
 
 import { expect } from 'vitest';
-import type { BlobStore, NamedBlob } from '../../src/base/blob-store.js';
 import { emptyDigest, toDigest } from '../../src/base/digest.js';
 import { errorCode } from '../../src/base/errors.js';
 import { storeLimits } from '../../src/base/limits/store.js';
+import type { BlobStore, NamedBlob } from '../../src/base/store/blob-store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { coalescedPayloadBytesMax } from '../../src/lib/log/append-batch.js';
 import {

@@ -1,10 +1,10 @@
 // Writing one blob: every size, every kind of source, and the failures that must store nothing.
 
 import { expect } from 'vitest';
-import type { BlobSource, BlobStore } from '../../src/base/blob-store.js';
 import { type Digest, emptyDigest, toDigest } from '../../src/base/digest.js';
 import { CairnError } from '../../src/base/errors.js';
 import { storeLimits } from '../../src/base/limits/store.js';
+import type { BlobSource, BlobStore } from '../../src/base/store/blob-store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { randomSplit, seededRandom } from '../support/random.js';
 import {

@@ -2,6 +2,9 @@
 // collected, and are hidden from listings and from the number of blobs.
 
 import { expect, it } from 'vitest';
+import type { Digest } from '../../src/base/digest.js';
+import { errorCode } from '../../src/base/errors.js';
+import { storeLimits } from '../../src/base/limits/store.js';
 import type {
   BlobSource,
   BlobStore,
@@ -10,11 +13,8 @@ import type {
   WriteManyOptions,
   WriteOptions,
   WriteResult,
-} from '../../src/base/blob-store.js';
-import type { Digest } from '../../src/base/digest.js';
-import { errorCode } from '../../src/base/errors.js';
-import { ForwardingStore } from '../../src/base/forwarding-store.js';
-import { storeLimits } from '../../src/base/limits/store.js';
+} from '../../src/base/store/blob-store.js';
+import { ForwardingStore } from '../../src/base/store/forwarding-store.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';
 import { cut, noPause, readBlob, storeAsChunks } from '../support/converted-blobs.js';
 import { MemoryStore } from '../support/memory-store.js';

@@ -4,9 +4,9 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { BlobStore, Durability } from '../../src/base/blob-store.js';
 import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
+import type { BlobStore, Durability } from '../../src/base/store/blob-store.js';
 import { MaintenanceStore } from '../../src/cluster/maintenance-store.js';
 import { nodeFileSystem } from '../../src/lib/log/node-file-system.js';
 import { Channel } from '../../src/server/threads/channel.js';

@@ -1,9 +1,9 @@
 // The blob store suite on a bucket: with one node, round-robin over three, with nodes that convert what they store, and
 // through a worker.
 
-import type { BlobStore, WriteResult } from '../../src/base/blob-store.js';
 import { CairnError, errorCode } from '../../src/base/errors.js';
-import { ForwardingStore } from '../../src/base/forwarding-store.js';
+import type { BlobStore, WriteResult } from '../../src/base/store/blob-store.js';
+import { ForwardingStore } from '../../src/base/store/forwarding-store.js';
 import type { BucketStore } from '../../src/store/bucket/bucket-store.js';
 import { compressedBlobBytesMin } from '../../src/store/cas/encoding/compress-blob.js';
 import { convertToChunks, noPause, readBytes } from '../support/bucket-chunks.js';

@@ -3,7 +3,7 @@
 import { mkdir, readFile, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import type { NamespaceSettings } from '../../src/base/namespace.js';
+import type { NamespaceSettings } from '../../src/base/names/namespace.js';
 import { encodeNode } from '../../src/format/tree/tree-node.js';
 import {
   ActionCache,

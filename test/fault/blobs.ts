@@ -2,9 +2,9 @@
 // limit. There are few, so that operations collide. Those of even sizes repeat a short pattern, so that they compress,
 // and have few distinct chunks.
 
-import type { BlobStore } from '../../src/base/blob-store.js';
 import { type BlobHash, type Digest, hashHex } from '../../src/base/digest.js';
 import { storeLimits } from '../../src/base/limits/store.js';
+import type { BlobStore } from '../../src/base/store/blob-store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { seededRandom } from '../support/random.js';
 

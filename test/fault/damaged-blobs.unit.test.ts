@@ -2,11 +2,11 @@
 // worker, with all index rows in memory and with none.
 
 import { describe, expect, it } from 'vitest';
-import type { BlobStore } from '../../src/base/blob-store.js';
 import { systemClock } from '../../src/base/clock.js';
 import { type BlobHash, type Digest, hashHex } from '../../src/base/digest.js';
 import { storeLimits } from '../../src/base/limits/store.js';
 import { systemRandom } from '../../src/base/random.js';
+import type { BlobStore } from '../../src/base/store/blob-store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import type { OpenFile } from '../../src/lib/log/file-system.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';

@@ -3,7 +3,7 @@
 // change that no later change has certainly replaced. A change is certain once it is acknowledged and guaranteed
 // durable. A failed or in-flight change may or may not have taken effect.
 
-import type { Durability } from '../../src/base/blob-store.js';
+import type { Durability } from '../../src/base/store/blob-store.js';
 
 export type Presence = 'present' | 'absent';
 /** 'either': there is no guarantee. */

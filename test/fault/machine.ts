@@ -1,8 +1,8 @@
 // A store on a simulated disk that can crash. The test drives its maintenance.
 
 import { basename, join } from 'node:path';
-import type { Durability } from '../../src/base/blob-store.js';
 import type { Clock } from '../../src/base/clock.js';
+import type { Durability } from '../../src/base/store/blob-store.js';
 import { parseSegmentFileName } from '../../src/lib/log/segment.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';
 import { openLocalStore } from '../../src/store/cas/open-local-store.js';

@@ -2,7 +2,7 @@
 // different subsets of the unsynced data.
 
 import { describe, expect } from 'vitest';
-import type { Durability } from '../../src/base/blob-store.js';
+import type { Durability } from '../../src/base/store/blob-store.js';
 import { withinAMinute } from '../support/hang.js';
 import { itRandom } from '../support/it-random.js';
 import { type SeededRandom, seededRandom } from '../support/random.js';

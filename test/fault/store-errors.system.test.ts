@@ -3,8 +3,8 @@
 // write.
 
 import { describe, expect } from 'vitest';
-import type { Durability } from '../../src/base/blob-store.js';
 import { CairnError, type ErrorCode, errorCode } from '../../src/base/errors.js';
+import type { Durability } from '../../src/base/store/blob-store.js';
 import type { Fault, Operation } from '../support/fault-file-system.js';
 import { withinAMinute } from '../support/hang.js';
 import { itRandom } from '../support/it-random.js';

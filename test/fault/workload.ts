@@ -2,9 +2,9 @@
 // optionally conversions. A ledger records every outcome, certain or not.
 
 import { expect } from 'vitest';
-import type { BlobSource, WriteOptions } from '../../src/base/blob-store.js';
 import { errorCode } from '../../src/base/errors.js';
 import { storeLimits } from '../../src/base/limits/store.js';
+import type { BlobSource, WriteOptions } from '../../src/base/store/blob-store.js';
 import { noPause, storeAsChunks } from '../support/converted-blobs.js';
 import { randomSplit, type SeededRandom } from '../support/random.js';
 import { blobs, patternBytes, readWhole, type TestBlob } from './blobs.js';

@@ -7,7 +7,7 @@ import { type DescMethod, ScalarType, toBinary, toJsonString } from '@bufbuild/p
 import { encodeHeader } from '../../src/api/lmof/header.js';
 import { type Action, messageTypes } from '../../src/api/lmof/message-types.js';
 import { hashHex } from '../../src/base/digest.js';
-import { envelopeOf } from '../../src/base/envelope.js';
+import { envelopeOf } from '../../src/base/network/envelope.js';
 import { encodeNode } from '../../src/format/tree/tree-node.js';
 import * as lmof from '../../src/gen/cairn/lmof/v2/lmof_pb.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';

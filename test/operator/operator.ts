@@ -8,7 +8,7 @@
 
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Condition } from '../../src/base/health.js';
+import type { Condition } from '../../src/base/monitoring/health.js';
 import type { Finished, RunOptions } from '../support/cairn-process.js';
 import type { SeededRandom } from '../support/random.js';
 import { textBytes, withInsertion } from '../support/text-bytes.js';

@@ -1,9 +1,9 @@
 // The background passes over a full cache.
 
 import { expect, it, vi } from 'vitest';
-import type { NamedBlob } from '../../src/base/blob-store.js';
 import { concatBytes } from '../../src/base/bytes.js';
 import { savingsLimits } from '../../src/base/limits/savings.js';
+import type { NamedBlob } from '../../src/base/store/blob-store.js';
 import { Sketches } from '../../src/savings/sketches.js';
 import { compressibleBytes, named, readBlob } from '../support/converted-blobs.js';
 import { lowerLimits } from '../support/lower-limits.js';

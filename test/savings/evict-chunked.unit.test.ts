@@ -2,7 +2,7 @@
 
 import { expect, it, vi } from 'vitest';
 import { deferred } from '../../src/base/async/deferred.js';
-import type { NamedBlob } from '../../src/base/blob-store.js';
+import type { NamedBlob } from '../../src/base/store/blob-store.js';
 import { compressibleBytes, named, readBlob } from '../support/converted-blobs.js';
 import { seededRandom } from '../support/random.js';
 import { spliced } from '../support/saving-server.js';

@@ -1,8 +1,8 @@
 // A server's storage on a simulated clock, with shortcuts for the tests of this folder.
 
 import { onTestFinished } from 'vitest';
-import type { NamedBlob } from '../../src/base/blob-store.js';
 import { sleep } from '../../src/base/clock.js';
+import type { NamedBlob } from '../../src/base/store/blob-store.js';
 import { emptyDisk } from '../fault/machine.js';
 import { compressibleBytes } from '../support/converted-blobs.js';
 import { seededRandom } from '../support/random.js';

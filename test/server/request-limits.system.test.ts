@@ -13,9 +13,9 @@ import { anonymousRequestsByAddressCountMax } from '../../src/api/auth/anonymous
 import { errorMessageCharactersMax } from '../../src/api/common/error-map.js';
 import { encodeHeader } from '../../src/api/lmof/header.js';
 import { messageTypes } from '../../src/api/lmof/message-types.js';
-import { envelopeOf } from '../../src/base/envelope.js';
 import { callLimits } from '../../src/base/limits/call.js';
 import { protocolLimits } from '../../src/base/limits/protocol.js';
+import { envelopeOf } from '../../src/base/network/envelope.js';
 import { basic, password } from '../support/accounts.js';
 import { type CairnServerProcess, startCairnServer } from '../support/cairn-process.js';
 

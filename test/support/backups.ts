@@ -5,10 +5,10 @@ import { BackupRepository, type RepositoryStore } from '../../src/backup/reposit
 import { restoreAll } from '../../src/backup/restore-all.js';
 import { allBlobs, BackupSnapshot } from '../../src/backup/snapshot.js';
 import { type BackupSource, takeBackup } from '../../src/backup/take-backup.js';
-import type { BlobStore } from '../../src/base/blob-store.js';
 import { systemClock } from '../../src/base/clock.js';
 import { type Digest, hashHex } from '../../src/base/digest.js';
 import { systemRandom } from '../../src/base/random.js';
+import type { BlobStore } from '../../src/base/store/blob-store.js';
 import { ensureClusterId } from '../../src/cluster/cluster-id.js';
 import { everyKey } from '../../src/meta/keys.js';
 import type { KvStore } from '../../src/meta/kv.js';

@@ -1,9 +1,9 @@
 // Stores blobs of a bucket as chunks, without claims, for tests that collect no garbage.
 
-import { blobPieces } from '../../src/base/blob-pieces.js';
-import type { BlobStore } from '../../src/base/blob-store.js';
 import { concatBytes } from '../../src/base/bytes.js';
 import type { BlobHash } from '../../src/base/digest.js';
+import { blobPieces } from '../../src/base/store/blob-pieces.js';
+import type { BlobStore } from '../../src/base/store/blob-store.js';
 import { type Manifest, ManifestBuilder } from '../../src/format/chunk/manifest-builder.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import type { BucketStore } from '../../src/store/bucket/bucket-store.js';

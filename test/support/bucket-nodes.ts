@@ -3,12 +3,12 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { BlobStore } from '../../src/base/blob-store.js';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import type { Digest } from '../../src/base/digest.js';
 import { bucketLimits } from '../../src/base/limits/bucket.js';
 import { storeLimits } from '../../src/base/limits/store.js';
 import { systemRandom } from '../../src/base/random.js';
+import type { BlobStore } from '../../src/base/store/blob-store.js';
 import { nodeFileSystem } from '../../src/lib/log/node-file-system.js';
 import type { KvStore } from '../../src/meta/kv.js';
 import type { RowChange } from '../../src/meta/row-db.js';

@@ -1,10 +1,10 @@
 // Data that compresses and shares chunks, and a local store in memory on which to convert it.
 
 import { createHash } from 'node:crypto';
-import { blobPieces } from '../../src/base/blob-pieces.js';
-import type { BlobStore, NamedBlob } from '../../src/base/blob-store.js';
 import { concatBytes } from '../../src/base/bytes.js';
 import type { BlobHash } from '../../src/base/digest.js';
+import { blobPieces } from '../../src/base/store/blob-pieces.js';
+import type { BlobStore, NamedBlob } from '../../src/base/store/blob-store.js';
 import { type Manifest, ManifestBuilder } from '../../src/format/chunk/manifest-builder.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';

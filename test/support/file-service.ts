@@ -2,9 +2,9 @@
 
 import { join } from 'node:path';
 import { ByteBudget } from '../../src/base/async/byte-budget.js';
-import type { BlobStore } from '../../src/base/blob-store.js';
 import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
+import type { BlobStore } from '../../src/base/store/blob-store.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
 import { FileService, type FileServiceDeps } from '../../src/names/file/file-service.js';
 import { withDirectory } from './local-store.js';

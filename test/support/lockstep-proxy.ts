@@ -11,7 +11,7 @@ import { performance } from 'node:perf_hooks';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { vi } from 'vitest';
 import { systemClock } from '../../src/base/clock.js';
-import { roundTripMillisecondsMax } from '../../src/base/window-estimate.js';
+import { roundTripMillisecondsMax } from '../../src/base/network/window-estimate.js';
 import { linkSampleMilliseconds } from '../../src/client/transport/link-meter.js';
 
 /** Undefined on a system where the proxy cannot work. */

@@ -2,11 +2,11 @@
 
 import { unlessCanceled } from '../../src/base/async/interruptible.js';
 import { Semaphore } from '../../src/base/async/semaphore.js';
-import type { BlobStore } from '../../src/base/blob-store.js';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import type { Digest } from '../../src/base/digest.js';
 import { CairnError } from '../../src/base/errors.js';
 import { clusterLimits } from '../../src/base/limits/cluster.js';
+import type { BlobStore } from '../../src/base/store/blob-store.js';
 import { prefixRange, textKey } from '../../src/meta/keys.js';
 import { KvState } from '../../src/meta/kv-state.js';
 import { LevelKv } from '../../src/meta/level-kv.js';

@@ -7,7 +7,7 @@ import {
   type KeyRecord,
   type LocalKeyRecordStore,
   writeMissing,
-} from '../../src/base/key-record-store.js';
+} from '../../src/base/store/key-record-store.js';
 
 export class MemoryKeyRecords implements LocalKeyRecordStore {
   readonly #listeners = new Listeners<[Digest]>();

@@ -1,8 +1,8 @@
 // Outboards whose files are in memory.
 
-import type { BlobStore } from '../../src/base/blob-store.js';
 import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
+import type { BlobStore } from '../../src/base/store/blob-store.js';
 import { Outboards } from '../../src/store/cas/outboards/outboards.js';
 import { FaultFileSystem } from './fault-file-system.js';
 

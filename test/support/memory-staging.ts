@@ -1,7 +1,7 @@
 // Staged bytes in memory, for use with a store in memory. A restart loses them.
 
 import type { ByteRange } from '../../src/base/range.js';
-import type { Staging, StagingArea } from '../../src/base/staging.js';
+import type { Staging, StagingArea } from '../../src/base/store/staging.js';
 
 export class MemoryStaging implements StagingArea {
   readonly #staged = new Map<string, StagedBytes>();

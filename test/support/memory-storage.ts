@@ -3,9 +3,9 @@
 import { mkdir } from 'node:fs/promises';
 import { freemem } from 'node:os';
 import { join } from 'node:path';
-import { BatchingStore } from '../../src/base/batching-store.js';
-import type { BlobStore } from '../../src/base/blob-store.js';
 import { CairnError } from '../../src/base/errors.js';
+import { BatchingStore } from '../../src/base/store/batching-store.js';
+import type { BlobStore } from '../../src/base/store/blob-store.js';
 import { KvState } from '../../src/meta/kv-state.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
 import { tracedKv } from '../../src/meta/traced-kv.js';

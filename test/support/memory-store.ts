@@ -1,6 +1,11 @@
 // A `BlobStore` in memory, for tests and as the simplest implementation of the interface.
 
 import { Interruptible, throwIfCanceled } from '../../src/base/async/interruptible.js';
+import { concatBytes } from '../../src/base/bytes.js';
+import { type BlobHash, type Digest, emptyDigest, hashHex } from '../../src/base/digest.js';
+import { assert, CairnError } from '../../src/base/errors.js';
+import { storeLimits } from '../../src/base/limits/store.js';
+import type { ByteRange } from '../../src/base/range.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -14,15 +19,10 @@ import type {
   WriteManyOptions,
   WriteOptions,
   WriteResult,
-} from '../../src/base/blob-store.js';
-import { concatBytes } from '../../src/base/bytes.js';
-import { type BlobHash, type Digest, emptyDigest, hashHex } from '../../src/base/digest.js';
-import { assert, CairnError } from '../../src/base/errors.js';
-import { checkExpected, type ExpectedBlob } from '../../src/base/expected-blob.js';
-import { storeLimits } from '../../src/base/limits/store.js';
-import type { ByteRange } from '../../src/base/range.js';
-import { refuseMoreReplicas } from '../../src/base/replicas-min.js';
-import { writeEach } from '../../src/base/write-each.js';
+} from '../../src/base/store/blob-store.js';
+import { checkExpected, type ExpectedBlob } from '../../src/base/store/expected-blob.js';
+import { refuseMoreReplicas } from '../../src/base/store/replicas-min.js';
+import { writeEach } from '../../src/base/store/write-each.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 
 interface Held {

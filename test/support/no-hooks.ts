@@ -1,6 +1,6 @@
 // Safety hooks that never object, for the tests of other behavior.
 
-import { noWriteRules } from '../../src/base/namespace.js';
+import { noWriteRules } from '../../src/base/names/namespace.js';
 
 /** For a `RetainingStore` without cache keys, leases, holds or other servers. */
 export const noRetentionHooks = {

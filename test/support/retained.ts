@@ -1,9 +1,9 @@
 // Files, uploads and named trees over a garbage-collected store, all in memory.
 
 import { ByteBudget } from '../../src/base/async/byte-budget.js';
-import type { BlobStore } from '../../src/base/blob-store.js';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import { type Random, systemRandom } from '../../src/base/random.js';
+import type { BlobStore } from '../../src/base/store/blob-store.js';
 import type { Chunking } from '../../src/format/chunk/chunking.js';
 import type { FileSystem } from '../../src/lib/log/file-system.js';
 import { FollowedRows } from '../../src/meta/followed-rows.js';

@@ -1,9 +1,9 @@
 // The storage of one server that compresses its blobs and shares their chunks: a local store on a simulated disk, the
 // collector, and optionally an evictor.
 
-import type { NamedBlob } from '../../src/base/blob-store.js';
 import { concatBytes } from '../../src/base/bytes.js';
 import type { Clock } from '../../src/base/clock.js';
+import type { NamedBlob } from '../../src/base/store/blob-store.js';
 import type { KvStore } from '../../src/meta/kv.js';
 import type { RowDb } from '../../src/meta/row-db.js';
 import { allClaims, type StoredClaim } from '../../src/savings/claim-rows.js';

@@ -3,9 +3,9 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { BlobHandle, BlobSource, BlobStore, WriteOptions, WriteResult } from '../../src/base/blob-store.js';
 import type { BlobHash } from '../../src/base/digest.js';
 import type { ByteRange } from '../../src/base/range.js';
+import type { BlobHandle, BlobSource, BlobStore, WriteOptions, WriteResult } from '../../src/base/store/blob-store.js';
 import { type ServerConfig, serverConfig } from '../../src/server/config/config.js';
 import { type RunningServer, startServer } from '../../src/server/server.js';
 import { memoryStorage } from './memory-storage.js';

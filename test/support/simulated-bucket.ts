@@ -2,11 +2,11 @@
 // responses are lost, and processes are killed and frozen, while clients write, delete, stat and read. The history must
 // be linearizable, and at the end every node, including a new one, must have the same intact blobs.
 
-import { blobPieces } from '../../src/base/blob-pieces.js';
-import type { BlobStore } from '../../src/base/blob-store.js';
 import { type Clock, sleep } from '../../src/base/clock.js';
 import { type Digest, hashHex } from '../../src/base/digest.js';
 import { CairnError, errorCode } from '../../src/base/errors.js';
+import { blobPieces } from '../../src/base/store/blob-pieces.js';
+import type { BlobStore } from '../../src/base/store/blob-store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { keyName, prefixRange, textKey } from '../../src/meta/keys.js';
 import type { KvStore, Txn } from '../../src/meta/kv.js';

@@ -2,11 +2,11 @@
 // stays readable, and at the end every blob is on its replicas.
 
 import { Semaphore } from '../../src/base/async/semaphore.js';
-import type { BlobHandle, BlobStore } from '../../src/base/blob-store.js';
 import { sleep } from '../../src/base/clock.js';
 import { type BlobHash, type Digest, hashHex } from '../../src/base/digest.js';
 import { CairnError, errorCode } from '../../src/base/errors.js';
 import { clusterLimits } from '../../src/base/limits/cluster.js';
+import type { BlobHandle, BlobStore } from '../../src/base/store/blob-store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { FollowedRows } from '../../src/meta/followed-rows.js';
 import { absent, prefixRange, textKey } from '../../src/meta/keys.js';

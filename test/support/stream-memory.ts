@@ -5,7 +5,7 @@ import { ByteBudget } from '../../src/base/async/byte-budget.js';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import { callLimits } from '../../src/base/limits/call.js';
 import { memoryLimits } from '../../src/base/limits/memory.js';
-import type { Logger } from '../../src/base/logger.js';
+import type { Logger } from '../../src/base/monitoring/logger.js';
 
 export interface StreamMemory {
   readonly budget: ByteBudget;

@@ -9,6 +9,9 @@
 //     count in order of completion.
 // It cannot check isolated ranges, `localPath`, `stat` or `list`.
 
+import { type BlobHash, type Digest, formatHash, hashesEqual, toDigest } from '../../src/base/digest.js';
+import { CairnError } from '../../src/base/errors.js';
+import type { ByteRange } from '../../src/base/range.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -16,11 +19,8 @@ import type {
   WriteManyOptions,
   WriteOptions,
   WriteResult,
-} from '../../src/base/blob-store.js';
-import { type BlobHash, type Digest, formatHash, hashesEqual, toDigest } from '../../src/base/digest.js';
-import { CairnError } from '../../src/base/errors.js';
-import { ForwardingStore } from '../../src/base/forwarding-store.js';
-import type { ByteRange } from '../../src/base/range.js';
+} from '../../src/base/store/blob-store.js';
+import { ForwardingStore } from '../../src/base/store/forwarding-store.js';
 import type { Hasher } from '../../src/lib/blake3/hash-engine.js';
 import { createHasher, digestBlob } from '../../src/lib/blake3/hasher.js';
 

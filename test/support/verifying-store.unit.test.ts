@@ -1,10 +1,10 @@
 // VerifyingStore over faulty stores. The conformance suite covers it over a correct store.
 
 import { describe, expect, it } from 'vitest';
-import type { BlobHandle, BlobSource, BlobStore, WriteResult } from '../../src/base/blob-store.js';
 import { type BlobHash, type Digest, toDigest } from '../../src/base/digest.js';
 import { storeLimits } from '../../src/base/limits/store.js';
 import type { ByteRange } from '../../src/base/range.js';
+import type { BlobHandle, BlobSource, BlobStore, WriteResult } from '../../src/base/store/blob-store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { MemoryStore } from './memory-store.js';
 import { randomSplit, seededRandom } from './random.js';

@@ -1,9 +1,9 @@
 // What a tier's store does with a local copy that fails, and with wrong data from its upstream.
 
 import { expect, it, onTestFinished, vi } from 'vitest';
-import type { BlobHandle } from '../../src/base/blob-store.js';
 import { emptyDigest, toDigest } from '../../src/base/digest.js';
 import { CairnError } from '../../src/base/errors.js';
+import type { BlobHandle } from '../../src/base/store/blob-store.js';
 import { CairnClient } from '../../src/client/cairn-client.js';
 import { TierClient } from '../../src/client/services/tier-client.js';
 import { sha256Digest } from '../../src/names/cache-key/sha256-store.js';

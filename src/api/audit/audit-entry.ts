@@ -1,9 +1,9 @@
 // What the audit log records, and how a finished call becomes an entry.
 
-import { boundedMap } from '../../base/bounded-map.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { accessLimits } from '../../base/limits/access.js';
+import { boundedMap } from '../../base/memory/bounded-map.js';
 import type { AuditMark, CallObserver } from '../common/call-log.js';
 
 /** How often the use of one credential from one address is logged. */

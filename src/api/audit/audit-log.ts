@@ -3,10 +3,10 @@
 // their own. The file is opened for each write, so it can be rotated by renaming it. A failing disk never fails or
 // delays a request.
 
-import { boundedMap } from '../../base/bounded-map.js';
 import { type Clock, formatTime } from '../../base/clock.js';
 import { accessLimits } from '../../base/limits/access.js';
-import type { Logger } from '../../base/logger.js';
+import { boundedMap } from '../../base/memory/bounded-map.js';
+import type { Logger } from '../../base/monitoring/logger.js';
 import type { AuditEntry } from './audit-entry.js';
 
 /** Refusals of one caller and method that get a line each, between two reports. */

@@ -5,8 +5,8 @@
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { accessLimits } from '../../base/limits/access.js';
-import type { Logger } from '../../base/logger.js';
-import type { NamespaceSettings } from '../../base/namespace.js';
+import type { Logger } from '../../base/monitoring/logger.js';
+import type { NamespaceSettings } from '../../base/names/namespace.js';
 import type { Random } from '../../base/random.js';
 import { accountsPrefix, prefixRange } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';

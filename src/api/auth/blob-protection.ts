@@ -1,9 +1,9 @@
 // How far a cache protects the blobs that a call looks up or reads, which depends on the caller.
 
-import { backgroundHeader } from '../../base/background-header.js';
-import type { BlobHandle, BlobStore, OpenOptions, Protection } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
-import { ForwardingStore } from '../../base/forwarding-store.js';
+import { backgroundHeader } from '../../base/network/background-header.js';
+import type { BlobHandle, BlobStore, OpenOptions, Protection } from '../../base/store/blob-store.js';
+import { ForwardingStore } from '../../base/store/forwarding-store.js';
 import { allowsAnywhere } from './grants.js';
 import type { Principal } from './principal.js';
 

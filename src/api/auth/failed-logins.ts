@@ -4,11 +4,11 @@
 // before is exempt from that account's bucket, so that an attacker cannot lock the owner out. Memory is bounded:
 // the least recently changed bucket is dropped first.
 
-import { boundedMap } from '../../base/bounded-map.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { accessLimits } from '../../base/limits/access.js';
-import type { Logger } from '../../base/logger.js';
+import { boundedMap } from '../../base/memory/bounded-map.js';
+import type { Logger } from '../../base/monitoring/logger.js';
 import { isAccountName } from './account-records.js';
 import { addressKey } from './connection.js';
 

@@ -2,7 +2,7 @@
 
 import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
-import { checkNamespace, covers } from '../../base/namespace.js';
+import { checkNamespace, covers } from '../../base/names/namespace.js';
 
 export const dataOperations = ['read', 'write', 'delete'] as const;
 export type DataOperation = (typeof dataOperations)[number];

@@ -1,6 +1,6 @@
 // Applies the rights and the fallbacks of namespaces to cache keys.
 
-import { matchedNamespace } from '../../base/namespace.js';
+import { matchedNamespace } from '../../base/names/namespace.js';
 import { type CacheKeyName, keyNamed, nameOfKey } from '../../names/cache-key/cache-key.js';
 import { allows, type DataOperation } from './grants.js';
 import { authorizeName, type Principal } from './principal.js';

@@ -3,7 +3,7 @@
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError, type ErrorSubject, errorCode } from '../../base/errors.js';
-import { covers } from '../../base/namespace.js';
+import { covers } from '../../base/names/namespace.js';
 import type { Accounts } from './accounts.js';
 import { type Grant, isGranted, ownRights } from './grants.js';
 import {

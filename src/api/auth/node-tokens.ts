@@ -1,9 +1,9 @@
 // Node-to-node authentication with short-lived tokens, signed with the key in the shared metadata, so nodes need no
 // accounts or configuration. After a key rotation, each node signs a new token.
 
-import { boundedMap } from '../../base/bounded-map.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
+import { boundedMap } from '../../base/memory/bounded-map.js';
 import { operationsOf, type Principal } from './principal.js';
 import type { SignedTokens, TokenClaims } from './signed-tokens.js';
 

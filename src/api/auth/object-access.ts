@@ -2,6 +2,9 @@
 // git-lfs object exists for it only if it may read one of the object's repositories, or has uploaded the bytes.
 
 import { hash } from 'node:crypto';
+import type { BlobHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import type { LfsAccess, LfsReaders } from '../../base/names/lfs-access.js';
 import type {
   BlobSource,
   NamedBlob,
@@ -10,10 +13,7 @@ import type {
   StatOptions,
   WriteManyOptions,
   WriteOptions,
-} from '../../base/blob-store.js';
-import type { BlobHash } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
-import type { LfsAccess, LfsReaders } from '../../base/lfs-access.js';
+} from '../../base/store/blob-store.js';
 import { allows, namespacesOf } from './grants.js';
 import { needsName, type Principal } from './principal.js';
 

@@ -6,10 +6,10 @@
 // for the wrong passwords of others without a limit.
 
 import { createHmac } from 'node:crypto';
-import { boundedMap } from '../../base/bounded-map.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { accessLimits } from '../../base/limits/access.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import { boundedMap } from '../../base/memory/bounded-map.js';
 import type { Random } from '../../base/random.js';
 import type { RecordAudit } from '../audit/audit-entry.js';
 import type { Account, AccountStore } from './account-store.js';

@@ -2,7 +2,7 @@
 // namespaces. A token may have less. `authorize` and `authorizeName` make the decisions for all protocols.
 
 import { CairnError, type ErrorSubject } from '../../base/errors.js';
-import { matchedNamespace, type NamespaceSettings } from '../../base/namespace.js';
+import { matchedNamespace, type NamespaceSettings } from '../../base/names/namespace.js';
 import type { AuditedCaller } from '../common/call-log.js';
 import {
   allows,

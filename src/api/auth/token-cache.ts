@@ -2,9 +2,9 @@
 // main thread's `Authenticator`: an entry expires when the original does, and all entries are void as soon as the
 // authenticator reports any change. Refusals, passwords and certificates are never cached here.
 
-import { boundedMap } from '../../base/bounded-map.js';
 import type { Clock } from '../../base/clock.js';
 import { accessLimits } from '../../base/limits/access.js';
+import { boundedMap } from '../../base/memory/bounded-map.js';
 import type { Caller } from './credentials.js';
 import { anonymousPrincipal, authorize, type Permission, type Principal } from './principal.js';
 

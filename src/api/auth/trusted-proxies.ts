@@ -3,8 +3,8 @@
 
 import { isIP } from 'node:net';
 import ipaddr from 'ipaddr.js';
-import { boundedMap } from '../../base/bounded-map.js';
 import { CairnError } from '../../base/errors.js';
+import { boundedMap } from '../../base/memory/bounded-map.js';
 
 /** The parsed addresses of `X-Forwarded-For` that a thread remembers. */
 const forwardedAddressesCountMax = 4096;

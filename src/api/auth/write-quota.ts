@@ -1,6 +1,6 @@
 // Finds the quota that limits the size of one blob of a caller. The principal carries the settings, so any thread can do that.
 
-import { type NamespaceQuota, quotasOf } from '../../base/namespace.js';
+import { type NamespaceQuota, quotasOf } from '../../base/names/namespace.js';
 import { namespacesOf } from './grants.js';
 import type { Principal } from './principal.js';
 

@@ -1,7 +1,7 @@
 // The writer that is recorded for a caller, and the callers that may see writers.
 
 import { accessLimits } from '../../base/limits/access.js';
-import type { Writer, WriterFields } from '../../base/writer.js';
+import type { Writer, WriterFields } from '../../base/names/writer.js';
 import { type CacheKeyName, decodeCacheKey, encodeCacheKey, type KeyWrite } from '../../names/cache-key/cache-key.js';
 import { isAnonymous, type Principal } from './principal.js';
 

@@ -3,7 +3,7 @@
 // sends an absolute URL. Bazel sends the `user:password@` of a gRPC URL as part of the host.
 
 import { unescape as percentDecode } from 'node:querystring';
-import { boundedMap } from '../../base/bounded-map.js';
+import { boundedMap } from '../../base/memory/bounded-map.js';
 import type { NodeRequest } from './request-listener.js';
 
 const bareIpv6 = /^([0-9a-f]*:[0-9a-f:.]*):(\d+)$/i;

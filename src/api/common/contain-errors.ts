@@ -1,7 +1,7 @@
 // Confines an exception to the request that caused it. Handlers catch their own errors, so one that escapes is a bug.
 // It is logged, and it ends one request instead of the thread.
 
-import type { Logger } from '../../base/logger.js';
+import type { Logger } from '../../base/monitoring/logger.js';
 import { errorCodes } from '../../lib/http2/protocol.js';
 import type { ServerStream } from '../../lib/http2/server-stream.js';
 import type { NodeResponse } from './request-listener.js';

@@ -14,7 +14,7 @@ import {
   errorReasonHeader,
   isError,
 } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
+import type { Logger } from '../../base/monitoring/logger.js';
 
 /** Longest error message sent to a caller. Longer ones are elided in the middle. */
 export const errorMessageCharactersMax = 1024;

@@ -1,7 +1,7 @@
 // Reads an open blob as zstd frames. The frames of a blob that is stored compressed are passed on unchanged.
 
-import type { BlobHandle } from '../../base/blob-store.js';
 import type { ByteRange } from '../../base/range.js';
+import type { BlobHandle } from '../../base/store/blob-store.js';
 import { framesOf } from '../../lib/zstd/compress-in-steps.js';
 import type { PieceSource } from './read-ahead.js';
 

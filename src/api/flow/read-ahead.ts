@@ -3,13 +3,13 @@
 // is read twice. No read starts after the signal aborts.
 
 import type { ByteBudget } from '../../base/async/byte-budget.js';
-import type { BlobHandle } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { memoryLimits } from '../../base/limits/memory.js';
+import { PieceSize } from '../../base/memory/piece-size.js';
 import { BufferPair, blockStart } from '../../base/node/buffer-pair.js';
 import type { BufferScope } from '../../base/node/buffer-scope.js';
-import { PieceSize } from '../../base/piece-size.js';
 import type { ByteRange } from '../../base/range.js';
+import type { BlobHandle } from '../../base/store/blob-store.js';
 
 /** Literal bytes, or a range of the blob. */
 export type Part = Uint8Array | ByteRange;

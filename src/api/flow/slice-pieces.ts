@@ -1,10 +1,10 @@
 // Streams a BLAKE3 slice (a range with its proof) of an open blob, piece by piece.
 
-import type { BlobHandle } from '../../base/blob-store.js';
 import { memoryLimits } from '../../base/limits/memory.js';
 import { scratchBytes } from '../../base/node/buffer-pair.js';
 import { BufferScope } from '../../base/node/buffer-scope.js';
 import type { ByteRange } from '../../base/range.js';
+import type { BlobHandle } from '../../base/store/blob-store.js';
 import { SliceEncoder } from '../../lib/blake3/slice/slice-encoder.js';
 import { SubtreeHasher } from '../../lib/blake3/slice/subtree-hasher.js';
 import type { OpenParents, Outboards } from '../../store/cas/outboards/outboards.js';

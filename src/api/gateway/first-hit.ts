@@ -1,6 +1,6 @@
 // Looks cache keys up in the records that may hold their values.
 
-import { isWriteOnceIn } from '../../base/namespace.js';
+import { isWriteOnceIn } from '../../base/names/namespace.js';
 import {
   type CacheKeyName,
   type LiveCacheKey,

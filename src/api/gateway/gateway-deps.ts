@@ -1,12 +1,12 @@
 // The interface and dependencies of gateways. A gateway implements a build tool's protocol on top of blobs and
 // cache keys.
 
-import type { NamedBlobs, StoreUsage } from '../../base/blob-store.js';
 import type { Digest } from '../../base/digest.js';
-import type { KeyRecordStore } from '../../base/key-record-store.js';
-import type { LfsAccess } from '../../base/lfs-access.js';
+import type { LfsAccess } from '../../base/names/lfs-access.js';
 import type { WholeBlobs } from '../../base/node/whole-blobs.js';
 import type { Random } from '../../base/random.js';
+import type { NamedBlobs, StoreUsage } from '../../base/store/blob-store.js';
+import type { KeyRecordStore } from '../../base/store/key-record-store.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import type { KeyWrite } from '../../names/cache-key/cache-key.js';
 import type { CacheKeyWriter } from '../../names/cache-key/cache-key-writer.js';

@@ -1,7 +1,7 @@
 // Key-value storage for the HTTP gateways. A value is a blob, and the build tool's cache key points to it.
 
-import type { BlobSource, StatOptions } from '../../base/blob-store.js';
 import { CairnError, errorCode, errorReason } from '../../base/errors.js';
+import type { BlobSource, StatOptions } from '../../base/store/blob-store.js';
 import {
   type CacheKey,
   type CacheKeyName,

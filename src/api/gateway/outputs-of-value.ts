@@ -1,9 +1,9 @@
 // Finds the blobs that the value of a cache key names. Only Bazel's action results name any, over gRPC or HTTP.
 
-import type { NamedBlobs } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
-import type { KeyRecordStore } from '../../base/key-record-store.js';
+import type { NamedBlobs } from '../../base/store/blob-store.js';
+import type { KeyRecordStore } from '../../base/store/key-record-store.js';
 import type { LiveCacheKey } from '../../names/cache-key/cache-key.js';
 import { findAliased } from '../../names/cache-key/sha256-store.js';
 import { isResultKey, resultDigests } from './http-cache/http-result.js';

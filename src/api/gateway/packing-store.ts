@@ -1,10 +1,10 @@
 // The store as gateways use it. Build tools write many blobs of moderate size, and never read them in place, so these
 // go into the log like small ones.
 
-import type { BlobSource, NamedBlob, NamedBlobs, WriteManyOptions, WriteOptions } from '../../base/blob-store.js';
 import { toDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { WholeBlobs } from '../../base/node/whole-blobs.js';
+import type { BlobSource, NamedBlob, NamedBlobs, WriteManyOptions, WriteOptions } from '../../base/store/blob-store.js';
 
 export function packingStore(store: NamedBlobs, wholeBlobs: WholeBlobs): NamedBlobs {
   const writeMany = (blobs: readonly NamedBlob[], options?: WriteManyOptions) =>

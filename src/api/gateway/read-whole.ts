@@ -1,11 +1,11 @@
 // Reads a small blob into memory.
 
-import type { NamedBlobs } from '../../base/blob-store.js';
 import type { Digest } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import { callLimits } from '../../base/limits/call.js';
 import { storeLimits } from '../../base/limits/store.js';
-import { smallBytes } from '../../base/small-bytes.js';
+import { smallBytes } from '../../base/memory/small-bytes.js';
+import type { NamedBlobs } from '../../base/store/blob-store.js';
 
 /** Undefined if the blob is missing or damaged. The store treats a damaged blob as missing from then on. */
 export async function readWhole(

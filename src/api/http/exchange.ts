@@ -2,11 +2,11 @@
 // the bytes of both bodies, and aborts its signal if the client disconnects early.
 
 import type { ByteBudget } from '../../base/async/byte-budget.js';
-import type { Protection } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
 import { connectionLimits } from '../../base/limits/connection.js';
 import { BufferScope } from '../../base/node/buffer-scope.js';
+import type { Protection } from '../../base/store/blob-store.js';
 import { refusalMark } from '../audit/audit-entry.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { protectionFor } from '../auth/blob-protection.js';

@@ -1,8 +1,8 @@
 // Serves the recent history of this server's metrics. It covers all namespaces, so a grant does not suffice.
 
 import { CairnError } from '../../base/errors.js';
-import type { History } from '../../base/history.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import type { History } from '../../base/monitoring/history.js';
 import { jsonResponse } from './response.js';
 import type { Route } from './router.js';
 

@@ -3,7 +3,7 @@
 
 import { formatTime } from '../../base/clock.js';
 import { fileLimits } from '../../base/limits/file.js';
-import { formatBytes } from '../../base/quantities.js';
+import { formatBytes } from '../../base/text/quantities.js';
 import type { Exchange } from './exchange.js';
 import { generatedResponse } from './generated-response.js';
 import { escapeHtml, pageEnd, pageHeaders, pageStart } from './html-page.js';

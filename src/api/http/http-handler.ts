@@ -2,7 +2,7 @@
 // even if the client disconnects or the route fails.
 
 import { type CairnError, errorCode } from '../../base/errors.js';
-import type { Logger } from '../../base/logger.js';
+import type { Logger } from '../../base/monitoring/logger.js';
 import { type AnonymousRequests, markAnonymous } from '../auth/anonymous-requests.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { type Connection, clientOf, type ProxyDeps } from '../auth/connection.js';

@@ -3,7 +3,6 @@
 // never sends an error: it declines the request, and the general handler then serves or refuses it.
 
 import type { Socket } from 'node:net';
-import type { BlobStore } from '../../base/blob-store.js';
 import { type Clock, formatHttpDate } from '../../base/clock.js';
 import { emptyDigest, hashOfHex } from '../../base/digest.js';
 import { assert } from '../../base/errors.js';
@@ -11,6 +10,7 @@ import { callLimits } from '../../base/limits/call.js';
 import { connectionLimits } from '../../base/limits/connection.js';
 import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
 import { type ByteRange, fullRange } from '../../base/range.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { type Connection, clientOf, type ProxyDeps } from '../auth/connection.js';
 import { anonymousPrincipal, type Permission, type Principal } from '../auth/principal.js';

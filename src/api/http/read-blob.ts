@@ -1,12 +1,12 @@
 // GET and HEAD of a blob, including conditional and range requests, and zstd.
 
 import type { IncomingHttpHeaders } from 'node:http';
-import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash, parseHash, toDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { callLimits } from '../../base/limits/call.js';
 import type { Random } from '../../base/random.js';
 import { type ByteRange, emptyRange, fullRange } from '../../base/range.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import { compressedPieces } from '../flow/compressed-pieces.js';
 import { preferredCoding } from './accept-encoding.js';
 import { blobBody } from './blob-body.js';

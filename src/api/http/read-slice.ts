@@ -1,9 +1,9 @@
 // GET of a blob as a BLAKE3 slice: a range together with the proof that it belongs to the blob.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import { formatHash, parseHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import type { ByteRange } from '../../base/range.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import { sliceBytes } from '../../lib/blake3/slice/slice-walk.js';
 import type { Outboards } from '../../store/cas/outboards/outboards.js';
 import { type OpenSlice, SlicePieces } from '../flow/slice-pieces.js';

@@ -2,10 +2,10 @@
 // blob size includes future bytes, and any other range covers only existing bytes. An ended stream is served as an
 // ordinary blob.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import { CairnError, rethrowAsLost } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { Random } from '../../base/random.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import type { LiveStreams, StreamRange } from '../../names/stream/live-streams.js';
 import type { StreamRow } from '../../names/stream/stream-rows.js';
 import type { StreamWriter } from '../../names/stream/stream-writer.js';

@@ -1,11 +1,11 @@
 // PUT, POST and DELETE of blobs. PUT names the digest and is idempotent; POST returns the digest. An invalid body
 // stores nothing.
 
-import type { BlobStore, WriteResult } from '../../base/blob-store.js';
 import { dateAt } from '../../base/clock.js';
 import { formatHash, hashHex, parseHash, toDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import type { BlobStore, WriteResult } from '../../base/store/blob-store.js';
 import { isBoundByWriteOnce } from '../auth/principal.js';
 import { quotaOfCaller } from '../auth/write-quota.js';
 import { type ResumableWriteDeps, writeResumable } from '../uploads/resumable-write.js';

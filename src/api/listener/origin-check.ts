@@ -5,7 +5,7 @@
 // the credential.
 
 import { CairnError } from '../../base/errors.js';
-import { isLoopback } from '../../base/loopback.js';
+import { isLoopback } from '../../base/network/loopback.js';
 import { cachedHostCheck } from '../common/authority.js';
 import type { NodeRequest } from '../common/request-listener.js';
 

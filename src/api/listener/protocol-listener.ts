@@ -11,7 +11,7 @@ import type { ByteBudget } from '../../base/async/byte-budget.js';
 import { deferred } from '../../base/async/deferred.js';
 import type { Clock } from '../../base/clock.js';
 import { connectionLimits } from '../../base/limits/connection.js';
-import type { Logger } from '../../base/logger.js';
+import type { Logger } from '../../base/monitoring/logger.js';
 import { OpenStreams } from '../../lib/http2/open-streams.js';
 import { failResponse, failStream, logException } from '../common/contain-errors.js';
 import { requestOf } from '../common/http2-request.js';

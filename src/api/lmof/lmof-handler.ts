@@ -2,7 +2,7 @@
 
 import type { Socket } from 'node:net';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
-import type { Logger } from '../../base/logger.js';
+import type { Logger } from '../../base/monitoring/logger.js';
 import { refusalMark } from '../audit/audit-entry.js';
 import type { AnonymousRequests } from '../auth/anonymous-requests.js';
 import { connectionOf } from '../auth/connection.js';

@@ -1,7 +1,7 @@
 // The version-independent form of LMOF messages. Version 1 sends these types as JSON. Version 2 converts them to
 // Protocol Buffers, with file content after the message instead of inside it.
 
-import type { BlobSource } from '../../base/blob-store.js';
+import type { BlobSource } from '../../base/store/blob-store.js';
 import type { chunkData, listedFileData, pageOf, storedFileData } from '../http/v1/file-shapes.js';
 import type { Action } from './message-types.js';
 

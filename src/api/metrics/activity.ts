@@ -1,7 +1,7 @@
 // Extracts the totals that the history records from the metrics of all threads.
 
 import type { MetricObject } from 'prom-client';
-import type { Activity } from '../../base/history.js';
+import type { Activity } from '../../base/monitoring/history.js';
 import { durationBounds, type Value } from './counters.js';
 
 /** Probes, scrapes, heartbeats and an open dashboard must not make an idle server look busy. */

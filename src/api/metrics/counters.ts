@@ -2,7 +2,7 @@
 // update, which costs more than reading a small blob. These tallies defer that work to the scrape.
 
 import type { MetricObject } from 'prom-client';
-import type { EngineRequest } from '../../base/engine-request.js';
+import type { EngineRequest } from '../../base/monitoring/engine-request.js';
 import type { StoreOperation } from '../../store/cas/metered-store.js';
 import type { Call } from '../common/call-log.js';
 

@@ -1,7 +1,7 @@
 // Saves the history of the metrics on the local disk (docs/reference/formats.md, "History").
 
 import { join } from 'node:path';
-import type { Sample } from '../../base/history.js';
+import type { Sample } from '../../base/monitoring/history.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import { readFrames, writeFrames } from '../../lib/log/frame-file.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';

@@ -2,11 +2,11 @@
 // or save it affects a request. Reads may run concurrently with sampling, and change nothing.
 
 import { resultWithin } from '../../base/async/result-within.js';
-import type { StoreUsage } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
-import { type Activity, activityBetween, downsample, type Sample, sumOf } from '../../base/history.js';
 import { healthLimits } from '../../base/limits/health.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import { type Activity, activityBetween, downsample, type Sample, sumOf } from '../../base/monitoring/history.js';
+import type { StoreUsage } from '../../base/store/blob-store.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
 

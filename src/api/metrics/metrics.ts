@@ -10,10 +10,10 @@ import {
   type MetricValue,
   Registry,
 } from 'prom-client';
-import type { StoreUsage } from '../../base/blob-store.js';
 import type { ErrorCode } from '../../base/errors.js';
-import { type HealthReport, healthStates } from '../../base/health.js';
-import { type Activity, sumOf } from '../../base/history.js';
+import { type HealthReport, healthStates } from '../../base/monitoring/health.js';
+import { type Activity, sumOf } from '../../base/monitoring/history.js';
+import type { StoreUsage } from '../../base/store/blob-store.js';
 import type { TaskStatus } from '../../base/tasks/task-status.js';
 import type { NamespacesUsage } from '../../names/cache-key/namespace-tally.js';
 import type { StoreOperation } from '../../store/cas/metered-store.js';

@@ -1,7 +1,7 @@
 // The metrics of the namespaces of cache keys. Clients choose namespaces, so the number of labels is limited.
 
 import type { MetricObject, MetricObjectWithValues, MetricValue } from 'prom-client';
-import { isWithin, withoutGateway } from '../../base/namespace.js';
+import { isWithin, withoutGateway } from '../../base/names/namespace.js';
 import { type NamespacesUsage, otherNamespaces } from '../../names/cache-key/namespace-tally.js';
 import { metric } from './counters.js';
 

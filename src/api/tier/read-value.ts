@@ -1,13 +1,13 @@
 // TierService.ReadValue: the lookups that a tier forwards. The response has the result, and then the blob's content.
 
 import { create, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
-import type { BlobHandle, NamedBlobs, OpenOptions } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, hashesEqual, toDigest, toHash } from '../../base/digest.js';
-import { envelopeOf } from '../../base/envelope.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { storeLimits } from '../../base/limits/store.js';
+import { envelopeOf } from '../../base/network/envelope.js';
 import { clampRange, coversBlob, emptyRange } from '../../base/range.js';
+import type { BlobHandle, NamedBlobs, OpenOptions } from '../../base/store/blob-store.js';
 import {
   type ReadValueRequest,
   ReadValueRequestSchema,

@@ -4,14 +4,14 @@
 import { createHash } from 'node:crypto';
 import type { HandlerContext } from '@connectrpc/connect';
 import { concurrently } from '../../base/async/concurrently.js';
-import { blobPieces } from '../../base/blob-pieces.js';
-import type { Durability, StatOptions } from '../../base/blob-store.js';
 import { hashesEqual, hashHex, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import type { KeyRecord } from '../../base/key-record-store.js';
 import { callLimits } from '../../base/limits/call.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
-import { holdBlob, isReadLookup, withReadable } from '../../base/readable-blobs.js';
+import { blobPieces } from '../../base/store/blob-pieces.js';
+import type { Durability, StatOptions } from '../../base/store/blob-store.js';
+import type { KeyRecord } from '../../base/store/key-record-store.js';
+import { holdBlob, isReadLookup, withReadable } from '../../base/store/readable-blobs.js';
 import { type ReadKeysRequest, TierService, type WriteKeysRequest } from '../../gen/cairn/v1/tier_service_pb.js';
 import { decodeCacheKey, deletedAt, type LiveCacheKey, nameOfKey } from '../../names/cache-key/cache-key.js';
 import { refuseMalformed } from '../../names/cache-key/merge-key-records.js';

@@ -1,9 +1,9 @@
 // Caches which trees are complete, so that syncing an unchanged directory needs no tree walk. A tree stays complete as
 // long as the store has lost no blob since its check began, so any deletion clears the cache.
 
-import type { StatOptions } from '../../base/blob-store.js';
-import { boundedMap } from '../../base/bounded-map.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
+import { boundedMap } from '../../base/memory/bounded-map.js';
+import type { StatOptions } from '../../base/store/blob-store.js';
 
 /** Size of the cache of trees known to be complete. */
 export const completeTreesCountMax = 1024;

@@ -1,7 +1,7 @@
 // What the conversions between a folder of files and a tree have in common.
 
-import type { BlobStore } from '../../base/blob-store.js';
-import type { WriteRules } from '../../base/namespace.js';
+import type { WriteRules } from '../../base/names/namespace.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import { ManifestReader } from '../../format/chunk/manifest-reader.js';
 import { type FileInfo, manifestOfFile } from '../../names/file/file-info.js';
 import type { FileService } from '../../names/file/file-service.js';

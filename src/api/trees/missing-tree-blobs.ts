@@ -1,10 +1,10 @@
 // Finds the missing blobs of a tree. Files are looked up in batches, so a large tree does not block the event loop.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { BlobStore, StatOptions } from '../../base/blob-store.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import { callLimits } from '../../base/limits/call.js';
+import type { BlobStore, StatOptions } from '../../base/store/blob-store.js';
 import type { NodeSource } from '../../format/tree/node-source.js';
 import { treeBlobs } from '../../format/tree/tree-blobs.js';
 import { callNodes } from './tree-nodes.js';

@@ -3,14 +3,14 @@
 
 import { concurrently } from '../../base/async/concurrently.js';
 import { inBatches } from '../../base/async/in-batches.js';
-import { blobPieces } from '../../base/blob-pieces.js';
 import { type BlobHash, type Digest, hashesEqual } from '../../base/digest.js';
 import { CairnError, lostContent } from '../../base/errors.js';
 import { callLimits } from '../../base/limits/call.js';
 import { fileLimits } from '../../base/limits/file.js';
 import { storeLimits } from '../../base/limits/store.js';
-import { overwriteRefusal, rowCost } from '../../base/namespace.js';
-import type { Writer } from '../../base/writer.js';
+import { overwriteRefusal, rowCost } from '../../base/names/namespace.js';
+import type { Writer } from '../../base/names/writer.js';
+import { blobPieces } from '../../base/store/blob-pieces.js';
 import type { FileItem, TreeItem } from '../../format/tree/tree-item.js';
 import { TreeReader } from '../../format/tree/tree-reader.js';
 import type { FileInfo } from '../../names/file/file-info.js';

@@ -1,8 +1,8 @@
 // Rejects an incomplete tree before a GC root that references it is committed.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import type { CompleteTrees } from './complete-trees.js';
 import { missingTreeBlobs } from './missing-tree-blobs.js';
 

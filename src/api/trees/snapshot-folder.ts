@@ -11,7 +11,7 @@ import { CairnError, damagedContent, errorCode } from '../../base/errors.js';
 import { callLimits } from '../../base/limits/call.js';
 import { fileLimits } from '../../base/limits/file.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
-import type { Writer } from '../../base/writer.js';
+import type { Writer } from '../../base/names/writer.js';
 import { buildTree, type TreeRoot } from '../../format/tree/build-tree.js';
 import { FolderPaths } from '../../format/tree/folder-paths.js';
 import type { FileItem } from '../../format/tree/tree-item.js';

@@ -5,11 +5,11 @@
 import { type Deferred, deferred } from '../../base/async/deferred.js';
 import { Interruptible } from '../../base/async/interruptible.js';
 import { Semaphore } from '../../base/async/semaphore.js';
-import type { WriteResult } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { fileLimits } from '../../base/limits/file.js';
 import type { ByteRange } from '../../base/range.js';
+import type { WriteResult } from '../../base/store/blob-store.js';
 
 /** Interrupted uploads that each thread keeps open, and how long one waits. */
 export const openUploadsCountMax = 128;

@@ -1,10 +1,10 @@
 // Blob uploads that their caller can resume. The caller, the digest and the write options identify an open upload, so a
 // client keeps no state, and cannot reach the upload of another caller.
 
-import type { BlobSource, BlobStore, WriteOptions, WriteResult } from '../../base/blob-store.js';
 import { type Digest, hashHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { gatewayLimits } from '../../base/limits/gateway.js';
+import type { BlobSource, BlobStore, WriteOptions, WriteResult } from '../../base/store/blob-store.js';
 import { mib } from '../../base/units.js';
 import type { Principal } from '../auth/principal.js';
 import { quotaOfCaller } from '../auth/write-quota.js';

@@ -10,7 +10,7 @@
 
 import { assert } from '../errors.js';
 import { memoryLimits } from '../limits/memory.js';
-import { smallBytes } from '../small-bytes.js';
+import { smallBytes } from '../memory/small-bytes.js';
 import { mib } from '../units.js';
 
 /** What the pool of each thread keeps for reuse. It frees the rest. */

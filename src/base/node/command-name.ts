@@ -2,7 +2,7 @@
 
 import { existsSync, realpathSync } from 'node:fs';
 import { delimiter, join, relative, sep } from 'node:path';
-import { shellWord } from '../shell-word.js';
+import { shellWord } from '../text/shell-word.js';
 
 /** Returns `cairn` for a package or a program on the PATH; otherwise a relative path like `bin/cairn`. */
 export function commandName(program = process.argv[1] ?? '', searchPath = process.env.PATH ?? ''): string {

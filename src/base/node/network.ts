@@ -3,7 +3,7 @@
 import type { SecureContext } from 'node:tls';
 import ipaddr from 'ipaddr.js';
 import { CairnError } from '../errors.js';
-import { isLoopback } from '../loopback.js';
+import { isLoopback } from '../network/loopback.js';
 
 export interface Network {
   /** Undefined for Node's own certificate authorities. */

@@ -4,10 +4,10 @@
 
 import type { ByteBudget } from '../async/byte-budget.js';
 import { Interruptible, throwIfCanceled } from '../async/interruptible.js';
-import type { BlobSource, WriteOptions } from '../blob-store.js';
 import { CairnError } from '../errors.js';
 import { memoryLimits } from '../limits/memory.js';
 import { storeLimits } from '../limits/store.js';
+import type { BlobSource, WriteOptions } from '../store/blob-store.js';
 import { withBuffer } from './buffers.js';
 
 export class WholeBlobs {

@@ -7,7 +7,7 @@ import type { BackupRepository } from '../../backup/repository.js';
 import { formatTime } from '../../base/clock.js';
 import { type Digest, emptyDigest, formatHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import type { KeepRule } from '../../base/keep-rule.js';
+import type { KeepRule } from '../../base/names/keep-rule.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import type { NamedTree } from '../../names/tree/tree-name-rows.js';
 import { addClientCommand, type CommandContext, withBackgroundContext } from '../command/command-context.js';

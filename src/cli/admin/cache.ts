@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import { formatTime } from '../../base/clock.js';
 import { formatHash } from '../../base/digest.js';
 import { CairnError, errorReason } from '../../base/errors.js';
-import { defaultInstanceName } from '../../base/namespace.js';
+import { defaultInstanceName } from '../../base/names/namespace.js';
 import type { RetentionClient } from '../../client/services/retention-client.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { addCommand } from '../command/help.js';

@@ -2,7 +2,7 @@
 
 import { type Command, InvalidArgumentError } from 'commander';
 import { CairnError } from '../../base/errors.js';
-import { checkNamespace } from '../../base/namespace.js';
+import { checkNamespace } from '../../base/names/namespace.js';
 import type { GrantInfo, OperationName } from '../../client/services/account-client.js';
 
 export interface GrantFlags {

@@ -2,7 +2,7 @@
 
 import { type Command, InvalidArgumentError } from 'commander';
 import { CairnError } from '../../base/errors.js';
-import { covers, matchedNamespace, withoutGateway } from '../../base/namespace.js';
+import { covers, matchedNamespace, withoutGateway } from '../../base/names/namespace.js';
 import type { NamespaceInfo } from '../../client/services/access-client.js';
 import { parseBytes } from '../../server/config/parse-settings.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';

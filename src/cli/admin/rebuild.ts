@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 import { CairnError } from '../../base/errors.js';
-import { escapeControls } from '../../base/escape-controls.js';
+import { escapeControls } from '../../base/text/escape-controls.js';
 import type { ServerConfig } from '../../server/config/config.js';
 import type { RebuiltBucket } from '../../server/offline/rebuild.js';
 import { addCommand } from '../command/help.js';

@@ -9,7 +9,7 @@ import type { BackedUpFile } from '../../backup/restore-name.js';
 import type { BackupSnapshot } from '../../backup/snapshot.js';
 import { type BlobHash, type Digest, formatHash, isHashText, parseHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import type { KeyRecord } from '../../base/key-record-store.js';
+import type { KeyRecord } from '../../base/store/key-record-store.js';
 import type { FileClient } from '../../client/files/file-client.js';
 import { copyBlobs } from '../../store/copy/copy-blobs.js';
 import type { CopySource } from '../../store/copy/copy-source.js';

@@ -1,10 +1,10 @@
 // A running server as the source or the target of a copy. A server of an older release sends no frames, and takes only
 // plain blobs.
 
-import type { BlobStore, Collectable } from '../../base/blob-store.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { hashKey, toDigest } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
+import type { BlobStore, Collectable } from '../../base/store/blob-store.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import { RemoteStore } from '../../client/remote-store.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';

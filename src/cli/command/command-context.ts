@@ -4,7 +4,7 @@
 import type { Command, CommandOptions } from 'commander';
 import { type Clock, systemClock } from '../../base/clock.js';
 import { CairnError, errorReason } from '../../base/errors.js';
-import { escapeControls } from '../../base/escape-controls.js';
+import { escapeControls } from '../../base/text/escape-controls.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import { connect } from '../../client/connect.js';
 import { unwritable } from '../../client/local/unwritable.js';

@@ -2,9 +2,9 @@
 
 import { readFile } from 'node:fs/promises';
 import type { Command } from 'commander';
-import { decodeText } from '../../base/decode-text.js';
 import { CairnError } from '../../base/errors.js';
 import { commandName } from '../../base/node/command-name.js';
+import { decodeText } from '../../base/text/decode-text.js';
 import { type CompressionMode, type ConnectOptions, compressionModes } from '../../client/transport/connect-options.js';
 import { savedLogin } from './saved-logins.js';
 

@@ -1,7 +1,7 @@
 // The --keep options, which define the retention policy of prune and backup.
 
 import type { Command } from 'commander';
-import { checkKeepRule, type KeepRule } from '../../base/keep-rule.js';
+import { checkKeepRule, type KeepRule } from '../../base/names/keep-rule.js';
 import { parseCount } from '../terminal/format.js';
 
 export interface KeepFlags {

@@ -4,8 +4,8 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
-import { decodeText } from '../../base/decode-text.js';
 import { CairnError } from '../../base/errors.js';
+import { decodeText } from '../../base/text/decode-text.js';
 import { unreadable } from '../../client/local/file-chunks.js';
 import { replacePrivateFile } from '../../client/local/private-file.js';
 import { unwritable } from '../../client/local/unwritable.js';

@@ -1,7 +1,7 @@
 // The `--writer` option of the commands that list keys and versions.
 
 import { Option } from 'commander';
-import type { Writer } from '../../base/writer.js';
+import type { Writer } from '../../base/names/writer.js';
 import { formatPath } from '../terminal/format.js';
 
 export interface WriterFlags {

@@ -5,7 +5,7 @@ import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
 import { commandLimits } from '../../base/limits/command.js';
 import { commandName } from '../../base/node/command-name.js';
-import { shellWord } from '../../base/shell-word.js';
+import { shellWord } from '../../base/text/shell-word.js';
 import { treeSource } from '../../client/blobs/tree-source.js';
 import { connect } from '../../client/connect.js';
 import { FileClient } from '../../client/files/file-client.js';

@@ -5,9 +5,9 @@
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { Clock } from '../../base/clock.js';
 import { type CairnError, errorCode } from '../../base/errors.js';
-import { failedToConnect } from '../../base/failed-to-connect.js';
 import { callLimits } from '../../base/limits/call.js';
 import { commandLimits } from '../../base/limits/command.js';
+import { failedToConnect } from '../../base/network/failed-to-connect.js';
 import type { Random } from '../../base/random.js';
 import type { HttpCall, StreamedBody } from '../../client/files/http-call.js';
 import { HttpCaller, type HttpResponse } from '../../client/files/http-caller.js';

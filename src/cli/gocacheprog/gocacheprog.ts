@@ -6,7 +6,7 @@ import { TaskGroup } from '../../base/async/task-group.js';
 import { dateAt } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { commandLimits } from '../../base/limits/command.js';
-import { isNamespace } from '../../base/namespace.js';
+import { isNamespace } from '../../base/names/namespace.js';
 import { systemRandom as random } from '../../base/random.js';
 import { cacheDirectory } from '../../client/local/cache-directory.js';
 import { unwritable } from '../../client/local/unwritable.js';

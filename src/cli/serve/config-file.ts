@@ -4,8 +4,8 @@
 import { readFileSync } from 'node:fs';
 import { Command, CommanderError, Option } from 'commander';
 import { parse, TomlError } from 'smol-toml';
-import { decodeText } from '../../base/decode-text.js';
 import { CairnError } from '../../base/errors.js';
+import { decodeText } from '../../base/text/decode-text.js';
 import { expandHome, takesPath } from '../command/expand-home.js';
 
 /** An option that may be repeated. Its value in the file may be an array. */

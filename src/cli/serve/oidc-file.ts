@@ -16,9 +16,9 @@ import {
   placeholder,
 } from '../../api/auth/oidc/issuer-settings.js';
 import { namesOwner, ownerClaimsOf } from '../../api/auth/oidc/rule-owner.js';
-import { decodeText } from '../../base/decode-text.js';
 import { CairnError } from '../../base/errors.js';
 import { accessLimits } from '../../base/limits/access.js';
+import { decodeText } from '../../base/text/decode-text.js';
 import { parseDuration } from '../command/duration.js';
 import { readToml } from './config-file.js';
 

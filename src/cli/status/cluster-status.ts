@@ -2,9 +2,9 @@
 
 import { sleep } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { escapeControls } from '../../base/escape-controls.js';
 import { commandLimits } from '../../base/limits/command.js';
 import { healthLimits } from '../../base/limits/health.js';
+import { escapeControls } from '../../base/text/escape-controls.js';
 import type { ServerClusterInfo } from '../../client/services/cluster-client.js';
 import type { CommandContext } from '../command/command-context.js';
 import { exitCodes } from '../terminal/exit-codes.js';

@@ -1,8 +1,8 @@
 // The problems that `cairn status` reports: the server's health conditions, plus requests that failed.
 
 import { CairnError } from '../../base/errors.js';
-import { escapeControls } from '../../base/escape-controls.js';
-import type { Condition } from '../../base/health.js';
+import type { Condition } from '../../base/monitoring/health.js';
+import { escapeControls } from '../../base/text/escape-controls.js';
 import { isScoped, type Readiness, type ServerState } from './server-state.js';
 
 /** Ordered by severity, worst first. Empty if the server is healthy. */

@@ -3,9 +3,9 @@
 
 import { sleep, systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import type { HealthReport } from '../../base/health.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { commandLimits } from '../../base/limits/command.js';
+import type { HealthReport } from '../../base/monitoring/health.js';
 import { systemRandom } from '../../base/random.js';
 import type { ListedTask } from '../../base/tasks/task-status.js';
 import { connect } from '../../client/connect.js';

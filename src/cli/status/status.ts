@@ -2,10 +2,10 @@
 
 import type { Command } from 'commander';
 import { CairnError } from '../../base/errors.js';
-import { escapeControls } from '../../base/escape-controls.js';
-import { failedToConnect } from '../../base/failed-to-connect.js';
-import type { Condition } from '../../base/health.js';
+import type { Condition } from '../../base/monitoring/health.js';
+import { failedToConnect } from '../../base/network/failed-to-connect.js';
 import { commandName } from '../../base/node/command-name.js';
+import { escapeControls } from '../../base/text/escape-controls.js';
 import { addressOf } from '../../client/transport/address.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { defaultServer } from '../command/connection.js';

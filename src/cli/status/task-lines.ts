@@ -1,7 +1,7 @@
 // The table of `cairn status --tasks`.
 
-import { escapeControls } from '../../base/escape-controls.js';
 import type { ListedTask } from '../../base/tasks/task-status.js';
+import { escapeControls } from '../../base/text/escape-controls.js';
 
 const head = ['task', 'state', 'last run', 'took', 'backlog', 'failures', 'last error'];
 

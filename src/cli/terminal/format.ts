@@ -4,8 +4,8 @@ import { type BlobHash, type Digest, formatHash, parseHash } from '../../base/di
 import { CairnError } from '../../base/errors.js';
 
 export { formatDigest } from '../../base/digest.js';
-export { formatPath } from '../../base/escape-controls.js';
-export { count, formatBytes } from '../../base/quantities.js';
+export { formatPath } from '../../base/text/escape-controls.js';
+export { count, formatBytes } from '../../base/text/quantities.js';
 
 export function digestJson(digest: Digest): { digest: string; size: number } {
   return { digest: formatHash(digest.hash), size: digest.size };

@@ -3,7 +3,7 @@
 
 import type { Writable } from 'node:stream';
 import { CairnError } from '../../base/errors.js';
-import { escapeControls } from '../../base/escape-controls.js';
+import { escapeControls } from '../../base/text/escape-controls.js';
 import { kib } from '../../base/units.js';
 
 /** Output buffered for ordering or for a slow reader before the command blocks. */

@@ -1,7 +1,6 @@
 // Small blobs in wire format: the envelope of one BatchWrite request. Any thread can read blob content directly into
 // the envelope, which avoids another copy before the socket.
 
-import type { NamedBlob } from '../../base/blob-store.js';
 import { type Digest, hashLength } from '../../base/digest.js';
 import {
   digestLength,
@@ -11,7 +10,8 @@ import {
   flag2,
   tags,
   withFlag2,
-} from '../../base/envelope.js';
+} from '../../base/network/envelope.js';
+import type { NamedBlob } from '../../base/store/blob-store.js';
 
 export interface BlobPack {
   readonly digests: readonly Digest[];

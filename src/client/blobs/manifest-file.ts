@@ -1,12 +1,12 @@
 // Reads a file or a range of it by its manifest digest, verifying everything: manifest nodes and whole chunks by their
 // hashes, partial chunks by slices.
 
-import type { BlobHandle } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError, rethrowAsLost } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { type ByteRange, resolveRange } from '../../base/range.js';
+import type { BlobHandle } from '../../base/store/blob-store.js';
 import { decodeManifestNode, type ManifestNode } from '../../format/chunk/manifest-node.js';
 import { ManifestReader, type PlacedChunk } from '../../format/chunk/manifest-reader.js';
 import type { RangeOptions, ReadOptions } from '../transport/read-options.js';

@@ -1,8 +1,8 @@
 // Finds out which blobs the server is missing.
 
 import type { Digest } from '../../base/digest.js';
-import { envelopeHeadBytes, withFlag2 } from '../../base/envelope.js';
 import { clientLimits } from '../../base/limits/client.js';
+import { envelopeHeadBytes, withFlag2 } from '../../base/network/envelope.js';
 import type { Call } from '../transport/blob-connection.js';
 import { toCairnError } from '../transport/error-codes.js';
 import { decodeDigests, encodeDigests, withCopiesMin } from '../transport/message.js';

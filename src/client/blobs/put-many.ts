@@ -6,12 +6,12 @@
 // permission, no space) aborts the run.
 
 import { TaskGroup } from '../../base/async/task-group.js';
-import type { BlobSource, NamedBlob } from '../../base/blob-store.js';
 import { concatBytes } from '../../base/bytes.js';
 import { type Digest, digestKey } from '../../base/digest.js';
 import { CairnError, type ErrorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import type { BlobSource, NamedBlob } from '../../base/store/blob-store.js';
 import { mib } from '../../base/units.js';
 import { checkSequence, digestArgument, isExactDigest, wrongType } from '../arguments.js';
 import { type ContentInput, sourceArgument } from '../content-argument.js';

@@ -2,12 +2,12 @@
 // RPC. Callers request a node by hash only, but its parent lists its size and siblings. That saves a size lookup, and
 // lets a sequential scan prefetch more siblings with each RPC.
 
-import type { BlobStat } from '../../base/blob-store.js';
-import { boundedMap } from '../../base/bounded-map.js';
 import { nextTurn } from '../../base/clock.js';
 import { type BlobHash, type Digest, formatHash, hashHex, toDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import { boundedMap } from '../../base/memory/bounded-map.js';
+import type { BlobStat } from '../../base/store/blob-store.js';
 import type { NodeSource } from '../../format/tree/node-source.js';
 import { decodeNode, type TreeNode, type TreePart } from '../../format/tree/tree-node.js';
 import type { CallOptions } from '../transport/read-options.js';

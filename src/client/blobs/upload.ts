@@ -1,7 +1,6 @@
 // Uploads one blob as a stream of chunks. Uploading a blob that already exists succeeds. With `failover`, a large
 // blob whose source can be read again is resumable.
 
-import type { BlobSource } from '../../base/blob-store.js';
 import { slicesOf } from '../../base/bytes.js';
 import type { Digest } from '../../base/digest.js';
 import { formatHash } from '../../base/digest.js';
@@ -9,6 +8,7 @@ import { CairnError } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { gatewayLimits } from '../../base/limits/gateway.js';
 import { freeBuffer } from '../../base/node/buffers.js';
+import type { BlobSource } from '../../base/store/blob-store.js';
 import type { GrpcCalls } from '../grpc/grpc-connection.js';
 import { RequestEnvelopes } from '../grpc/request-envelopes.js';
 import type { UploadOptions } from '../transport/blob-connection.js';

@@ -3,9 +3,9 @@
 
 import { concatBytes } from '../../base/bytes.js';
 import { type Digest, formatHash, hashHex } from '../../base/digest.js';
-import { envelopeHeadBytes } from '../../base/envelope.js';
 import { CairnError } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
+import { envelopeHeadBytes } from '../../base/network/envelope.js';
 import { batchWrite } from '../blobs/batch.js';
 import { asCollectable, packBlobs } from '../blobs/blob-pack.js';
 import { negotiate } from '../blobs/negotiate.js';

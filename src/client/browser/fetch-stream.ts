@@ -1,9 +1,9 @@
 // Server-streaming Connect calls over `fetch`. The last envelope carries the call's status.
 
 import { concatBytes } from '../../base/bytes.js';
-import { envelopeHeadBytes } from '../../base/envelope.js';
 import { CairnError, errorCodeHeader, errorReasonHeader } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import { envelopeHeadBytes } from '../../base/network/envelope.js';
 import type { StreamedCall } from '../grpc/grpc-connection.js';
 import { foreignResponse } from '../transport/connection-failure.js';
 import { codeOfName } from '../transport/error-codes.js';

@@ -5,7 +5,7 @@
 import { existsSync, mkdirSync, realpathSync, renameSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { CairnError } from '../../base/errors.js';
-import { formatPath } from '../../base/escape-controls.js';
+import { formatPath } from '../../base/text/escape-controls.js';
 import { checkItem, type SymlinkItem, type TreeItem } from '../../format/tree/tree-item.js';
 import type { TreeReader } from '../../format/tree/tree-reader.js';
 import { treeSource } from '../blobs/tree-source.js';

@@ -3,7 +3,7 @@
 // No directory is kept open in the meantime.
 
 import { CairnError } from '../../base/errors.js';
-import { formatPath } from '../../base/escape-controls.js';
+import { formatPath } from '../../base/text/escape-controls.js';
 import type { TreeItem } from '../../format/tree/tree-item.js';
 import type { CheckoutGuard, ConflictingEntry } from './checkout-guard.js';
 import { moveInto, temporaryName } from './place-entry.js';

@@ -3,7 +3,7 @@
 import { resolve } from 'node:path';
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { formatPath } from '../../base/escape-controls.js';
+import { formatPath } from '../../base/text/escape-controls.js';
 import { checkOptionNames, pathArgument, wrongType } from '../arguments.js';
 import { type DirectoryOptions, progressOf } from '../local/directory-options.js';
 import type { ResolvedTree } from '../services/named-tree-client.js';

@@ -1,7 +1,7 @@
 // The entries that a checkout must neither delete nor replace: those that it excludes itself, and those that the
 // version or the directory's last sync left out.
 
-import type { TreeOmissions } from '../../base/tree-omissions.js';
+import type { TreeOmissions } from '../../base/names/tree-omissions.js';
 import { excludesArgument } from '../sync/sync-excludes.js';
 import { isAtOrBelow } from './checkout-record.js';
 import { childrenOf, type Extra } from './tree-walk.js';

@@ -5,9 +5,9 @@
 import { unlessCanceled } from '../../base/async/interruptible.js';
 import { formatHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import type { KeepRule } from '../../base/keep-rule.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import type { KeepRule } from '../../base/names/keep-rule.js';
 import { type Random, uniqueName } from '../../base/random.js';
 import { comparePaths } from '../../format/tree/tree-item.js';
 import { type HashInput, hashArgument, stringArgument, wrongType } from '../arguments.js';

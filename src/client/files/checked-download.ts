@@ -2,12 +2,12 @@
 // are immutable, so a concurrently stored version cannot be mixed in. The server inlines a small manifest on request;
 // otherwise each node (512 chunks) costs one request. Memory use is one node per level plus one chunk.
 
-import type { BlobHandle } from '../../base/blob-store.js';
 import { concatBytes } from '../../base/bytes.js';
 import { type BlobHash, formatHash, hashesEqual, hashHex, parseHash, toDigest } from '../../base/digest.js';
 import { CairnError, errorCode, lostContent, withMessage } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import type { BlobHandle } from '../../base/store/blob-store.js';
 import { mib } from '../../base/units.js';
 import { decodeManifestNode } from '../../format/chunk/manifest-node.js';
 import { ManifestReader, type PlacedChunk } from '../../format/chunk/manifest-reader.js';

@@ -3,11 +3,11 @@
 
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import { probeHeader } from '../../base/envelope.js';
 import { CairnError } from '../../base/errors.js';
 import { callLimits } from '../../base/limits/call.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { transferLimits } from '../../base/limits/transfer.js';
+import { probeHeader } from '../../base/network/envelope.js';
 import { idleMilliseconds } from '../../base/node/idle-time.js';
 import { frameInto } from '../../lib/zstd/compress-in-steps.js';
 import { frameBytesMax } from '../../lib/zstd/frame-format.js';

@@ -2,13 +2,13 @@
 
 import type { Readable } from 'node:stream';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
-import { type BoundedMap, boundedMap } from '../../base/bounded-map.js';
 import type { Bytes } from '../../base/bytes.js';
 import { type Clock, sleep, systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { callLimits } from '../../base/limits/call.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { fileLimits } from '../../base/limits/file.js';
+import { type BoundedMap, boundedMap } from '../../base/memory/bounded-map.js';
 import { ordinaryFile } from '../../base/node/ordinary-file.js';
 import { type Random, systemRandom } from '../../base/random.js';
 import { kib } from '../../base/units.js';

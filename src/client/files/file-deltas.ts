@@ -2,8 +2,8 @@
 // address serves only HTTP, the transfer falls back like any other that fails.
 
 import { interruptible, unlessCanceled } from '../../base/async/interruptible.js';
-import type { BlobSource } from '../../base/blob-store.js';
 import { type Digest, hashesEqual } from '../../base/digest.js';
+import type { BlobSource } from '../../base/store/blob-store.js';
 import { mib } from '../../base/units.js';
 import { createHasher, digestBlob } from '../../lib/blake3/hasher.js';
 import { negotiate } from '../blobs/negotiate.js';

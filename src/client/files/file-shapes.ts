@@ -1,6 +1,6 @@
 // Response types of the file API, with its field names.
 
-import type { Writer } from '../../base/writer.js';
+import type { Writer } from '../../base/names/writer.js';
 export interface FileEntry {
   readonly file_id: string;
   readonly file_name: string;

@@ -1,7 +1,7 @@
 // Transport-independent descriptions of file API calls, and the rule for retrying them.
 
 import type { CairnError } from '../../base/errors.js';
-import { failedToConnect } from '../../base/failed-to-connect.js';
+import { failedToConnect } from '../../base/network/failed-to-connect.js';
 import { stringArgument } from '../arguments.js';
 import type { PendingCalls } from '../pending-calls.js';
 import { needsOtherServer } from '../transport/attempts.js';

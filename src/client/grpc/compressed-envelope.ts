@@ -3,11 +3,11 @@
 import type { OutgoingHttpHeaders } from 'node:http2';
 import { promisify } from 'node:util';
 import { gunzipSync, gzip } from 'node:zlib';
-import { compressedFlag, compressionHeader, envelopeHeadBytes, envelopeOf } from '../../base/envelope.js';
 import { CairnError } from '../../base/errors.js';
 import { callLimits } from '../../base/limits/call.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import { compressedFlag, compressionHeader, envelopeHeadBytes, envelopeOf } from '../../base/network/envelope.js';
 import { zstdEnvelope } from '../../lib/zstd/compress-in-steps.js';
 import { decompressAtMost } from '../../lib/zstd/zstd.js';
 import type { Link } from '../transport/link.js';

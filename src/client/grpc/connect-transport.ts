@@ -11,8 +11,8 @@ import {
   toBinary,
 } from '@bufbuild/protobuf';
 import type { Transport } from '@connectrpc/connect';
-import { envelopeOf } from '../../base/envelope.js';
 import { CairnError } from '../../base/errors.js';
+import { envelopeOf } from '../../base/network/envelope.js';
 import type { BlobConnection } from '../transport/blob-connection.js';
 import type { StreamedCall } from './grpc-connection.js';
 import { RequestEnvelopes } from './request-envelopes.js';

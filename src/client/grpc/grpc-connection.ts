@@ -4,10 +4,10 @@
 // then proved slow.
 
 import type { OutgoingHttpHeaders } from 'node:http2';
-import { backgroundHeader } from '../../base/background-header.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
+import { backgroundHeader } from '../../base/network/background-header.js';
 import type { Address } from '../transport/address.js';
 import type { Call } from '../transport/blob-connection.js';
 import { authorizationOf } from '../transport/connect-options.js';

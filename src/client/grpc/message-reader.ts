@@ -1,9 +1,9 @@
 // Incremental parser for gRPC framing: a flags byte, a four-byte length, then the message. In gRPC-Web, the last
 // message holds the trailers. Each message is copied, so the caller may free a piece after `push`.
 
-import { compressedFlag, envelopeHeadBytes } from '../../base/envelope.js';
 import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import { compressedFlag, envelopeHeadBytes } from '../../base/network/envelope.js';
 import { freeBuffer } from '../../base/node/buffers.js';
 import { decompressed } from './compressed-envelope.js';
 

@@ -4,8 +4,8 @@
 import type { ClientHttp2Session, ClientHttp2Stream } from 'node:http2';
 import type { Clock } from '../../base/clock.js';
 import { clientLimits } from '../../base/limits/client.js';
+import { WindowEstimate } from '../../base/network/window-estimate.js';
 import { kib, mib } from '../../base/units.js';
-import { WindowEstimate } from '../../base/window-estimate.js';
 
 /** The receive window of a busy stream on any link. */
 export const clientBaseStreamWindowBytes = 2 * mib;

@@ -4,13 +4,13 @@
 import { type FileHandle, open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { interruptible } from '../../base/async/interruptible.js';
-import type { BlobSource } from '../../base/blob-store.js';
 import { concatBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { makeScratchDirectory } from '../../base/node/scratch-directory.js';
 import { errorCodeOf, systemCode } from '../../base/node/system-error.js';
+import type { BlobSource } from '../../base/store/blob-store.js';
 
 export interface SpooledFile {
   readonly size: number;

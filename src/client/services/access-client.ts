@@ -4,7 +4,7 @@ import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { isHashText } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
-import type { NamespaceSettings, QuotaEvictions } from '../../base/namespace.js';
+import type { NamespaceSettings, QuotaEvictions } from '../../base/names/namespace.js';
 import { AccessService, type NamespaceSettings as SettingsMessage } from '../../gen/cairn/v1/access_service_pb.js';
 import { type DigestInput, digestArgument, type HashInput, hashArgument, wrongType } from '../arguments.js';
 import { called } from '../transport/called.js';

@@ -1,13 +1,13 @@
 // The client for AgentService, the node-to-node API.
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
-import type { WriteOptions } from '../../base/blob-store.js';
-import type { DeletionCause } from '../../base/deletion-cause.js';
 import { type BlobHash, type Digest, toDigest, toHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import type { KeyRecord } from '../../base/key-record-store.js';
 import { clusterLimits } from '../../base/limits/cluster.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import type { WriteOptions } from '../../base/store/blob-store.js';
+import type { DeletionCause } from '../../base/store/deletion-cause.js';
+import type { KeyRecord } from '../../base/store/key-record-store.js';
 import { AgentService } from '../../gen/cairn/v1/agent_service_pb.js';
 import { inRunsOf } from '../transport/wire.js';
 import { holdUntil } from './hold-until.js';

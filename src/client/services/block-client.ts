@@ -2,8 +2,8 @@
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { CairnError } from '../../base/errors.js';
-import type { KeepRule } from '../../base/keep-rule.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import type { KeepRule } from '../../base/names/keep-rule.js';
 import { crc32 } from '../../base/node/crc32.js';
 import {
   BlockService,

@@ -2,8 +2,8 @@
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { CairnError, errorCode } from '../../base/errors.js';
-import type { Condition, HealthReport } from '../../base/health.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import type { Condition, HealthReport } from '../../base/monitoring/health.js';
 import {
   ClusterService,
   type Condition as ConditionMessage,

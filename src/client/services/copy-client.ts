@@ -1,11 +1,11 @@
 // The client for CopyService.
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
-import type { Collectable, NamedBlob, WriteOptions } from '../../base/blob-store.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { formatHash, toHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { clusterLimits } from '../../base/limits/cluster.js';
+import type { Collectable, NamedBlob, WriteOptions } from '../../base/store/blob-store.js';
 import { CopyRetention, CopyService } from '../../gen/cairn/v1/copy_service_pb.js';
 import { called, streamed } from '../transport/called.js';
 import { encodeDigest } from '../transport/wire.js';

@@ -3,10 +3,10 @@
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
-import type { KeepRule } from '../../base/keep-rule.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
-import { copyOmissions, omissionsProperty, type TreeOmissions } from '../../base/tree-omissions.js';
-import { type Writer, writerProperty } from '../../base/writer.js';
+import type { KeepRule } from '../../base/names/keep-rule.js';
+import { copyOmissions, omissionsProperty, type TreeOmissions } from '../../base/names/tree-omissions.js';
+import { type Writer, writerProperty } from '../../base/names/writer.js';
 import { type NamedTree as Message, TreeService } from '../../gen/cairn/v1/tree_service_pb.js';
 import { type HashInput, hashArgument, stringArgument } from '../arguments.js';
 import { called } from '../transport/called.js';

@@ -13,9 +13,9 @@ import {
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { backoff } from '../../base/async/backoff.js';
 import { sleep } from '../../base/clock.js';
-import { envelopeOf } from '../../base/envelope.js';
 import { CairnError } from '../../base/errors.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
+import { envelopeOf } from '../../base/network/envelope.js';
 import {
   type MetaCompareSchema,
   MetaComparison,

@@ -5,7 +5,7 @@ import { type BlobHash, type Digest, toHash } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
-import { type Writer, writerProperty } from '../../base/writer.js';
+import { type Writer, writerProperty } from '../../base/names/writer.js';
 import {
   type ExplainBlobResponse,
   MeasureNamesResponse_Name_Kind as Kind,

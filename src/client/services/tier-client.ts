@@ -2,12 +2,12 @@
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
-import type { DeleteOptions, Durability, StatOptions } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import type { KeyRecord } from '../../base/key-record-store.js';
-import type { LfsReaders } from '../../base/lfs-access.js';
-import type { NamespaceSettings } from '../../base/namespace.js';
+import type { LfsReaders } from '../../base/names/lfs-access.js';
+import type { NamespaceSettings } from '../../base/names/namespace.js';
+import type { DeleteOptions, Durability, StatOptions } from '../../base/store/blob-store.js';
+import type { KeyRecord } from '../../base/store/key-record-store.js';
 import { BlobService } from '../../gen/cairn/v1/blob_service_pb.js';
 import {
   type ReadKeysResponse,

@@ -6,7 +6,7 @@ import { hostname } from 'node:os';
 import { type BlobHash, hashesEqual } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
-import { coversOmissions, truncateOmissions } from '../../base/tree-omissions.js';
+import { coversOmissions, truncateOmissions } from '../../base/names/tree-omissions.js';
 import type { DirectoryClient } from '../directory-client.js';
 import type { NamedTree } from '../services/named-tree-client.js';
 import { directoryBytes } from './directory-bytes.js';

@@ -2,8 +2,8 @@
 
 import { readFileSync, rmSync } from 'node:fs';
 import { CairnError } from '../../base/errors.js';
+import type { TreeOmissions } from '../../base/names/tree-omissions.js';
 import { systemCode } from '../../base/node/system-error.js';
-import type { TreeOmissions } from '../../base/tree-omissions.js';
 import { arrayArgument, stringArgument } from '../arguments.js';
 import { replacePrivateFile } from '../local/private-file.js';
 import { statCachePath } from './stat-cache.js';

@@ -1,7 +1,7 @@
 // Exclude patterns, with the semantics of a .gitignore file at the root of the directory.
 
 import ignore, { type Ignore } from 'ignore';
-import type { TreeOmissions } from '../../base/tree-omissions.js';
+import type { TreeOmissions } from '../../base/names/tree-omissions.js';
 import { arrayArgument, stringArgument } from '../arguments.js';
 
 /** The paths for which a sync remembers whether they are excluded. */

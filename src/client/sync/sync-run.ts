@@ -4,12 +4,12 @@
 // If the stat cache names a tree, one call checks during the walk that the server still has all of it. If so, unchanged
 // files need no further query; otherwise every file is queried.
 
-import type { BlobSource } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, digestKey, hashesEqual } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { commandLimits } from '../../base/limits/command.js';
+import type { BlobSource } from '../../base/store/blob-store.js';
 import { mib } from '../../base/units.js';
 import { checkItem, type TreeItem } from '../../format/tree/tree-item.js';
 import {

@@ -1,7 +1,7 @@
 // The library's `sync`: one sync run. It shares the stat cache and the saved omissions with the command.
 
 import { setMaxListeners } from 'node:events';
-import { formatPath } from '../../base/escape-controls.js';
+import { formatPath } from '../../base/text/escape-controls.js';
 import { checkOptionNames, type HashInput, pathArgument, stringArgument } from '../arguments.js';
 import { type DirectoryOptions, progressOf } from '../local/directory-options.js';
 import { syncWithName } from './named-sync.js';

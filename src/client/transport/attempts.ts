@@ -5,7 +5,7 @@
 import { backoff } from '../../base/async/backoff.js';
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { failedToConnect } from '../../base/failed-to-connect.js';
+import { failedToConnect } from '../../base/network/failed-to-connect.js';
 import type { Random } from '../../base/random.js';
 import { closedError, PendingCalls } from '../pending-calls.js';
 import { isPermanent } from './connection-failure.js';

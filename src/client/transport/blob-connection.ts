@@ -1,8 +1,8 @@
 // The transport interface of the blob client. Node implements it with gRPC, browsers with `fetch`.
 
-import type { BlobSource } from '../../base/blob-store.js';
 import type { Digest } from '../../base/digest.js';
 import type { ByteRange } from '../../base/range.js';
+import type { BlobSource } from '../../base/store/blob-store.js';
 import type { DeltaCalls } from './delta-calls.js';
 
 /**

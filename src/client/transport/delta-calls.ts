@@ -1,7 +1,7 @@
 // The calls with which the blob client avoids sending what the server already has. Only Node's transport offers them.
 
-import type { BlobSource } from '../../base/blob-store.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
+import type { BlobSource } from '../../base/store/blob-store.js';
 import { type HashInput, hashArgument } from '../arguments.js';
 
 /** A stored blob, or a file version given by its manifest digest, that probably resembles the content of an upload. */

@@ -3,6 +3,7 @@
 // envelope.
 
 import { type BlobHash, type Digest, hashLength, toDigest, toHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
 import {
   digestLength,
   EnvelopeWriter,
@@ -11,8 +12,7 @@ import {
   numberLength,
   tags,
   withFlag2,
-} from '../../base/envelope.js';
-import { CairnError } from '../../base/errors.js';
+} from '../../base/network/envelope.js';
 import type { ByteRange } from '../../base/range.js';
 
 /** `NegotiateBlobsRequest`. */

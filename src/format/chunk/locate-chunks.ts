@@ -2,11 +2,11 @@
 // manifest nodes. Each thread caches the nodes, by default only of long manifests. The cache is keyed by content and is
 // never stale, but it hides the loss of a node: code that checks or copies a manifest must use `ManifestReader`.
 
-import type { BlobStore } from '../../base/blob-store.js';
-import { boundedMap } from '../../base/bounded-map.js';
 import { type BlobHash, formatHash, hashKey, hashLength, toDigest, toHash } from '../../base/digest.js';
 import { damagedContent } from '../../base/errors.js';
+import { boundedMap } from '../../base/memory/bounded-map.js';
 import type { ByteRange } from '../../base/range.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import { mib } from '../../base/units.js';
 import type { Manifest } from './manifest-builder.js';
 import type { ManifestNode } from './manifest-node.js';

@@ -1,10 +1,10 @@
 // Builds a manifest bottom-up from a file's chunks, with one open node per level. A node is stored as soon as it is
 // full, so memory does not grow with the file. `save` and `restore` let another builder resume from the open nodes.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { assert, CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import type { Chunk } from './chunk.js';
 import {

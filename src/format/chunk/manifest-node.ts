@@ -6,7 +6,7 @@
 import { type BlobHash, hashLength, toDigest, toHash } from '../../base/digest.js';
 import { type CairnError, damagedContent } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
-import { smallBytes } from '../../base/small-bytes.js';
+import { smallBytes } from '../../base/memory/small-bytes.js';
 import type { Chunk } from './chunk.js';
 
 export interface ManifestChild {

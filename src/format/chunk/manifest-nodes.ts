@@ -2,9 +2,9 @@
 // the walk reads it once, so its cost depends on the stored nodes and not on the file's length.
 
 import { yieldTurn } from '../../base/async/interruptible.js';
-import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import type { ManifestNode } from './manifest-node.js';
 import { loadManifestNode } from './manifest-reader.js';
 

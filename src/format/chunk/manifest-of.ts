@@ -1,8 +1,8 @@
 // Builds a manifest in memory from a complete chunk list, for clients. The nodes equal those of `ManifestBuilder`.
 
-import type { NamedBlob } from '../../base/blob-store.js';
 import type { Digest } from '../../base/digest.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import type { NamedBlob } from '../../base/store/blob-store.js';
 import type { Chunk } from './chunk.js';
 import { encodeBranch, encodeLeaf, type ManifestChild, sumOf } from './manifest-node.js';
 

@@ -2,11 +2,11 @@
 // checks each against its parent. A missing or mismatched node is `corrupt`: whatever the cause, the file is damaged.
 
 import { yieldTurn } from '../../base/async/interruptible.js';
-import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, formatHash } from '../../base/digest.js';
 import { damagedContent, lostContent } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { ByteRange } from '../../base/range.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import type { Chunk } from './chunk.js';
 import type { Manifest } from './manifest-builder.js';
 import { decodeManifestNode, type ManifestNode } from './manifest-node.js';

@@ -2,12 +2,12 @@
 // missing or has another size than its manifest states fails the read with `corrupt`.
 
 import { allDone } from '../../base/async/all-done.js';
-import type { BlobHandle, BlobStore } from '../../base/blob-store.js';
 import { joinInto } from '../../base/bytes.js';
 import { lostContent } from '../../base/errors.js';
 import { scratchBytes } from '../../base/node/buffer-pair.js';
 import { withBuffers } from '../../base/node/buffer-scope.js';
 import type { ByteRange } from '../../base/range.js';
+import type { BlobHandle, BlobStore } from '../../base/store/blob-store.js';
 import { formatChunkId } from './chunk.js';
 import type { LocatedChunk } from './locate-chunks.js';
 

@@ -2,10 +2,10 @@
 // untrusted clients: sizes and totals match, a subtree starts at its first path and ends before its next sibling, and
 // the depth is bounded. Nodes that are not read are not validated.
 
-import { boundedMap } from '../../base/bounded-map.js';
 import { type BlobHash, type Digest, formatHash, hashHex, toDigest } from '../../base/digest.js';
 import { CairnError, lostContent } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import { boundedMap } from '../../base/memory/bounded-map.js';
 import type { NodeSource } from './node-source.js';
 import { comparePaths } from './tree-item.js';
 import { decodeNode, type TreeNode, type TreePart } from './tree-node.js';

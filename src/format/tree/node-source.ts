@@ -1,10 +1,10 @@
 // The interface through which tree nodes are read.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 
 /**
  * Returns the bytes of a node's blob, or undefined if it is missing. The source must verify the hash, as every

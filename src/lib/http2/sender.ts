@@ -3,7 +3,7 @@
 
 import { nextTurn } from '../../base/clock.js';
 import { connectionLimits } from '../../base/limits/connection.js';
-import { TransientMap } from '../../base/transient-map.js';
+import { TransientMap } from '../../base/memory/transient-map.js';
 import { kib, mib } from '../../base/units.js';
 import type { FloodBudget } from './flood-budget.js';
 import type { FrameWriter } from './frame-writer.js';

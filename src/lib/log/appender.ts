@@ -6,11 +6,11 @@
 // A segment is durable before the next is created, and a segment's header before its first record.
 
 import { join } from 'node:path';
-import type { Durability } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { assert, CairnError, errorCode } from '../../base/errors.js';
 import { storeLimits } from '../../base/limits/store.js';
 import type { Random } from '../../base/random.js';
+import type { Durability } from '../../base/store/blob-store.js';
 import { type AppendObserver, BatchEncoder, PendingAppend } from './append-batch.js';
 import type { FileSystem } from './file-system.js';
 import { checkNewRecord, type LogPosition, type NewRecord, type RecordPlace } from './record.js';

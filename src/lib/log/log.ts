@@ -3,13 +3,13 @@
 // unacknowledged record may be replayed after a crash, whole or not at all. The caller must ensure that only one
 // process has the log open.
 
-import type { Durability } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { assert, CairnError } from '../../base/errors.js';
-import type { FileWatch } from '../../base/file-watch.js';
 import { storeLimits } from '../../base/limits/store.js';
+import type { FileWatch } from '../../base/monitoring/file-watch.js';
 import { withBuffer } from '../../base/node/buffers.js';
 import type { Random } from '../../base/random.js';
+import type { Durability } from '../../base/store/blob-store.js';
 import type { AppendObserver } from './append-batch.js';
 import { Appender } from './appender.js';
 import type { FileSystem } from './file-system.js';

@@ -3,8 +3,8 @@
 
 import { chmod, stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import type { Logger } from '../../base/logger.js';
-import { shellWord } from '../../base/shell-word.js';
+import type { Logger } from '../../base/monitoring/logger.js';
+import { shellWord } from '../../base/text/shell-word.js';
 import { nodeFileSystem, privateFileSystem } from './node-file-system.js';
 
 /** Creates a private directory, or makes an existing one private if permitted. Its parents get the default mode. */

@@ -2,9 +2,9 @@
 // of the segment's records and the end of the previous segment, so a segment with a torn tail can be sealed without
 // writing to it.
 
-import type { Durability } from '../../base/blob-store.js';
 import { CairnError } from '../../base/errors.js';
 import { crc32 } from '../../base/node/crc32.js';
+import type { Durability } from '../../base/store/blob-store.js';
 
 export interface SegmentHeader {
   readonly segment: number;

@@ -1,6 +1,6 @@
 // Opens an object store by its URL. The S3 client and the AWS SDK are loaded only then.
 
-import type { EngineObserver } from '../../base/engine-request.js';
+import type { EngineObserver } from '../../base/monitoring/engine-request.js';
 import type { ObjectStore } from './object-store.js';
 import type { AttemptDeps } from './s3/attempts.js';
 import type { Surroundings } from './s3/aws-settings.js';

@@ -1,6 +1,6 @@
 // A decorator for an object store, which records a span for each request.
 
-import { type Tracer, traced } from '../../base/tracer.js';
+import { type Tracer, traced } from '../../base/monitoring/tracer.js';
 import type { ObjectStore } from './object-store.js';
 
 export function tracedObjects(objects: ObjectStore, tracer: Tracer | undefined): ObjectStore {

@@ -6,8 +6,8 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Clock } from '../../base/clock.js';
 import { errorCode } from '../../base/errors.js';
+import type { Span, Tracer } from '../../base/monitoring/tracer.js';
 import { type Random, uniqueName } from '../../base/random.js';
-import type { Span, Tracer } from '../../base/tracer.js';
 import type { Attributes, FinishedSpan } from './finished-span.js';
 import { readTraceContext, type TraceContext, traceHeaders } from './trace-context.js';
 

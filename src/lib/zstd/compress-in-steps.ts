@@ -3,9 +3,9 @@
 
 import { Semaphore } from '../../base/async/semaphore.js';
 import { concatBytes } from '../../base/bytes.js';
-import { compressedFlag, envelopeHeadBytes, envelopeOf } from '../../base/envelope.js';
 import { callLimits } from '../../base/limits/call.js';
 import { transferLimits } from '../../base/limits/transfer.js';
+import { compressedFlag, envelopeHeadBytes, envelopeOf } from '../../base/network/envelope.js';
 import { takeTurn } from './take-turn.js';
 import { compress, compressInto, rawFrame } from './zstd.js';
 

@@ -10,11 +10,11 @@ import { type CallOptions, type Client, Code, ConnectError, createClient, type I
 import { createGrpcTransport } from '@connectrpc/connect-node';
 import { backoff } from '../../base/async/backoff.js';
 import { type Clock, sleep } from '../../base/clock.js';
-import type { EngineObserver, EngineRequest } from '../../base/engine-request.js';
 import { CairnError, type ErrorCode } from '../../base/errors.js';
-import { failedToConnect } from '../../base/failed-to-connect.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
+import type { EngineObserver, EngineRequest } from '../../base/monitoring/engine-request.js';
+import { failedToConnect } from '../../base/network/failed-to-connect.js';
 import { mib } from '../../base/units.js';
 import { Auth, Cluster, KV, Maintenance, Watch } from '../../gen/etcd/etcdserverpb_pb.js';
 import { SessionManager } from '../session-manager.js';

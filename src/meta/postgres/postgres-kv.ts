@@ -5,9 +5,9 @@
 import { Batcher } from '../../base/async/batcher.js';
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { Clock } from '../../base/clock.js';
-import type { EngineObserver } from '../../base/engine-request.js';
 import { CairnError } from '../../base/errors.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
+import type { EngineObserver } from '../../base/monitoring/engine-request.js';
 import { type Random, uniqueName } from '../../base/random.js';
 import { kib } from '../../base/units.js';
 import {

@@ -6,8 +6,8 @@
 import { timingSafeEqual } from 'node:crypto';
 import { basename, join } from 'node:path';
 import { Code, ConnectError } from '@connectrpc/connect';
-import { decodeText } from '../../base/decode-text.js';
 import { CairnError } from '../../base/errors.js';
+import { decodeText } from '../../base/text/decode-text.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
 import { readSmallFile } from '../../lib/log/small-file.js';

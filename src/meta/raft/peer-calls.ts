@@ -3,8 +3,8 @@
 import { type Client, Code, ConnectError } from '@connectrpc/connect';
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError, type ErrorCode } from '../../base/errors.js';
-import { failedToConnect } from '../../base/failed-to-connect.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
+import { failedToConnect } from '../../base/network/failed-to-connect.js';
 import {
   ChangeMembersRequest_Change_Kind as ChangeKind,
   type ChangeMembersResponse,

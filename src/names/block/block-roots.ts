@@ -1,9 +1,9 @@
 // GC roots of numbered files: each version references its nodes and blocks.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import type { Marks, Referrer, RootKind } from '../../store/gc/root.js';
 import { blockKeys, decodeBlockVersion } from './block-rows.js';
 import { readBlockNode } from './read-node.js';

@@ -2,7 +2,6 @@
 // use optimistic concurrency on the file's row; the loser of a race reapplies its blocks to the newer version.
 
 import { NameLocks } from '../../base/async/name-locks.js';
-import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import {
@@ -12,8 +11,9 @@ import {
   nextVersionTime,
   type PruneVersionsOptions,
   versionsToPrune,
-} from '../../base/keep-rule.js';
+} from '../../base/names/keep-rule.js';
 import type { Random } from '../../base/random.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
 import { nextKey, prefixRange, unchanged } from '../../meta/keys.js';
 import type { KeyValue, KvStore } from '../../meta/kv.js';

@@ -1,8 +1,8 @@
 // Reads one node of a numbered file's block tree.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, formatHash } from '../../base/digest.js';
 import { lostContent } from '../../base/errors.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import { type BlockNode, blockNodeBytesMax, decodeBlockNode } from './block-node.js';
 
 /** Throws `corrupt` if the blob is missing, damaged, or not a node. */

@@ -3,14 +3,14 @@
 
 import { allDone } from '../../base/async/all-done.js';
 import { NameLocks } from '../../base/async/name-locks.js';
-import type { BlobSource, BlobStore, WriteOptions } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type Digest, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import type { KeyRecord, KeyRecordStore } from '../../base/key-record-store.js';
-import { overwriteRefusal, type WriteRules } from '../../base/namespace.js';
+import { overwriteRefusal, type WriteRules } from '../../base/names/namespace.js';
 import { WholeBlobs } from '../../base/node/whole-blobs.js';
-import { holdBlob } from '../../base/readable-blobs.js';
+import type { BlobSource, BlobStore, WriteOptions } from '../../base/store/blob-store.js';
+import type { KeyRecord, KeyRecordStore } from '../../base/store/key-record-store.js';
+import { holdBlob } from '../../base/store/readable-blobs.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import { type Retention, referrerOf } from '../../store/gc/retaining-store.js';
 import {

@@ -5,11 +5,11 @@
 import { hash } from 'node:crypto';
 import { type BlobHash, type Digest, hashesEqual, hashLength, hashOfKey, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import type { KeyReadOptions, KeyRecordStore } from '../../base/key-record-store.js';
 import { storeLimits } from '../../base/limits/store.js';
-import { defaultInstanceName, withoutGateway } from '../../base/namespace.js';
-import { smallBytes } from '../../base/small-bytes.js';
-import { decodeWriter, encodeWriter, type Writer } from '../../base/writer.js';
+import { smallBytes } from '../../base/memory/small-bytes.js';
+import { defaultInstanceName, withoutGateway } from '../../base/names/namespace.js';
+import { decodeWriter, encodeWriter, type Writer } from '../../base/names/writer.js';
+import type { KeyReadOptions, KeyRecordStore } from '../../base/store/key-record-store.js';
 import { decodeTarget, encodeTarget, targetBytes } from './target.js';
 
 export interface CacheKeyName {

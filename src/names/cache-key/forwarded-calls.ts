@@ -1,9 +1,9 @@
 // The calls of gateways that a tier hands to its upstream as a whole, because each of their steps would cost a round
 // trip. The gateway has authorized its caller before.
 
-import type { BlobSource, NamedBlobs, OpenOptions, Protection, WriteOptions } from '../../base/blob-store.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import type { BlobSource, NamedBlobs, OpenOptions, Protection, WriteOptions } from '../../base/store/blob-store.js';
 import type { CacheKey, CacheKeyName, KeyWrite, LiveCacheKey } from './cache-key.js';
 
 export interface KeyLookup extends Pick<OpenOptions, 'range' | 'asSlice'> {

@@ -4,9 +4,9 @@
 
 import type { Clock } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
-import type { ListedKeyRecord } from '../../base/key-record-store.js';
 import { gatewayLimits } from '../../base/limits/gateway.js';
 import { gcLimits } from '../../base/limits/gc.js';
+import type { ListedKeyRecord } from '../../base/store/key-record-store.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
 

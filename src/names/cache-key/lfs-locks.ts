@@ -4,7 +4,7 @@
 import { createHash } from 'node:crypto';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { rowCost, type WriteRules } from '../../base/namespace.js';
+import { rowCost, type WriteRules } from '../../base/names/namespace.js';
 import { type Random, uniqueName } from '../../base/random.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
 import { absent, prefixRange, textKey } from '../../meta/keys.js';

@@ -1,11 +1,11 @@
 // Records which blobs are git-lfs objects. The blob itself is a standalone blob with a SHA-256 alias, as 0.2.0 stored
 // it, so that a node of that release serves it and does not garbage-collect it.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, hashHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import type { KeyRecordStore } from '../../base/key-record-store.js';
-import { rowCost, type WriteRules } from '../../base/namespace.js';
+import { rowCost, type WriteRules } from '../../base/names/namespace.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
+import type { KeyRecordStore } from '../../base/store/key-record-store.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import type { LfsIndex } from './lfs-index.js';

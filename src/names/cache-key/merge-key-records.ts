@@ -2,8 +2,8 @@
 
 import { hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import type { KeyRecord, KeyRecordStore } from '../../base/key-record-store.js';
 import { storeLimits } from '../../base/limits/store.js';
+import type { KeyRecord, KeyRecordStore } from '../../base/store/key-record-store.js';
 import { decodeCacheKey, isCacheKey, isLater, recordKeyOf } from './cache-key.js';
 import { decodeTarget, isAlias } from './target.js';
 

@@ -4,14 +4,14 @@
 import { allDone } from '../../base/async/all-done.js';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { Semaphore } from '../../base/async/semaphore.js';
-import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, hashHex, toDigest } from '../../base/digest.js';
-import type { KeyRecordStore, ListedKeyRecord } from '../../base/key-record-store.js';
 import { callLimits } from '../../base/limits/call.js';
 import { gatewayLimits } from '../../base/limits/gateway.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
-import { isWithin } from '../../base/namespace.js';
+import { isWithin } from '../../base/names/namespace.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
+import type { KeyRecordStore, ListedKeyRecord } from '../../base/store/key-record-store.js';
 import {
   asKeyOf,
   type CacheKeyName,

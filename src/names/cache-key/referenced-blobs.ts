@@ -6,8 +6,8 @@
 // rebuilt.
 
 import { type BlobHash, type Digest, hashesEqual, hashKey, hashLength, toHash } from '../../base/digest.js';
-import type { ListableKeyRecords, ListedKeyRecord } from '../../base/key-record-store.js';
 import { storeLimits } from '../../base/limits/store.js';
+import type { ListableKeyRecords, ListedKeyRecord } from '../../base/store/key-record-store.js';
 import { HashNumbers } from '../../store/gc/hash-set.js';
 import type { Reachability } from '../../store/gc/reachability.js';
 import type { Root } from '../../store/gc/root.js';

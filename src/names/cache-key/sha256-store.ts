@@ -5,6 +5,17 @@
 import { createHash, hash as hashOnce } from 'node:crypto';
 import { allDone } from '../../base/async/all-done.js';
 import { Interruptible } from '../../base/async/interruptible.js';
+import {
+  type BlobHash,
+  type Digest,
+  emptyDigest,
+  hashesEqual,
+  hashOfKey,
+  parseHash,
+  toDigest,
+  toHash,
+} from '../../base/digest.js';
+import { assert, CairnError } from '../../base/errors.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -17,21 +28,10 @@ import type {
   WriteManyOptions,
   WriteOptions,
   WriteResult,
-} from '../../base/blob-store.js';
-import {
-  type BlobHash,
-  type Digest,
-  emptyDigest,
-  hashesEqual,
-  hashOfKey,
-  parseHash,
-  toDigest,
-  toHash,
-} from '../../base/digest.js';
-import { assert, CairnError } from '../../base/errors.js';
-import { checkExpected, type ExpectedBlob } from '../../base/expected-blob.js';
-import type { KeyReadOptions, KeyRecord, KeyRecordStore } from '../../base/key-record-store.js';
-import { isReadLookup } from '../../base/readable-blobs.js';
+} from '../../base/store/blob-store.js';
+import { checkExpected, type ExpectedBlob } from '../../base/store/expected-blob.js';
+import type { KeyReadOptions, KeyRecord, KeyRecordStore } from '../../base/store/key-record-store.js';
+import { isReadLookup } from '../../base/store/readable-blobs.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import { decodeTarget, encodeAlias, isAlias } from './target.js';
 

@@ -3,9 +3,9 @@
 
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
-import type { FoundKeyRecord, LocalKeyRecordStore } from '../../base/key-record-store.js';
 import { gcLimits } from '../../base/limits/gc.js';
 import { storeLimits } from '../../base/limits/store.js';
+import type { FoundKeyRecord, LocalKeyRecordStore } from '../../base/store/key-record-store.js';
 import type { StoreTrust } from '../../store/trust/store-trust.js';
 import { deletedAt, timeOf } from './cache-key.js';
 import type { ForEachPage, KeyScan } from './key-scan.js';

@@ -6,8 +6,8 @@
 
 import type { Clock } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
-import type { ListedKeyRecord } from '../../base/key-record-store.js';
 import { storeLimits } from '../../base/limits/store.js';
+import type { ListedKeyRecord } from '../../base/store/key-record-store.js';
 import { textKey } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
 import { HashSet } from '../../store/gc/hash-set.js';

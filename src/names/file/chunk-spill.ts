@@ -1,8 +1,8 @@
 // The destination of a chunk that does not fit in memory.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import type { Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import { PieceChannel } from './piece-channel.js';
 
 export interface ChunkSpill {

@@ -4,10 +4,10 @@
 
 import { createHash, type Hash } from 'node:crypto';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
-import type { BlobStore } from '../../base/blob-store.js';
 import { assert } from '../../base/errors.js';
 import { fileLimits } from '../../base/limits/file.js';
 import { storeLimits } from '../../base/limits/store.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import type { Chunk } from '../../format/chunk/chunk.js';
 import { digestChunk } from '../../format/chunk/chunk.js';
 import { type Chunking, createCutter } from '../../format/chunk/chunking.js';

@@ -4,9 +4,14 @@
 
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { checkKeepRule, type KeepRule, type PruneVersionsOptions, versionsToPrune } from '../../base/keep-rule.js';
 import { fileLimits } from '../../base/limits/file.js';
-import { overwriteRefusal, rowCost, type Within, type WriteRules } from '../../base/namespace.js';
+import {
+  checkKeepRule,
+  type KeepRule,
+  type PruneVersionsOptions,
+  versionsToPrune,
+} from '../../base/names/keep-rule.js';
+import { overwriteRefusal, rowCost, type Within, type WriteRules } from '../../base/names/namespace.js';
 import { prefixRange, unchanged } from '../../meta/keys.js';
 import type { KeyValue } from '../../meta/kv.js';
 import { hasNegativeCount, readCounts, sumCounts } from './file-counts.js';

@@ -5,9 +5,9 @@
 import { yieldTurn } from '../../base/async/interruptible.js';
 import { NameLocks } from '../../base/async/name-locks.js';
 import { Semaphore } from '../../base/async/semaphore.js';
-import type { BlobStore } from '../../base/blob-store.js';
 import { type Digest, emptyDigest, toDigest } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import { createHasher } from '../../lib/blake3/hasher.js';
 import { unchanged } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';

@@ -2,7 +2,7 @@
 
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import type { Writer } from '../../base/writer.js';
+import type { Writer } from '../../base/names/writer.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import type { PlacedChunk } from '../../format/chunk/manifest-reader.js';
 

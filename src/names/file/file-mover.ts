@@ -6,7 +6,7 @@ import { allDone } from '../../base/async/all-done.js';
 import { inBatches } from '../../base/async/in-batches.js';
 import { yieldTurn } from '../../base/async/interruptible.js';
 import { CairnError } from '../../base/errors.js';
-import { rowCost, type WriteRules } from '../../base/namespace.js';
+import { rowCost, type WriteRules } from '../../base/names/namespace.js';
 import { absent, prefixRange, unchanged } from '../../meta/keys.js';
 import type { KvStore, Operation } from '../../meta/kv.js';
 import { rowsIn } from '../../meta/within-ranges.js';

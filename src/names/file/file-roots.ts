@@ -1,7 +1,7 @@
 // GC roots of file versions and unfinished uploads. They reference chunks, manifest nodes and upload tails.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, parseHash } from '../../base/digest.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import { type ManifestBuilder, savedNodes } from '../../format/chunk/manifest-builder.js';
 import type { ManifestNode } from '../../format/chunk/manifest-node.js';
 import { manifestNodes } from '../../format/chunk/manifest-nodes.js';

@@ -3,7 +3,7 @@
 
 import { type BlobHash, formatHash, parseHash } from '../../base/digest.js';
 import { assert } from '../../base/errors.js';
-import { decodeWriter, encodeWriter, type Writer } from '../../base/writer.js';
+import { decodeWriter, encodeWriter, type Writer } from '../../base/names/writer.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
 import { textKey } from '../../meta/keys.js';

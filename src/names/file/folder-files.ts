@@ -2,7 +2,7 @@
 
 import { yieldTurn } from '../../base/async/interruptible.js';
 import { CairnError } from '../../base/errors.js';
-import type { Within } from '../../base/namespace.js';
+import type { Within } from '../../base/names/namespace.js';
 import { currentRevision } from '../../meta/current-revision.js';
 import { prefixRange } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';

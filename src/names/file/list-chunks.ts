@@ -1,7 +1,7 @@
 // Paginates a manifest's chunks. The default and maximum page size is `uploadChunksListedCountMax`.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import { fileLimits } from '../../base/limits/file.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import type { Manifest, ManifestBuilder } from '../../format/chunk/manifest-builder.js';
 import { ManifestReader, type PlacedChunk } from '../../format/chunk/manifest-reader.js';
 import type { PageRequest } from './file-info.js';

@@ -1,5 +1,7 @@
 // A `BlobStore` decorator that requires a minimum number of replicas on every write and `stat`.
 
+import type { BlobHash } from '../../base/digest.js';
+import type { CairnError } from '../../base/errors.js';
 import type {
   BlobSource,
   BlobStat,
@@ -9,10 +11,8 @@ import type {
   WriteManyOptions,
   WriteOptions,
   WriteResult,
-} from '../../base/blob-store.js';
-import type { BlobHash } from '../../base/digest.js';
-import type { CairnError } from '../../base/errors.js';
-import { ForwardingStore } from '../../base/forwarding-store.js';
+} from '../../base/store/blob-store.js';
+import { ForwardingStore } from '../../base/store/forwarding-store.js';
 
 export class MinReplicasStore extends ForwardingStore {
   constructor(

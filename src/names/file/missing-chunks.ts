@@ -1,10 +1,10 @@
 // Checks that all blobs of a file are still stored. Since the upload wrote them, one may have been deleted, or its
 // replicas may have been lost.
 
-import { blobPieces } from '../../base/blob-pieces.js';
-import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, formatHash, hashKey } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
+import { blobPieces } from '../../base/store/blob-pieces.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { manifestNodes } from '../../format/chunk/manifest-nodes.js';
 

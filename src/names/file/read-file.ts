@@ -3,14 +3,14 @@
 
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
-import type { BlobHandle, BlobStore, Prefetch } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { memoryLimits } from '../../base/limits/memory.js';
 import { storeLimits } from '../../base/limits/store.js';
+import { PieceSize } from '../../base/memory/piece-size.js';
 import { BufferPair } from '../../base/node/buffer-pair.js';
 import { BufferScope } from '../../base/node/buffer-scope.js';
-import { PieceSize } from '../../base/piece-size.js';
 import type { ByteRange } from '../../base/range.js';
+import type { BlobHandle, BlobStore, Prefetch } from '../../base/store/blob-store.js';
 import { type LocatedChunk, locateChunks } from '../../format/chunk/locate-chunks.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { ManifestReader } from '../../format/chunk/manifest-reader.js';

@@ -1,9 +1,9 @@
 // Validates a manifest whose nodes and chunks a client stored itself, so that it can be read as a file. Each distinct
 // node is read once. The expanded size is limited here, which protects all later readers.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, formatHash, hashKey } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import { gib } from '../../base/units.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import type { ManifestNode } from '../../format/chunk/manifest-node.js';

@@ -8,14 +8,14 @@
 
 import { Batcher, type Queued } from '../../base/async/batcher.js';
 import { NameLocks } from '../../base/async/name-locks.js';
-import type { BlobStore } from '../../base/blob-store.js';
 import { type Clock, nextTurn } from '../../base/clock.js';
 import { hashesEqual, toHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { nextVersionTime } from '../../base/keep-rule.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import { nextVersionTime } from '../../base/names/keep-rule.js';
+import type { Writer } from '../../base/names/writer.js';
 import type { Random } from '../../base/random.js';
-import type { Writer } from '../../base/writer.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
 import type { KvStore } from '../../meta/kv.js';

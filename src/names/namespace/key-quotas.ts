@@ -5,7 +5,6 @@
 // A pass scans all keys, because they are stored in hash order. Between passes, the keys that this server writes are
 // added to the totals. A pass starts when a total exceeds its quota, or when the totals are needed and are old.
 
-import type { BlobSizes, SizedBlob } from '../../base/blob-sizes.js';
 import type { Clock } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
 import { accessLimits } from '../../base/limits/access.js';
@@ -17,7 +16,8 @@ import {
   type NamespaceSettings,
   type QuotaEvictions,
   quotasOf,
-} from '../../base/namespace.js';
+} from '../../base/names/namespace.js';
+import type { BlobSizes, SizedBlob } from '../../base/store/blob-sizes.js';
 import { HashSet } from '../../store/gc/hash-set.js';
 import { type LiveCacheKey, nameOfKey } from '../cache-key/cache-key.js';
 import type { ForEachPage, KeyReader, KeyScan } from '../cache-key/key-scan.js';

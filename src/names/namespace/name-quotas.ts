@@ -5,8 +5,14 @@
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
 import { accessLimits } from '../../base/limits/access.js';
-import { covers, type NamespaceQuota, type QuotaReservation, quotasOf, type WriteRules } from '../../base/namespace.js';
-import { formatBytes } from '../../base/quantities.js';
+import {
+  covers,
+  type NamespaceQuota,
+  type QuotaReservation,
+  quotasOf,
+  type WriteRules,
+} from '../../base/names/namespace.js';
+import { formatBytes } from '../../base/text/quantities.js';
 import type { NamespaceCatalog } from './namespace-catalog.js';
 
 /** Namespaces whose bytes a server remembers, apart from those with writes in flight. A quota with `*` has many. */

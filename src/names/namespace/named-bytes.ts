@@ -3,7 +3,7 @@
 // count does not depend on another team's data. Only rows are read, and only those of the namespace, except for uploads and
 // git-lfs, whose keys have no name.
 
-import { covers, rowCost } from '../../base/namespace.js';
+import { covers, rowCost } from '../../base/names/namespace.js';
 import { prefixRange, textKey } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
 import { namespaceRanges, rowsIn } from '../../meta/within-ranges.js';

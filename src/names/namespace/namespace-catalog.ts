@@ -4,7 +4,7 @@ import { Type } from '@sinclair/typebox';
 import { Value } from '@sinclair/typebox/value';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { checkNamespace, covers, isWriteOnceIn, type NamespaceSettings } from '../../base/namespace.js';
+import { checkNamespace, covers, isWriteOnceIn, type NamespaceSettings } from '../../base/names/namespace.js';
 import type { Random } from '../../base/random.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
 import type { FollowedRows } from '../../meta/followed-rows.js';

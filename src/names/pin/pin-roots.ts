@@ -1,6 +1,6 @@
 // GC roots of pins: each references one blob, or all blobs of a tree or a file.
 
-import type { BlobStore } from '../../base/blob-store.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import type { Referrer, RootKind } from '../../store/gc/root.js';
 import { manifestsReferrer } from '../file/file-roots.js';
 import { treeReferrer } from '../tree/tree-roots.js';

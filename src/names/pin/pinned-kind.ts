@@ -1,10 +1,10 @@
 // Detects whether a pinned blob is a tree root, a file manifest or a plain blob. The decoders accept only canonical
 // encodings, so other content is very unlikely to be mistaken for a node.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, formatHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import { decodeManifestNode } from '../../format/chunk/manifest-node.js';
 import { decodeNode } from '../../format/tree/tree-node.js';
 

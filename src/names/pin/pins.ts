@@ -1,10 +1,10 @@
 // Pins: named GC roots that protect blobs, trees and files from deletion until the pin is removed.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { rowCost, type Within, type WriteRules } from '../../base/namespace.js';
+import { rowCost, type Within, type WriteRules } from '../../base/names/namespace.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import { nextKey, prefixRange } from '../../meta/keys.js';
 import type { KeyValue, KvStore } from '../../meta/kv.js';
 import { type ListedRows, withinRanges } from '../../meta/within-ranges.js';

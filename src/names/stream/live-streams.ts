@@ -5,7 +5,7 @@ import { setMaxListeners } from 'node:events';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { CairnError } from '../../base/errors.js';
 import { streamLimits } from '../../base/limits/stream.js';
-import type { Within } from '../../base/namespace.js';
+import type { Within } from '../../base/names/namespace.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import { untilCommitted } from '../../meta/commit-retry.js';

@@ -2,7 +2,7 @@
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { rowCost, type Within, type WriteRules } from '../../base/namespace.js';
+import { rowCost, type Within, type WriteRules } from '../../base/names/namespace.js';
 import { type Random, uniqueName } from '../../base/random.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
 import { absent, prefixRange, unchanged } from '../../meta/keys.js';

@@ -2,11 +2,11 @@
 // reads are coalesced into one, from the nearest replica.
 
 import { SingleFlight } from '../../base/async/single-flight.js';
-import type { BlobHandle, BlobStore } from '../../base/blob-store.js';
 import { concatBytes } from '../../base/bytes.js';
 import { type BlobHash, formatHash, hashesEqual } from '../../base/digest.js';
 import { damagedContent, lostContent } from '../../base/errors.js';
 import { storeLimits } from '../../base/limits/store.js';
+import type { BlobHandle, BlobStore } from '../../base/store/blob-store.js';
 import { mib } from '../../base/units.js';
 import { nextKey, prefixRange } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';

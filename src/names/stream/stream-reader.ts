@@ -1,9 +1,9 @@
 // Reads a stream from an offset, and then follows new appends. However slow a reader is, it buffers only its last read.
 
 import { throwIfCanceled } from '../../base/async/interruptible.js';
-import type { BlobStore } from '../../base/blob-store.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { streamLimits } from '../../base/limits/stream.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import { PieceSource, type StreamPieces } from './stream-pieces.js';
 import { marksAfter, type RecordMark, type StreamRecord } from './stream-record.js';
 import type { StreamPiece, StreamRow } from './stream-rows.js';

@@ -3,7 +3,7 @@
 // it, the writer fails and appends nothing more.
 
 import { streamLimits } from '../../base/limits/stream.js';
-import type { WriteRules } from '../../base/namespace.js';
+import type { WriteRules } from '../../base/names/namespace.js';
 import { mib } from '../../base/units.js';
 import { type AppendDeps, type StoredRecords, storeRecords } from './append-records.js';
 import { takenOver } from './stream-catalog.js';

@@ -2,8 +2,8 @@
 // whenever a version is added or removed. Each version also has its own row, and these sort newest first.
 
 import { type BlobHash, formatHash, parseHash } from '../../base/digest.js';
-import { omissionsProperty, type TreeOmissions } from '../../base/tree-omissions.js';
-import { decodeWriter, encodeWriter, type Writer } from '../../base/writer.js';
+import { omissionsProperty, type TreeOmissions } from '../../base/names/tree-omissions.js';
+import { decodeWriter, encodeWriter, type Writer } from '../../base/names/writer.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
 import { textKey } from '../../meta/keys.js';
 import { keySegment, segmentRanges } from './tree-reference.js';

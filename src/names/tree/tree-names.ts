@@ -1,10 +1,11 @@
 // Named, versioned trees. Changes use optimistic concurrency: each is one transaction, conditional on the name's row,
 // and is retried on conflict. Removing a version releases its blobs to the collector.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import {
   checkKeepRule,
   type KeepRule,
@@ -12,12 +13,11 @@ import {
   nextVersionTime,
   type PruneVersionsOptions,
   versionsToPrune,
-} from '../../base/keep-rule.js';
-import { metadataLimits } from '../../base/limits/metadata.js';
-import { protocolLimits } from '../../base/limits/protocol.js';
-import { overwriteRefusal, rowCost, type Within, type WriteRules } from '../../base/namespace.js';
+} from '../../base/names/keep-rule.js';
+import { overwriteRefusal, rowCost, type Within, type WriteRules } from '../../base/names/namespace.js';
+import { coversOmissions, mergeOmissions, omissionsFit } from '../../base/names/tree-omissions.js';
 import type { Random } from '../../base/random.js';
-import { coversOmissions, mergeOmissions, omissionsFit } from '../../base/tree-omissions.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
 import { nextKey, prefixRange, unchanged } from '../../meta/keys.js';
 import type { KeyRange, KeyValue, KvStore, Operation } from '../../meta/kv.js';

@@ -1,9 +1,9 @@
 // GC roots of named trees: each version references its nodes and file contents.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, hashesEqual } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import { type NodeSource, nodesOf } from '../../format/tree/node-source.js';
 import { treeBlobs } from '../../format/tree/tree-blobs.js';
 import { TreeReader } from '../../format/tree/tree-reader.js';

@@ -3,16 +3,16 @@
 
 import type { ServingState } from '../../api/common/serving-state.js';
 import type { MetricsDeps } from '../../api/metrics/metrics.js';
-import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
-import type { History } from '../../base/history.js';
+import type { History } from '../../base/monitoring/history.js';
+import type { LfsAccess } from '../../base/names/lfs-access.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import type {
   KeyRecordStore,
   ListableKeyRecords,
   ListedKeyRecord,
   LocalKeyRecordStore,
-} from '../../base/key-record-store.js';
-import type { LfsAccess } from '../../base/lfs-access.js';
+} from '../../base/store/key-record-store.js';
 import { KeyScan } from '../../names/cache-key/key-scan.js';
 import { ReferencedBlobs } from '../../names/cache-key/referenced-blobs.js';
 import { StaleKeyRecords, type StaleKeyRecordsDeps } from '../../names/cache-key/stale-key-records.js';

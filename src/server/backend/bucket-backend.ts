@@ -1,8 +1,8 @@
 // The backend of servers that share a bucket. The local disk holds only caches.
 
-import { BatchingStore } from '../../base/batching-store.js';
 import { bucketLimits } from '../../base/limits/bucket.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
+import { BatchingStore } from '../../base/store/batching-store.js';
 import { dropStaleLocally } from '../../names/cache-key/stale-key-records.js';
 import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { BucketStore } from '../../store/bucket/bucket-store.js';

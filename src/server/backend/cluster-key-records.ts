@@ -1,9 +1,9 @@
 // Builds the replicated key records of a cluster, as `cluster-store.ts` does for its blobs.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { hashKey } from '../../base/digest.js';
-import type { LocalKeyRecordStore } from '../../base/key-record-store.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
+import type { LocalKeyRecordStore } from '../../base/store/key-record-store.js';
 import { isCacheKey, isLater } from '../../names/cache-key/cache-key.js';
 import { ReferencedBlobs } from '../../names/cache-key/referenced-blobs.js';
 import type { NamingKeyRecord } from '../../names/cache-key/stale-key-records.js';

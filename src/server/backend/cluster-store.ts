@@ -1,11 +1,11 @@
 // The store over all replicas of a cluster. The main thread and each worker build their own, over their view of the
 // local replica, and call the other nodes directly.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
-import type { DiskEviction } from '../../base/quota.js';
 import type { Random } from '../../base/random.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
+import type { DiskEviction } from '../../base/store/quota.js';
 import type { KvStore } from '../../meta/kv.js';
 import { NodeStores } from '../../store/replicated/peers/node-stores.js';
 import { FollowedMap } from '../../store/replicated/placement/followed-map.js';

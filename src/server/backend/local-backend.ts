@@ -1,7 +1,7 @@
 // The backend of a single server: the local store in its data directory.
 
-import { BatchingStore } from '../../base/batching-store.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
+import { BatchingStore } from '../../base/store/batching-store.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { dropStaleLocally } from '../../names/cache-key/stale-key-records.js';
 import type { SavingsBackend } from '../../savings/savings-backend.js';

@@ -2,7 +2,7 @@
 
 import { gcLimits } from '../../base/limits/gc.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
-import type { DiskEviction } from '../../base/quota.js';
+import type { DiskEviction } from '../../base/store/quota.js';
 import type { BlobUse } from '../../store/bucket/delete/blob-use.js';
 import { BucketLeases, soleServerUse } from '../../store/gc/bucket-leases.js';
 import { diskEviction } from '../../store/gc/disk-eviction.js';

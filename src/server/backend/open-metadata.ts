@@ -3,12 +3,12 @@
 import { join } from 'node:path';
 import type { ServingState } from '../../api/common/serving-state.js';
 import type { Clock } from '../../base/clock.js';
-import type { EngineObserver } from '../../base/engine-request.js';
 import { CairnError, type ErrorCode } from '../../base/errors.js';
-import { type FileWatch, filesAreDisplaced } from '../../base/file-watch.js';
+import type { EngineObserver } from '../../base/monitoring/engine-request.js';
+import { type FileWatch, filesAreDisplaced } from '../../base/monitoring/file-watch.js';
+import type { Tracer } from '../../base/monitoring/tracer.js';
 import { type Random, systemRandom } from '../../base/random.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
-import type { Tracer } from '../../base/tracer.js';
 import { ensureClusterId } from '../../cluster/cluster-id.js';
 import { convertToCluster } from '../../cluster/convert-to-cluster.js';
 import type { LevelDbOptions } from '../../lib/leveldb/level-db.js';

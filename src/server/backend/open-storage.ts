@@ -1,8 +1,8 @@
 // Chooses the backend that the configuration names, and opens it together with the metadata.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
-import type { Tracer } from '../../base/tracer.js';
+import type { Tracer } from '../../base/monitoring/tracer.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import type { RetainingStore } from '../../store/gc/retaining-store.js';
 import { type AccountsMark, accountsMarkFile } from '../../store/trust/accounts-mark.js';
 import type { NamesMark } from '../../store/trust/names-mark.js';

@@ -1,6 +1,6 @@
 // Opens a worker's side of the store that the main thread shares with it.
 
-import { type Tracer, traced } from '../../base/tracer.js';
+import { type Tracer, traced } from '../../base/monitoring/tracer.js';
 import { nodeFileSystem as fs } from '../../lib/log/node-file-system.js';
 import type { SharedBucket } from '../../store/bucket/workers/bucket-calls.js';
 import type { WorkerBucketStoreDeps } from '../../store/bucket/workers/worker-bucket-store.js';

@@ -1,7 +1,7 @@
 // Opens the main thread's outboards, with the tasks that build files ahead of their use and remove those no longer needed.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import { nodeFileSystem as fs } from '../../lib/log/node-file-system.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
 import { outboardPath } from '../../store/cas/outboards/outboard-paths.js';

@@ -4,9 +4,9 @@
 
 import type { AgentDeps } from '../../api/rpc/services/agent-service.js';
 import { untilTrue } from '../../base/async/until-true.js';
-import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
-import type { DiskEviction } from '../../base/quota.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
+import type { DiskEviction } from '../../base/store/quota.js';
 import type { AgentClient } from '../../client/services/agent-client.js';
 import type { Cluster, LocatedReplica } from '../../cluster/cluster.js';
 import type { ClusterMember } from '../../cluster/cluster-member.js';

@@ -3,7 +3,7 @@
 import { NodeToken, type NodeTokenDeps } from '../../api/auth/node-tokens.js';
 import { CairnError } from '../../base/errors.js';
 import { healthLimits } from '../../base/limits/health.js';
-import type { Tracer } from '../../base/tracer.js';
+import type { Tracer } from '../../base/monitoring/tracer.js';
 import { transportOver } from '../../client/grpc/connect-transport.js';
 import { ClusterClient } from '../../client/services/cluster-client.js';
 import { ensureClusterId } from '../../cluster/cluster-id.js';

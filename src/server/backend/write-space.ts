@@ -1,10 +1,10 @@
 // The space against which a server admits writes, in any of its threads.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import { CairnError } from '../../base/errors.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
-import { formatBytes } from '../../base/quantities.js';
-import type { DiskEviction } from '../../base/quota.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
+import type { DiskEviction } from '../../base/store/quota.js';
+import { formatBytes } from '../../base/text/quantities.js';
 import { AdmittingStore, type WriteSpace } from '../../store/cas/admitting-store.js';
 import { capacityOf } from '../../store/gc/evictor.js';
 import { engineOf, type ServerConfig } from '../config/config.js';

@@ -1,9 +1,9 @@
 // Wires up this node's cluster membership, its background tasks, and the dependencies of ClusterService.
 
 import type { ClusterDeps } from '../../api/rpc/services/cluster-service.js';
-import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import { transportOver } from '../../client/grpc/connect-transport.js';
 import { ClusterClient } from '../../client/services/cluster-client.js';
 import { StreamClient } from '../../client/services/stream-client.js';

@@ -35,10 +35,10 @@ import { type TierServiceDeps, tierService } from '../../api/tier/tier-service.j
 import { CompleteTrees } from '../../api/trees/complete-trees.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import type { BlobHash } from '../../base/digest.js';
-import type { History } from '../../base/history.js';
 import { callLimits } from '../../base/limits/call.js';
+import type { History } from '../../base/monitoring/history.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
-import type { DiskEviction } from '../../base/quota.js';
+import type { DiskEviction } from '../../base/store/quota.js';
 import { mib } from '../../base/units.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import type { KeyQuotas } from '../../names/namespace/key-quotas.js';

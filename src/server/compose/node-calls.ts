@@ -9,9 +9,9 @@ import { ownMethods } from '../../api/rpc/fast-path/own-methods.js';
 import { rpcHandler } from '../../api/rpc/rpc-handler.js';
 import { rpcServices, type ServiceDeps } from '../../api/rpc/rpc-services.js';
 import type { AgentDeps } from '../../api/rpc/services/agent-service.js';
-import type { BlobStore } from '../../base/blob-store.js';
 import { CairnError } from '../../base/errors.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import type { ServerConfig } from '../config/config.js';
 import { version } from '../version.js';
 

@@ -1,7 +1,7 @@
 // Builds compression at rest and chunk sharing over the backend, and decides when the server may use them.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import { Savings } from '../../savings/savings.js';
 import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { RetainingStore } from '../../store/gc/retaining-store.js';

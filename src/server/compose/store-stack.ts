@@ -25,10 +25,10 @@
 
 import type { Metrics } from '../../api/metrics/metrics.js';
 import type { KeptUntil } from '../../api/rpc/blobs/missing-digests.js';
-import type { BlobStore, DeleteOptions } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
-import { ForwardingStore } from '../../base/forwarding-store.js';
+import type { BlobStore, DeleteOptions } from '../../base/store/blob-store.js';
+import { ForwardingStore } from '../../base/store/forwarding-store.js';
 import { MaintenanceStore } from '../../cluster/maintenance-store.js';
 import { AdmittingStore, type WriteSpace } from '../../store/cas/admitting-store.js';
 import { MeteredStore } from '../../store/cas/metered-store.js';

@@ -1,10 +1,10 @@
 // Builds the decorator that applies `DeleteOptions.protectsWriteOnce`.
 
 import { Semaphore } from '../../base/async/semaphore.js';
-import type { BlobStore, DeleteOptions } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { ForwardingStore } from '../../base/forwarding-store.js';
+import type { BlobStore, DeleteOptions } from '../../base/store/blob-store.js';
+import { ForwardingStore } from '../../base/store/forwarding-store.js';
 import { manifestsReferrer } from '../../names/file/file-roots.js';
 import { refuseWriteOnce, type WriteOnceBlobsDeps } from '../../names/namespace/write-once-blobs.js';
 import { allClaims } from '../../savings/claim-rows.js';

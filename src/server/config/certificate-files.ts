@@ -6,9 +6,9 @@ import { readFile, stat } from 'node:fs/promises';
 import { createSecureContext } from 'node:tls';
 import type { Certificates } from '../../api/listener/tls-server.js';
 import { type Clock, parseTime } from '../../base/clock.js';
-import { decodeText } from '../../base/decode-text.js';
 import { CairnError, isError } from '../../base/errors.js';
 import { accessLimits } from '../../base/limits/access.js';
+import { decodeText } from '../../base/text/decode-text.js';
 import type { TlsFiles } from './config.js';
 import type { createLogger } from './logger.js';
 

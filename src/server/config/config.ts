@@ -7,9 +7,9 @@ import { resolve } from 'node:path';
 import type { IssuerSettings } from '../../api/auth/oidc/issuer-settings.js';
 import type { Role } from '../../api/auth/principal.js';
 import type { GatewayName } from '../../api/gateway/gateway-deps.js';
-import type { Durability } from '../../base/blob-store.js';
 import { callLimits } from '../../base/limits/call.js';
 import { memoryLimits } from '../../base/limits/memory.js';
+import type { Durability } from '../../base/store/blob-store.js';
 import { type Chunking, defaultChunking } from '../../format/chunk/chunking.js';
 import type { ObjectStore } from '../../lib/object-store/object-store.js';
 

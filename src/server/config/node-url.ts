@@ -1,7 +1,7 @@
 // The URL at which the other nodes of the cluster reach this one.
 
 import { hostname } from 'node:os';
-import { isLoopback } from '../../base/loopback.js';
+import { isLoopback } from '../../base/network/loopback.js';
 import type { Protocol, ServerConfig } from './config.js';
 
 interface Listening {

@@ -1,7 +1,7 @@
 // Chooses the host and origin check for a listener, depending on whether it is bound to loopback.
 
 import { exposedOriginCheck, loopbackOriginCheck, type OriginCheck } from '../../api/listener/origin-check.js';
-import { isLoopback } from '../../base/loopback.js';
+import { isLoopback } from '../../base/network/loopback.js';
 import type { ServerConfig } from './config.js';
 
 export function originChecksFor(

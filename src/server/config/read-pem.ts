@@ -1,8 +1,8 @@
 // Reads the certificates, keys and passwords for connections to other servers.
 
 import { readFileSync } from 'node:fs';
-import { decodeText } from '../../base/decode-text.js';
 import { CairnError } from '../../base/errors.js';
+import { decodeText } from '../../base/text/decode-text.js';
 
 /** Throws `invalid_argument` if the file cannot be read. */
 export function readPem(path: string): string {

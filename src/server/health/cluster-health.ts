@@ -5,9 +5,9 @@
 import { invalidTokenMessage } from '../../api/auth/signed-tokens.js';
 import type { Clock } from '../../base/clock.js';
 import { errorCode } from '../../base/errors.js';
-import { type Condition, type HealthPart, type HealthReport, healthReport } from '../../base/health.js';
 import { healthLimits } from '../../base/limits/health.js';
-import { shellWord } from '../../base/shell-word.js';
+import { type Condition, type HealthPart, type HealthReport, healthReport } from '../../base/monitoring/health.js';
+import { shellWord } from '../../base/text/shell-word.js';
 import type { ClusterHealthSource } from '../../cluster/cluster.js';
 import type { ClusterNode } from '../../cluster/node-rows.js';
 import { type Nodes, noNode } from '../../cluster/nodes.js';

@@ -4,8 +4,8 @@
 
 import type { ServingState } from '../../api/common/serving-state.js';
 import { type Clock, sleep } from '../../base/clock.js';
-import type { Condition, HealthPart } from '../../base/health.js';
 import { healthLimits } from '../../base/limits/health.js';
+import type { Condition, HealthPart } from '../../base/monitoring/health.js';
 
 /** A condition as its check reports it. The monitor adds the component (`part`) and the node. */
 export interface Finding extends Omit<Condition, 'part'> {

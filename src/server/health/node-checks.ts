@@ -1,12 +1,12 @@
 // Health checks of a server's local components: its process, disk, cache and scrubber.
 
 import type { ServingState } from '../../api/common/serving-state.js';
-import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import type { ErrorCode } from '../../base/errors.js';
 import { taskLimits } from '../../base/limits/task.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
-import { count, formatBytes } from '../../base/quantities.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
+import { count, formatBytes } from '../../base/text/quantities.js';
 import { mib } from '../../base/units.js';
 import type { ScrubState } from '../../store/cas/scrub/scrubber.js';
 import { describeObstacle, type Obstacle } from '../../store/gc/eviction-obstacle.js';

@@ -1,8 +1,8 @@
 // The health of a cluster's nodes and replicas, as a function of its placement and of which nodes respond.
 
-import type { Condition } from '../../base/health.js';
-import { count } from '../../base/quantities.js';
-import { shellWord } from '../../base/shell-word.js';
+import type { Condition } from '../../base/monitoring/health.js';
+import { count } from '../../base/text/quantities.js';
+import { shellWord } from '../../base/text/shell-word.js';
 import type { ClusterNode } from '../../cluster/node-rows.js';
 import type { ClusterMap } from '../../store/replicated/placement/cluster-map.js';
 import { dataNodes } from '../../store/replicated/placement/data-nodes.js';

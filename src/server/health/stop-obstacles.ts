@@ -1,7 +1,7 @@
 // Decides whether a node can be stopped safely: afterwards every blob must still be readable, and every write must
 // still reach a quorum.
 
-import { count } from '../../base/quantities.js';
+import { count } from '../../base/text/quantities.js';
 import { majority } from '../../store/replicated/placement/placement.js';
 import type { ClusterView } from './replica-conditions.js';
 

@@ -4,7 +4,7 @@
 import { type Clock, sleep } from '../../base/clock.js';
 import { type CairnError, errorCode } from '../../base/errors.js';
 import { healthLimits } from '../../base/limits/health.js';
-import { count } from '../../base/quantities.js';
+import { count } from '../../base/text/quantities.js';
 import { mib } from '../../base/units.js';
 import type { ObjectStore } from '../../lib/object-store/object-store.js';
 import type { BucketStore } from '../../store/bucket/bucket-store.js';

@@ -1,10 +1,10 @@
 // `cairn rebuild`: rebuilds the index of a stopped store from its log, by opening the store with an empty index and
 // closing it again. For a bucket, it rebuilds the metadata's list of objects.
 
-import type { StoreUsage } from '../../base/blob-store.js';
 import { systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { systemRandom } from '../../base/random.js';
+import type { StoreUsage } from '../../base/store/blob-store.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import type { IndexHome } from '../../store/cas/rows/index-db.js';
 import { distrustMetadata } from '../../store/trust/known-metadata.js';

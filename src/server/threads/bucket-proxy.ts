@@ -1,9 +1,9 @@
 // `BucketCalls` across the thread channel. Hashes and key records travel in one buffer, since cloning a small array costs
 // more than its lookup.
 
-import type { StatOptions } from '../../base/blob-store.js';
 import { type BlobHash, hashLength, toHash } from '../../base/digest.js';
-import type { KeyReadOptions } from '../../base/key-record-store.js';
+import type { StatOptions } from '../../base/store/blob-store.js';
+import type { KeyReadOptions } from '../../base/store/key-record-store.js';
 import type { BucketCalls } from '../../store/bucket/workers/bucket-calls.js';
 import type { Notifier, Remote } from './channel.js';
 

@@ -2,8 +2,8 @@
 // increments a counter in shared memory before it acknowledges a change, which voids all entries. So a cached result is
 // never older than the last acknowledged change. Errors and absent results are not cached.
 
-import { boundedMap } from '../../base/bounded-map.js';
 import type { Clock } from '../../base/clock.js';
+import { boundedMap } from '../../base/memory/bounded-map.js';
 
 /** Size and TTL of each of a worker's caches of names and links. The TTL covers a failed write that commits later. */
 const cachedLookupsCountMax = 4096;

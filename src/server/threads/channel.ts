@@ -10,7 +10,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import { type Deferred, deferred } from '../../base/async/deferred.js';
 import { CairnError, type ErrorCode, type ErrorReason, type ErrorSubject, isError } from '../../base/errors.js';
-import { TransientMap } from '../../base/transient-map.js';
+import { TransientMap } from '../../base/memory/transient-map.js';
 
 /** Distinct lookups of one turn that a worker's later requests can join. */
 const coalescedCallsCountMax = 16;

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { buffer } from 'node:stream/consumers';
 import { type BlobHash, hashKey, hashOfKey, toDigest, toHash } from '../../base/digest.js';
 import { assert } from '../../base/errors.js';
-import { TransientMap } from '../../base/transient-map.js';
+import { TransientMap } from '../../base/memory/transient-map.js';
 import type { PlacedChunk } from '../../format/chunk/manifest-reader.js';
 import { type FileInfo, manifestOfFile } from '../../names/file/file-info.js';
 import type { FileService, UploadOptions } from '../../names/file/file-service.js';

@@ -21,7 +21,7 @@ import { lingerOver } from '../../api/common/linger.js';
 import type { NodeRequest, NodeResponse } from '../../api/common/request-listener.js';
 import { type Clock, nextTurn } from '../../base/clock.js';
 import { connectionLimits } from '../../base/limits/connection.js';
-import type { Logger } from '../../base/logger.js';
+import type { Logger } from '../../base/monitoring/logger.js';
 import { freeBuffer } from '../../base/node/buffers.js';
 import { connectToMainThread } from './forwarding-sockets.js';
 

@@ -1,6 +1,8 @@
 // `LocalReplica` as a worker uses it. The worker reads and spools blobs itself, but the main thread admits each write, because
 // only it knows whether anti-entropy or a deletion is working on the same blobs.
 
+import type { BlobHash } from '../../base/digest.js';
+import type { CairnError } from '../../base/errors.js';
 import type {
   BlobSource,
   BlobStat,
@@ -10,11 +12,9 @@ import type {
   WriteManyOptions,
   WriteOptions,
   WriteResult,
-} from '../../base/blob-store.js';
-import type { BlobHash } from '../../base/digest.js';
-import type { CairnError } from '../../base/errors.js';
-import { ForwardingStore } from '../../base/forwarding-store.js';
-import type { ReplicaStatOptions, ReplicaStore } from '../../base/replica-store.js';
+} from '../../base/store/blob-store.js';
+import { ForwardingStore } from '../../base/store/forwarding-store.js';
+import type { ReplicaStatOptions, ReplicaStore } from '../../base/store/replica-store.js';
 import { replicaBase } from '../../store/gc/durable-lease-store.js';
 import type { Leases } from '../../store/gc/leases.js';
 import { writeAdmitted } from '../../store/replicated/quorum/deferred-blobs.js';

@@ -6,7 +6,7 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { Listeners } from '../../base/async/listeners.js';
 import { systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { FileWatch } from '../../base/file-watch.js';
+import { FileWatch } from '../../base/monitoring/file-watch.js';
 import { systemRandom } from '../../base/random.js';
 import { privateFileSystem } from '../../lib/log/node-file-system.js';
 import { type Members, membersOf } from '../../meta/raft/members.js';

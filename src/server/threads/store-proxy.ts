@@ -1,11 +1,11 @@
 // `MainThreadStore` across the thread channel. A batch of blobs travels as one transferred buffer: all hashes, then all bytes.
 // So do key records.
 
-import type { WriteManyOptions, WriteResult } from '../../base/blob-store.js';
 import { hashLength, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import type { KeyRecord } from '../../base/key-record-store.js';
 import { freeBuffer } from '../../base/node/buffers.js';
+import type { WriteManyOptions, WriteResult } from '../../base/store/blob-store.js';
+import type { KeyRecord } from '../../base/store/key-record-store.js';
 import type { CommonCalls, MainThreadStore } from '../../store/cas/main-thread-store.js';
 import type { PackedBlob } from '../../store/cas/writes/packed-blob.js';
 import { fromPlainError, type PlainError, type Remote, toPlainError } from './channel.js';

@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { hostname, networkInterfaces } from 'node:os';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { isLoopback } from '../../base/loopback.js';
+import { isLoopback } from '../../base/network/loopback.js';
 import type { UpstreamInfo } from '../../client/services/tier-client.js';
 import { addressOf } from '../../client/transport/address.js';
 import { hasUnknownAuthority } from '../../client/transport/connection-failure.js';

@@ -9,11 +9,11 @@ import { grantOperations, widened } from '../../api/auth/grants.js';
 import { noCredentials, type Operation, operations, type Principal, roles } from '../../api/auth/principal.js';
 import { Semaphore } from '../../base/async/semaphore.js';
 import { SingleFlight } from '../../base/async/single-flight.js';
-import { boundedMap } from '../../base/bounded-map.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { accessLimits } from '../../base/limits/access.js';
 import { tierLimits } from '../../base/limits/tier.js';
+import { boundedMap } from '../../base/memory/bounded-map.js';
 import type { UpstreamCaller } from '../../client/services/tier-client.js';
 import { isUndecided, type Upstream, UpstreamUnusable } from '../../tier/upstream.js';
 

@@ -2,13 +2,13 @@
 // the checksums of the blocks it touches. On a mismatch it refetches from the bucket; only a second failure counts as
 // damage.
 
-import type { BlobHandle, BlobStore, Prefetch } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { memoryLimits } from '../../base/limits/memory.js';
 import { storeLimits } from '../../base/limits/store.js';
 import type { ByteRange } from '../../base/range.js';
+import type { BlobHandle, BlobStore, Prefetch } from '../../base/store/blob-store.js';
 import { kib } from '../../base/units.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { ManifestReader } from '../../format/chunk/manifest-reader.js';

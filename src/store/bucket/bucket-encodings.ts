@@ -2,9 +2,9 @@
 // subscribers, and the times at which blobs were last used.
 
 import { Listeners } from '../../base/async/listeners.js';
-import type { BlobHandle } from '../../base/blob-store.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import type { BlobHandle } from '../../base/store/blob-store.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { BlobUses } from '../cas/encoding/blob-uses.js';
 import type {

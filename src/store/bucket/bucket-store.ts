@@ -4,6 +4,11 @@
 
 import { backoff } from '../../base/async/backoff.js';
 import { Listeners } from '../../base/async/listeners.js';
+import { sleep } from '../../base/clock.js';
+import type { BlobHash, Digest } from '../../base/digest.js';
+import { CairnError, errorCode } from '../../base/errors.js';
+import { bucketLimits } from '../../base/limits/bucket.js';
+import type { ByteRange } from '../../base/range.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -20,14 +25,9 @@ import type {
   WriteManyOptions,
   WriteOptions,
   WriteResult,
-} from '../../base/blob-store.js';
-import { sleep } from '../../base/clock.js';
-import type { DeletionCause } from '../../base/deletion-cause.js';
-import type { BlobHash, Digest } from '../../base/digest.js';
-import { CairnError, errorCode } from '../../base/errors.js';
-import type { ListableKeyRecords, LocalKeyRecordStore } from '../../base/key-record-store.js';
-import { bucketLimits } from '../../base/limits/bucket.js';
-import type { ByteRange } from '../../base/range.js';
+} from '../../base/store/blob-store.js';
+import type { DeletionCause } from '../../base/store/deletion-cause.js';
+import type { ListableKeyRecords, LocalKeyRecordStore } from '../../base/store/key-record-store.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import type { Scrubbed, ScrubOptions } from '../cas/scrub/scrubber.js';
 import { BucketEncodings } from './bucket-encodings.js';

@@ -1,8 +1,8 @@
 // Makes the commit log item of a blob that has arrived as frames, and keeps those frames.
 
-import type { Collectable } from '../../base/blob-store.js';
 import { CairnError } from '../../base/errors.js';
 import { bucketLimits } from '../../base/limits/bucket.js';
+import type { Collectable } from '../../base/store/blob-store.js';
 import { blockCount } from '../../lib/log/block-checksums.js';
 import { FrameTable } from '../cas/encoding/frame-table.js';
 import { emptyHandle } from '../cas/files/blob-handles.js';

@@ -2,13 +2,13 @@
 // follows the commit log, and only then becomes ready to serve.
 
 import { setMaxListeners } from 'node:events';
-import type { ListOptions } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { bucketLimits } from '../../base/limits/bucket.js';
 import { storeLimits } from '../../base/limits/store.js';
 import { type Random, uniqueName } from '../../base/random.js';
+import type { ListOptions } from '../../base/store/blob-store.js';
 import { TaskRunner } from '../../base/tasks/task-runner.js';
 import type { ObjectStore } from '../../lib/object-store/object-store.js';
 import { present, textKey } from '../../meta/keys.js';

@@ -2,10 +2,10 @@
 // an object are coalesced into one extent. It skips a missing chunk, and leaves it to the read to report that.
 
 import { Semaphore } from '../../base/async/semaphore.js';
-import type { ChunkAt } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { bucketLimits } from '../../base/limits/bucket.js';
 import type { ByteRange } from '../../base/range.js';
+import type { ChunkAt } from '../../base/store/blob-store.js';
 import { locateLarge, openRecord, type RecordLocation, recordExtent } from './blob-reader.js';
 import type { Locate } from './read-cache/prefetch-window.js';
 import type { Extent, ReadCache } from './read-cache/read-cache.js';

@@ -2,12 +2,12 @@
 // methods are those of `EncodableStore`. Any node may convert any blob, and the last record in the commit log wins.
 
 import { Semaphore } from '../../base/async/semaphore.js';
-import { blobPieces } from '../../base/blob-pieces.js';
-import type { BlobHandle } from '../../base/blob-store.js';
 import { concatBytes } from '../../base/bytes.js';
 import { type BlobHash, type Digest, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { bucketLimits } from '../../base/limits/bucket.js';
+import { blobPieces } from '../../base/store/blob-pieces.js';
+import type { BlobHandle } from '../../base/store/blob-store.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { isCompressibleSize } from '../cas/encoding/compress-blob.js';
 import type { ChunkedWrite, Pause } from '../cas/encoding/encodable-store.js';

@@ -8,15 +8,15 @@ import { allDone } from '../../base/async/all-done.js';
 import { concurrently } from '../../base/async/concurrently.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
 import { assert, errorCode } from '../../base/errors.js';
+import { bucketLimits } from '../../base/limits/bucket.js';
+import { storeLimits } from '../../base/limits/store.js';
 import {
   type FoundKeyRecord,
   type KeyReadOptions,
   type KeyRecord,
   type KeyRecordStore,
   writeMissing,
-} from '../../base/key-record-store.js';
-import { bucketLimits } from '../../base/limits/bucket.js';
-import { storeLimits } from '../../base/limits/store.js';
+} from '../../base/store/key-record-store.js';
 import { RecentKeyRecords } from '../cas/key-records/recent-key-records.js';
 import { encodeKeyRecord } from '../cas/rows/blob-records.js';
 import type { CommitQueue } from '../cas/writes/commit-queue.js';

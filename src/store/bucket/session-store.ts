@@ -2,7 +2,14 @@
 // while the session's lease is valid, because no node deletes a blob without this node's vote. A miss is reported only
 // after catching up with the commit log.
 
-import type { Collectable } from '../../base/blob-store.js';
+import type { Clock } from '../../base/clock.js';
+import { type BlobHash, type Digest, emptyDigest, formatHash, toDigest, toHash } from '../../base/digest.js';
+import { assert, CairnError, damagedContent, errorCode } from '../../base/errors.js';
+import { bucketLimits } from '../../base/limits/bucket.js';
+import { storeLimits } from '../../base/limits/store.js';
+import { TurnBudget } from '../../base/node/turn-budget.js';
+import type { ByteRange } from '../../base/range.js';
+import type { Collectable } from '../../base/store/blob-store.js';
 import {
   type BlobHandle,
   type BlobSource,
@@ -19,17 +26,10 @@ import {
   type WriteManyOptions,
   type WriteOptions,
   type WriteResult,
-} from '../../base/blob-store.js';
-import type { Clock } from '../../base/clock.js';
-import { type BlobHash, type Digest, emptyDigest, formatHash, toDigest, toHash } from '../../base/digest.js';
-import { assert, CairnError, damagedContent, errorCode } from '../../base/errors.js';
-import { checkExpected } from '../../base/expected-blob.js';
-import { bucketLimits } from '../../base/limits/bucket.js';
-import { storeLimits } from '../../base/limits/store.js';
-import { TurnBudget } from '../../base/node/turn-budget.js';
-import type { ByteRange } from '../../base/range.js';
-import { refuseMoreReplicas } from '../../base/replicas-min.js';
-import { writeEach } from '../../base/write-each.js';
+} from '../../base/store/blob-store.js';
+import { checkExpected } from '../../base/store/expected-blob.js';
+import { refuseMoreReplicas } from '../../base/store/replicas-min.js';
+import { writeEach } from '../../base/store/write-each.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import type { ChunkSource } from '../cas/encoding/encodable-store.js';
 import { type DamageReporter, emptyHandle } from '../cas/files/blob-handles.js';

@@ -3,6 +3,10 @@
 // client could declare a size and then stall. For the same reason, a cache whose disk is too full evicts only as the bytes
 // arrive. Bytes that are already in memory pass, up to the operator's limit for one blob: their commit takes the space.
 
+import { CairnError } from '../../base/errors.js';
+import { storeLimits } from '../../base/limits/store.js';
+import type { NamespaceQuota } from '../../base/names/namespace.js';
+import type { DiskSpace } from '../../base/node/disk-space.js';
 import type {
   BlobSource,
   BlobStore,
@@ -10,14 +14,10 @@ import type {
   WriteManyOptions,
   WriteOptions,
   WriteResult,
-} from '../../base/blob-store.js';
-import { CairnError } from '../../base/errors.js';
-import { ForwardingStore } from '../../base/forwarding-store.js';
-import { storeLimits } from '../../base/limits/store.js';
-import type { NamespaceQuota } from '../../base/namespace.js';
-import type { DiskSpace } from '../../base/node/disk-space.js';
-import { formatBytes } from '../../base/quantities.js';
-import type { DiskEviction } from '../../base/quota.js';
+} from '../../base/store/blob-store.js';
+import { ForwardingStore } from '../../base/store/forwarding-store.js';
+import type { DiskEviction } from '../../base/store/quota.js';
+import { formatBytes } from '../../base/text/quantities.js';
 
 /** An upload measures the disk as it grows, unless the free space is this multiple of its size. */
 const ampleDiskFactor = 16;

@@ -3,12 +3,12 @@
 // A blob that has no plain file is expanded first.
 
 import { NameLocks } from '../../base/async/name-locks.js';
-import { blobPieces } from '../../base/blob-pieces.js';
-import type { BlobHandle } from '../../base/blob-store.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
 import { assert } from '../../base/errors.js';
-import { checkExpected } from '../../base/expected-blob.js';
 import { storeLimits } from '../../base/limits/store.js';
+import { blobPieces } from '../../base/store/blob-pieces.js';
+import type { BlobHandle } from '../../base/store/blob-store.js';
+import { checkExpected } from '../../base/store/expected-blob.js';
 import { type BlobLocator, isSameRow, openBlob } from './files/open-blob.js';
 import { isPathKnown, isPlainFile, storedSizeOf } from './rows/table-slot.js';
 import type { BlobCommits, BlobCommitsDeps } from './writes/blob-commits.js';

@@ -13,7 +13,7 @@ import { type BlobHash, formatHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { storeLimits } from '../../base/limits/store.js';
 import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
-import type { Quota } from '../../base/quota.js';
+import type { Quota } from '../../base/store/quota.js';
 import { mib } from '../../base/units.js';
 import type { DiskReserve } from '../../lib/log/disk-reserve.js';
 import type { Log } from '../../lib/log/log.js';

@@ -1,6 +1,6 @@
 // The rows that a deletion must skip.
 
-import type { DeleteOptions } from '../../base/blob-store.js';
+import type { DeleteOptions } from '../../base/store/blob-store.js';
 import type { BlobRow } from './rows/blob-table.js';
 
 export interface Exemptions {

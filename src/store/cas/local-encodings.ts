@@ -3,10 +3,10 @@
 // removed, exactly as when an upload replaces a damaged blob.
 
 import { Listeners } from '../../base/async/listeners.js';
-import type { BlobHandle } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, hashesEqual } from '../../base/digest.js';
 import { assert, errorCode } from '../../base/errors.js';
 import { storeLimits } from '../../base/limits/store.js';
+import type { BlobHandle } from '../../base/store/blob-store.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import type { OpenFile } from '../../lib/log/file-system.js';
 import { compressBlob, isCompressibleSize } from './encoding/compress-blob.js';

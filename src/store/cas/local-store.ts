@@ -2,8 +2,13 @@
 // then committed. After a failed sync the disk's contents are unknown, so the store refuses writes but keeps serving
 // reads. Key records share the catalog with blobs, but are invisible to blob operations.
 
-import type { BlobPage, PageOptions } from '../../base/blob-page.js';
-import type { BlobResult } from '../../base/blob-result.js';
+import { type BlobHash, type Digest, toDigest } from '../../base/digest.js';
+import { assert, CairnError } from '../../base/errors.js';
+import { storeLimits } from '../../base/limits/store.js';
+import { filesAreDisplaced } from '../../base/monitoring/file-watch.js';
+import { TurnBudget } from '../../base/node/turn-budget.js';
+import type { BlobPage, PageOptions } from '../../base/store/blob-page.js';
+import type { BlobResult } from '../../base/store/blob-result.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -18,14 +23,9 @@ import type {
   WriteManyOptions,
   WriteOptions,
   WriteResult,
-} from '../../base/blob-store.js';
-import { storeUsage } from '../../base/blob-store.js';
-import { type BlobHash, type Digest, toDigest } from '../../base/digest.js';
-import { assert, CairnError } from '../../base/errors.js';
-import { filesAreDisplaced } from '../../base/file-watch.js';
-import { storeLimits } from '../../base/limits/store.js';
-import { TurnBudget } from '../../base/node/turn-budget.js';
-import { refuseMoreReplicas } from '../../base/replicas-min.js';
+} from '../../base/store/blob-store.js';
+import { storeUsage } from '../../base/store/blob-store.js';
+import { refuseMoreReplicas } from '../../base/store/replicas-min.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import type { LogPosition } from '../../lib/log/record.js';
 import { BlobDeletions, type BlobDeletionsDeps } from './blob-deletions.js';

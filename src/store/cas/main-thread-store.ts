@@ -2,6 +2,8 @@
 // The main thread resolves the lookups that they cannot, and commits the blobs that they have hashed and spooled. It
 // does not hash them again, so callers must have verified the digests. All calls can be sent as messages.
 
+import type { BlobHash, Digest } from '../../base/digest.js';
+import type { CairnError } from '../../base/errors.js';
 import type {
   DeleteOptions,
   Durability,
@@ -9,10 +11,8 @@ import type {
   StoreUsage,
   WriteManyOptions,
   WriteResult,
-} from '../../base/blob-store.js';
-import type { BlobHash, Digest } from '../../base/digest.js';
-import type { CairnError } from '../../base/errors.js';
-import type { KeyRecord } from '../../base/key-record-store.js';
+} from '../../base/store/blob-store.js';
+import type { KeyRecord } from '../../base/store/key-record-store.js';
 import type { LogPosition } from '../../lib/log/record.js';
 import type { SharedBlobUses } from './encoding/blob-uses.js';
 import type { BlobRow, ShardBuffer, SharedTable } from './rows/blob-table.js';

@@ -1,5 +1,9 @@
 // A `BlobStore` decorator that reports each operation to an observer. The server turns the reports into metrics.
 
+import type { Clock } from '../../base/clock.js';
+import type { BlobHash, Digest } from '../../base/digest.js';
+import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
+import type { ByteRange } from '../../base/range.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -14,12 +18,8 @@ import type {
   WriteManyOptions,
   WriteOptions,
   WriteResult,
-} from '../../base/blob-store.js';
-import type { Clock } from '../../base/clock.js';
-import type { BlobHash, Digest } from '../../base/digest.js';
-import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
-import { ForwardingStore } from '../../base/forwarding-store.js';
-import type { ByteRange } from '../../base/range.js';
+} from '../../base/store/blob-store.js';
+import { ForwardingStore } from '../../base/store/forwarding-store.js';
 
 export interface StoreOperation {
   readonly name: 'stat' | 'open' | 'read' | 'write' | 'write_many' | 'delete' | 'list' | 'usage';

@@ -3,12 +3,12 @@
 
 import { join } from 'node:path';
 import { Listeners } from '../../base/async/listeners.js';
-import type { Durability } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type CairnError, errorCode } from '../../base/errors.js';
-import { type FileWatch, filesAreDisplaced } from '../../base/file-watch.js';
-import type { Quota } from '../../base/quota.js';
+import { type FileWatch, filesAreDisplaced } from '../../base/monitoring/file-watch.js';
 import type { Random } from '../../base/random.js';
+import type { Durability } from '../../base/store/blob-store.js';
+import type { Quota } from '../../base/store/quota.js';
 import { TaskRunner } from '../../base/tasks/task-runner.js';
 import { kib, mib } from '../../base/units.js';
 import { DiskReserve } from '../../lib/log/disk-reserve.js';

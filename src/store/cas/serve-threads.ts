@@ -1,9 +1,9 @@
 // Implements `MainThreadStore`, the calls that worker threads make to the store.
 
-import { type BlobResult, onlyResult } from '../../base/blob-result.js';
-import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import { type BlobResult, onlyResult } from '../../base/store/blob-result.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import type { DiskReserve } from '../../lib/log/disk-reserve.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import type { LogPosition } from '../../lib/log/record.js';

@@ -2,6 +2,9 @@
 // directly, and hashes and spools writes. The main thread commits, deletes, lists, and resolves the lookups that the
 // table cannot. Each call sees every change that the main thread has acknowledged to any thread.
 
+import { nextTurn } from '../../base/clock.js';
+import type { BlobHash } from '../../base/digest.js';
+import { filesAreDisplaced } from '../../base/monitoring/file-watch.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -10,12 +13,9 @@ import type {
   StatOptions,
   WriteOptions,
   WriteResult,
-} from '../../base/blob-store.js';
-import { nextTurn } from '../../base/clock.js';
-import type { BlobHash } from '../../base/digest.js';
-import { filesAreDisplaced } from '../../base/file-watch.js';
-import type { KeyRecordStore } from '../../base/key-record-store.js';
-import { refuseMoreReplicas } from '../../base/replicas-min.js';
+} from '../../base/store/blob-store.js';
+import type { KeyRecordStore } from '../../base/store/key-record-store.js';
+import { refuseMoreReplicas } from '../../base/store/replicas-min.js';
 import { diskIsFull } from '../../lib/log/disk-reserve.js';
 import { SegmentFiles } from '../../lib/log/segment-files.js';
 import { BlobUses } from './encoding/blob-uses.js';

@@ -7,10 +7,10 @@
 // has collectable blobs, key records, or compressed and chunked blobs.
 
 import { join, resolve } from 'node:path';
-import type { Collectable } from '../../base/blob-store.js';
 import { CairnError } from '../../base/errors.js';
 import { systemCode } from '../../base/node/system-error.js';
 import { type Random, uniqueName } from '../../base/random.js';
+import type { Collectable } from '../../base/store/blob-store.js';
 import type { FileLock, FileSystem } from '../../lib/log/file-system.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
 import { checkedLines } from '../../lib/log/small-file.js';

@@ -1,12 +1,12 @@
 // Reads a whole blob and verifies both its block checksums and its hash. The hash also catches bytes that were
 // corrupted before their checksums were computed. A damaged blob is quarantined.
 
-import type { BlobHandle, BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { storeLimits } from '../../base/limits/store.js';
 import { withBuffer } from '../../base/node/buffers.js';
 import type { ByteRange } from '../../base/range.js';
+import type { BlobHandle, BlobStore } from '../../base/store/blob-store.js';
 import { createHasher } from '../../lib/blake3/hasher.js';
 import { type BlobLocator, isSameRow, openBlob } from './files/open-blob.js';
 import type { BlobRow } from './rows/blob-table.js';

@@ -1,8 +1,14 @@
 // The part of a worker thread's store that does not depend on the backend. The worker hashes, compresses and spools writes.
 // The main thread commits, deletes and lists. A subclass adds lookups and reads.
 
-import { BatchedWrites } from '../../base/batched-writes.js';
-import type { BlobResult } from '../../base/blob-result.js';
+import type { Clock } from '../../base/clock.js';
+import { type BlobHash, type Digest, emptyDigest } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import { storeLimits } from '../../base/limits/store.js';
+import { TurnBudget } from '../../base/node/turn-budget.js';
+import type { Random } from '../../base/random.js';
+import { BatchedWrites } from '../../base/store/batched-writes.js';
+import type { BlobResult } from '../../base/store/blob-result.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -16,15 +22,9 @@ import type {
   WriteManyOptions,
   WriteOptions,
   WriteResult,
-} from '../../base/blob-store.js';
-import type { Clock } from '../../base/clock.js';
-import { type BlobHash, type Digest, emptyDigest } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
-import type { KeyRecordStore } from '../../base/key-record-store.js';
-import { storeLimits } from '../../base/limits/store.js';
-import { TurnBudget } from '../../base/node/turn-budget.js';
-import type { Random } from '../../base/random.js';
-import { refuseMoreReplicas } from '../../base/replicas-min.js';
+} from '../../base/store/blob-store.js';
+import type { KeyRecordStore } from '../../base/store/key-record-store.js';
+import { refuseMoreReplicas } from '../../base/store/replicas-min.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import { TemporaryFiles } from './files/temporary-files.js';
 import type { CommonCalls, SharedDeps } from './main-thread-store.js';

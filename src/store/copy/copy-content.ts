@@ -1,11 +1,11 @@
 // Transfers the content of one batch of blobs: as their stored frames, or else as plain bytes. A blob whose frames cannot
 // be read or are refused is tried again plain, since another replica or a newer form may serve it.
 
-import type { Collectable, NamedBlob } from '../../base/blob-store.js';
 import type { Digest } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { storeLimits } from '../../base/limits/store.js';
+import type { Collectable, NamedBlob } from '../../base/store/blob-store.js';
 import type { CopySource, Loss } from './copy-source.js';
 import { lossIn, readBatch } from './copy-source.js';
 import type { CopyTarget, FramedBlob } from './copy-target.js';

@@ -1,13 +1,13 @@
 // What a copy reads from, and which of its errors mean that a blob is lost.
 
 import { allDone } from '../../base/async/all-done.js';
-import { blobPieces } from '../../base/blob-pieces.js';
-import type { BlobStore } from '../../base/blob-store.js';
 import { concatBytes } from '../../base/bytes.js';
 import type { Digest } from '../../base/digest.js';
 import { formatHash } from '../../base/digest.js';
 import type { ErrorCode } from '../../base/errors.js';
 import { CairnError } from '../../base/errors.js';
+import { blobPieces } from '../../base/store/blob-pieces.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import type { StoredForms } from './stored-forms.js';
 
 /** Why a blob could not be read: undefined if it is missing, otherwise the read error. */

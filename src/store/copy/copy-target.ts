@@ -1,9 +1,9 @@
 // What a copy writes to. A target verifies each blob against its digest, in whichever form it arrives.
 
 import { concurrently } from '../../base/async/concurrently.js';
-import type { BlobStore, Collectable, NamedBlob, WriteOptions } from '../../base/blob-store.js';
 import type { Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import type { BlobStore, Collectable, NamedBlob, WriteOptions } from '../../base/store/blob-store.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 
 /** Compressed blobs of one batch that are written concurrently. They share a group commit. */

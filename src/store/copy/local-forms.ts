@@ -1,9 +1,9 @@
 // Reads the stored forms of a store that this process has open. Nothing here counts as a use of a blob.
 
 import { concurrently } from '../../base/async/concurrently.js';
-import type { BlobStore } from '../../base/blob-store.js';
 import { callLimits } from '../../base/limits/call.js';
 import type { BufferScope } from '../../base/node/buffer-scope.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import { splitFrames } from '../../lib/zstd/frame-format.js';
 import type { EncodableStore } from '../cas/encoding/encodable-store.js';
 import { lossIn } from './copy-source.js';

@@ -2,13 +2,13 @@
 // and the receiver verifies whatever it stores.
 
 import { concurrently } from '../../base/async/concurrently.js';
-import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
 import { errorCode } from '../../base/errors.js';
 import { callLimits } from '../../base/limits/call.js';
 import { storeLimits } from '../../base/limits/store.js';
 import type { BufferScope } from '../../base/node/buffer-scope.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 
 export interface StoredForm {

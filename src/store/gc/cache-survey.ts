@@ -2,9 +2,9 @@
 // small cache. In a large one it is a random sample, which is scaled to the size of the store.
 
 import { yieldTurn } from '../../base/async/interruptible.js';
-import { type PagedStore, readPage } from '../../base/blob-page.js';
 import { type BlobHash, type Digest, hashKey } from '../../base/digest.js';
 import { gcLimits } from '../../base/limits/gc.js';
+import { type PagedStore, readPage } from '../../base/store/blob-page.js';
 import type { HashSet } from './hash-set.js';
 import type { Leases } from './leases.js';
 

@@ -7,11 +7,11 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Semaphore } from '../../base/async/semaphore.js';
-import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, hashKey } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import { gcLimits } from '../../base/limits/gc.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import type { Task, Urgency } from '../../base/tasks/task.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import type { StoreTrust } from '../trust/store-trust.js';

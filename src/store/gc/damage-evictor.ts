@@ -3,10 +3,10 @@
 //
 // A damaged chunk goes with its chunked blobs, which the check of their claims marks as damaged.
 
-import type { BlobStore, ListOptions } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { gcLimits } from '../../base/limits/gc.js';
+import type { BlobStore, ListOptions } from '../../base/store/blob-store.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import type { EvictionStores } from './eviction-scan.js';

@@ -1,9 +1,9 @@
 // The declaration of a kind of data. `server/data-kinds.ts` is the registry of all kinds. GC, eviction, `rm`, `why`,
 // `du`, `scrub`, `fsck`, `backup`, `restore` and `move` all work from that registry, and keep no lists of their own.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
-import type { KeyRecord } from '../../base/key-record-store.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
+import type { KeyRecord } from '../../base/store/key-record-store.js';
 import { keyName } from '../../meta/keys.js';
 import type { KeyRange, KvStore } from '../../meta/kv.js';
 import type { Holder, RootKind } from './root.js';

@@ -4,7 +4,7 @@ import { Semaphore } from '../../base/async/semaphore.js';
 import { gcLimits } from '../../base/limits/gc.js';
 import { storeLimits } from '../../base/limits/store.js';
 import type { DiskSpace } from '../../base/node/disk-space.js';
-import type { DiskEviction } from '../../base/quota.js';
+import type { DiskEviction } from '../../base/store/quota.js';
 import type { Evictor } from './evictor.js';
 
 export function diskEviction(

@@ -1,6 +1,8 @@
 // A `BlobStore` that grants the leases that its results imply, and delays a result until they would survive a crash.
 // During a write, the underlying store leases the blob. This one then makes that lease final, or withdraws it for a value.
 
+import type { BlobHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
 import type {
   BlobSource,
   BlobStat,
@@ -9,11 +11,9 @@ import type {
   WriteManyOptions,
   WriteOptions,
   WriteResult,
-} from '../../base/blob-store.js';
-import type { BlobHash } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
-import { ForwardingStore } from '../../base/forwarding-store.js';
-import type { ReplicaStatOptions } from '../../base/replica-store.js';
+} from '../../base/store/blob-store.js';
+import { ForwardingStore } from '../../base/store/forwarding-store.js';
+import type { ReplicaStatOptions } from '../../base/store/replica-store.js';
 import type { Leases } from './leases.js';
 
 export class DurableLeaseStore extends ForwardingStore {

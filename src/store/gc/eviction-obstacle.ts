@@ -1,7 +1,7 @@
 // Why a cache cannot make space, and what it reports to its clients.
 
 import { CairnError } from '../../base/errors.js';
-import { formatBytes } from '../../base/quantities.js';
+import { formatBytes } from '../../base/text/quantities.js';
 
 export type Obstacle =
   | { readonly cause: 'failure'; readonly error: Error }

@@ -2,12 +2,12 @@
 // space is needed, and then continues with the next run. So an eviction costs a few rows of the table at any size of the
 // store, and using a blob costs no disk write. One call runs at a time.
 
-import type { PagedStore } from '../../base/blob-page.js';
-import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, hashKey, hashLength, hashOfKey, toDigest, toHash } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import { gcLimits } from '../../base/limits/gc.js';
 import type { Random } from '../../base/random.js';
+import type { PagedStore } from '../../base/store/blob-page.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import { CacheSurvey, type SurveyedBlob } from './cache-survey.js';
 import type { EvictionCounts } from './eviction-counts.js';
 import type { HashSet } from './hash-set.js';

@@ -9,8 +9,8 @@
 import { type BlobHash, emptyDigest } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { gcLimits } from '../../base/limits/gc.js';
-import type { Quota } from '../../base/quota.js';
 import type { Random } from '../../base/random.js';
+import type { Quota } from '../../base/store/quota.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import { CacheSpace, marks } from './cache-space.js';

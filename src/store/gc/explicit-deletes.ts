@@ -2,12 +2,12 @@
 // requests that arrive meanwhile share one reachability query. Rejecting one request does not affect the others in its
 // batch.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, emptyDigest, formatHash, hashesEqual, hashKey } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import type { DeletionEpoch } from './deletion-epoch.js';
 import type { GcBarrier } from './gc-barrier.js';
 import type { Reachability } from './reachability.js';

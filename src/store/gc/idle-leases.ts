@@ -11,9 +11,9 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Semaphore } from '../../base/async/semaphore.js';
-import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { taskLimits } from '../../base/limits/task.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import { takeCensus } from './lease-census.js';

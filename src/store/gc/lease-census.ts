@@ -1,9 +1,9 @@
 // Compares the table of leases with the store. Each stored blob gets an entry, so that no lease has to be assumed for the
 // blobs that arrive later, and the entries of deleted blobs are found. Main thread only, one census at a time.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { gcLimits } from '../../base/limits/gc.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import type { Leases } from './leases.js';
 import { field, highKey, lowKey } from './use-table.js';
 

@@ -2,6 +2,8 @@
 // records every read as a use, and applies the open holds to collectable blobs that are found or written. The underlying
 // store grants the leases of new blobs, because only it knows when they become visible.
 
+import { type BlobHash, hashKey } from '../../base/digest.js';
+import type { CairnError } from '../../base/errors.js';
 import type {
   BlobHandle,
   BlobStat,
@@ -11,10 +13,8 @@ import type {
   StatOptions,
   WriteManyOptions,
   WriteResult,
-} from '../../base/blob-store.js';
-import { type BlobHash, hashKey } from '../../base/digest.js';
-import type { CairnError } from '../../base/errors.js';
-import { ForwardingStore } from '../../base/forwarding-store.js';
+} from '../../base/store/blob-store.js';
+import { ForwardingStore } from '../../base/store/forwarding-store.js';
 import { DurableLeaseStore } from './durable-lease-store.js';
 import { holdBlobs, type SharedHolds } from './holds.js';
 import type { Leases } from './leases.js';

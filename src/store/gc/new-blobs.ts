@@ -1,8 +1,8 @@
 // The collectable blobs of a write in progress, which no root references yet. They are held until the write ends.
 
-import type { BlobSource, BlobStore, WriteOptions } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import type { BlobSource, BlobStore, WriteOptions } from '../../base/store/blob-store.js';
 import type { Retention } from './retaining-store.js';
 
 export interface NewBlobsDeps {

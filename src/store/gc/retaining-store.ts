@@ -11,6 +11,9 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { deferred } from '../../base/async/deferred.js';
+import type { Clock } from '../../base/clock.js';
+import { type BlobHash, hashKey } from '../../base/digest.js';
+import type { CairnError } from '../../base/errors.js';
 import type {
   BlobSource,
   BlobStat,
@@ -21,12 +24,9 @@ import type {
   WriteManyOptions,
   WriteOptions,
   WriteResult,
-} from '../../base/blob-store.js';
-import type { Clock } from '../../base/clock.js';
-import type { DeletionCause } from '../../base/deletion-cause.js';
-import { type BlobHash, hashKey } from '../../base/digest.js';
-import type { CairnError } from '../../base/errors.js';
-import { ForwardingStore } from '../../base/forwarding-store.js';
+} from '../../base/store/blob-store.js';
+import type { DeletionCause } from '../../base/store/deletion-cause.js';
+import { ForwardingStore } from '../../base/store/forwarding-store.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { StoreTrust } from '../trust/store-trust.js';
 import { DeletionEpoch, type RootWriter } from './deletion-epoch.js';

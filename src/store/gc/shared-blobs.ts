@@ -4,9 +4,9 @@
 //   2. The deleter advances the epoch (`deletion-epoch.ts`) and checks reachability again.
 //   3. Commit: the blobs that are still unreachable are deleted. The delete of the others is aborted.
 
-import type { DeletionCause } from '../../base/deletion-cause.js';
 import type { BlobHash } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
+import type { DeletionCause } from '../../base/store/deletion-cause.js';
 import type { DeletionEpoch } from './deletion-epoch.js';
 
 export interface SharedBlobs {

@@ -4,10 +4,10 @@
 
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { Semaphore } from '../../base/async/semaphore.js';
-import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, hashesEqual } from '../../base/digest.js';
 import { callLimits } from '../../base/limits/call.js';
-import { isWithin, type Within } from '../../base/namespace.js';
+import { isWithin, type Within } from '../../base/names/namespace.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
 import type { KvStore } from '../../meta/kv.js';
 import { HashNumbers } from './hash-set.js';
 import { CallbackMarks } from './marks.js';

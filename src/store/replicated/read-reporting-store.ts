@@ -2,10 +2,10 @@
 // that were served elsewhere. Reports are delayed and batched, which is safe because a read promises the client
 // nothing.
 
-import type { BlobHandle, BlobStore, OpenOptions } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
-import { ForwardingStore } from '../../base/forwarding-store.js';
+import type { BlobHandle, BlobStore, OpenOptions } from '../../base/store/blob-store.js';
+import { ForwardingStore } from '../../base/store/forwarding-store.js';
 
 /** How often the nodes of a cache report reads to each other for LRU eviction, and blobs per report. */
 const readReportMilliseconds = 10_000;

@@ -9,6 +9,10 @@
 
 import { unlessCanceled } from '../../base/async/interruptible.js';
 import { untilTrue } from '../../base/async/until-true.js';
+import type { Clock } from '../../base/clock.js';
+import { type BlobHash, type Digest, hashKey, toDigest, toHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import { clusterLimits } from '../../base/limits/cluster.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -22,12 +26,8 @@ import type {
   WriteManyOptions,
   WriteOptions,
   WriteResult,
-} from '../../base/blob-store.js';
-import { storeUsage } from '../../base/blob-store.js';
-import type { Clock } from '../../base/clock.js';
-import { type BlobHash, type Digest, hashKey, toDigest, toHash } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
-import { clusterLimits } from '../../base/limits/cluster.js';
+} from '../../base/store/blob-store.js';
+import { storeUsage } from '../../base/store/blob-store.js';
 import { deleteReplicas } from './delete/delete-replicas.js';
 import { Hedges } from './peers/hedges.js';
 import type { NodeStores } from './peers/node-stores.js';

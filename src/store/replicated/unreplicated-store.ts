@@ -2,6 +2,9 @@
 // begins has bypassed the other replicas, so it is applied to them before it is acknowledged.
 
 import { Semaphore } from '../../base/async/semaphore.js';
+import type { BlobHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import { clusterLimits } from '../../base/limits/cluster.js';
 import type {
   BlobSource,
   BlobStore,
@@ -10,11 +13,8 @@ import type {
   WriteManyOptions,
   WriteOptions,
   WriteResult,
-} from '../../base/blob-store.js';
-import type { BlobHash } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
-import { ForwardingStore } from '../../base/forwarding-store.js';
-import { clusterLimits } from '../../base/limits/cluster.js';
+} from '../../base/store/blob-store.js';
+import { ForwardingStore } from '../../base/store/forwarding-store.js';
 import type { ReplicatedStore } from './replicated-store.js';
 
 export interface UnreplicatedStoreDeps {

@@ -3,7 +3,7 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { Semaphore } from '../../base/async/semaphore.js';
-import { boundedMap } from '../../base/bounded-map.js';
+import { boundedMap } from '../../base/memory/bounded-map.js';
 import { type Content, readContent } from '../content/content.js';
 import { imageTypeOf, kindOfName } from '../content/content-kind.js';
 import { EntryIcon } from './entry-icon.js';

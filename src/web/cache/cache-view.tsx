@@ -1,8 +1,8 @@
 // The cache section: the namespaces of build tools, their quotas, and what was evicted. The server scans all keys to
 // measure the namespaces, so they are not polled.
 
-import { hitRate } from '../../base/history.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import { hitRate } from '../../base/monitoring/history.js';
 import type { CacheUsage } from '../../client/services/retention-client.js';
 import { Failure } from '../components/failure.js';
 import { PageHead } from '../components/page-head.js';

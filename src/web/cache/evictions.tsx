@@ -1,6 +1,6 @@
 // What one server has evicted for its size limit, by how long it had been unused. Blobs belong to no namespace.
 
-import { type History, sumOf } from '../../base/history.js';
+import { type History, sumOf } from '../../base/monitoring/history.js';
 import { useTexts } from '../state/preferences.js';
 import { hrefTo } from '../state/route.js';
 import { useFormat } from '../state/use-format.js';

@@ -1,8 +1,8 @@
 // The table of the namespaces of cache keys, largest first. Admins can clear one.
 
 import { useState } from 'preact/hooks';
-import { hitRate } from '../../base/history.js';
-import { covers, withoutGateway } from '../../base/namespace.js';
+import { hitRate } from '../../base/monitoring/history.js';
+import { covers, withoutGateway } from '../../base/names/namespace.js';
 import type { NamespaceInfo } from '../../client/services/access-client.js';
 import type { CacheNamespace } from '../../client/services/retention-client.js';
 import { Listing } from '../components/listing.js';

@@ -1,6 +1,6 @@
 // The cluster's health conditions, each with its cause and remedy. The server supplies the text, in English.
 
-import type { Condition } from '../../base/health.js';
+import type { Condition } from '../../base/monitoring/health.js';
 import { useTexts } from '../state/preferences.js';
 
 export function Conditions({ conditions }: { readonly conditions: readonly Condition[] }) {

@@ -1,6 +1,6 @@
 // The charts of one server's history.
 
-import { type Activity, type History, hitRate, quantile, type Sample, sumOf } from '../../base/history.js';
+import { type Activity, type History, hitRate, quantile, type Sample, sumOf } from '../../base/monitoring/history.js';
 import { Chart } from '../components/chart.js';
 import type { Unit } from '../components/plot.js';
 import { useTexts } from '../state/preferences.js';

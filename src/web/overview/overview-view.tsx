@@ -1,8 +1,8 @@
 // The start view: health, the size of the store, and this server's recent activity.
 
 import { useState } from 'preact/hooks';
-import { type History, hitRate, sumOf } from '../../base/history.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import { type History, hitRate, sumOf } from '../../base/monitoring/history.js';
 import { HealthSummary } from '../cluster/health-summary.js';
 import { Choice } from '../components/choice.js';
 import { Failure } from '../components/failure.js';

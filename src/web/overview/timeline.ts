@@ -1,6 +1,6 @@
 // Turns the samples of a history into the points of a chart.
 
-import type { Sample } from '../../base/history.js';
+import type { Sample } from '../../base/monitoring/history.js';
 
 export interface Point {
   readonly time: number;

@@ -1,6 +1,6 @@
 // The login session and its API clients. Like `cairn login`, logging in creates an expiring token. All tabs share it.
 
-import { covers } from '../../base/namespace.js';
+import { covers } from '../../base/names/namespace.js';
 import { type BlobClient, CairnError, connect, type ErrorCode, FileClient } from '../../client/browser.js';
 import { Cell, useCell } from './cell.js';
 import { ownLoginHeaders } from './own-login.js';

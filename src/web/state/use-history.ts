@@ -1,7 +1,7 @@
 // A hook that polls the recent history of the server that serves this UI.
 
-import type { History } from '../../base/history.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import type { History } from '../../base/monitoring/history.js';
 import { type Loaded, useLoaded } from './loaded.js';
 import { readText, useSession } from './session.js';
 

@@ -1,7 +1,7 @@
 // The logical and stored size of the data, and their difference, with what those mean on this backend.
 
 import type { ComponentChildren } from 'preact';
-import type { History } from '../../base/history.js';
+import type { History } from '../../base/monitoring/history.js';
 import { Tile, Tiles } from '../components/tiles.js';
 import { useTexts } from '../state/preferences.js';
 import { useFormat } from '../state/use-format.js';

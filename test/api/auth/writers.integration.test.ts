@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { tokenId } from '../../../src/api/audit/token-id.js';
 import { hashHex } from '../../../src/base/digest.js';
-import type { Writer } from '../../../src/base/writer.js';
+import type { Writer } from '../../../src/base/names/writer.js';
 import { ActionCache } from '../../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { AccountService } from '../../../src/gen/cairn/v1/account_service_pb.js';
 import { TierService } from '../../../src/gen/cairn/v1/tier_service_pb.js';

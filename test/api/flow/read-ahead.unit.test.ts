@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { ReadAhead, type ReadAheadDeps } from '../../../src/api/flow/read-ahead.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
-import type { BlobHandle } from '../../../src/base/blob-store.js';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
 import { memoryLimits } from '../../../src/base/limits/memory.js';
 import { storeLimits } from '../../../src/base/limits/store.js';
+import { provenReaderBytes, unprovenReadBytesMax } from '../../../src/base/memory/piece-size.js';
 import { withBuffers } from '../../../src/base/node/buffer-scope.js';
-import { provenReaderBytes, unprovenReadBytesMax } from '../../../src/base/piece-size.js';
 import type { ByteRange } from '../../../src/base/range.js';
+import type { BlobHandle } from '../../../src/base/store/blob-store.js';
 import { freshBlob } from '../../conformance/wire-blobs.js';
 import { streamMemory } from '../../support/stream-memory.js';
 

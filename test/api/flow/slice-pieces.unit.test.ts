@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { SlicePieces } from '../../../src/api/flow/slice-pieces.js';
-import type { BlobHandle } from '../../../src/base/blob-store.js';
 import { withBuffers } from '../../../src/base/node/buffer-scope.js';
+import type { BlobHandle } from '../../../src/base/store/blob-store.js';
 import { freshBlob } from '../../conformance/wire-blobs.js';
 import { memoryOutboards } from '../../support/memory-outboards.js';
 import { streamMemory } from '../../support/stream-memory.js';

@@ -7,7 +7,7 @@ import { httpHandler } from '../../../src/api/http/http-handler.js';
 import { createMetrics } from '../../../src/api/metrics/metrics.js';
 import { emptyDigest, hashHex } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { healthReport } from '../../../src/base/health.js';
+import { healthReport } from '../../../src/base/monitoring/health.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { ask } from '../../support/http-client.js';
 import { memoryOutboards } from '../../support/memory-outboards.js';

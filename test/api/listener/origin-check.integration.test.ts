@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { exposedOriginCheck } from '../../../src/api/listener/origin-check.js';
-import { isLoopback } from '../../../src/base/loopback.js';
+import { isLoopback } from '../../../src/base/network/loopback.js';
 import { ask, type HttpVersion } from '../../support/http-client.js';
 import { type Served, serve, WatchedStore } from '../../support/served.js';
 

@@ -6,9 +6,9 @@ import {
   historySamplesCountMax,
   historyStepsCount,
 } from '../../../src/api/metrics/history-recorder.js';
-import { type Sample, sumOf } from '../../../src/base/history.js';
 import { healthLimits } from '../../../src/base/limits/health.js';
 import { protocolLimits } from '../../../src/base/limits/protocol.js';
+import { type Sample, sumOf } from '../../../src/base/monitoring/history.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { tasksOn } from '../../support/tasks.js';
 

@@ -1,6 +1,6 @@
-import type { BlobHandle, BlobSource, WriteOptions, WriteResult } from '../../../src/base/blob-store.js';
 import type { BlobHash } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
+import type { BlobHandle, BlobSource, WriteOptions, WriteResult } from '../../../src/base/store/blob-store.js';
 import { MemoryStore } from '../../support/memory-store.js';
 
 /** Counts open handles and writes in flight, and records how writes ended. */

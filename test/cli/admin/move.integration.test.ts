@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import type { BlobStat, StatOptions } from '../../../src/base/blob-store.js';
 import type { BlobHash } from '../../../src/base/digest.js';
+import type { BlobStat, StatOptions } from '../../../src/base/store/blob-store.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { connect } from '../../../src/client/connect.js';
 import { FileClient } from '../../../src/client/files/file-client.js';

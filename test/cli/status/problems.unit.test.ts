@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';
-import { type Condition, healthReport } from '../../../src/base/health.js';
+import { type Condition, healthReport } from '../../../src/base/monitoring/health.js';
 import { conditionLines, problemsOf } from '../../../src/cli/status/problems.js';
 import type { ServerState } from '../../../src/cli/status/server-state.js';
 

@@ -2,8 +2,8 @@
 
 import { fromBinary } from '@bufbuild/protobuf';
 import { describe, expect, it } from 'vitest';
-import type { NamedBlob } from '../../../src/base/blob-store.js';
-import { envelopeHeadBytes } from '../../../src/base/envelope.js';
+import { envelopeHeadBytes } from '../../../src/base/network/envelope.js';
+import type { NamedBlob } from '../../../src/base/store/blob-store.js';
 import { BlobPacker, packBlobs, selectBlobs } from '../../../src/client/blobs/blob-pack.js';
 import { encodeDigest } from '../../../src/client/transport/wire.js';
 import { BatchWriteRequestSchema } from '../../../src/gen/cairn/v1/blob_service_pb.js';

@@ -4,9 +4,9 @@ import { fromBinary } from '@bufbuild/protobuf';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { concatBytes } from '../../../src/base/bytes.js';
 import { type Digest, hashHex } from '../../../src/base/digest.js';
-import { envelopeHeadBytes } from '../../../src/base/envelope.js';
 import { CairnError, type ErrorCode, errorCode } from '../../../src/base/errors.js';
 import { clientLimits } from '../../../src/base/limits/client.js';
+import { envelopeHeadBytes } from '../../../src/base/network/envelope.js';
 import { type BlobPack, packBlobs } from '../../../src/client/blobs/blob-pack.js';
 import {
   type PutCalls,

@@ -4,8 +4,8 @@ import { createServer, type Http2Server, type ServerHttp2Session, type ServerHtt
 import type { AddressInfo, Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
-import { envelopeOf } from '../../../src/base/envelope.js';
 import { clientLimits } from '../../../src/base/limits/client.js';
+import { envelopeOf } from '../../../src/base/network/envelope.js';
 import { GrpcConnection } from '../../../src/client/grpc/grpc-connection.js';
 import { clientCanceledStreamsCountMax, clientFrameBytesMax } from '../../../src/client/grpc/http2-session.js';
 import { clientBaseStreamWindowBytes as wide } from '../../../src/client/grpc/receive-windows.js';

@@ -3,7 +3,7 @@
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { describe, expect, it } from 'vitest';
 import { toDigest } from '../../../src/base/digest.js';
-import { envelopeHeadBytes } from '../../../src/base/envelope.js';
+import { envelopeHeadBytes } from '../../../src/base/network/envelope.js';
 import {
   decodeBatchResults,
   decodeCommittedSize,

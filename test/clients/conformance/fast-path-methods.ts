@@ -4,7 +4,7 @@ import { create, type DescService, type Message, toBinary } from '@bufbuild/prot
 import { createHandlerContext, type HandlerContext } from '@connectrpc/connect';
 import { type FastPathMethod, fastPathMethod } from '../../../src/api/rpc/fast-path/method.js';
 import { messageReader } from '../../../src/api/rpc/fast-path/request-messages.js';
-import { envelopeOf } from '../../../src/base/envelope.js';
+import { envelopeOf } from '../../../src/base/network/envelope.js';
 
 type Fields = Record<string, unknown>;
 type Handler = (

@@ -6,7 +6,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import { connectionLimits } from '../../../src/base/limits/connection.js';
 import { memoryLimits } from '../../../src/base/limits/memory.js';
-import { windowGrowthBytes } from '../../../src/base/window-estimate.js';
+import { windowGrowthBytes } from '../../../src/base/network/window-estimate.js';
 import { floodTokensCountMax } from '../../../src/lib/http2/flood-budget.js';
 import { HeaderBlock } from '../../../src/lib/http2/header-block.js';
 import { OpenStreams, streamsPerSessionCountMin } from '../../../src/lib/http2/open-streams.js';

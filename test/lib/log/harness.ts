@@ -1,7 +1,7 @@
 // Shared by the log tests: a log on a fake file system, and self-identifying records.
 
-import type { Durability } from '../../../src/base/blob-store.js';
 import { systemClock } from '../../../src/base/clock.js';
+import type { Durability } from '../../../src/base/store/blob-store.js';
 import type { FileSystem } from '../../../src/lib/log/file-system.js';
 import { Log, type LogDeps } from '../../../src/lib/log/log.js';
 import type { LogPosition, NewRecord, RecordPlace, ScannedRecord } from '../../../src/lib/log/record.js';

@@ -1,8 +1,8 @@
 // Crashes the machine at every operation of a scripted workload, and recovers with every choice of surviving writes.
 
 import { describe, expect } from 'vitest';
-import type { Durability } from '../../../src/base/blob-store.js';
 import { CairnError } from '../../../src/base/errors.js';
+import type { Durability } from '../../../src/base/store/blob-store.js';
 import type { Log } from '../../../src/lib/log/log.js';
 import type { LogPosition, RecordPlace, ScannedRecord } from '../../../src/lib/log/record.js';
 import { CrashError, FaultFileSystem } from '../../support/fault-file-system.js';

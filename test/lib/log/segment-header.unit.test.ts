@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Durability } from '../../../src/base/blob-store.js';
+import type { Durability } from '../../../src/base/store/blob-store.js';
 import {
   decodeSegmentHeader,
   encodeSegmentHeader,

@@ -4,7 +4,7 @@ import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { traced } from '../../../src/base/tracer.js';
+import { traced } from '../../../src/base/monitoring/tracer.js';
 import { CallTracer, type Sampling, spansPerCallCountMax } from '../../../src/lib/trace/call-tracer.js';
 import type { FinishedSpan } from '../../../src/lib/trace/finished-span.js';
 import { seededRandom } from '../../support/random.js';

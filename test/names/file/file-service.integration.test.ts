@@ -6,7 +6,7 @@ import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { fileLimits } from '../../../src/base/limits/file.js';
 import { memoryLimits } from '../../../src/base/limits/memory.js';
-import { unprovenReadBytesMax } from '../../../src/base/piece-size.js';
+import { unprovenReadBytesMax } from '../../../src/base/memory/piece-size.js';
 import { formatChecksum } from '../../../src/format/chunk/chunk.js';
 import { prefixRange, textKey } from '../../../src/meta/keys.js';
 import type { KvStore, Txn } from '../../../src/meta/kv.js';

@@ -1,8 +1,14 @@
 import { beforeEach, expect, it } from 'vitest';
-import type { BlobSource, BlobStat, StatOptions, WriteOptions, WriteResult } from '../../../src/base/blob-store.js';
 import { type BlobHash, type Digest, hashesEqual, hashHex } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { ForwardingStore } from '../../../src/base/forwarding-store.js';
+import type {
+  BlobSource,
+  BlobStat,
+  StatOptions,
+  WriteOptions,
+  WriteResult,
+} from '../../../src/base/store/blob-store.js';
+import { ForwardingStore } from '../../../src/base/store/forwarding-store.js';
 import { type Manifest, ManifestBuilder } from '../../../src/format/chunk/manifest-builder.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { refuseMissingChunks } from '../../../src/names/file/missing-chunks.js';

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
-import type { BlobHandle } from '../../../src/base/blob-store.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { type BlobHash, hashHex } from '../../../src/base/digest.js';
+import type { BlobHandle } from '../../../src/base/store/blob-store.js';
 import { ManifestBuilder } from '../../../src/format/chunk/manifest-builder.js';
 import { readFile } from '../../../src/names/file/read-file.js';
 import { MemoryStore } from '../../support/memory-store.js';

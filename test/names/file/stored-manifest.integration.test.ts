@@ -2,9 +2,9 @@
 
 import { createHash } from 'node:crypto';
 import { describe, expect, it, vi } from 'vitest';
-import type { BlobStore } from '../../../src/base/blob-store.js';
 import { type BlobHash, formatHash, toDigest } from '../../../src/base/digest.js';
 import { protocolLimits } from '../../../src/base/limits/protocol.js';
+import type { BlobStore } from '../../../src/base/store/blob-store.js';
 import type { Chunk } from '../../../src/format/chunk/chunk.js';
 import { encodeLeaf } from '../../../src/format/chunk/manifest-node.js';
 import { manifestOf } from '../../../src/format/chunk/manifest-of.js';

@@ -3,7 +3,7 @@
 import { expect, it } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { metadataLimits } from '../../../src/base/limits/metadata.js';
-import { noWriteRules } from '../../../src/base/namespace.js';
+import { noWriteRules } from '../../../src/base/names/namespace.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { hashBytes } from '../../../src/lib/blake3/hasher.js';
 import { textKey } from '../../../src/meta/keys.js';

@@ -2,11 +2,11 @@
 // runs and nodes crash, freeze, lose their disks and return with old copies of them.
 
 import { expect } from 'vitest';
-import type { BlobStore } from '../../../src/base/blob-store.js';
 import { sleep } from '../../../src/base/clock.js';
 import { type BlobHash, hashHex } from '../../../src/base/digest.js';
 import { CairnError, errorCode } from '../../../src/base/errors.js';
 import { clusterLimits } from '../../../src/base/limits/cluster.js';
+import type { BlobStore } from '../../../src/base/store/blob-store.js';
 import type { FollowedRows } from '../../../src/meta/followed-rows.js';
 import type { KvStore } from '../../../src/meta/kv.js';
 import { claimRetryMilliseconds } from '../../../src/savings/claim-tracker.js';

@@ -1,7 +1,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { type History, sumOf } from '../../../src/base/history.js';
+import { type History, sumOf } from '../../../src/base/monitoring/history.js';
 import { MemoryObjectStore } from '../../support/memory-object-store.js';
 import { seededRandom } from '../../support/random.js';
 import { startTestServer, startTiers, type TestServer } from '../../support/tiers.js';

@@ -1,7 +1,7 @@
 import { beforeEach, expect, it } from 'vitest';
 import { ServingState } from '../../../src/api/common/serving-state.js';
-import { healthReport } from '../../../src/base/health.js';
 import { healthLimits } from '../../../src/base/limits/health.js';
+import { healthReport } from '../../../src/base/monitoring/health.js';
 import { type Finding, HealthMonitor } from '../../../src/server/health/health-monitor.js';
 import { ManualClock } from '../../support/manual-clock.js';
 

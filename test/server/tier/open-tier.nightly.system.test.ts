@@ -7,7 +7,7 @@ import { setTimeout } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type Digest, hashHex } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { ForwardingStore } from '../../../src/base/forwarding-store.js';
+import { ForwardingStore } from '../../../src/base/store/forwarding-store.js';
 import { connect } from '../../../src/client/connect.js';
 import { DurableLeaseStore } from '../../../src/store/gc/durable-lease-store.js';
 import { LeasingStore } from '../../../src/store/gc/leasing-store.js';

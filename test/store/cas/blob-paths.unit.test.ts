@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Durability } from '../../../src/base/blob-store.js';
+import type { Durability } from '../../../src/base/store/blob-store.js';
 import { blockCount } from '../../../src/lib/log/block-checksums.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
 import { decodeBlobRecord, largeBlobRecord, type PlacedBlob, rowOf } from '../../../src/store/cas/rows/blob-records.js';

@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
 import type { BlobHash } from '../../../src/base/digest.js';
 import { storeLimits } from '../../../src/base/limits/store.js';
-import type { Quota } from '../../../src/base/quota.js';
+import type { Quota } from '../../../src/base/store/quota.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
 import { emptyDisk } from '../../fault/machine.js';

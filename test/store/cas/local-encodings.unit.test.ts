@@ -1,10 +1,10 @@
 // Compressed and chunked blobs in a local store. `test/fault` has the random crashes and disk errors.
 
 import { describe, expect, it } from 'vitest';
-import type { NamedBlob } from '../../../src/base/blob-store.js';
 import { hashKey } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { storeLimits } from '../../../src/base/limits/store.js';
+import type { NamedBlob } from '../../../src/base/store/blob-store.js';
 import { decompress } from '../../../src/lib/zstd/zstd.js';
 import { checkBlobs } from '../../../src/store/cas/fsck/check-blobs.js';
 import { openReadOnlyStore } from '../../../src/store/cas/fsck/read-only-store.js';

@@ -3,10 +3,10 @@
 import { readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { BlobStore } from '../../../src/base/blob-store.js';
 import { type BlobHash, type Digest, hashHex } from '../../../src/base/digest.js';
 import { errorCode } from '../../../src/base/errors.js';
 import { storeLimits } from '../../../src/base/limits/store.js';
+import type { BlobStore } from '../../../src/base/store/blob-store.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { openStoreIn, withDirectory } from '../../support/local-store.js';
 import { seededRandom } from '../../support/random.js';

@@ -1,8 +1,8 @@
 // A store whose log lacks acknowledged records reports that, destroys nothing, and recovers what it can.
 
 import { describe, expect, it } from 'vitest';
-import type { NamedBlob } from '../../../src/base/blob-store.js';
 import { hashHex } from '../../../src/base/digest.js';
+import type { NamedBlob } from '../../../src/base/store/blob-store.js';
 import type { LogPosition } from '../../../src/lib/log/record.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
 import { crashDisk, type Disk, emptyDisk } from '../../fault/machine.js';

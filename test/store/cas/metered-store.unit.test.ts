@@ -1,9 +1,9 @@
 // Tests what `MeteredStore` reports. The conformance suite checks that it changes no behavior.
 
 import { describe, expect, it } from 'vitest';
-import type { BlobStore } from '../../../src/base/blob-store.js';
 import type { Clock } from '../../../src/base/clock.js';
 import { CairnError } from '../../../src/base/errors.js';
+import type { BlobStore } from '../../../src/base/store/blob-store.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { MeteredStore, type StoreOperation } from '../../../src/store/cas/metered-store.js';
 import { MemoryStore } from '../../support/memory-store.js';

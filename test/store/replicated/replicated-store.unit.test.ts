@@ -1,9 +1,9 @@
 // What a client sees while nodes are unavailable. `test/conformance` covers the contract of every store.
 
 import { afterEach, describe, expect, it } from 'vitest';
-import type { BlobHandle, BlobStore, NamedBlob } from '../../../src/base/blob-store.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { storeLimits } from '../../../src/base/limits/store.js';
+import type { BlobHandle, BlobStore, NamedBlob } from '../../../src/base/store/blob-store.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { nodeBackoffMilliseconds } from '../../../src/store/replicated/peers/node-stores.js';
 import { replicaTimeoutMilliseconds } from '../../../src/store/replicated/quorum/await-quorum.js';

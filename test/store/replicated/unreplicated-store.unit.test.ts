@@ -1,8 +1,8 @@
 // Writes and deletes that are in flight when replication begins.
 
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import type { BlobStore } from '../../../src/base/blob-store.js';
 import { storeLimits } from '../../../src/base/limits/store.js';
+import type { BlobStore } from '../../../src/base/store/blob-store.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { UnreplicatedStore } from '../../../src/store/replicated/unreplicated-store.js';
 import { MemoryCluster, roundPlacement } from '../../support/memory-cluster.js';

@@ -16,7 +16,7 @@ it('puts, negotiates again and reads back, then syncs, compares and checks out',
     [all, all],
     ['0', all],
   ]);
-  expect(stdout).toContain(`"${readProjectFile('src/base/blob-store.ts').slice(3, 63)}"`);
+  expect(stdout).toContain(`"${readProjectFile('src/base/store/blob-store.ts').slice(3, 63)}"`);
   const [, same, files] = /(\d+) of (\d+) files are the same/.exec(stdout)!;
   expect(same).toBe(files);
   expect(stdout).toMatch(/^ {5}M base\/clock\.ts$/m);

@@ -14,7 +14,7 @@ import {
 } from 'jose';
 import type { Clock } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
-import type { Logger } from '../../../base/logger.js';
+import type { Logger } from '../../../base/monitoring/logger.js';
 import type { Network } from '../../../base/node/network.js';
 import { fetchKeys } from './fetch-keys.js';
 import type { IssuerSettings } from './issuer-settings.js';

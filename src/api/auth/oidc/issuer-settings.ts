@@ -4,8 +4,8 @@
 
 import type { JSONWebKeySet } from 'jose';
 import { protocolLimits } from '../../../base/limits/protocol.js';
-import { isLoopback } from '../../../base/loopback.js';
-import { isNamespace } from '../../../base/namespace.js';
+import { isNamespace } from '../../../base/names/namespace.js';
+import { isLoopback } from '../../../base/network/loopback.js';
 import { type Grant, mergeGrants } from '../grants.js';
 
 /** Tokens name these settings by a hash of their JSON, so the properties must keep their names and their order. */

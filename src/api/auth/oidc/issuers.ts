@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { decodeJwt, errors, type JWTPayload } from 'jose';
 import { type Clock, dateAt } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
-import type { Logger } from '../../../base/logger.js';
+import type { Logger } from '../../../base/monitoring/logger.js';
 import { findProxy } from '../../../base/node/network.js';
 import { tokenId } from '../../audit/token-id.js';
 import { commonGrants, ownRights } from '../grants.js';

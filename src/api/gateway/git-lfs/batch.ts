@@ -7,7 +7,7 @@ import { type BlobHash, parseHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { gatewayLimits } from '../../../base/limits/gateway.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
-import { rowCost } from '../../../base/namespace.js';
+import { rowCost } from '../../../base/names/namespace.js';
 import { forCaller } from '../../auth/object-access.js';
 import { authorizeName, type Principal } from '../../auth/principal.js';
 import type { Exchange } from '../../http/exchange.js';

@@ -4,7 +4,7 @@
 
 import type { Clock } from '../../../base/clock.js';
 import { type ErrorCode, errorCode } from '../../../base/errors.js';
-import type { Logger } from '../../../base/logger.js';
+import type { Logger } from '../../../base/monitoring/logger.js';
 import type { Exchange } from '../../http/exchange.js';
 import { type HttpResponse, Refusal } from '../../http/response.js';
 

@@ -2,10 +2,10 @@
 // blob there is accepted under either its SHA-256 or its BLAKE3 hash. Both resist preimages, so a hash has one content.
 
 import { createHash } from 'node:crypto';
-import type { NamedBlobs, WriteOptions } from '../../../base/blob-store.js';
 import { type BlobHash, hashesEqual, hashHex, toDigest, toHash } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { storeLimits } from '../../../base/limits/store.js';
+import type { NamedBlobs, WriteOptions } from '../../../base/store/blob-store.js';
 import { createHasher, hashBytes } from '../../../lib/blake3/hasher.js';
 import { type CacheKeyName, type LiveCacheKey, lookUpCacheKey } from '../../../names/cache-key/cache-key.js';
 import { sha256Digest } from '../../../names/cache-key/sha256-store.js';

@@ -1,9 +1,9 @@
 // The action cache. A result is stored as a blob, including any unknown fields, and is a hit only if all its outputs exist.
 
 import { toBinary } from '@bufbuild/protobuf';
-import type { NamedBlob, NamedBlobs } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
 import { CairnError, errorCode, errorReason } from '../../../base/errors.js';
+import type { NamedBlob, NamedBlobs } from '../../../base/store/blob-store.js';
 import {
   type ActionResult,
   ActionResultSchema,

@@ -2,12 +2,12 @@
 // ordinary blobs. A spliced blob is stored as a reference to its chunks, and splitting such a blob is a lookup.
 
 import { yieldTurn } from '../../../base/async/interruptible.js';
-import type { BlobHandle, NamedBlobs, Protection } from '../../../base/blob-store.js';
 import { type Digest, hashHex, toDigest, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { gatewayLimits } from '../../../base/limits/gateway.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { storeLimits } from '../../../base/limits/store.js';
+import type { BlobHandle, NamedBlobs, Protection } from '../../../base/store/blob-store.js';
 import { mib } from '../../../base/units.js';
 import type { Chunk } from '../../../format/chunk/chunk.js';
 import { fastCdcSizes } from '../../../format/chunk/fastcdc.js';

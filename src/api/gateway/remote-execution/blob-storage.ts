@@ -2,11 +2,11 @@
 
 import { Code, type HandlerContext, type ServiceImpl } from '@connectrpc/connect';
 import { concurrently } from '../../../base/async/concurrently.js';
-import type { NamedBlob, Protection } from '../../../base/blob-store.js';
 import { CairnError } from '../../../base/errors.js';
 import { callLimits } from '../../../base/limits/call.js';
 import { gatewayLimits } from '../../../base/limits/gateway.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
+import type { NamedBlob, Protection } from '../../../base/store/blob-store.js';
 import {
   type BatchReadBlobsRequest,
   type BatchUpdateBlobsRequest,

@@ -1,10 +1,10 @@
 // google.bytestream.ByteStream: transfers single blobs. `write-resource.ts` has the uploads.
 
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
-import type { BlobHandle } from '../../../base/blob-store.js';
 import { CairnError } from '../../../base/errors.js';
 import { callLimits } from '../../../base/limits/call.js';
 import type { ByteRange } from '../../../base/range.js';
+import type { BlobHandle } from '../../../base/store/blob-store.js';
 import type { ByteStream, ReadRequest, WriteRequest } from '../../../gen/google/bytestream/bytestream_pb.js';
 import { rawFrame } from '../../../lib/zstd/zstd.js';
 import { forCaller } from '../../auth/object-access.js';

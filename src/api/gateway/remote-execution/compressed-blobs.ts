@@ -2,12 +2,12 @@
 // one for each piece.
 
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
-import type { NamedBlob } from '../../../base/blob-store.js';
 import { concatBytes } from '../../../base/bytes.js';
 import { type Digest, toDigest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { storeLimits } from '../../../base/limits/store.js';
+import type { NamedBlob } from '../../../base/store/blob-store.js';
 import { kib } from '../../../base/units.js';
 import { decompressStream } from '../../../lib/zstd/decompress-stream.js';
 import { splitFrames } from '../../../lib/zstd/frame-format.js';

@@ -2,9 +2,9 @@
 // is the number of directories that the walk has visited, so a later call repeats the walk up to there.
 
 import { yieldTurn } from '../../../base/async/interruptible.js';
-import type { NamedBlobs } from '../../../base/blob-store.js';
 import { hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
+import type { NamedBlobs } from '../../../base/store/blob-store.js';
 import { mib } from '../../../base/units.js';
 import {
   type Directory,

@@ -3,7 +3,7 @@
 
 import { create, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
 import type { ConnectError } from '@connectrpc/connect';
-import { envelopeOf } from '../../../base/envelope.js';
+import { envelopeOf } from '../../../base/network/envelope.js';
 import {
   ActionCache,
   ContentAddressableStorage,

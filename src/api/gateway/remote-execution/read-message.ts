@@ -1,9 +1,9 @@
 // Reads a blob that is a protobuf message.
 
 import { type DescMessage, fromBinary, type MessageShape } from '@bufbuild/protobuf';
-import type { NamedBlobs } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
+import type { NamedBlobs } from '../../../base/store/blob-store.js';
 import { mib } from '../../../base/units.js';
 import { countBinaryFields } from '../../flow/message-cost.js';
 import { readWhole } from '../read-whole.js';

@@ -1,9 +1,9 @@
 // Decodes the digests of the Remote Execution API, and selects the store for a digest function.
 
-import type { NamedBlobs } from '../../../base/blob-store.js';
 import { type Digest, hashLength, parseHash, toDigest, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
+import type { NamedBlobs } from '../../../base/store/blob-store.js';
 import {
   DigestFunction_Value,
   type Digest as DigestMessage,

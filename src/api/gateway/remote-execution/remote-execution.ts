@@ -5,7 +5,7 @@ import { Code } from '@connectrpc/connect';
 import { callLimits } from '../../../base/limits/call.js';
 import { gatewayLimits } from '../../../base/limits/gateway.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
-import { defaultInstanceName } from '../../../base/namespace.js';
+import { defaultInstanceName } from '../../../base/names/namespace.js';
 import {
   ActionCache,
   ActionResultSchema,

@@ -2,10 +2,10 @@
 // them hours later.
 
 import { yieldTurn } from '../../../base/async/interruptible.js';
-import type { NamedBlobs, Protection } from '../../../base/blob-store.js';
 import { type Digest, digestKey } from '../../../base/digest.js';
 import { callLimits } from '../../../base/limits/call.js';
 import { gatewayLimits } from '../../../base/limits/gateway.js';
+import type { NamedBlobs, Protection } from '../../../base/store/blob-store.js';
 import { refuseTooMany } from '../../rpc/blobs/missing-digests.js';
 import { type NamedDigests, namedDigests } from './named-digests.js';
 import { readEncoded } from './read-message.js';

@@ -1,10 +1,10 @@
 // ByteStream.Write and QueryWriteStatus. An upload of an existing blob is acknowledged before its bytes arrive. A large
 // upload can be resumed (`open-uploads.ts`); any other restarts from the beginning.
 
-import type { BlobSource, NamedBlob, StatOptions, WriteOptions } from '../../../base/blob-store.js';
 import { CairnError } from '../../../base/errors.js';
 import { gatewayLimits } from '../../../base/limits/gateway.js';
 import { storeLimits } from '../../../base/limits/store.js';
+import type { BlobSource, NamedBlob, StatOptions, WriteOptions } from '../../../base/store/blob-store.js';
 import type { Principal } from '../../auth/principal.js';
 import { quotaOfCaller } from '../../auth/write-quota.js';
 import type { BatchCall } from '../../rpc/blobs/batch-call.js';

@@ -4,7 +4,6 @@
 // Browsers render these files on the API's origin, so every response carries a Content-Security-Policy that forbids
 // scripts, form submissions and loads from other servers.
 
-import { boundedMap } from '../../../base/bounded-map.js';
 import {
   type BlobHash,
   type Digest,
@@ -17,6 +16,7 @@ import {
   toHash,
 } from '../../../base/digest.js';
 import { CairnError, rethrowAsLost } from '../../../base/errors.js';
+import { boundedMap } from '../../../base/memory/bounded-map.js';
 import { resolvePath } from '../../../format/tree/resolve-path.js';
 import { TreeReader } from '../../../format/tree/tree-reader.js';
 import { hashBytes } from '../../../lib/blake3/hasher.js';

@@ -1,10 +1,10 @@
 // The content of a tree's tar archive: the whole tree, one directory, or some of a directory's children.
 
 import { inBatches } from '../../../base/async/in-batches.js';
-import type { BlobStore } from '../../../base/blob-store.js';
 import { type Digest, formatHash, hashHex } from '../../../base/digest.js';
 import { CairnError, lostContent } from '../../../base/errors.js';
 import { callLimits } from '../../../base/limits/call.js';
+import type { BlobStore } from '../../../base/store/blob-store.js';
 import type { FileItem, TreeItem } from '../../../format/tree/tree-item.js';
 import type { TreeReader } from '../../../format/tree/tree-reader.js';
 import { ReadAhead, type ReadAheadDeps } from '../../flow/read-ahead.js';

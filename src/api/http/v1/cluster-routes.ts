@@ -4,8 +4,8 @@ import { type Static, Type } from '@sinclair/typebox';
 import { formatTime } from '../../../base/clock.js';
 import { type BlobHash, hashHex } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { type HealthReport, healthParts, healthStates } from '../../../base/health.js';
 import { clusterLimits } from '../../../base/limits/cluster.js';
+import { type HealthReport, healthParts, healthStates } from '../../../base/monitoring/health.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
 import {
   type Cluster,

@@ -3,8 +3,8 @@
 import { Type } from '@sinclair/typebox';
 import { parseHash } from '../../../base/digest.js';
 import { gcLimits } from '../../../base/limits/gc.js';
+import { writerProperty } from '../../../base/names/writer.js';
 import type { Random } from '../../../base/random.js';
-import { writerProperty } from '../../../base/writer.js';
 import type { Cluster } from '../../../cluster/cluster.js';
 import { fileNotFound } from '../../../names/file/file-info.js';
 import type { FileService } from '../../../names/file/file-service.js';

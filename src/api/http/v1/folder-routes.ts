@@ -3,7 +3,7 @@
 import { Type } from '@sinclair/typebox';
 import { type BlobHash, formatHash, isHashText, parseHash } from '../../../base/digest.js';
 import { CairnError, errorCode, errorReason } from '../../../base/errors.js';
-import { count as countOf } from '../../../base/quantities.js';
+import { count as countOf } from '../../../base/text/quantities.js';
 import { parseTreeReference } from '../../../names/tree/tree-reference.js';
 import { authorize, authorizeName, type Principal } from '../../auth/principal.js';
 import { writerOf } from '../../auth/writers.js';

@@ -1,8 +1,8 @@
 // Reports in `Server-Timing` how long the server has worked on a part of an upload. A client subtracts that from the time
 // of its request, to measure its link.
 
-import { probeHeader } from '../../../base/envelope.js';
 import { transferLimits } from '../../../base/limits/transfer.js';
+import { probeHeader } from '../../../base/network/envelope.js';
 import { HeldBytes } from '../../flow/held-bytes.js';
 import { RunList } from '../../flow/run-list.js';
 import { decodedBody, isEncoded } from '../decoded-body.js';

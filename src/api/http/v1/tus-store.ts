@@ -7,7 +7,7 @@ import { DataStore, Upload } from '@tus/server';
 import { formatTime } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { fileLimits } from '../../../base/limits/file.js';
-import type { Writer } from '../../../base/writer.js';
+import type { Writer } from '../../../base/names/writer.js';
 import type { UploadInfo, UploadSessions } from '../../../names/file/session/upload-sessions.js';
 
 /** The metadata key that carries the minimum number of replicas. It is removed before the metadata is stored. */

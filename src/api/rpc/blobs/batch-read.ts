@@ -2,13 +2,13 @@
 // selects the blobs that fit, in request order, and then reads them with bounded concurrency.
 
 import { concurrently } from '../../../base/async/concurrently.js';
-import type { BlobStore } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { callLimits } from '../../../base/limits/call.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { storeLimits } from '../../../base/limits/store.js';
 import type { TurnBudget } from '../../../base/node/turn-budget.js';
+import type { BlobStore } from '../../../base/store/blob-store.js';
 import type { BatchReadRequest, ItemStatus } from '../../../gen/cairn/v1/blob_service_pb.js';
 import type { Digest as DigestMessage } from '../../../gen/zako/v1/digest/digest_pb.js';
 import { base64Length } from '../call/base64.js';

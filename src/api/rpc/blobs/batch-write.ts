@@ -1,11 +1,11 @@
 // BlobService.BatchWrite: stores many small blobs from one message, each with its own status. They go to the store in
 // one call, so that they share group commits.
 
-import type { BlobStore, NamedBlob, WriteManyOptions } from '../../../base/blob-store.js';
 import { type Digest, digestKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { callLimits } from '../../../base/limits/call.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
+import type { BlobStore, NamedBlob, WriteManyOptions } from '../../../base/store/blob-store.js';
 import type {
   BatchWriteRequest,
   BatchWriteRequest_Item,

@@ -7,7 +7,7 @@ import { type BlobHash, toHash } from '../../../base/digest.js';
 import { callLimits } from '../../../base/limits/call.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { emptyRange } from '../../../base/range.js';
-import type { ReplicaStatOptions } from '../../../base/replica-store.js';
+import type { ReplicaStatOptions } from '../../../base/store/replica-store.js';
 import {
   BlobService,
   type CheckDeleteRequest,

@@ -1,11 +1,11 @@
 // Transport.Download: streams a blob or a range in messages of bounded size. Every byte is verified before it is sent.
 
 import type { HandlerContext } from '@connectrpc/connect';
-import type { BlobHandle, NamedBlobs } from '../../../base/blob-store.js';
 import { type Digest, hashHex } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { callLimits } from '../../../base/limits/call.js';
 import { type ByteRange, fullRange, resolveRange } from '../../../base/range.js';
+import type { BlobHandle, NamedBlobs } from '../../../base/store/blob-store.js';
 import type { BlobRange } from '../../../gen/zako/v1/range/range_pb.js';
 import type { DownloadRequest } from '../../../gen/zako/v1/transport/transport_pb.js';
 import { blobBlocks } from './blob-blocks.js';

@@ -2,11 +2,11 @@
 // calls run in between, so a long list never blocks the event loop.
 
 import { concurrently } from '../../../base/async/concurrently.js';
-import type { BlobStore, Protection, StatOptions } from '../../../base/blob-store.js';
 import { type Digest, digestKey, hashesEqual } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { callLimits } from '../../../base/limits/call.js';
 import type { TurnBudget } from '../../../base/node/turn-budget.js';
+import type { BlobStore, Protection, StatOptions } from '../../../base/store/blob-store.js';
 import type { Digest as DigestMessage } from '../../../gen/zako/v1/digest/digest_pb.js';
 import { fromDigestMessage } from './digest-message.js';
 

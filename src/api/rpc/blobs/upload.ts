@@ -2,10 +2,10 @@
 // matches its digest.
 
 import type { HandlerContext } from '@connectrpc/connect';
-import type { BlobStore, StatOptions, WriteOptions } from '../../../base/blob-store.js';
 import { type Digest, formatHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
+import type { BlobStore, StatOptions, WriteOptions } from '../../../base/store/blob-store.js';
 import type { UploadRequest } from '../../../gen/zako/v1/transport/transport_pb.js';
 import type { Principal } from '../../auth/principal.js';
 import { quotaOfCaller } from '../../auth/write-quota.js';

@@ -1,7 +1,7 @@
 // The state of one call in flight. The handler creates it, and the interceptor records the outcome.
 
 import { Code, type ConnectError, type ContextKey, createContextKey, type HandlerContext } from '@connectrpc/connect';
-import type { Protection } from '../../../base/blob-store.js';
+import type { Protection } from '../../../base/store/blob-store.js';
 import { protectionFor } from '../../auth/blob-protection.js';
 import type { Caller } from '../../auth/credentials.js';
 import { anonymousPrincipal, type Principal } from '../../auth/principal.js';

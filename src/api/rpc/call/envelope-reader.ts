@@ -2,7 +2,7 @@
 // received bytes.
 
 import { Code, ConnectError } from '@connectrpc/connect';
-import { envelopeHeadBytes } from '../../../base/envelope.js';
+import { envelopeHeadBytes } from '../../../base/network/envelope.js';
 import { ByteQueue } from '../../flow/byte-queue.js';
 import { type MessageLimits, messageTooLong } from './message-limits.js';
 

@@ -7,7 +7,7 @@
 import { Code, ConnectError } from '@connectrpc/connect';
 import type { Compression } from '@connectrpc/connect/protocol';
 import { compressionGzip } from '@connectrpc/connect-node';
-import { compressionHeader, type ResponseCompression } from '../../../base/envelope.js';
+import { compressionHeader, type ResponseCompression } from '../../../base/network/envelope.js';
 import { zstdEnvelope } from '../../../lib/zstd/compress-in-steps.js';
 import { compress } from '../../../lib/zstd/zstd.js';
 import type { RpcProtocol } from './protocols.js';

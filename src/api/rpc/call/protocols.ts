@@ -11,7 +11,7 @@ import {
 } from '@connectrpc/connect/protocol-connect';
 import { parseTimeout as parseGrpcTimeout, setTrailerStatus } from '@connectrpc/connect/protocol-grpc';
 import { trailerFlag, trailerSerialize } from '@connectrpc/connect/protocol-grpc-web';
-import { envelopeOf } from '../../../base/envelope.js';
+import { envelopeOf } from '../../../base/network/envelope.js';
 import type { CallRecord } from '../../common/call-log.js';
 import { withPlainMessage } from './grpc-message.js';
 import { textResponseType } from './web-text.js';

@@ -1,7 +1,7 @@
 // Reads a range of a blob into an existing buffer.
 
-import type { BlobHandle } from '../../../base/blob-store.js';
 import type { ByteRange } from '../../../base/range.js';
+import type { BlobHandle } from '../../../base/store/blob-store.js';
 
 /** The target must be as long as the range, which must be valid for `BlobHandle.read`. */
 export async function readInto(target: Uint8Array, handle: BlobHandle, range: ByteRange): Promise<void> {

@@ -2,7 +2,7 @@
 
 import type { ByteBudget } from '../../../base/async/byte-budget.js';
 import type { Clock } from '../../../base/clock.js';
-import type { Logger } from '../../../base/logger.js';
+import type { Logger } from '../../../base/monitoring/logger.js';
 import type { AnonymousRequests } from '../../auth/anonymous-requests.js';
 import type { Authorizer } from '../../auth/authorizer.js';
 import type { ProxyDeps } from '../../auth/connection.js';

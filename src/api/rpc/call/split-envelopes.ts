@@ -1,7 +1,7 @@
 // Finds the envelopes in the pieces of a response.
 
 import { concatBytes } from '../../../base/bytes.js';
-import { envelopeHeadBytes } from '../../../base/envelope.js';
+import { envelopeHeadBytes } from '../../../base/network/envelope.js';
 
 /** Returns one piece for each envelope. Together, the given pieces must be whole envelopes. */
 export function splitEnvelopes(pieces: readonly Uint8Array[]): Uint8Array[] {

@@ -2,7 +2,7 @@
 // permissions, as long as the caller keeps them. When a token is redeemed, its entry moves to the HTTP/2 session, or is
 // dropped if there is none.
 
-import { boundedMap } from '../../../base/bounded-map.js';
+import { boundedMap } from '../../../base/memory/bounded-map.js';
 import type { Caller } from '../../auth/credentials.js';
 
 /** Issued transport tokens whose caller is remembered until an HTTP/2 session redeems them. */

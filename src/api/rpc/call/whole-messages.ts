@@ -5,7 +5,7 @@
 import type { DescMessage, DescMethod } from '@bufbuild/protobuf';
 import { compressedFlag } from '@connectrpc/connect/protocol';
 import { concatBytes } from '../../../base/bytes.js';
-import { envelopeHeadBytes, envelopeOf, writeEnvelopeHead } from '../../../base/envelope.js';
+import { envelopeHeadBytes, envelopeOf, writeEnvelopeHead } from '../../../base/network/envelope.js';
 import { freeBuffer } from '../../../base/node/buffers.js';
 import { RunList } from '../../flow/run-list.js';
 import { EnvelopeReader, incompleteEnvelope } from './envelope-reader.js';

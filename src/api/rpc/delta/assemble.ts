@@ -4,9 +4,9 @@
 
 import type { Digest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { checkExpected } from '../../../base/expected-blob.js';
 import { transferLimits } from '../../../base/limits/transfer.js';
 import { type ByteRange, resolveRange } from '../../../base/range.js';
+import { checkExpected } from '../../../base/store/expected-blob.js';
 import { kib } from '../../../base/units.js';
 import { PieceReader } from '../../../format/delta/piece-reader.js';
 import type {

@@ -4,12 +4,12 @@
 
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { Semaphore } from '../../../base/async/semaphore.js';
-import { type BoundedMap, boundedMap } from '../../../base/bounded-map.js';
 import { concatBytes } from '../../../base/bytes.js';
 import type { Clock } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { transferLimits } from '../../../base/limits/transfer.js';
+import { type BoundedMap, boundedMap } from '../../../base/memory/bounded-map.js';
 import { mib } from '../../../base/units.js';
 import { listChunks } from '../../../format/delta/chunk-list.js';
 import type { StoredContent } from './stored-content.js';

@@ -3,12 +3,12 @@
 
 import { concurrently } from '../../../base/async/concurrently.js';
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
-import type { BlobStore, NamedBlob } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { callLimits } from '../../../base/limits/call.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { storeLimits } from '../../../base/limits/store.js';
+import type { BlobStore, NamedBlob } from '../../../base/store/blob-store.js';
 import { mib } from '../../../base/units.js';
 import type { PromoteRequest } from '../../../gen/cairn/v1/delta_service_pb.js';
 import type { HeldBytes } from '../../flow/held-bytes.js';

@@ -3,7 +3,7 @@
 
 import { backoff } from '../../../base/async/backoff.js';
 import type { Clock } from '../../../base/clock.js';
-import type { Within } from '../../../base/namespace.js';
+import type { Within } from '../../../base/names/namespace.js';
 import type { Random } from '../../../base/random.js';
 import type { Event } from '../../../gen/cairn/v1/event_service_pb.js';
 import { type EventPosition, type EventSourceDeps, eventsFrom, sendMark } from './event-source.js';

@@ -1,7 +1,7 @@
 // Selects the events that a caller may see. One that can read only some namespaces sees those of their files and streams.
 
 import { errorCode } from '../../../base/errors.js';
-import { isWithin } from '../../../base/namespace.js';
+import { isWithin } from '../../../base/names/namespace.js';
 import type { Event } from '../../../gen/cairn/v1/event_service_pb.js';
 import { decodeFileRow, fileKeys } from '../../../names/file/file-rows.js';
 import type { EventSourceDeps } from './event-source.js';

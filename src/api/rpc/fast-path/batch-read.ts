@@ -4,9 +4,9 @@
 
 import { create, toBinary } from '@bufbuild/protobuf';
 import type { Digest } from '../../../base/digest.js';
-import { digestLength, EnvelopeWriter, envelopeOf, fieldLength, tags } from '../../../base/envelope.js';
 import { CairnError } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
+import { digestLength, EnvelopeWriter, envelopeOf, fieldLength, tags } from '../../../base/network/envelope.js';
 import { BatchReadRequestSchema, BatchReadResponseSchema } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { DigestSchema } from '../../../gen/zako/v1/digest/digest_pb.js';
 import {

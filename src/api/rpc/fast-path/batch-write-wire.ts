@@ -1,10 +1,10 @@
 // A hand-written codec for BatchWrite messages in canonical encoding: each field once, in field order, and no unknown
 // fields. The generated code handles all others.
 
-import type { NamedBlob } from '../../../base/blob-store.js';
 import { hashLength, toDigest, toHash } from '../../../base/digest.js';
-import { digestLength, EnvelopeWriter, endsWithFlag, fieldLength, tags } from '../../../base/envelope.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
+import { digestLength, EnvelopeWriter, endsWithFlag, fieldLength, tags } from '../../../base/network/envelope.js';
+import type { NamedBlob } from '../../../base/store/blob-store.js';
 
 /** The number of blobs that are decoded or encoded before yielding. */
 export const batchStepCount = 512;

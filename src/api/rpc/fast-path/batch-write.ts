@@ -2,7 +2,7 @@
 // by hand. Non-canonical requests and responses with a failed item use the generated code.
 
 import { create, toBinary } from '@bufbuild/protobuf';
-import { envelopeOf } from '../../../base/envelope.js';
+import { envelopeOf } from '../../../base/network/envelope.js';
 import { BatchWriteRequestSchema, BatchWriteResponseSchema } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { DigestSchema } from '../../../gen/zako/v1/digest/digest_pb.js';
 import {

@@ -4,11 +4,11 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { DescMethod } from '@bufbuild/protobuf';
 import { Code, type ConnectError } from '@connectrpc/connect';
-import type { Protection } from '../../../base/blob-store.js';
-import type { ResponseCompression } from '../../../base/envelope.js';
 import { CairnError } from '../../../base/errors.js';
 import { memoryLimits } from '../../../base/limits/memory.js';
+import type { ResponseCompression } from '../../../base/network/envelope.js';
 import { BufferScope } from '../../../base/node/buffer-scope.js';
+import type { Protection } from '../../../base/store/blob-store.js';
 import { protectionFor } from '../../auth/blob-protection.js';
 import { anonymousPrincipal, forRequest, type Principal } from '../../auth/principal.js';
 import type { AuditMark } from '../../common/call-log.js';

@@ -3,7 +3,7 @@
 // flag may follow the digests.
 
 import { type Digest, hashLength, toDigest, toHash } from '../../../base/digest.js';
-import { endsWithFlag } from '../../../base/envelope.js';
+import { endsWithFlag } from '../../../base/network/envelope.js';
 import type { RequestedDigests } from '../blobs/missing-digests.js';
 import { continues, FieldList, numberIn, stepCount } from './field-list.js';
 

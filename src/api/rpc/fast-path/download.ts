@@ -2,14 +2,14 @@
 // is sent. A message is a hand-written head followed by a view of the block; only small blobs are copied. The handle is
 // closed before the response ends, and immediately on abort, even if the client is not reading.
 
-import type { BlobHandle, BlobStore } from '../../../base/blob-store.js';
 import { concatBytes, joinInto } from '../../../base/bytes.js';
 import type { Digest } from '../../../base/digest.js';
-import { compressedFlag, envelopeHeadBytes, writeEnvelopeHead } from '../../../base/envelope.js';
 import { callLimits } from '../../../base/limits/call.js';
 import { memoryLimits } from '../../../base/limits/memory.js';
+import { compressedFlag, envelopeHeadBytes, writeEnvelopeHead } from '../../../base/network/envelope.js';
 import { scratchBytes } from '../../../base/node/buffer-pair.js';
 import type { ByteRange } from '../../../base/range.js';
+import type { BlobHandle, BlobStore } from '../../../base/store/blob-store.js';
 import { ReadSliceRequestSchema } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { type DownloadRequest, DownloadRequestSchema } from '../../../gen/zako/v1/transport/transport_pb.js';
 import { rawFrame } from '../../../lib/zstd/zstd.js';

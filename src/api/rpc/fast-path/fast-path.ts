@@ -7,7 +7,7 @@ import { Code, ConnectError } from '@connectrpc/connect';
 import { compressionNegotiate } from '@connectrpc/connect/protocol';
 import { connectionLimits } from '../../../base/limits/connection.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
-import { TransientMap } from '../../../base/transient-map.js';
+import { TransientMap } from '../../../base/memory/transient-map.js';
 import type { ServerStream } from '../../../lib/http2/server-stream.js';
 import { authorizationOf } from '../../auth/challenge.js';
 import { permissionOfMethod } from '../../auth/method-permissions.js';

@@ -1,6 +1,6 @@
 // Indexes consecutive fields of a request, so that the response can repeat some of them by copying their bytes.
 
-import { envelopeHeadBytes, writeEnvelopeHead } from '../../../base/envelope.js';
+import { envelopeHeadBytes, writeEnvelopeHead } from '../../../base/network/envelope.js';
 
 /** The number of fields that are parsed or copied before yielding. */
 export const stepCount = 4096;

@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { type DescMessage, fromBinary, fromJsonString, type Message, toBinary, toJsonString } from '@bufbuild/protobuf';
 import { type ReflectMessage, reflect } from '@bufbuild/protobuf/reflect';
 import { Code, ConnectError } from '@connectrpc/connect';
-import { envelopeHeadBytes, writeEnvelopeHead } from '../../../base/envelope.js';
+import { envelopeHeadBytes, writeEnvelopeHead } from '../../../base/network/envelope.js';
 import { base64Length, writeBase64 } from '../call/base64.js';
 
 /** A placeholder is this prefix, which no client ever sees, and an index. Each is whole groups of base64. */

@@ -10,7 +10,7 @@ import {
   type MessageShape,
   toBinary,
 } from '@bufbuild/protobuf';
-import { envelopeOf } from '../../../base/envelope.js';
+import { envelopeOf } from '../../../base/network/envelope.js';
 import { auditedMethod, auditMarkOf } from '../../audit/audited-methods.js';
 import type { Principal } from '../../auth/principal.js';
 import type { BatchCall } from '../blobs/batch-call.js';

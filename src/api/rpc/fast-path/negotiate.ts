@@ -3,7 +3,7 @@
 // order, and reads the next request only after the previous response has been sent.
 
 import { create, toBinary } from '@bufbuild/protobuf';
-import { envelopeOf } from '../../../base/envelope.js';
+import { envelopeOf } from '../../../base/network/envelope.js';
 import { FindMissingRequestSchema, FindMissingResponseSchema } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { NegotiateBlobsRequestSchema, NegotiateBlobsResponseSchema } from '../../../gen/zako/v1/cas/cas_pb.js';
 import type { Digest as DigestMessage } from '../../../gen/zako/v1/digest/digest_pb.js';

@@ -1,8 +1,8 @@
 // CopyService.ReadFrames on the fast path. A backup of a cache reads most of its bytes with this call, and the general
 // handler would allocate each of them several times.
 
-import { EnvelopeWriter, fieldLength, flag2, tags } from '../../../base/envelope.js';
 import { CairnError } from '../../../base/errors.js';
+import { EnvelopeWriter, fieldLength, flag2, tags } from '../../../base/network/envelope.js';
 import { withBuffers } from '../../../base/node/buffer-scope.js';
 import { ReadFramesRequestSchema } from '../../../gen/cairn/v1/copy_service_pb.js';
 import type { PieceFrames, StoredForms } from '../../../store/copy/stored-forms.js';

@@ -4,7 +4,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { ConnectError } from '@connectrpc/connect';
 import { codeToHttpStatus, errorToJsonBytes } from '@connectrpc/connect/protocol-connect';
 import { concatBytes } from '../../../base/bytes.js';
-import { envelopeHeadBytes } from '../../../base/envelope.js';
+import { envelopeHeadBytes } from '../../../base/network/envelope.js';
 import { challengeFor } from '../../auth/challenge.js';
 import type { WholeResponse } from './exchange.js';
 

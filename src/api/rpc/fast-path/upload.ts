@@ -4,8 +4,8 @@
 import { create, toBinary } from '@bufbuild/protobuf';
 import { Code, ConnectError } from '@connectrpc/connect';
 import type { Digest } from '../../../base/digest.js';
-import { envelopeOf } from '../../../base/envelope.js';
 import { gatewayLimits } from '../../../base/limits/gateway.js';
+import { envelopeOf } from '../../../base/network/envelope.js';
 import { UploadRequestSchema, UploadResponseSchema } from '../../../gen/zako/v1/transport/transport_pb.js';
 import { BatchBuffers } from '../../flow/batch-buffers.js';
 import { BatchedSource, type BatchFeed } from '../../flow/batched-source.js';

@@ -1,11 +1,11 @@
 // cairn.v1.AccessService: the settings of namespaces, and signed links.
 
 import type { ServiceImpl } from '@connectrpc/connect';
-import type { BlobStore } from '../../../base/blob-store.js';
 import { formatHash, hashHex, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
-import { covers, isWithin, type NamespaceSettings } from '../../../base/namespace.js';
+import { covers, isWithin, type NamespaceSettings } from '../../../base/names/namespace.js';
+import type { BlobStore } from '../../../base/store/blob-store.js';
 import { TreeReader } from '../../../format/tree/tree-reader.js';
 import type { AccessService, CreateLinkRequest } from '../../../gen/cairn/v1/access_service_pb.js';
 import type { FileService } from '../../../names/file/file-service.js';

@@ -3,11 +3,11 @@
 import type { ServiceImpl } from '@connectrpc/connect';
 import { concurrently } from '../../../base/async/concurrently.js';
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
-import type { WriteOptions, WriteResult } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, type Digest, hashHex, toDigest, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
+import type { WriteOptions, WriteResult } from '../../../base/store/blob-store.js';
 import type { AgentService, TakeBlobRequest } from '../../../gen/cairn/v1/agent_service_pb.js';
 import { type NodeSavings, savingSteps } from '../../../savings/savings-backend.js';
 import type { LocalStore } from '../../../store/cas/local-store.js';

@@ -6,9 +6,9 @@ import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import type { Condition, HealthReport } from '../../../base/health.js';
 import { clusterLimits } from '../../../base/limits/cluster.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
+import type { Condition, HealthReport } from '../../../base/monitoring/health.js';
 import {
   type Cluster,
   type ClusterHealthSource,

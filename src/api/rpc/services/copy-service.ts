@@ -1,13 +1,13 @@
 // cairn.v1.CopyService: reads and writes blobs in their stored form.
 
 import type { ServiceImpl } from '@connectrpc/connect';
-import type { BlobStore, Collectable } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import { toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { clientLimits } from '../../../base/limits/client.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { storeLimits } from '../../../base/limits/store.js';
+import type { BlobStore, Collectable } from '../../../base/store/blob-store.js';
 import { loadManifestNode } from '../../../format/chunk/manifest-reader.js';
 import { CopyRetention, type CopyService, type ReadFramesRequest } from '../../../gen/cairn/v1/copy_service_pb.js';
 import type { StoreChunked } from '../../../store/copy/copy-target.js';

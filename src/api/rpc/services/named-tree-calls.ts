@@ -4,8 +4,8 @@ import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import { toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { gcLimits } from '../../../base/limits/gc.js';
-import { omissionsProperty } from '../../../base/tree-omissions.js';
-import { writerProperty } from '../../../base/writer.js';
+import { omissionsProperty } from '../../../base/names/tree-omissions.js';
+import { writerProperty } from '../../../base/names/writer.js';
 import { TreeReader } from '../../../format/tree/tree-reader.js';
 import type {
   ListNamedTreesRequest,

@@ -3,7 +3,7 @@
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import { type BlobHash, formatHash, hashLength, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { holdBlob } from '../../../base/readable-blobs.js';
+import { holdBlob } from '../../../base/store/readable-blobs.js';
 import { loadManifestNode } from '../../../format/chunk/manifest-reader.js';
 import { TreeReader } from '../../../format/tree/tree-reader.js';
 import {

@@ -3,8 +3,8 @@
 import type { ServiceImpl } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import type { KeyRecord, ListedKeyRecord } from '../../../base/key-record-store.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
+import type { KeyRecord, ListedKeyRecord } from '../../../base/store/key-record-store.js';
 import {
   MeasureNamesResponse_Name_Kind as Kind,
   type RetentionService,

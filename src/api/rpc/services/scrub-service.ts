@@ -2,10 +2,10 @@
 
 import type { ServiceImpl } from '@connectrpc/connect';
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
-import type { BlobStore } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { taskLimits } from '../../../base/limits/task.js';
+import type { BlobStore } from '../../../base/store/blob-store.js';
 import type { ScrubService } from '../../../gen/cairn/v1/scrub_service_pb.js';
 import type { LocalStore } from '../../../store/cas/local-store.js';
 import type { Scrubbed, Scrubber } from '../../../store/cas/scrub/scrubber.js';

@@ -4,13 +4,13 @@ import type { MessageInitShape } from '@bufbuild/protobuf';
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import { concurrently } from '../../../base/async/concurrently.js';
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
-import { blobPieces } from '../../../base/blob-pieces.js';
-import type { BlobStore } from '../../../base/blob-store.js';
 import { concatBytes } from '../../../base/bytes.js';
 import { formatHash } from '../../../base/digest.js';
 import { CairnError, lostContent } from '../../../base/errors.js';
 import { callLimits } from '../../../base/limits/call.js';
 import { crc32 } from '../../../base/node/crc32.js';
+import { blobPieces } from '../../../base/store/blob-pieces.js';
+import type { BlobStore } from '../../../base/store/blob-store.js';
 import type {
   BlockSchema,
   Read_Request,

@@ -1,6 +1,6 @@
 // Assembles the S3 client from a URL and the AWS settings.
 
-import type { EngineObserver } from '../../../base/engine-request.js';
+import type { EngineObserver } from '../../../base/monitoring/engine-request.js';
 import { RenewedKeys } from './access-keys.js';
 import type { AttemptDeps } from './attempts.js';
 import { readAwsSettings, type Surroundings } from './aws-settings.js';

@@ -4,9 +4,9 @@
 import aws4 from 'aws4';
 import { throwIfCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
 import { formatTime, parseTime } from '../../../base/clock.js';
-import type { EngineObserver, EngineRequest } from '../../../base/engine-request.js';
 import { CairnError } from '../../../base/errors.js';
 import { bucketLimits } from '../../../base/limits/bucket.js';
+import type { EngineObserver, EngineRequest } from '../../../base/monitoring/engine-request.js';
 import type { Network } from '../../../base/node/network.js';
 import { openRoute, type Route } from '../../../base/node/route.js';
 import type { AccessKeys, RenewedKeys } from './access-keys.js';

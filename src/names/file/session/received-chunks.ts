@@ -1,7 +1,7 @@
 // Lists the sizes and checksums of the bytes that an upload session has received. A client compares them with its file
 // before it resumes the session.
 
-import type { BlobStore } from '../../../base/blob-store.js';
+import type { BlobStore } from '../../../base/store/blob-store.js';
 import { ManifestBuilder } from '../../../format/chunk/manifest-builder.js';
 import { ManifestReader } from '../../../format/chunk/manifest-reader.js';
 import type { KvStore, OperationResult } from '../../../meta/kv.js';

@@ -1,12 +1,12 @@
 // The tail of an upload session: the bytes of its unfinished chunk, kept in the staging area with a checksum.
 
-import { blobPieces } from '../../../base/blob-pieces.js';
-import type { BlobStore } from '../../../base/blob-store.js';
 import { type Digest, parseHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { storeLimits } from '../../../base/limits/store.js';
 import { crc32 } from '../../../base/node/crc32.js';
-import type { Staging, StagingArea } from '../../../base/staging.js';
+import { blobPieces } from '../../../base/store/blob-pieces.js';
+import type { BlobStore } from '../../../base/store/blob-store.js';
+import type { Staging, StagingArea } from '../../../base/store/staging.js';
 import type { ChunkSpill } from '../chunk-spill.js';
 import type { TailRow } from '../upload-rows.js';
 

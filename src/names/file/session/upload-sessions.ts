@@ -3,15 +3,15 @@
 // byte the client completes the session, which commits a version of the file. Idle sessions expire.
 // The whole size counts in the name's quotas from the start.
 
-import type { BlobStore } from '../../../base/blob-store.js';
 import { emptyDigest } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { fileLimits } from '../../../base/limits/file.js';
-import { isWithin, rowCost, type Within } from '../../../base/namespace.js';
+import { isWithin, rowCost, type Within } from '../../../base/names/namespace.js';
+import { decodeWriter, encodeWriter, type Writer } from '../../../base/names/writer.js';
 import { uniqueName } from '../../../base/random.js';
+import type { BlobStore } from '../../../base/store/blob-store.js';
 import type { Task } from '../../../base/tasks/task.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
-import { decodeWriter, encodeWriter, type Writer } from '../../../base/writer.js';
 import { prefixRange } from '../../../meta/keys.js';
 import type { Operation } from '../../../meta/kv.js';
 import { rowsIn } from '../../../meta/within-ranges.js';

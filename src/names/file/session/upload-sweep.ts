@@ -1,8 +1,8 @@
 // Deletes expired upload sessions, expired records of completed ones, and orphaned staging files.
 
-import type { BlobStore } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
-import type { StagingArea } from '../../../base/staging.js';
+import type { BlobStore } from '../../../base/store/blob-store.js';
+import type { StagingArea } from '../../../base/store/staging.js';
 import { prefixRange } from '../../../meta/keys.js';
 import type { KeyRange, KeyValue, KvStore, Operation } from '../../../meta/kv.js';
 import type { Retention } from '../../../store/gc/retaining-store.js';

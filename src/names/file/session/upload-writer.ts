@@ -6,7 +6,7 @@
 import { type BlobHash, formatHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { fileLimits } from '../../../base/limits/file.js';
-import type { StagingArea } from '../../../base/staging.js';
+import type { StagingArea } from '../../../base/store/staging.js';
 import { mib } from '../../../base/units.js';
 import { type Manifest, ManifestBuilder } from '../../../format/chunk/manifest-builder.js';
 import type { Compare, KvStore, Operation } from '../../../meta/kv.js';

@@ -6,9 +6,9 @@ import { BackupRepository, type RepositoryStore } from '../../../backup/reposito
 import { closingOnFailure } from '../../../base/async/closers.js';
 import { systemClock } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
-import type { KeyRecordStore } from '../../../base/key-record-store.js';
 import { makeScratchDirectory } from '../../../base/node/scratch-directory.js';
 import { systemRandom } from '../../../base/random.js';
+import type { KeyRecordStore } from '../../../base/store/key-record-store.js';
 import { ensureClusterId } from '../../../cluster/cluster-id.js';
 import { copyLevelFiles } from '../../../lib/leveldb/level-files.js';
 import type { FileSystem } from '../../../lib/log/file-system.js';

@@ -1,13 +1,13 @@
 // Checks the metadata of a stopped store, and that every blob that its GC roots reference exists and is intact.
 
 import { join, relative } from 'node:path';
-import type { BlobStore } from '../../../base/blob-store.js';
 import { systemClock } from '../../../base/clock.js';
 import { type BlobHash, emptyDigest, hashesEqual, hashKey, hashLength, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { storeLimits } from '../../../base/limits/store.js';
 import { crc32 } from '../../../base/node/crc32.js';
 import { systemRandom } from '../../../base/random.js';
+import type { BlobStore } from '../../../base/store/blob-store.js';
 import { ensureClusterId } from '../../../cluster/cluster-id.js';
 import { nodeFileSystem as fs } from '../../../lib/log/node-file-system.js';
 import { countBadRows } from '../../../meta/check-rows.js';

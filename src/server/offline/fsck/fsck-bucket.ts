@@ -1,10 +1,10 @@
 // `cairn fsck` for a bucket, which it joins like a server. It verifies every byte, compares the bucket with the
 // metadata, and checks that all referenced blobs exist.
 
-import type { StoreUsage } from '../../../base/blob-store.js';
 import { type BlobHash, formatHash, hashKey, hashOfKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { bucketLimits } from '../../../base/limits/bucket.js';
+import type { StoreUsage } from '../../../base/store/blob-store.js';
 import type { ServerConfig } from '../../config/config.js';
 import { withBucket } from '../with-bucket.js';
 import { findReferencedDamage } from './check-metadata.js';

@@ -2,10 +2,10 @@
 // next.
 
 import { Batcher, type Queued } from '../../../base/async/batcher.js';
-import type { DeleteOptions } from '../../../base/blob-store.js';
-import type { DeletionCause } from '../../../base/deletion-cause.js';
 import { type BlobHash, hashKey } from '../../../base/digest.js';
 import { bucketLimits } from '../../../base/limits/bucket.js';
+import type { DeleteOptions } from '../../../base/store/blob-store.js';
+import type { DeletionCause } from '../../../base/store/deletion-cause.js';
 import { unlessKeyRecord } from '../../cas/rows/table-slot.js';
 import type { DeleteTerms } from '../format/commit-log-rows.js';
 import type { CommitLog } from '../log/commit-log.js';

@@ -3,9 +3,9 @@
 // lists all other records and the entries that have none, such as deletions, so a node that follows the log reads only
 // that record. It has version 2 only if it has an entry that releases before 0.3.0 would misread.
 
-import type { Collectable } from '../../../base/blob-store.js';
 import { type BlobHash, hashLength, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
+import type { Collectable } from '../../../base/store/blob-store.js';
 import { verifyBlocks } from '../../../lib/log/block-checksums.js';
 import {
   checksumOfSalt,

@@ -5,12 +5,12 @@
 import { inBatches } from '../../../base/async/in-batches.js';
 import { Listeners } from '../../../base/async/listeners.js';
 import { untilTrue } from '../../../base/async/until-true.js';
-import type { BlobStat, StatOptions } from '../../../base/blob-store.js';
 import { type Clock, sleep } from '../../../base/clock.js';
 import type { BlobHash, Digest } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { bucketLimits } from '../../../base/limits/bucket.js';
 import { storeLimits } from '../../../base/limits/store.js';
+import type { BlobStat, StatOptions } from '../../../base/store/blob-store.js';
 import type { BlobRow } from '../../cas/rows/blob-table.js';
 import { Catalog, type CatalogDeps } from '../../cas/rows/catalog.js';
 import type { CatalogListOptions } from '../../cas/rows/catalog-listing.js';

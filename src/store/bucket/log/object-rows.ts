@@ -2,8 +2,8 @@
 // object. Catalog rows refer to objects by node-local numbers. Nodes that have applied the same objects have the same
 // rows, even a node that has seen only the packs that replaced them: a pack records each blob's state.
 
-import type { Collectable } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, toDigest } from '../../../base/digest.js';
+import type { Collectable } from '../../../base/store/blob-store.js';
 import type { BlobRow } from '../../cas/rows/blob-table.js';
 import type { ObjectRow } from '../format/commit-log-rows.js';
 import { Contents, type Entry, hintOf, isPlaced, type PlacedEntry } from '../format/log-object.js';

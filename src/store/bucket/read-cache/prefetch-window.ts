@@ -2,11 +2,11 @@
 // sliding window. The window doubles when the reader had to wait for a span, and halves when a span waited too long for
 // the reader. Prefetching is only an optimization: a read fetches whatever it does not find in the cache.
 
-import type { Prefetch } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import { errorCode } from '../../../base/errors.js';
 import { storeLimits } from '../../../base/limits/store.js';
 import type { ByteRange } from '../../../base/range.js';
+import type { Prefetch } from '../../../base/store/blob-store.js';
 import { mib } from '../../../base/units.js';
 import type { Extent, Pin, ReadCache } from './read-cache.js';
 

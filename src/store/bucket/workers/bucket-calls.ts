@@ -4,10 +4,10 @@
 // Some calls make the main thread hold a resource, under an id that the worker chooses. The worker must release each id
 // once, unless its call has failed.
 
-import type { BlobStore } from '../../../base/blob-store.js';
 import type { BlobHash } from '../../../base/digest.js';
 import type { ErrorCode } from '../../../base/errors.js';
-import type { KeyRecordStore } from '../../../base/key-record-store.js';
+import type { BlobStore } from '../../../base/store/blob-store.js';
+import type { KeyRecordStore } from '../../../base/store/key-record-store.js';
 import type { WorkerStoreDeps } from '../../cas/worker-store.js';
 import type { RecordLocation } from '../blob-reader.js';
 import type { FindRecords } from '../locate-chunks.js';

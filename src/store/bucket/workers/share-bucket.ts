@@ -1,10 +1,10 @@
 // Serves one worker's calls to a bucket's store, and tracks what the worker holds, so that its death leaks nothing.
 
-import { onlyResult } from '../../../base/blob-result.js';
-import type { BlobStore } from '../../../base/blob-store.js';
 import { CairnError } from '../../../base/errors.js';
-import type { KeyRecordStore } from '../../../base/key-record-store.js';
-import { TransientMap } from '../../../base/transient-map.js';
+import { TransientMap } from '../../../base/memory/transient-map.js';
+import { onlyResult } from '../../../base/store/blob-result.js';
+import type { BlobStore } from '../../../base/store/blob-store.js';
+import type { KeyRecordStore } from '../../../base/store/key-record-store.js';
 import type { FileSystem } from '../../../lib/log/file-system.js';
 import type { BlobUses } from '../../cas/encoding/blob-uses.js';
 import type { DamageReporter } from '../../cas/files/blob-handles.js';

@@ -2,7 +2,11 @@
 // and pending deletes apply as they do there. The worker reads, verifies and decodes the bytes.
 
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
-import { onlyResult } from '../../../base/blob-result.js';
+import { type BlobHash, emptyDigest, formatHash } from '../../../base/digest.js';
+import { CairnError, errorCode } from '../../../base/errors.js';
+import { bucketLimits } from '../../../base/limits/bucket.js';
+import type { ByteRange } from '../../../base/range.js';
+import { onlyResult } from '../../../base/store/blob-result.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -12,13 +16,9 @@ import type {
   StatOptions,
   WriteOptions,
   WriteResult,
-} from '../../../base/blob-store.js';
-import { type BlobHash, emptyDigest, formatHash } from '../../../base/digest.js';
-import { CairnError, errorCode } from '../../../base/errors.js';
-import { checkExpected } from '../../../base/expected-blob.js';
-import type { KeyRecordStore } from '../../../base/key-record-store.js';
-import { bucketLimits } from '../../../base/limits/bucket.js';
-import type { ByteRange } from '../../../base/range.js';
+} from '../../../base/store/blob-store.js';
+import { checkExpected } from '../../../base/store/expected-blob.js';
+import type { KeyRecordStore } from '../../../base/store/key-record-store.js';
 import { digestBlob } from '../../../lib/blake3/hasher.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
 import type { ChunkSource } from '../../cas/encoding/encodable-store.js';

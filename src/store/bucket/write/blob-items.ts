@@ -2,11 +2,11 @@
 // object is uploaded to an object of its own first.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { BlobHandle, Collectable } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
 import { assert } from '../../../base/errors.js';
 import { bucketLimits } from '../../../base/limits/bucket.js';
 import { storeLimits } from '../../../base/limits/store.js';
+import type { BlobHandle, Collectable } from '../../../base/store/blob-store.js';
 import type { Manifest } from '../../../format/chunk/manifest-builder.js';
 import { blockCount, writeChecksums } from '../../../lib/log/block-checksums.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';

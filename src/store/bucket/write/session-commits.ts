@@ -4,8 +4,8 @@
 // node deletes a blob without this node's vote, and the vote waits for the conversion (see `TwoPhaseDelete`). Entries in
 // the log are therefore unconditional, and mean the same to a node that reads only some of them.
 
-import type { Collectable } from '../../../base/blob-store.js';
 import { type BlobHash, hashKey } from '../../../base/digest.js';
+import type { Collectable } from '../../../base/store/blob-store.js';
 import type { BlobRow } from '../../cas/rows/blob-table.js';
 import type { CommitQueue } from '../../cas/writes/commit-queue.js';
 import { largeObjectAt } from '../blob-reader.js';

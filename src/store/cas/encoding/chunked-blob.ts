@@ -1,11 +1,11 @@
 // Reads ranges of a blob that is stored as a manifest of chunks. Chunks are ordinary blobs, so their own checksums verify
 // them. A chunk or manifest node that is missing or damaged makes the read fail with `corrupt`.
 
-import type { BlobHandle } from '../../../base/blob-store.js';
 import { type Digest, formatHash } from '../../../base/digest.js';
 import { errorCode, lostContent } from '../../../base/errors.js';
 import { savingsLimits } from '../../../base/limits/savings.js';
 import type { ByteRange } from '../../../base/range.js';
+import type { BlobHandle } from '../../../base/store/blob-store.js';
 import { mib } from '../../../base/units.js';
 import { type LocatedChunk, locateChunks } from '../../../format/chunk/locate-chunks.js';
 import type { Manifest } from '../../../format/chunk/manifest-builder.js';

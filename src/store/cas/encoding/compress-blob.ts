@@ -2,11 +2,11 @@
 // the blocks that it touches. A block that does not shrink becomes a raw frame. The concatenated frames are an ordinary
 // zstd stream. A conversion decompresses and hashes its frames, so a wrong copy never replaces a good one.
 
-import type { BlobHandle } from '../../../base/blob-store.js';
 import { formatHash, hashesEqual } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { savingsLimits } from '../../../base/limits/savings.js';
 import { storeLimits } from '../../../base/limits/store.js';
+import type { BlobHandle } from '../../../base/store/blob-store.js';
 import { gib, kib } from '../../../base/units.js';
 import { createHasher } from '../../../lib/blake3/hasher.js';
 import { blockCount } from '../../../lib/log/block-checksums.js';

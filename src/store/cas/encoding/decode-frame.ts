@@ -2,10 +2,10 @@
 // blob that becomes hot again is fast. The cache is keyed by content and is never stale. Callers still read and verify
 // the frame each time, so that damage on the disk does not go unnoticed.
 
-import { boundedMap } from '../../../base/bounded-map.js';
 import { type Digest, formatHash, hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { storeLimits } from '../../../base/limits/store.js';
+import { boundedMap } from '../../../base/memory/bounded-map.js';
 import { freeBuffer } from '../../../base/node/buffers.js';
 import { mib } from '../../../base/units.js';
 import { decompress } from '../../../lib/zstd/zstd.js';

@@ -2,8 +2,8 @@
 // the bucket implement it; `src/savings` decides what to convert, and when. Every change is atomic: after a crash the
 // blob has its old form or its new one. A change never brings back a blob that was deleted meanwhile.
 
-import type { BlobHandle, BlobStore, Collectable } from '../../../base/blob-store.js';
 import type { BlobHash, Digest } from '../../../base/digest.js';
+import type { BlobHandle, BlobStore, Collectable } from '../../../base/store/blob-store.js';
 import type { Manifest } from '../../../format/chunk/manifest-builder.js';
 import type { BlobUses } from './blob-uses.js';
 import type { StoredBlob, StoredListOptions, StoredPage } from './stored-blobs.js';

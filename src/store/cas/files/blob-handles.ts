@@ -2,11 +2,11 @@
 // reads: the log segment of a packed blob, or the file of a large one. It reports damage only after two failed reads,
 // since the first error may have been transient (memory, cabling).
 
-import type { BlobHandle } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
 import { assert, type CairnError, errorCode } from '../../../base/errors.js';
 import { storeLimits } from '../../../base/limits/store.js';
 import type { ByteRange } from '../../../base/range.js';
+import type { BlobHandle } from '../../../base/store/blob-store.js';
 
 export function emptyHandle(digest: Digest): BlobHandle {
   return { digest, localPath: undefined, read: async () => new Uint8Array(0), close: async () => {} };

@@ -1,9 +1,9 @@
 // Retires the file of a large blob that was deleted or replaced: hides it from new readers, and removes it.
 
 import type { Listeners } from '../../../base/async/listeners.js';
-import type { Durability } from '../../../base/blob-store.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { errorCode } from '../../../base/errors.js';
+import type { Durability } from '../../../base/store/blob-store.js';
 import type { Log } from '../../../lib/log/log.js';
 import type { SharedChange } from '../main-thread-store.js';
 import type { BlobRow } from '../rows/blob-table.js';

@@ -2,10 +2,10 @@
 // stored again. So after a failure the row is looked up again, and the open is retried if it has changed. Otherwise the
 // error stands, except that damage must be seen twice.
 
-import type { BlobHandle } from '../../../base/blob-store.js';
 import { type BlobHash, emptyDigest, formatHash, hashesEqual } from '../../../base/digest.js';
 import { CairnError, damagedContent, errorCode } from '../../../base/errors.js';
 import { storeLimits } from '../../../base/limits/store.js';
+import type { BlobHandle } from '../../../base/store/blob-store.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
 import type { Log } from '../../../lib/log/log.js';
 import type { LogPosition } from '../../../lib/log/record.js';

@@ -4,10 +4,10 @@
 // open until its last reader is done.
 
 import { ByteBudget } from '../../../base/async/byte-budget.js';
-import type { BlobHandle } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, type Digest, hashKey } from '../../../base/digest.js';
 import { storeLimits } from '../../../base/limits/store.js';
+import type { BlobHandle } from '../../../base/store/blob-store.js';
 import { mib } from '../../../base/units.js';
 import type { BlobRow } from '../rows/blob-table.js';
 import { type BlobContent, type DamageReporter, LocalHandle } from './blob-handles.js';

@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { assert, CairnError } from '../../../base/errors.js';
 import type { ByteRange } from '../../../base/range.js';
-import type { Staging, StagingArea } from '../../../base/staging.js';
+import type { Staging, StagingArea } from '../../../base/store/staging.js';
 import type { FileSystem, OpenFile } from '../../../lib/log/file-system.js';
 
 export class StagingFiles implements StagingArea {

@@ -2,10 +2,10 @@
 // should have and verifies the small blobs. Then each large blob's file is read. A chunked blob is only a record: the
 // check of the GC roots finds its missing or damaged chunks.
 
-import type { BlobStore, StoreUsage } from '../../../base/blob-store.js';
 import { type BlobHash, formatHash, hashesEqual, hashKey } from '../../../base/digest.js';
 import { errorCode } from '../../../base/errors.js';
 import type { Random } from '../../../base/random.js';
+import type { BlobStore, StoreUsage } from '../../../base/store/blob-store.js';
 import { hashBytes } from '../../../lib/blake3/hasher.js';
 import { checkLog, type LogFlaw } from '../../../lib/log/check-log.js';
 import type { FileSystem } from '../../../lib/log/file-system.js';

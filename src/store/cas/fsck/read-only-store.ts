@@ -2,9 +2,9 @@
 // nothing.
 
 import { join } from 'node:path';
-import type { BlobStore } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, toDigest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
+import type { BlobStore } from '../../../base/store/blob-store.js';
 import { checkLog } from '../../../lib/log/check-log.js';
 import { SegmentFiles } from '../../../lib/log/segment-files.js';
 import type { EncodableStore } from '../encoding/encodable-store.js';

@@ -6,13 +6,13 @@ import { allDone } from '../../../base/async/all-done.js';
 import { Listeners } from '../../../base/async/listeners.js';
 import { type BlobHash, type Digest, toDigest } from '../../../base/digest.js';
 import { assert } from '../../../base/errors.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import {
   type FoundKeyRecord,
   type KeyRecord,
   type LocalKeyRecordStore,
   writeMissing,
-} from '../../../base/key-record-store.js';
-import { storeLimits } from '../../../base/limits/store.js';
+} from '../../../base/store/key-record-store.js';
 import type { DiskReserve } from '../../../lib/log/disk-reserve.js';
 import type { Log } from '../../../lib/log/log.js';
 import type { Exemptions } from '../exempt-blobs.js';

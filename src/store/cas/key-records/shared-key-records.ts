@@ -2,8 +2,8 @@
 
 import type { Clock } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
-import { type KeyRecord, type KeyRecordStore, writeMissing } from '../../../base/key-record-store.js';
 import { storeLimits } from '../../../base/limits/store.js';
+import { type KeyRecord, type KeyRecordStore, writeMissing } from '../../../base/store/key-record-store.js';
 import type { BlobLocator } from '../files/open-blob.js';
 import type { MainThreadStore } from '../main-thread-store.js';
 import { KeyRecordReader } from './key-record-reader.js';

@@ -1,11 +1,11 @@
 // Builds and measures outboard files. A file appears by a rename, so any number of threads may build the same one.
 
-import type { BlobStore } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { storeLimits } from '../../../base/limits/store.js';
 import type { Random } from '../../../base/random.js';
 import type { ByteRange } from '../../../base/range.js';
+import type { BlobStore } from '../../../base/store/blob-store.js';
 import { computeParents, type ParentsJob } from '../../../lib/blake3/slice/compute-parents.js';
 import { parentBytes, SubtreeHasher } from '../../../lib/blake3/slice/subtree-hasher.js';
 import type { FileSystem } from '../../../lib/log/file-system.js';

@@ -3,9 +3,9 @@
 // any thread may build and read outboards meanwhile.
 
 import { unlessCanceled } from '../../../base/async/interruptible.js';
-import type { BlobStore } from '../../../base/blob-store.js';
 import { type BlobHash, isHashText, parseHash } from '../../../base/digest.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
+import type { BlobStore } from '../../../base/store/blob-store.js';
 import type { Task } from '../../../base/tasks/task.js';
 import { mib } from '../../../base/units.js';
 import { type OutboardFilesDeps, outboardFileBytes } from './outboard-files.js';

@@ -6,10 +6,10 @@
 import { unlessCanceled } from '../../../base/async/interruptible.js';
 import { Semaphore } from '../../../base/async/semaphore.js';
 import { SingleFlight } from '../../../base/async/single-flight.js';
-import type { BlobStore } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import { type Digest, hashKey } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
+import type { BlobStore } from '../../../base/store/blob-store.js';
 import { mib } from '../../../base/units.js';
 import { allParentsBytes } from '../../../lib/blake3/slice/compute-parents.js';
 import type { Parents } from '../../../lib/blake3/slice/slice-encoder.js';

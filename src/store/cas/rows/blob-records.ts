@@ -2,11 +2,11 @@
 // tombstone wins. A quarantine record marks one copy of a blob as damaged and does not affect other copies. A key
 // record is a small value under a key that its writer chose, and follows the same rules.
 
-import type { Collectable } from '../../../base/blob-store.js';
 import { concatBytes } from '../../../base/bytes.js';
 import { type BlobHash, type Digest, hashLength, toDigest, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
+import type { Collectable } from '../../../base/store/blob-store.js';
 import type { Manifest } from '../../../format/chunk/manifest-builder.js';
 import { blockCount } from '../../../lib/log/block-checksums.js';
 import { type LogPosition, type NewRecord, recordBytes } from '../../../lib/log/record.js';

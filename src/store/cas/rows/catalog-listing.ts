@@ -1,9 +1,9 @@
 // Lists a catalog's rows in order of hash. Only the index has that order, so a listing flushes the catalog first.
 
-import type { ListOptions } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, hashHex, hashOfKey, toDigest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { storeLimits } from '../../../base/limits/store.js';
+import type { ListOptions } from '../../../base/store/blob-store.js';
 import type { BlobRow } from './blob-table.js';
 import type { IndexDb } from './index-db.js';
 import type { SegmentUsage } from './segment-usage.js';

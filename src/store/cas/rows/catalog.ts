@@ -7,9 +7,9 @@
 // by a delete. Rows of pending hashes are never evicted from memory, so every lookup is exact.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { BlobStat, StatOptions } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, hashKey, hashOfKey } from '../../../base/digest.js';
 import { storeLimits } from '../../../base/limits/store.js';
+import type { BlobStat, StatOptions } from '../../../base/store/blob-store.js';
 import { isSamePosition, type LogPosition } from '../../../lib/log/record.js';
 import type { BlobRow, BlobTable } from './blob-table.js';
 import { CatalogCheckpoints, type SaveTable } from './catalog-checkpoints.js';

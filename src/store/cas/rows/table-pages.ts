@@ -1,8 +1,8 @@
 // Lists blobs from the table in memory, for a caller that needs no order of hashes, and no read of the index. A page consists
 // of whole shards. A position has the form of a hash, whose first bits are the number of a shard.
 
-import type { BlobPage, PageOptions } from '../../../base/blob-page.js';
 import { type BlobHash, type Digest, hashLength, toDigest, toHash } from '../../../base/digest.js';
+import type { BlobPage, PageOptions } from '../../../base/store/blob-page.js';
 import type { BlobTable } from './blob-table.js';
 import { hasFlags, hiddenFlags, isUsed, readHash, readSize, shardCount, wordsPerSlot } from './table-slot.js';
 

@@ -1,8 +1,8 @@
 // The layout of a row in the twelve words of a table slot, and the probing. Shared by the table and its readers in
 // other threads.
 
-import type { Collectable, StatOptions } from '../../../base/blob-store.js';
 import { type BlobHash, hashLength, toHash } from '../../../base/digest.js';
+import type { Collectable, StatOptions } from '../../../base/store/blob-store.js';
 
 /** How a blob is stored, if not plain. `incompressible` is plain too: it is a hint, which no record has. */
 export type Encoding = 'incompressible' | 'compressed' | 'chunked';

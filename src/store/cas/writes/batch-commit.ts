@@ -3,12 +3,12 @@
 // the general path, and does not delay the others.
 
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
-import type { BlobResult } from '../../../base/blob-result.js';
-import type { Collectable, Durability, WriteResult } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import type { TurnBudget } from '../../../base/node/turn-budget.js';
-import type { Quota } from '../../../base/quota.js';
+import type { BlobResult } from '../../../base/store/blob-result.js';
+import type { Collectable, Durability, WriteResult } from '../../../base/store/blob-store.js';
+import type { Quota } from '../../../base/store/quota.js';
 import type { DiskReserve } from '../../../lib/log/disk-reserve.js';
 import type { AppendObserver, Log } from '../../../lib/log/log.js';
 import type { RecordPlace } from '../../../lib/log/record.js';

@@ -5,14 +5,14 @@
 import { allDone } from '../../../base/async/all-done.js';
 import { Listeners } from '../../../base/async/listeners.js';
 import { NameLocks } from '../../../base/async/name-locks.js';
-import type { BlobResult } from '../../../base/blob-result.js';
-import type { Collectable, WriteResult } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, emptyDigest, hashKey } from '../../../base/digest.js';
 import { assert, errorCode } from '../../../base/errors.js';
-import type { KeyRecord } from '../../../base/key-record-store.js';
 import { storeLimits } from '../../../base/limits/store.js';
 import { TurnBudget } from '../../../base/node/turn-budget.js';
-import type { Quota } from '../../../base/quota.js';
+import type { BlobResult } from '../../../base/store/blob-result.js';
+import type { Collectable, WriteResult } from '../../../base/store/blob-store.js';
+import type { KeyRecord } from '../../../base/store/key-record-store.js';
+import type { Quota } from '../../../base/store/quota.js';
 import type { DiskReserve } from '../../../lib/log/disk-reserve.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
 import type { NewRecord, RecordPlace } from '../../../lib/log/record.js';

@@ -1,8 +1,8 @@
 // A blob on its way into the log, and its compression by a store that compresses during the write.
 
-import type { Collectable, NamedBlob } from '../../../base/blob-store.js';
 import { storeLimits } from '../../../base/limits/store.js';
 import type { BufferScope } from '../../../base/node/buffer-scope.js';
+import type { Collectable, NamedBlob } from '../../../base/store/blob-store.js';
 import type { NewRecord } from '../../../lib/log/record.js';
 import { isCompressibleSize, uploadFrameOf, uploadFramesBytesMax, uploadShrinks } from '../encoding/compress-blob.js';
 import { framesRecord, packedBlobRecord } from '../rows/blob-records.js';

@@ -3,15 +3,15 @@
 // written directly and hashed during the write; small ones are buffered first. Between pieces a spool holds at most
 // `spoolBufferBytes`, so that a thousand stalled writers stay cheap. A spool that compresses works in whole blocks.
 
-import type { Durability, WriteOptions } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
 import { assert, CairnError } from '../../../base/errors.js';
-import { checkExpected } from '../../../base/expected-blob.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { storeLimits } from '../../../base/limits/store.js';
 import { transferLimits } from '../../../base/limits/transfer.js';
 import { withBuffer } from '../../../base/node/buffers.js';
 import { GrowingBuffer } from '../../../base/node/growing-buffer.js';
+import type { Durability, WriteOptions } from '../../../base/store/blob-store.js';
+import { checkExpected } from '../../../base/store/expected-blob.js';
 import { kib } from '../../../base/units.js';
 import type { Hasher } from '../../../lib/blake3/hash-engine.js';
 import { createHasher, digestBlob } from '../../../lib/blake3/hasher.js';

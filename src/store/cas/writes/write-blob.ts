@@ -4,7 +4,12 @@
 
 import { allDone } from '../../../base/async/all-done.js';
 import { Interruptible, throwIfCanceled } from '../../../base/async/interruptible.js';
-import { asRefusal, type BlobResult, onlyResult } from '../../../base/blob-result.js';
+import type { BlobHash, Digest } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import { storeLimits } from '../../../base/limits/store.js';
+import { type BufferScope, withBuffers } from '../../../base/node/buffer-scope.js';
+import type { TurnBudget } from '../../../base/node/turn-budget.js';
+import { asRefusal, type BlobResult, onlyResult } from '../../../base/store/blob-result.js';
 import type {
   BlobSource,
   Durability,
@@ -12,14 +17,9 @@ import type {
   WriteManyOptions,
   WriteOptions,
   WriteResult,
-} from '../../../base/blob-store.js';
-import type { BlobHash, Digest } from '../../../base/digest.js';
-import { CairnError } from '../../../base/errors.js';
-import { checkExpected, type ExpectedBlob } from '../../../base/expected-blob.js';
-import type { KeyRecord } from '../../../base/key-record-store.js';
-import { storeLimits } from '../../../base/limits/store.js';
-import { type BufferScope, withBuffers } from '../../../base/node/buffer-scope.js';
-import type { TurnBudget } from '../../../base/node/turn-budget.js';
+} from '../../../base/store/blob-store.js';
+import { checkExpected, type ExpectedBlob } from '../../../base/store/expected-blob.js';
+import type { KeyRecord } from '../../../base/store/key-record-store.js';
 import { digestBlob } from '../../../lib/blake3/hasher.js';
 import { takeTurn } from '../../../lib/zstd/take-turn.js';
 import type { TemporaryFiles } from '../files/temporary-files.js';

@@ -1,8 +1,8 @@
 // Quorum delete without a prepare phase, for forced deletes and other callers that need no vote. Tombstones are written
 // first. A replica that misses the delete is marked stale before the delete is acknowledged.
 
-import type { DeleteOptions } from '../../../base/blob-store.js';
 import type { BlobHash } from '../../../base/digest.js';
+import type { DeleteOptions } from '../../../base/store/blob-store.js';
 import { throwIfCutOff } from '../placement/cluster-map.js';
 import { canDelete, refusalToDelete } from '../quorum/deletion-quorum.js';
 import { queryReplicas } from '../quorum/query-replicas.js';

@@ -10,11 +10,11 @@
 
 import { unlessCanceled } from '../../../base/async/interruptible.js';
 import type { Clock } from '../../../base/clock.js';
-import type { DeletionCause } from '../../../base/deletion-cause.js';
 import { type BlobHash, hashKey } from '../../../base/digest.js';
 import type { CairnError } from '../../../base/errors.js';
 import { clusterLimits } from '../../../base/limits/cluster.js';
 import { type Random, uniqueName } from '../../../base/random.js';
+import type { DeletionCause } from '../../../base/store/deletion-cause.js';
 import { isUnreachable, NodeStores } from '../peers/node-stores.js';
 import { type ClusterMap, cutOff } from '../placement/cluster-map.js';
 import { type Placement, partitionOf } from '../placement/placement.js';

@@ -1,7 +1,7 @@
 // The key record interface between nodes.
 
 import type { BlobHash } from '../../../base/digest.js';
-import type { KeyRecord } from '../../../base/key-record-store.js';
+import type { KeyRecord } from '../../../base/store/key-record-store.js';
 
 export interface KeyedBlob {
   readonly blob: BlobHash;

@@ -3,7 +3,7 @@
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { type BlobHash, hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import type { KeyRecord, KeyRecordStore } from '../../../base/key-record-store.js';
+import type { KeyRecord, KeyRecordStore } from '../../../base/store/key-record-store.js';
 import type { NodeStores } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { lastBefore, partitionOf } from '../placement/placement.js';

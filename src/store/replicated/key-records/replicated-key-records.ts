@@ -8,7 +8,7 @@
 import { unlessCanceled } from '../../../base/async/interruptible.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import type { KeyReadOptions, KeyRecord, KeyRecordStore } from '../../../base/key-record-store.js';
+import type { KeyReadOptions, KeyRecord, KeyRecordStore } from '../../../base/store/key-record-store.js';
 import type { NodeStores } from '../peers/node-stores.js';
 import { type ClusterMap, cutOff, throwIfCutOff } from '../placement/cluster-map.js';
 import { majority, partitionOf } from '../placement/placement.js';

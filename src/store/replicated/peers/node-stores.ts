@@ -2,9 +2,9 @@
 // exponentially, so that not every call has to time out. After the backoff one call probes the node, and other calls
 // avoid it until the probe succeeds or another backoff period has passed.
 
-import type { BlobStore } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
+import type { BlobStore } from '../../../base/store/blob-store.js';
 
 /** Backoff before an unresponsive node is tried again. It must later backfill the writes that it missed. */
 export const nodeBackoffMilliseconds = { first: 250, most: 2000 } as const;

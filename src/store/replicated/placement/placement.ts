@@ -7,7 +7,7 @@
 
 import { type BlobHash, hashesEqual, hashLength, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { refuseMoreReplicas } from '../../../base/replicas-min.js';
+import { refuseMoreReplicas } from '../../../base/store/replicas-min.js';
 import { decodeJsonRow, encodeJsonRow } from '../../../meta/json-row.js';
 
 export interface Partition {

@@ -1,8 +1,8 @@
 // A replica cannot write a blob immediately if the blob has moved or is being deleted. It defers such blobs so that the
 // rest of their batch, which may come from other clients, is not delayed. The sender retries them in a separate call.
 
-import type { NamedBlob, WriteResult } from '../../../base/blob-store.js';
 import { CairnError } from '../../../base/errors.js';
+import type { NamedBlob, WriteResult } from '../../../base/store/blob-store.js';
 
 const deferred = new CairnError('conflict', 'this blob has moved or is being deleted: send it separately');
 

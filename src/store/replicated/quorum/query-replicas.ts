@@ -1,10 +1,10 @@
 // Fans out a query about many blobs or key records, with one request per node.
 
 import { unlessCanceled } from '../../../base/async/interruptible.js';
-import type { BlobStore } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { errorCode } from '../../../base/errors.js';
+import type { BlobStore } from '../../../base/store/blob-store.js';
 import { isUnreachable, type NodeStores } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { partitionOf } from '../placement/placement.js';

@@ -1,7 +1,7 @@
 // Counts the write quorum, and turns the replicas' responses into the writer's result or error.
 
-import type { WriteResult } from '../../../base/blob-store.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
+import type { WriteResult } from '../../../base/store/blob-store.js';
 import { isUnreachable } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { majority, type Partition } from '../placement/placement.js';

@@ -2,11 +2,11 @@
 // result, it is present only if a quorum has it. A reader gets "absent" only if the unresponsive nodes cannot form a
 // quorum.
 
-import type { BlobStat, StatOptions } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, emptyDigest, formatHash, hashesEqual, hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import type { ReplicaStore } from '../../../base/replica-store.js';
+import type { BlobStat, StatOptions } from '../../../base/store/blob-store.js';
+import type { ReplicaStore } from '../../../base/store/replica-store.js';
 import { isUnreachable } from '../peers/node-stores.js';
 import { throwIfCutOff } from '../placement/cluster-map.js';
 import { type Partition, partitionOf, quorumSize } from '../placement/placement.js';

@@ -1,9 +1,9 @@
 // Lists a cluster's blobs in hash order. Partitions are hash ranges, so their listings are simply concatenated.
 // Adjacent partitions with the same nodes are listed in one request.
 
-import type { ListOptions } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, hashesEqual } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
+import type { ListOptions } from '../../../base/store/blob-store.js';
 import { isUnreachable, type NodeStores } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { lastBefore, partitionOf } from '../placement/placement.js';

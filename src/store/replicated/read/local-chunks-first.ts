@@ -1,7 +1,7 @@
 // Where a replica reads the chunks of its chunked blobs. Its own intact copy comes first, also if the placement does not
 // list it, as on a node that has just joined with its blobs. Other chunks are read from their replicas.
 
-import type { BlobStore } from '../../../base/blob-store.js';
+import type { BlobStore } from '../../../base/store/blob-store.js';
 
 export function localChunksFirst(
   local: Pick<BlobStore, 'stat' | 'open'>,

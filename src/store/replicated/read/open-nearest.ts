@@ -1,9 +1,9 @@
 // Opens the nearest replica of a blob. The returned handle fails over to the other replicas.
 
 import { unlessCanceled } from '../../../base/async/interruptible.js';
-import type { BlobHandle, BlobStore, OpenOptions } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
+import type { BlobHandle, BlobStore, OpenOptions } from '../../../base/store/blob-store.js';
 import type { Hedges } from '../peers/hedges.js';
 import { isUnreachable } from '../peers/node-stores.js';
 import type { StaleMarks } from '../placement/stale-marks.js';

@@ -1,12 +1,12 @@
 // A handle to a replicated blob, with failover and hedged reads. Each read goes to the nearest replica. If that fails
 // or stalls, the next replica serves the same range, so the reader does not notice the loss of a node.
 
-import type { BlobHandle } from '../../../base/blob-store.js';
 import { targetFor } from '../../../base/bytes.js';
 import type { Digest } from '../../../base/digest.js';
 import { assert, CairnError, errorCode } from '../../../base/errors.js';
 import { withBuffer } from '../../../base/node/buffers.js';
 import type { ByteRange } from '../../../base/range.js';
+import type { BlobHandle } from '../../../base/store/blob-store.js';
 import { framesOf } from '../../../lib/zstd/compress-in-steps.js';
 import { firstToSucceed } from '../peers/first-to-succeed.js';
 import type { Hedges } from '../peers/hedges.js';

@@ -6,12 +6,12 @@
 // fetch it. They cannot fetch from a joining node, so a joining node pushes the blobs that only it has.
 
 import { throwIfCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
-import { blobPieces } from '../../../base/blob-pieces.js';
-import type { BlobStore } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { type Random, uniqueName } from '../../../base/random.js';
+import { blobPieces } from '../../../base/store/blob-pieces.js';
+import type { BlobStore } from '../../../base/store/blob-store.js';
 import type { PartitionKeyRecords } from '../key-records/partition-key-records.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { majority } from '../placement/placement.js';

@@ -1,8 +1,8 @@
 // Compares the listings of a partition on several nodes, one window of hashes at a time.
 
-import type { BlobStore } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, hashKey } from '../../../base/digest.js';
 import { clusterLimits } from '../../../base/limits/cluster.js';
+import type { BlobStore } from '../../../base/store/blob-store.js';
 import { lastBefore, type Placement } from '../placement/placement.js';
 
 export interface HeldBlob {

@@ -3,11 +3,11 @@
 // backfill and hand-off do not see it, because listings omit damaged blobs.
 
 import { backoff } from '../../../base/async/backoff.js';
-import type { ListOptions } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import type { BlobHash, Digest } from '../../../base/digest.js';
 import { clusterLimits } from '../../../base/limits/cluster.js';
 import type { Random } from '../../../base/random.js';
+import type { ListOptions } from '../../../base/store/blob-store.js';
 import type { Task } from '../../../base/tasks/task.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
 import type { ClusterMap } from '../placement/cluster-map.js';

@@ -1,8 +1,8 @@
 // Repairs one blob: reads all its replicas in full, and rewrites the missing and damaged ones from a good one.
 
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
-import { blobPieces } from '../../../base/blob-pieces.js';
 import type { BlobHash } from '../../../base/digest.js';
+import { blobPieces } from '../../../base/store/blob-pieces.js';
 import { type ChunkCondition, isIntactIn } from '../../../cluster/recovery.js';
 import { isUnreachable, type NodeStores } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';

@@ -3,9 +3,9 @@
 import { allDone } from '../../../base/async/all-done.js';
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import type { Semaphore } from '../../../base/async/semaphore.js';
-import { blobPieces } from '../../../base/blob-pieces.js';
-import type { BlobHandle, BlobStore, Collectable } from '../../../base/blob-store.js';
 import type { BlobHash } from '../../../base/digest.js';
+import { blobPieces } from '../../../base/store/blob-pieces.js';
+import type { BlobHandle, BlobStore, Collectable } from '../../../base/store/blob-store.js';
 
 export interface SendBlobsDeps {
   readonly local: Pick<BlobStore, 'stat' | 'open'>;

@@ -1,7 +1,7 @@
 // A node's side of the two-phase delete (`delete/two-phase-delete.ts`).
 
-import type { DeletionCause } from '../../../base/deletion-cause.js';
 import type { BlobHash } from '../../../base/digest.js';
+import type { DeletionCause } from '../../../base/store/deletion-cause.js';
 
 export interface DeleteParticipant {
   /** Hides the blobs from callers that would rely on them, until the commit. Returns the blobs that it refuses. */

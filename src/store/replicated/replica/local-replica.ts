@@ -5,6 +5,10 @@
 
 import { deferred } from '../../../base/async/deferred.js';
 import { untilTrue } from '../../../base/async/until-true.js';
+import type { Clock } from '../../../base/clock.js';
+import { type BlobHash, hashKey } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import { clusterLimits } from '../../../base/limits/cluster.js';
 import type {
   BlobSource,
   BlobStat,
@@ -14,14 +18,10 @@ import type {
   WriteManyOptions,
   WriteOptions,
   WriteResult,
-} from '../../../base/blob-store.js';
-import type { Clock } from '../../../base/clock.js';
-import type { DeletionCause } from '../../../base/deletion-cause.js';
-import { type BlobHash, hashKey } from '../../../base/digest.js';
-import { CairnError } from '../../../base/errors.js';
-import { ForwardingStore } from '../../../base/forwarding-store.js';
-import { clusterLimits } from '../../../base/limits/cluster.js';
-import type { ReplicaStatOptions } from '../../../base/replica-store.js';
+} from '../../../base/store/blob-store.js';
+import type { DeletionCause } from '../../../base/store/deletion-cause.js';
+import { ForwardingStore } from '../../../base/store/forwarding-store.js';
+import type { ReplicaStatOptions } from '../../../base/store/replica-store.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { partitionOf } from '../placement/placement.js';
 import { writeAdmitted } from '../quorum/deferred-blobs.js';

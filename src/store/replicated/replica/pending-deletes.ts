@@ -4,10 +4,10 @@
 
 import { setMaxListeners } from 'node:events';
 import { type Clock, sleep } from '../../../base/clock.js';
-import type { DeletionCause } from '../../../base/deletion-cause.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { hashKey } from '../../../base/digest.js';
 import { clusterLimits } from '../../../base/limits/cluster.js';
+import type { DeletionCause } from '../../../base/store/deletion-cause.js';
 
 /** Two-phase deletes that a node may have prepared concurrently. */
 const pendingDeletesCountMax = 64;

@@ -3,10 +3,10 @@
 // writers that need it.
 
 import { throwIfCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
-import { BatchedWrites } from '../../../base/batched-writes.js';
-import type { Collectable, NamedBlob, WriteManyOptions, WriteResult } from '../../../base/blob-store.js';
 import { nextTurn } from '../../../base/clock.js';
 import type { CairnError } from '../../../base/errors.js';
+import { BatchedWrites } from '../../../base/store/batched-writes.js';
+import type { Collectable, NamedBlob, WriteManyOptions, WriteResult } from '../../../base/store/blob-store.js';
 import type { NodeStores } from '../peers/node-stores.js';
 import { isDeferred } from '../quorum/deferred-blobs.js';
 

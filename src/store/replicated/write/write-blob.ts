@@ -3,14 +3,14 @@
 // then copies it to the replicas. If this node's disk is nearly full, another node stages it.
 
 import { interruptible, throwIfCanceled } from '../../../base/async/interruptible.js';
-import { blobPieces } from '../../../base/blob-pieces.js';
-import type { BlobSource, StatOptions, WriteOptions, WriteResult } from '../../../base/blob-store.js';
 import { concatBytes } from '../../../base/bytes.js';
 import { toDigest } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { checkExpected, type ExpectedBlob } from '../../../base/expected-blob.js';
 import { storeLimits } from '../../../base/limits/store.js';
-import { refuseMoreReplicas } from '../../../base/replicas-min.js';
+import { blobPieces } from '../../../base/store/blob-pieces.js';
+import type { BlobSource, StatOptions, WriteOptions, WriteResult } from '../../../base/store/blob-store.js';
+import { checkExpected, type ExpectedBlob } from '../../../base/store/expected-blob.js';
+import { refuseMoreReplicas } from '../../../base/store/replicas-min.js';
 import { digestBlob } from '../../../lib/blake3/hasher.js';
 import { throwIfCutOff } from '../placement/cluster-map.js';
 import { partitionAt } from '../quorum/replica-set.js';

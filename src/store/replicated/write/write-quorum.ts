@@ -2,12 +2,18 @@
 // a quorum, and the nodes that missed it are marked stale.
 
 import { untilTrue } from '../../../base/async/until-true.js';
-import { blobPieces } from '../../../base/blob-pieces.js';
-import type { BlobStore, NamedBlob, WriteManyOptions, WriteOptions, WriteResult } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { clusterLimits } from '../../../base/limits/cluster.js';
+import { blobPieces } from '../../../base/store/blob-pieces.js';
+import type {
+  BlobStore,
+  NamedBlob,
+  WriteManyOptions,
+  WriteOptions,
+  WriteResult,
+} from '../../../base/store/blob-store.js';
 import { throwIfCutOff } from '../placement/cluster-map.js';
 import { majority, quorumSize } from '../placement/placement.js';
 import type { StaleMarks } from '../placement/stale-marks.js';

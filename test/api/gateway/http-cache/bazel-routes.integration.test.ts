@@ -10,7 +10,7 @@ import { text } from 'node:stream/consumers';
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { Code, type ConnectError } from '@connectrpc/connect';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import type { NamespaceSettings } from '../../../../src/base/namespace.js';
+import type { NamespaceSettings } from '../../../../src/base/names/namespace.js';
 import {
   ActionCache,
   ActionResultSchema,

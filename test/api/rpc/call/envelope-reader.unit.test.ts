@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { EnvelopeReader } from '../../../../src/api/rpc/call/envelope-reader.js';
 import { messageLimitsOf } from '../../../../src/api/rpc/call/message-limits.js';
-import { envelopeOf } from '../../../../src/base/envelope.js';
 import { protocolLimits } from '../../../../src/base/limits/protocol.js';
+import { envelopeOf } from '../../../../src/base/network/envelope.js';
 import { itRandom } from '../../../support/it-random.js';
 import { randomSplit } from '../../../support/random.js';
 

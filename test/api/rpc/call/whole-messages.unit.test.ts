@@ -3,8 +3,8 @@ import { Code } from '@connectrpc/connect';
 import { describe, expect, it } from 'vitest';
 import { MessageCost } from '../../../../src/api/rpc/call/message-limits.js';
 import { wholeMessages } from '../../../../src/api/rpc/call/whole-messages.js';
-import { envelopeOf } from '../../../../src/base/envelope.js';
 import { callLimits } from '../../../../src/base/limits/call.js';
+import { envelopeOf } from '../../../../src/base/network/envelope.js';
 import { Transport } from '../../../../src/gen/zako/v1/transport/transport_pb.js';
 import { randomSplit, seededRandom } from '../../../support/random.js';
 

@@ -8,8 +8,8 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { messageHead } from '../../../../src/api/rpc/fast-path/download.js';
 import { ByteBudget } from '../../../../src/base/async/byte-budget.js';
 import { systemClock } from '../../../../src/base/clock.js';
-import { envelopeOf } from '../../../../src/base/envelope.js';
 import { connectionLimits } from '../../../../src/base/limits/connection.js';
+import { envelopeOf } from '../../../../src/base/network/envelope.js';
 import { BatchReadRequestSchema, BatchWriteRequestSchema } from '../../../../src/gen/cairn/v1/blob_service_pb.js';
 import { NegotiateBlobsRequestSchema } from '../../../../src/gen/zako/v1/cas/cas_pb.js';
 import {

@@ -3,7 +3,7 @@
 import { create, fromJsonString, toBinary, toJsonString } from '@bufbuild/protobuf';
 import { expect, it } from 'vitest';
 import { binaryMessage, jsonEnvelope } from '../../../../src/api/rpc/fast-path/json-messages.js';
-import { envelopeOf } from '../../../../src/base/envelope.js';
+import { envelopeOf } from '../../../../src/base/network/envelope.js';
 import { BatchReadResponseSchema as schema } from '../../../../src/gen/cairn/v1/blob_service_pb.js';
 import { seededRandom } from '../../../support/random.js';
 

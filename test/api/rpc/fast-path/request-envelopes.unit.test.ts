@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { dataMessage } from '../../../../src/api/rpc/call/message-limits.js';
 import { Http2Exchange } from '../../../../src/api/rpc/fast-path/http2-exchange.js';
 import { RequestEnvelopes } from '../../../../src/api/rpc/fast-path/request-envelopes.js';
-import { envelopeHeadBytes, envelopeOf } from '../../../../src/base/envelope.js';
+import { envelopeHeadBytes, envelopeOf } from '../../../../src/base/network/envelope.js';
 import type { ServerStream, StreamListener } from '../../../../src/lib/http2/server-stream.js';
 
 it('reopens the window only by what a slow consumer has taken', () => {

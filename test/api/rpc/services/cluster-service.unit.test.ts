@@ -1,7 +1,7 @@
 import { type Client, createClient } from '@connectrpc/connect';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { errorCode } from '../../../../src/base/errors.js';
-import { healthReport } from '../../../../src/base/health.js';
+import { healthReport } from '../../../../src/base/monitoring/health.js';
 import { transportOver } from '../../../../src/client/grpc/connect-transport.js';
 import { type ClientTransport, openNodeTransport } from '../../../../src/client/node-transport.js';
 import { MemberCluster } from '../../../../src/cluster/member-cluster.js';

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import type { BlobStore } from '../../../../src/base/blob-store.js';
 import { type Clock, sleep } from '../../../../src/base/clock.js';
 import type { Digest } from '../../../../src/base/digest.js';
 import { bucketLimits } from '../../../../src/base/limits/bucket.js';
+import type { BlobStore } from '../../../../src/base/store/blob-store.js';
 import { bucketFirstOrphanScanMilliseconds } from '../../../../src/store/bucket/maintenance/session-maintenance.js';
 import { type BucketNodes, withTurningNodes } from '../../../support/bucket-nodes.js';
 import { blobItem } from '../../../support/fill-bucket.js';

@@ -1,10 +1,10 @@
 // Recovers from the bucket what its metadata has lost.
 
 import { expect, it } from 'vitest';
-import type { BlobStore } from '../../../../src/base/blob-store.js';
 import { type BlobHash, formatHash } from '../../../../src/base/digest.js';
 import { errorCode } from '../../../../src/base/errors.js';
 import { bucketLimits } from '../../../../src/base/limits/bucket.js';
+import type { BlobStore } from '../../../../src/base/store/blob-store.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { prefixRange, textKey } from '../../../../src/meta/keys.js';
 import type { BucketStore } from '../../../../src/store/bucket/bucket-store.js';

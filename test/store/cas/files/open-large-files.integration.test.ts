@@ -4,11 +4,11 @@
 import { open, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { BlobHandle, BlobStore } from '../../../../src/base/blob-store.js';
 import { type BlobHash, type Digest, hashHex } from '../../../../src/base/digest.js';
 import { errorCode } from '../../../../src/base/errors.js';
 import { storeLimits } from '../../../../src/base/limits/store.js';
 import { systemRandom } from '../../../../src/base/random.js';
+import type { BlobHandle, BlobStore } from '../../../../src/base/store/blob-store.js';
 import type { FileSystem, OpenFile } from '../../../../src/lib/log/file-system.js';
 import { nodeFileSystem } from '../../../../src/lib/log/node-file-system.js';
 import {

@@ -1,7 +1,7 @@
 // Tests both staging areas through their interface. Crashes are tested with upload sessions, in test/fault/.
 
 import { describe, expect, it } from 'vitest';
-import type { StagingArea } from '../../../../src/base/staging.js';
+import type { StagingArea } from '../../../../src/base/store/staging.js';
 import { StagingFiles } from '../../../../src/store/cas/files/staging-files.js';
 import { FaultFileSystem } from '../../../support/fault-file-system.js';
 import { MemoryStaging } from '../../../support/memory-staging.js';

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import type { Durability } from '../../../../src/base/blob-store.js';
+import type { Durability } from '../../../../src/base/store/blob-store.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { syncAheadBytes } from '../../../../src/store/cas/files/sync-ahead.js';
 import type { LocalStore } from '../../../../src/store/cas/local-store.js';

@@ -1,11 +1,11 @@
 // Tests the scrubber's schedule with a fake store and a fake clock.
 
 import { expect, it } from 'vitest';
-import type { ListOptions } from '../../../../src/base/blob-store.js';
 import { type BlobHash, type Digest, hashHex, toDigest, toHash } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { storeLimits } from '../../../../src/base/limits/store.js';
 import { taskLimits } from '../../../../src/base/limits/task.js';
+import type { ListOptions } from '../../../../src/base/store/blob-store.js';
 import { Scrubber, type ScrubberDeps } from '../../../../src/store/cas/scrub/scrubber.js';
 import { type ScrubRecord, scrubRangeCount } from '../../../../src/store/cas/scrub-record.js';
 import type { BlobCondition, OnRead } from '../../../../src/store/cas/verify-blob.js';

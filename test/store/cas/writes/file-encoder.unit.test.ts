@@ -1,11 +1,11 @@
 // A store that compresses during the write, on its main thread and in a worker.
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { BlobStore, NamedBlob } from '../../../../src/base/blob-store.js';
 import { concatBytes } from '../../../../src/base/bytes.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { storeLimits } from '../../../../src/base/limits/store.js';
-import type { Quota } from '../../../../src/base/quota.js';
+import type { BlobStore, NamedBlob } from '../../../../src/base/store/blob-store.js';
+import type { Quota } from '../../../../src/base/store/quota.js';
 import { storeProxy, storeService } from '../../../../src/server/threads/store-proxy.js';
 import type { LocalStoreOptions } from '../../../../src/store/cas/open-local-store.js';
 import { SharedStore } from '../../../../src/store/cas/shared-store.js';

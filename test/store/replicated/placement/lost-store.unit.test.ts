@@ -1,9 +1,9 @@
 // A node that returns with a new disk is backfilled, and its missing blobs are not mistaken for deleted ones.
 
 import { expect, it } from 'vitest';
-import type { WriteResult } from '../../../../src/base/blob-store.js';
 import type { Digest } from '../../../../src/base/digest.js';
 import { errorCode } from '../../../../src/base/errors.js';
+import type { WriteResult } from '../../../../src/base/store/blob-store.js';
 import { seededRandom } from '../../../support/random.js';
 import { SimulatedCluster } from '../../../support/simulated-cluster.js';
 

@@ -1,11 +1,11 @@
 // One good replica is enough to repair all others.
 
 import { afterEach, expect, it } from 'vitest';
-import type { BlobHandle, BlobSource, WriteOptions, WriteResult } from '../../../../src/base/blob-store.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import type { BlobHash } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
-import { ForwardingStore } from '../../../../src/base/forwarding-store.js';
+import type { BlobHandle, BlobSource, WriteOptions, WriteResult } from '../../../../src/base/store/blob-store.js';
+import { ForwardingStore } from '../../../../src/base/store/forwarding-store.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { NodeStores } from '../../../../src/store/replicated/peers/node-stores.js';
 import { repairBlob } from '../../../../src/store/replicated/repair/repair-blob.js';

@@ -1,9 +1,9 @@
 // How a replica handles a batch of which it can admit only some blobs.
 
 import { expect, it } from 'vitest';
-import type { NamedBlob } from '../../../../src/base/blob-store.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { CairnError } from '../../../../src/base/errors.js';
+import type { NamedBlob } from '../../../../src/base/store/blob-store.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { NodeStores } from '../../../../src/store/replicated/peers/node-stores.js';
 import type { Placement } from '../../../../src/store/replicated/placement/placement.js';

@@ -1,0 +1,139 @@
+// Namespaces group the names of files, trees, pins, streams, git-lfs repositories and cache keys. A namespace covers
+// itself and every name below `NAMESPACE/`. Names are compared byte by byte: nothing is decoded, normalized or resolved,
+// so `team/../other` is a name of `team` like any other.
+
+import { CairnError } from '../errors.js';
+
+const namespaceCharactersMax = 128;
+/** The least that a version, an upload, a pin, a stream, or an object or lock of git-lfs counts in a quota. */
+const quotaRowBytesMin = 1024;
+
+/** The settings of a namespace. They also apply below it. */
+export interface NamespaceSettings {
+  /** A last segment of `*` stands for each namespace directly below the others. */
+  readonly namespace: string;
+  /** The namespace in which a cache key is looked up after a miss. */
+  readonly fallback?: string | undefined;
+  /** Names keep their first content, and only admins can delete them. */
+  readonly isWriteOnce?: boolean | undefined;
+  /** Callers without credentials may read. */
+  readonly isPublic?: boolean | undefined;
+  /** The audit log gets a line for each write. */
+  readonly logsWrites?: boolean | undefined;
+  /** In logical bytes. */
+  readonly quotaBytes?: number | undefined;
+}
+
+/** The quota of one namespace, whose name has no `*`. */
+export interface NamespaceQuota {
+  readonly namespace: string;
+  readonly quotaBytes: number;
+}
+
+/** The cache keys that one server has deleted since it started, to keep a namespace within its quota. */
+export interface QuotaEvictions {
+  readonly keys: number;
+  /** The median time since their writing, for the keys that it deleted last. */
+  readonly ageSeconds: number;
+}
+
+/** Bytes that count in a name's quotas while they arrive. */
+export interface QuotaReservation {
+  /** Raises the reservation to this size. Calls must not overlap. Throws `no_space`, and then releases all of it. */
+  growTo(bytes: number): Promise<void>;
+  /** Runs the commit of the reserved bytes, which then count as written. */
+  commit<T>(write: () => Promise<T>): Promise<T>;
+  /** Idempotent, and does nothing after `commit`. */
+  release(): void;
+}
+
+/** What metadata rows with this much content count in a quota. The minimum bounds the number of rows. */
+export function rowCost(bytes: number, rowsCount = 1): number {
+  return Math.max(bytes, rowsCount * quotaRowBytesMin);
+}
+
+/** What the settings demand of a write to a name, whichever protocol it comes from. */
+export interface WriteRules {
+  isWriteOnce(name: string): boolean;
+  /** Throws `no_space` if these bytes would exceed a quota. Bytes that are `movedFrom` a name are free in its namespaces. */
+  checkQuota(name: string, bytes: number, movedFrom?: string): Promise<void>;
+  /** Like `checkQuota`, and then commits. The bytes count from the start, so that concurrent writes cannot overshoot. */
+  charge<T>(name: string, bytes: number, commit: () => Promise<T>, movedFrom?: string): Promise<T>;
+  /** Returns an empty reservation, or undefined if the name has no quota. */
+  reserve(name: string): QuotaReservation | undefined;
+  /** Throws `too_large` for a file or tree that would only displace a whole cache. Undefined without such a bound. */
+  readonly checkSize?: ((bytes: number) => void) | undefined;
+}
+
+export const noWriteRules: WriteRules = {
+  isWriteOnce: () => false,
+  checkQuota: async () => {},
+  charge: (_name, _bytes, commit) => commit(),
+  reserve: () => undefined,
+};
+
+/** An option of listings. */
+export interface Within {
+  /** Only the names in these namespaces, of which none is below another. Undefined stands for all names. */
+  readonly within?: readonly string[] | undefined;
+}
+
+/** The name of Bazel's default instance in grants and settings. */
+export const defaultInstanceName = '_bazel';
+
+/** Removes the gateway from a namespace of cache keys, such as `bazel/main`. */
+export function withoutGateway(keyNamespace: string): string {
+  return keyNamespace === 'bazel/' ? defaultInstanceName : keyNamespace.slice(keyNamespace.indexOf('/') + 1);
+}
+
+export function covers(namespace: string, name: string): boolean {
+  return name.startsWith(namespace) && (name.length === namespace.length || name[namespace.length] === '/');
+}
+
+/** Whether one of the namespaces covers the name. Undefined stands for all names. */
+export function isWithin(namespaces: readonly string[] | undefined, name: string): boolean {
+  return namespaces === undefined || namespaces.some((namespace) => covers(namespace, name));
+}
+
+/** Returns the namespace of this name to which the settings apply, with `*` replaced; undefined if they do not apply. */
+export function matchedNamespace({ namespace }: NamespaceSettings, name: string): string | undefined {
+  if (!namespace.endsWith('/*')) return covers(namespace, name) ? namespace : undefined;
+  const start = namespace.length - 1;
+  if (name.length === start || !name.startsWith(namespace.slice(0, start))) return undefined;
+  const end = name.indexOf('/', start);
+  return end < 0 ? name : name.slice(0, end);
+}
+
+export function isWriteOnceIn(all: readonly NamespaceSettings[] | undefined, name: string): boolean {
+  return all?.some((settings) => settings.isWriteOnce && matchedNamespace(settings, name) !== undefined) === true;
+}
+
+/** The quotas that apply to a name. A namespace's own quota replaces that of its `*`, which sorts before it in `all`. */
+export function quotasOf(all: readonly NamespaceSettings[], name: string): NamespaceQuota[] {
+  const quotas: NamespaceQuota[] = [];
+  for (const settings of all) {
+    const { quotaBytes } = settings;
+    const namespace = quotaBytes && matchedNamespace(settings, name);
+    if (!namespace) continue;
+    const replaced = quotas.findIndex((each) => each.namespace === namespace);
+    quotas[replaced < 0 ? quotas.length : replaced] = { namespace, quotaBytes };
+  }
+  return quotas;
+}
+
+/** Only ASCII that needs no encoding in a URL, so that a namespace has one spelling in all protocols. */
+export function isNamespace(text: string): boolean {
+  const isSegment = (segment: string) => /^[\w.-]+$/.test(segment) && segment !== '.' && segment !== '..';
+  return text.length <= namespaceCharactersMax && text.split('/').every(isSegment);
+}
+
+/** Throws `invalid_argument`. */
+export function checkNamespace(text: string): void {
+  if (isNamespace(text)) return;
+  const expected = `up to ${namespaceCharactersMax} letters, digits and . _ - with single slashes between segments`;
+  throw new CairnError('invalid_argument', `invalid namespace ${JSON.stringify(text)}: expected ${expected}`);
+}
+
+export function overwriteRefusal(what: string): CairnError {
+  return new CairnError('already_exists', `${what} exists, and its namespace is write-once`, { reason: 'write_once' });
+}
