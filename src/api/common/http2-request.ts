@@ -172,10 +172,10 @@ export class Http2Response extends Writable {
   override _write(bytes: Uint8Array, _encoding: string, callback: Callback): void {
     this.flushHeaders();
     if (bytes.length < memoryLimits.freedBufferBytesMin && !this.#isAhead) {
-      // Acknowledge early, so that a small response and its end are sent together. A longer piece must wait until it is
-      // sent, because its writer may free it when it is acknowledged.
+      // Acknowledge early, so that a small response and its end are sent together. The writer may then reuse its
+      // memory, so the stream gets a copy.
       this.#isAhead = true;
-      this.http2.write(bytes, () => {
+      this.http2.write(Buffer.from(bytes), () => {
         this.#isAhead = false;
       });
       callback();

@@ -115,8 +115,7 @@ export class ReadAhead {
   }
 
   #readRange(range: ByteRange): Promise<Uint8Array> {
-    const isLast = this.#position.index === this.#pieces.length;
-    return this.#handle.read(range, this.#buffers?.scratchFor(range, this.#handle.digest.size, isLast));
+    return this.#handle.read(range, this.#buffers?.scratchFor(range, this.#handle.digest.size));
   }
 
   /** Advances the position, and returns the piece to read. */

@@ -80,13 +80,10 @@ export class SlicePieces {
     return block && this.encoder.encode(block, (length) => this.#memoryFor(length));
   }
 
-  /**
-   * Short pieces get fresh memory, because the writer may continue before they are sent. Longer ones reuse a buffer of
-   * about their length, so the buffer shrinks again after a stall.
-   */
+  /** Reuses a buffer of about this length, so that the buffer shrinks again after a stall. */
   #memoryFor(length: number): Uint8Array {
     const buffers = this.pieceBuffers;
-    if (buffers === undefined || length <= memoryLimits.firstReadBytes) return new Uint8Array(length);
+    if (buffers === undefined) return new Uint8Array(length);
     const isFitting = this.#memory.length >= length && this.#memory.length <= 2 * length;
     if (!isFitting) {
       buffers.release(this.#memory, false);

@@ -18,10 +18,7 @@ export async function blobBody(
   const range = onlyShortRange(parts);
   if (range !== undefined)
     return readShortRange(handle, range, exchange.buffers.take(shortScratchBytes(handle.digest.size)));
-  // A multipart body has short pieces, which the response acknowledges before sending them, so it cannot recycle
-  // buffers.
-  const memory = parts.length === 1 ? { buffers: exchange.buffers, ...exchange.memory } : exchange.memory;
-  const pieces = new ReadAhead(handle, parts, exchange, memory);
+  const pieces = new ReadAhead(handle, parts, exchange, { buffers: exchange.buffers, ...exchange.memory });
   return {
     next: () => pieces.next(),
     async close() {

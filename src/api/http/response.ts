@@ -5,7 +5,7 @@ import type { ErrorCode } from '../../base/errors.js';
 export type ResponseHeaders = Readonly<Record<string, string | number | string[]>>;
 
 export interface BodyPieces {
-  /** Undefined after the last piece. */
+  /** Undefined after the last piece. The caller has finished with the previous one, whose memory may be reused. */
   next(): Promise<Uint8Array | undefined>;
   /** Called exactly once, even if not all pieces were read. */
   close(): Promise<void>;

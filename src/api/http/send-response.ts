@@ -1,5 +1,6 @@
 // Sends a response with backpressure. The headers are sent only after the first piece of the body has been read and
-// verified, so that damage there still produces a proper error response.
+// verified, so that damage there still produces a proper error response. The next piece is requested only when the write of
+// the previous one has completed, so a body may reuse its memory.
 
 import { CairnError } from '../../base/errors.js';
 import { connectionLimits } from '../../base/limits/connection.js';
@@ -36,7 +37,7 @@ async function sendPieces(
   response.writeHead(status, headers);
   while (piece !== undefined) {
     exchange.bytesOut += piece.length;
-    if (!response.write(piece)) await drained(exchange);
+    await write(exchange, piece);
     if (exchange.aborted) return;
     piece = await pieces.next();
     if (exchange.aborted) return;
@@ -44,21 +45,21 @@ async function sendPieces(
   response.end();
 }
 
-/** Resolves on drain or disconnect. Rejects with `timeout` if the client stalls. */
-function drained(exchange: Exchange): Promise<void> {
-  const { response, signal, clock } = exchange;
+/**
+ * Resolves when the connection has finished with the piece, or has closed. Rejects with `timeout` if the client stalls.
+ * `drain` would prove nothing: Node also emits it when a later response of a pipeline writes.
+ */
+function write({ response, clock }: Exchange, piece: Uint8Array): Promise<void> {
   return new Promise((resolve, reject) => {
-    const settle = (how: () => void) => () => {
-      cancelTimeout();
-      response.off('drain', proceed);
-      signal.removeEventListener('abort', proceed);
-      how();
-    };
-    const proceed = settle(resolve);
-    const giveUp = settle(() => reject(new CairnError('timeout', 'the download stalled')));
+    const giveUp = () => reject(new CairnError('timeout', 'the download stalled'));
     const cancelTimeout = clock.after(connectionLimits.stalledBodyMillisecondsMax, giveUp);
-    response.once('drain', proceed);
-    signal.addEventListener('abort', proceed);
-    if (signal.aborted) proceed();
+    const proceed = () => {
+      cancelTimeout();
+      response.off('close', proceed);
+      resolve();
+    };
+    response.on('close', proceed);
+    // `close` follows a failed write, and aborts the exchange.
+    response.write(piece, (error) => error || proceed());
   });
 }

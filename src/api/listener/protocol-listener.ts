@@ -5,7 +5,12 @@
 //   anything else                                      → HTTP/1.1
 // The listener owns a socket until the handover, and tracks all sockets until they close.
 
-import { createServer as createHttp1Server, type Server as Http1Server, ServerResponse } from 'node:http';
+import {
+  createServer as createHttp1Server,
+  type Server as Http1Server,
+  type IncomingMessage,
+  ServerResponse,
+} from 'node:http';
 import type { Socket } from 'node:net';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import { deferred } from '../../base/async/deferred.js';
@@ -21,6 +26,7 @@ import { lmofMagic } from '../lmof/header.js';
 import { createListener, type Listener } from './acceptor.js';
 import { ownHttp2 } from './http2-server.js';
 import { nodeHttp2 } from './node-http2.js';
+import { closeWithConnection } from './queued-responses.js';
 import type { TlsServer } from './tls-server.js';
 
 /** Bytes read from a new connection to detect its protocol. */
@@ -146,6 +152,10 @@ class LingeringResponse extends ServerResponse {
 }
 
 function createInnerHttp1(deps: ProtocolListenerDeps, handler: RequestListener): Http1Server {
+  const serve = (request: IncomingMessage, response: ServerResponse) => {
+    if (response.socket === null) closeWithConnection(response);
+    handler(request, response);
+  };
   const server = createHttp1Server(
     {
       ServerResponse: LingeringResponse,
@@ -155,9 +165,9 @@ function createInnerHttp1(deps: ProtocolListenerDeps, handler: RequestListener):
       connectionsCheckingInterval: Math.min(deps.headersMilliseconds ?? headersMillisecondsMax, 10_000),
       keepAliveTimeout: connectionLimits.idleConnectionMillisecondsMax,
     },
-    handler,
+    serve,
   );
-  server.on('checkContinue', handler);
+  server.on('checkContinue', serve);
   // Without this event, a server that never listens enforces no timeouts and closes no idle connections.
   server.emit('listening');
   return server;

@@ -1,6 +1,5 @@
 // Double buffering for a reader that is done with piece N when it requests piece N + 2.
 
-import { memoryLimits } from '../limits/memory.js';
 import { storeLimits } from '../limits/store.js';
 import type { ByteRange } from '../range.js';
 import type { BufferScope } from './buffer-scope.js';
@@ -11,12 +10,8 @@ export class BufferPair {
 
   constructor(private readonly scope: BufferScope) {}
 
-  /**
-   * Returns a buffer for reading the range from a blob of this size. Returns undefined for a short piece that others
-   * follow, because a stream accepts a short write before it has sent it.
-   */
-  scratchFor(range: ByteRange, size: number, isLast = false): Uint8Array | undefined {
-    if (range.end - range.start < memoryLimits.firstReadBytes && !isLast) return undefined;
+  /** Returns a buffer for reading the range from a blob of this size. */
+  scratchFor(range: ByteRange, size: number): Uint8Array {
     const length = scratchBytes(range, size);
     const done = this.#done;
     const isEnough = done !== undefined && done.length >= length;

@@ -31,6 +31,8 @@ export class FrameWriter {
   #pieces: Uint8Array[] = [];
   #piecesBytes = 0;
   #callbacks: (() => void)[] = [];
+  /** The callbacks of the socket's last write, until it has completed. */
+  #awaited: (() => void)[] | undefined;
   #confirmsTable = false;
 
   constructor(private readonly socket: Socket) {}
@@ -80,6 +82,12 @@ export class FrameWriter {
     this.#callbacks.push(callback);
   }
 
+  /** Calls back when the socket has finished with all that `send` has given it. */
+  whenWritten(callback: () => void): void {
+    if (this.#awaited === undefined) nextTurn(callback);
+    else this.#awaited.push(callback);
+  }
+
   /** Applies the peer's HEADER_TABLE_SIZE. The encoder uses no dynamic table, but must still confirm a reduction. */
   limitTable(bytes: number): void {
     this.#confirmsTable ||= bytes < initialTableBytes;
@@ -124,12 +132,14 @@ export class FrameWriter {
     this.#piecesBytes = 0;
     this.#callbacks = [];
     const callBack = () => {
+      if (this.#awaited === callbacks) this.#awaited = undefined;
       for (const callback of callbacks) callback();
     };
     if (this.socket.writableEnded) {
-      nextTurn(callBack);
+      this.whenWritten(callBack);
       return;
     }
+    this.#awaited = callbacks;
     const last = pieces.pop()!;
     if (pieces.length > 0) this.socket.cork();
     for (const piece of pieces) this.socket.write(piece);

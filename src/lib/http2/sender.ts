@@ -95,10 +95,10 @@ export class Sender {
     } else this.#ready.delete(body.streamId);
   }
 
-  /** Discards the body and releases its pieces to their owner. */
+  /** Discards the rest of the body. Its pieces return to their owner only when the socket has sent their first parts. */
   drop(body: OutgoingBody): void {
     this.#ready.delete(body.streamId);
-    for (const { sent } of body.pieces) if (sent !== undefined) nextTurn(sent);
+    for (const { sent } of body.pieces) if (sent !== undefined) this.writer.whenWritten(sent);
     body.pieces.length = 0;
   }
 

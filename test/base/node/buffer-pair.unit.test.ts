@@ -35,10 +35,4 @@ describe('BufferPair', () => {
   ])('covers all blocks of $start to $end', ({ start, end, bytes }) => {
     expect(newPair().scratchFor({ start, end }, size)?.length).toBe(bytes);
   });
-
-  it('returns no buffer for a short piece that others follow, even if it touches two blocks', () => {
-    const range = { start: block - 1, end: block + 1 };
-    expect(newPair().scratchFor(range, size)).toBeUndefined();
-    expect(newPair().scratchFor(range, size, true)).toHaveLength(2 * block);
-  });
 });

@@ -37,14 +37,14 @@ export class ResponseWriter {
     const pieces = this.#formatted(binary);
     this.#begin();
     this.#count(pieces);
-    this.exchange.write(pieces, pieces === binary ? sent : freeing(pieces, sent));
+    this.exchange.write(pieces, pieces === binary ? sent : freeing(this.exchange, pieces, sent));
   }
 
   /** Sends the last pieces or an error, and the status. `onSent` is called when everything has been sent. */
   end(binary: readonly Uint8Array[], error: ConnectError | undefined, onSent: () => void): void {
     const { exchange, protocol, metadata } = this;
     const pieces = this.#formatted(binary);
-    const sent = pieces === binary ? onSent : freeing(pieces, onSent);
+    const sent = pieces === binary ? onSent : freeing(exchange, pieces, onSent);
     if (!protocol.hasEnvelopes) {
       const response = error ? unaryFailure(error, exchange.headers) : unarySuccess(protocol.contentType, pieces);
       this.#count(response.body);
@@ -88,9 +88,10 @@ export class ResponseWriter {
 }
 
 /** Extends `sent` to free the text that the writer has made of a method's pieces. */
-function freeing(pieces: readonly Uint8Array[], sent: () => void): () => void {
+function freeing(exchange: FastPathExchange, pieces: readonly Uint8Array[], sent: () => void): () => void {
   return () => {
-    for (const piece of pieces) freeBuffer(piece);
+    // After a reset, Node's HTTP/2 calls back while its socket may still have a part of the text.
+    if (exchange.isResponseSent || !exchange.isGone) for (const piece of pieces) freeBuffer(piece);
     sent();
   };
 }

@@ -75,8 +75,8 @@ export async function exchange(call: HttpRequest): Promise<S3Response> {
     throw error;
   } finally {
     signal.removeEventListener('abort', abandon);
-    // The response came before the request was fully sent, so the connection cannot be reused.
-    if (!sent.writableEnded) sent.destroy();
+    // The response came before the request was fully sent. The socket must stop reading the body, which the caller may reuse.
+    if (!sent.writableFinished) sent.destroy();
   }
 }
 
