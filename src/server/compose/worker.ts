@@ -21,7 +21,8 @@ import { linkRoutes } from '../../api/http/link-routes.js';
 import { namedFileRoute } from '../../api/http/named-file-route.js';
 import { routerRows } from '../../api/http/v1/api-route.js';
 import { fileContentRoute } from '../../api/http/v1/file-content-route.js';
-import { fileUploadRoute, isShortForm } from '../../api/http/v1/file-upload-route.js';
+import { fileUploadRoute } from '../../api/http/v1/file-upload-route.js';
+import { isWorkerRoute } from '../../api/http/worker-routes.js';
 import { createCors } from '../../api/listener/cors.js';
 import {
   createPrecheck,
@@ -267,9 +268,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       const enters = createPrecheck({ originCheck, cors, http, serving });
       const takesStream = fastPathStreams({ originCheck, cors, fastPathFor });
       const httpFor = (request: NodeRequest) =>
-        protocol !== 'grpc' && (hasContentPath(request) || isFileRead(request) || isShortUpload(request))
-          ? currentHandlers()?.http
-          : undefined;
+        protocol !== 'grpc' && isWorkerRoute(request) ? currentHandlers()?.http : undefined;
       return {
         lmof: protocol === 'all' ? (socket) => forwarder.connection(socket) : undefined,
         handler(request, response) {
@@ -293,19 +292,6 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
 function lfsAccessProxy(channel: WorkerChannel, filter: LfsFilter): GatewayReading['lfsAccess'] {
   const { readersOf, addUploader } = channel.proxy('lfs');
   return { readersOf, addUploader, mayBeRecorded: (oid) => filter.mayHave(oid) };
-}
-
-function hasContentPath({ url = '' }: NodeRequest): boolean {
-  return /^\/(blobs([/?]|$)|(trees|files|links)\/)/.test(url);
-}
-
-function isFileRead({ method, url = '' }: NodeRequest): boolean {
-  return (method === 'GET' || method === 'HEAD') && /^\/api\/v1\/files\/f_[0-9a-f]{16}(\?|$)/.test(url);
-}
-
-/** Forwarding such a request would cost more than storing its file. */
-function isShortUpload({ method, url = '', headers }: NodeRequest): boolean {
-  return method === 'POST' && /^\/api\/v1\/files(\?|$)/.test(url) && isShortForm(headers);
 }
 
 const tokenHeaders = ['authorization', 'x-cairn-transport-token'];
