@@ -165,6 +165,7 @@ describeWith(
       ['LICENSE', /Apache License/],
       ['runtime/LICENSE', /Node\.js/],
       ['dist/bundle/LICENSES', /Bundled: commander .*\n[\s\S]{0,200}Permission is hereby granted/],
+      ['dist/bundle/sbom.cdx.json', /pkg:npm\/jose@/],
       ['dist/web/LICENSES', /Bundled: pdfjs-dist [\s\S]*Bundled: preact /],
     ])('has the licenses in %s', async (path, text) => {
       expect(await readFile(join(home, path), 'utf8')).toMatch(text);

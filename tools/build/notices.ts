@@ -1,10 +1,28 @@
-// The licenses of bundled packages. A bundle replaces the packages, so it must carry their notices.
+// What a bundle declares about its packages. It replaces them, so it must carry their licenses, and list them for audits.
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { manifestOf } from '../project.js';
+import { manifestOf, project } from '../project.js';
+import { writeSbom } from './sbom.js';
 
-/** Writes the file `LICENSES` for the bundle in `directory`. `modules` are the paths of its source files. */
+/** Packages that are published without their license, and a package that has the same one. */
+const licenseSources: Readonly<Record<string, string>> = {
+  '@aws-sdk/credential-provider-http': '@aws-sdk/core',
+  '@aws-sdk/credential-provider-login': '@aws-sdk/core',
+  '@aws-sdk/nested-clients': '@aws-sdk/core',
+  '@tus/utils': '@tus/server',
+  // Only its build of Zstandard is bundled, whose license the other package includes.
+  '@bokuweb/zstd-wasm': 'zstddec',
+};
+
+/** The terms of a license disclaim warranty. Its mere name, or an unrelated comment, does not. */
+const hasTerms = (text: string) => /warrant/i.test(text);
+const read = (path: string) => readFileSync(path, 'utf8');
+
+/**
+ * Writes `LICENSES` and the SBOM for the bundle in `directory`. `modules` are the paths of its source files. Throws if
+ * a package has no license text.
+ */
 export function writeNotices(directory: string, modules: Iterable<string>): void {
   const packages = new Map<string, string[]>();
   for (const module of modules) {
@@ -13,21 +31,32 @@ export function writeNotices(directory: string, modules: Iterable<string>): void
   }
   const notices = [...packages].map(([root, used]) => noticeOf(root, used));
   writeFileSync(join(directory, 'LICENSES'), notices.sort().join('\n\n'));
+  writeSbom(directory, [...packages.keys()].map(manifestOf));
 }
 
 function noticeOf(root: string, modules: readonly string[]): string {
   const { name, version, license } = manifestOf(root);
+  const source = licenseSources[name];
   // Fonts and decoders have their own licenses, in subfolders.
-  const files = readdirSync(root, { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile() && /^(licen[sc]e|notice|copying)/i.test(entry.name))
-    .map((entry) => join(entry.parentPath, entry.name))
-    .filter((path) => !relative(root, path).includes('node_modules'));
-  const read = (path: string) => readFileSync(path, 'utf8');
-  // A package without a license file has its notices at the top of each module, or for WebAssembly in its README.
-  const noticeIn = (path: string) =>
-    path.endsWith('.wasm')
-      ? /^## License.*/ms.exec(read(join(root, 'README.md')))![0]
-      : /^(\/\/.*\n)*/.exec(read(path))![0];
-  const texts = files.length > 0 ? files.map(read) : modules.map(noticeIn);
+  const files = textsIn(source ? join(project, 'node_modules', source) : root, /^(licen[sc]e|notice|copying)/i);
+  const texts = files.length > 0 ? files : embeddedNotices(root, modules);
+  if (!texts.some(hasTerms)) {
+    throw new Error(`${name} ${version} has no license text: name its source in tools/build/notices.ts`);
+  }
   return [`Bundled: ${name} ${version}, ${license}`, ...new Set(texts)].join('\n\n');
+}
+
+/** A package without a license file may have the text in its README, or at the top of each module. */
+function embeddedNotices(root: string, modules: readonly string[]): string[] {
+  const sections = textsIn(root, /^readme/i).map((text) => /^#+ licen[sc]e.*/ims.exec(text)?.[0] ?? '');
+  const headers = modules.map((path) => /^(\/\/.*\n)*/.exec(read(path))![0]);
+  return [...sections, ...headers].filter(hasTerms);
+}
+
+function textsIn(root: string, fileName: RegExp): string[] {
+  return readdirSync(root, { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile() && fileName.test(entry.name))
+    .map((entry) => join(entry.parentPath, entry.name))
+    .filter((path) => !relative(root, path).includes('node_modules'))
+    .map(read);
 }

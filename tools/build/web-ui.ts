@@ -7,6 +7,7 @@ import type { InlineConfig, Plugin, Rolldown } from 'vite';
 import { project, toolsBuildInfo } from '../project.js';
 import { writeNotices } from './notices.js';
 import { refuseServerLimits } from './refuse-server-limits.js';
+import { sbomName } from './sbom.js';
 
 const root = join(project, 'src/web');
 const made = join(project, 'dist/web');
@@ -21,8 +22,9 @@ const lazyModules = {
 
 /** Does nothing if no source has changed. */
 export async function bundleWebUi(): Promise<void> {
-  const document = join(made, 'index.html');
-  if (!existsSync(document) || statSync(document).mtimeMs < changedAt()) await build();
+  // Written last, so that a failed build is repeated.
+  const sbom = join(made, sbomName);
+  if (!existsSync(sbom) || statSync(sbom).mtimeMs < changedAt()) await build();
 }
 
 /** Returns the latest modification time of all files that the bundle can depend on. */
@@ -96,10 +98,10 @@ async function build(): Promise<void> {
       },
     },
   });
-  writeNotices(made, modules);
   for (const name of readdirSync(join(made, 'ui'))) {
     if (!/\.(m?js|css|svg|wasm)$/.test(name)) continue;
     const path = join(made, 'ui', name);
     writeFileSync(`${path}.gz`, gzipSync(readFileSync(path), { level: 9 }));
   }
+  writeNotices(made, modules);
 }
