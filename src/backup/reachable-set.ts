@@ -7,7 +7,7 @@ import type { BlobStore } from '../base/store/blob-store.js';
 import type { KvStore } from '../meta/kv.js';
 import type { DataKinds } from '../store/gc/data-kind.js';
 import { HashSet } from '../store/gc/hash-set.js';
-import type { Marks, Root } from '../store/gc/root.js';
+import { describeRoot, type Marks, type Root } from '../store/gc/root.js';
 import { rootRows } from '../store/gc/root-rows.js';
 
 export interface ReachableSetDeps {
@@ -57,5 +57,5 @@ export async function findReachable({ store, kv, kinds, present, onIncomplete }:
 /** `outcome` is the predicate of a sentence whose subject is the root, such as "cannot be restored". */
 export async function describeIncomplete({ root, blob }: IncompleteRoot, outcome: string): Promise<CairnError> {
   const lost = blob === undefined ? 'its list of blobs is unreadable' : `${formatHash(blob)} is missing or damaged`;
-  return new CairnError('corrupt', `${await root.describe(blob ?? emptyDigest.hash)} ${outcome}: ${lost}`);
+  return new CairnError('corrupt', `${await describeRoot(root, blob ?? emptyDigest.hash)} ${outcome}: ${lost}`);
 }

@@ -28,7 +28,7 @@ import type { CopyTarget } from '../store/copy/copy-target.js';
 import type { StoredForms } from '../store/copy/stored-forms.js';
 import type { DataKinds } from '../store/gc/data-kind.js';
 import { HashSet } from '../store/gc/hash-set.js';
-import type { Root } from '../store/gc/root.js';
+import { describeRoot, type Root } from '../store/gc/root.js';
 import { summarizeNames } from './left-out.js';
 import { describeIncomplete, findReachable, type IncompleteRoot } from './reachable-set.js';
 import { nextShare, shareBytes } from './scrub-share.js';
@@ -314,7 +314,8 @@ export class BackupRepository {
     });
     const unmarked = await savings?.markChunks(needed);
     const what =
-      (await unreadable[0]?.describe(emptyDigest.hash)) ?? (unmarked && `the manifest of ${formatHash(unmarked)}`);
+      (unreadable[0] && (await describeRoot(unreadable[0], emptyDigest.hash))) ??
+      (unmarked && `the manifest of ${formatHash(unmarked)}`);
     if (what !== undefined) {
       throw new CairnError('corrupt', `${what} is damaged, so unreferenced blobs cannot be identified`);
     }

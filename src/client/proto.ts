@@ -11,6 +11,7 @@ export * from '../gen/cairn/v1/event_service_pb.js';
 export * from '../gen/cairn/v1/member_service_pb.js';
 export * from '../gen/cairn/v1/meta_service_pb.js';
 export * from '../gen/cairn/v1/retention_service_pb.js';
+export * from '../gen/cairn/v1/root_label_pb.js';
 export * from '../gen/cairn/v1/scrub_service_pb.js';
 export * from '../gen/cairn/v1/stream_service_pb.js';
 export * from '../gen/cairn/v1/tree_pb.js';

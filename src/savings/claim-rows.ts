@@ -55,7 +55,7 @@ export function claimRoots({ store }: RootDeps): RootKind {
       const { blob, manifest } = decodeClaim(row);
       return {
         mark: manifestsReferrer(store, [manifest.root]).mark,
-        describe: async () => `the chunked blob ${formatHash(blob)}`,
+        label: async () => ({ kind: 'chunked_blob', name: formatHash(blob) }),
       };
     },
   };

@@ -3,6 +3,7 @@
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import type { Digest } from '../../base/digest.js';
 import type { ByteRange } from '../../base/range.js';
+import type { RootLabel } from '../../gen/cairn/v1/root_label_pb.js';
 import { ScrubService } from '../../gen/cairn/v1/scrub_service_pb.js';
 import { called, streamed } from '../transport/called.js';
 import type { CallOptions } from '../transport/read-options.js';
@@ -32,6 +33,8 @@ export interface DamagedBlob {
   readonly damaged: readonly ByteRange[];
   /** A description of one thing that references the blob, or undefined if nothing does. */
   readonly neededBy: string | undefined;
+  /** The parts of that description. Servers before 0.6.0 do not send them. */
+  readonly root?: RootLabel | undefined;
 }
 
 export class ScrubClient {
@@ -63,9 +66,9 @@ export class ScrubClient {
   /** Lists the blobs known to be damaged, in hash order. */
   async *damaged({ signal }: CallOptions = {}): AsyncGenerator<DamagedBlob> {
     const found = streamed((options) => this.#service.listDamagedBlobs({}, options), signal);
-    for await (const { digest, damaged, neededBy } of found) {
+    for await (const { digest, damaged, neededBy, root } of found) {
       const ranges = damaged.map(({ start, length = 0n }) => ({ start: Number(start), end: Number(start + length) }));
-      yield { digest: decodeDigest(digest!), damaged: ranges, neededBy: neededBy === '' ? undefined : neededBy };
+      yield { digest: decodeDigest(digest!), damaged: ranges, neededBy: neededBy === '' ? undefined : neededBy, root };
     }
   }
 }

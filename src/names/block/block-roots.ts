@@ -22,7 +22,7 @@ export function blockRoots(store: Pick<BlobStore, 'open'>): RootKind {
       const { ino, version, tree } = decodeBlockVersion(value);
       return {
         mark: blocksReferrer(store, [tree.blob]).mark,
-        describe: async () => `version ${version} of the numbered file ${ino}`,
+        label: async () => ({ kind: 'numbered_file', name: `${ino}`, version: `${version}` }),
       };
     },
   };

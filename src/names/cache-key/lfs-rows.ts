@@ -76,7 +76,7 @@ export const lfsRoots: RootKind = {
         marks.add(blob.hash, blob.size);
         return true;
       },
-      describe: async () => `the git-lfs object ${hashHex(oid)} of ${JSON.stringify(repository)}`,
+      label: async () => ({ kind: 'lfs_object', name: repository, item: hashHex(oid) }),
     };
   },
 };

@@ -165,6 +165,6 @@ function rootOf({ blob, namespace, key }: ReferencedBlob): Root {
       marks.add(blob);
       return true;
     },
-    describe: async () => `the reference ${JSON.stringify(key)} in ${JSON.stringify(namespace)}`,
+    label: async () => ({ kind: 'reference', name: namespace, item: key }),
   };
 }

@@ -31,9 +31,7 @@ export function fileRoots({ store, kv }: RootDeps): RootKind {
       const { version, manifest } = decodeVersionRow(value);
       return {
         mark: (marks) => markManifest(store, manifest.root, marks),
-        async describe() {
-          return `version ${version} of the file ${JSON.stringify(await nameOf(idOf(key)))}`;
-        },
+        label: async () => ({ kind: 'file', name: await nameOf(idOf(key)), version: `${version}` }),
       };
     },
   };
@@ -51,7 +49,7 @@ export function uploadRoots({ store, kv }: RootDeps): RootKind[] {
     holder: ({ key }) => ({ kind: 'upload', id: idOf(key), name: () => nameOf(idOf(key)) }),
     root: ({ key, value }) => ({
       mark: savedUploadReferrer(store, value).mark,
-      describe: async () => `the upload ${idOf(key)} of ${JSON.stringify(await nameOf(idOf(key)))}`,
+      label: async () => ({ kind: 'upload', name: await nameOf(idOf(key)), item: idOf(key) }),
     }),
   };
   const tails: RootKind = {
@@ -64,7 +62,7 @@ export function uploadRoots({ store, kv }: RootDeps): RootKind[] {
           if (tail?.blob !== undefined) marks.add(parseHash(tail.blob), tail.size);
           return true;
         },
-        describe: async () => `an upload of ${JSON.stringify(name)}`,
+        label: async () => ({ kind: 'upload', name }),
       };
     },
   };

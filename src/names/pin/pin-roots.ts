@@ -16,7 +16,7 @@ export function pinRoots(store: Pick<BlobStore, 'open'>): RootKind {
     },
     root({ value }) {
       const pin = decodePin(value);
-      return { mark: pinReferrer(store, pin).mark, describe: async () => `the pin ${JSON.stringify(pin.name)}` };
+      return { mark: pinReferrer(store, pin).mark, label: async () => ({ kind: 'pin', name: pin.name }) };
     },
   };
 }

@@ -24,7 +24,7 @@ export function streamRoots(): RootKind[] {
           if (blob !== undefined) marks.add(blob, over?.size);
           return true;
         },
-        describe: async () => `the stream ${JSON.stringify(key)}`,
+        label: async () => ({ kind: 'stream', name: key }),
       };
     },
   };
@@ -39,7 +39,7 @@ export function streamRoots(): RootKind[] {
           if (blobStart === start) marks.add(blob);
           return true;
         },
-        describe: async () => 'a live stream',
+        label: async () => ({ kind: 'live_stream' }),
       };
     },
   };

@@ -22,12 +22,11 @@ export function treeRoots(store: Pick<BlobStore, 'open'>): RootKind {
     },
     root({ value }) {
       const { name, version, tree } = decodeVersion(value);
-      const title = JSON.stringify(`${name}@${version}`);
       return {
         mark: treeReferrer(store, tree).mark,
-        async describe(blob) {
+        async label(blob) {
           const path = await pathOf(yieldingNodeSource(store), tree, blob);
-          return path === undefined ? `the tree ${title}` : `${JSON.stringify(path)} of the tree ${title}`;
+          return { kind: 'tree', name, version: `${version}`, item: path };
         },
       };
     },

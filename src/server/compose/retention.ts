@@ -170,7 +170,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     async referrersOf(blob) {
       const root = await retaining.referrersOf(blob);
       if (root !== undefined || cache === undefined || !(await unclassified.find()).has(blob)) return root;
-      return 'a SHA-256 alias of Cairn 0.2.0, which may name a git-lfs object';
+      return { kind: 'old_alias' };
     },
     async writeNotes(records) {
       // A restore can bring git-lfs objects of 0.2.0, which have no rows.

@@ -6,6 +6,7 @@ import type { KvStore } from '../../meta/kv.js';
 import type { BucketStore } from '../../store/bucket/bucket-store.js';
 import { CallbackMarks } from '../../store/gc/marks.js';
 import { Reachability } from '../../store/gc/reachability.js';
+import { describeRoot } from '../../store/gc/root.js';
 import { dataKinds } from '../data-kinds.js';
 
 /** No entry has this hash, so the description has no path. */
@@ -25,7 +26,7 @@ export async function findBrokenNames(store: Pick<BucketStore, 'open' | 'hasInta
   let marks = newMarks();
   for await (const root of new Reachability({ kv, clock: systemClock, kinds }).roots()) {
     if ((await root.mark(marks)) && !lacksBlob) continue;
-    if (broken.add(await root.describe(noBlob)).size === brokenNamesCountMax) break;
+    if (broken.add(await describeRoot(root, noBlob)).size === brokenNamesCountMax) break;
     // Marks skip the nodes that they have entered, and another root may share the broken one.
     [marks, lacksBlob] = [newMarks(), false];
   }

@@ -11,7 +11,7 @@ import type { BlobStore } from '../../base/store/blob-store.js';
 import type { DeletionEpoch } from './deletion-epoch.js';
 import type { GcBarrier } from './gc-barrier.js';
 import type { Reachability } from './reachability.js';
-import type { Root } from './root.js';
+import { describeRoot, type Root } from './root.js';
 import { commitUnreachable, type SharedBlobs } from './shared-blobs.js';
 
 /** Attempts at an explicit delete that races with writes of the same blobs, or with unresponsive servers. */
@@ -249,6 +249,6 @@ function withoutRefused(
 async function refusal(blobs: readonly BlobHash[], root: Root): Promise<CairnError> {
   const [first] = blobs as [BlobHash];
   const others = blobs.length === 1 ? '' : `, and ${blobs.length - 1} more of these blobs are referenced`;
-  const message = `${formatHash(first)} is referenced by ${await root.describe(first)}${others}: use force to delete it`;
+  const message = `${formatHash(first)} is referenced by ${await describeRoot(root, first)}${others}: use force to delete it`;
   return new CairnError('failed_precondition', message);
 }

@@ -16,7 +16,7 @@ import { keyText } from '../../meta/keys.js';
 import type { KeyValue, KvEvent, KvStore } from '../../meta/kv.js';
 import { MarkedGroups } from './marked-groups.js';
 import { CallbackMarks } from './marks.js';
-import type { Root, RootKind } from './root.js';
+import { describeRoot, type Root, type RootKind } from './root.js';
 import { type RootRowsOptions, rootRows } from './root-rows.js';
 
 /** Changes that GC replays concurrently. On a bucket, each new root may cost a request. */
@@ -133,7 +133,7 @@ export class Reachability {
       const marks = new CallbackMarks(() => {});
       for await (const items of rootRows(this.deps.kv, prefix)) {
         for (const root of items.map((item) => kind.root(item)))
-          if (!(await root.mark(marks))) return root.describe(emptyDigest.hash);
+          if (!(await root.mark(marks))) return describeRoot(root, emptyDigest.hash);
       }
     }
     return undefined;
@@ -340,7 +340,7 @@ export class Reachability {
 }
 
 async function unreadableRootError(root: Root): Promise<CairnError> {
-  const what = await root.describe(emptyDigest.hash);
+  const what = await describeRoot(root, emptyDigest.hash);
   const message = `${what} is not fully readable, so it may reference any blob: store it again, or delete it`;
   return new CairnError('failed_precondition', message);
 }

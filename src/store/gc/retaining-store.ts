@@ -14,6 +14,7 @@ import { deferred } from '../../base/async/deferred.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
+import type { RootLabel } from '../../base/names/root-label.js';
 import type {
   BlobSource,
   BlobStat,
@@ -188,10 +189,10 @@ export class RetainingStore extends ForwardingStore implements Retention {
     return this.#deletions.runExclusive(work);
   }
 
-  /** Describes a root that references the blob, for display; undefined if there is none. */
-  referrersOf(blob: BlobHash): Promise<string | undefined> {
+  /** Identifies a root that references the blob, for display; undefined if there is none. */
+  referrersOf(blob: BlobHash): Promise<RootLabel | undefined> {
     return this.#deletions.runExclusive(async () =>
-      (await this.#reachability.find([blob])).get(hashKey(blob))?.describe(blob),
+      (await this.#reachability.find([blob])).get(hashKey(blob))?.label(blob),
     );
   }
 

@@ -2,6 +2,7 @@
 // reference; GC itself knows nothing about files or trees.
 
 import type { BlobHash } from '../../base/digest.js';
+import { formatRootLabel, type RootLabel } from '../../base/names/root-label.js';
 import type { KeyValue } from '../../meta/kv.js';
 
 export interface RootKind {
@@ -29,7 +30,13 @@ export interface Referrer {
 }
 
 export interface Root extends Referrer {
-  describe(blob: BlobHash): Promise<string>;
+  /** A tree includes the path of `blob` in its label, if it has one. */
+  label(blob: BlobHash): Promise<RootLabel>;
+}
+
+/** Names the root in a message. */
+export async function describeRoot(root: Root, blob: BlobHash): Promise<string> {
+  return formatRootLabel(await root.label(blob));
 }
 
 export interface Marks {

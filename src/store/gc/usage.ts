@@ -7,6 +7,7 @@ import { Semaphore } from '../../base/async/semaphore.js';
 import { type BlobHash, hashesEqual } from '../../base/digest.js';
 import { callLimits } from '../../base/limits/call.js';
 import { isWithin, type Within } from '../../base/names/namespace.js';
+import type { RootLabel } from '../../base/names/root-label.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
 import type { KvStore } from '../../meta/kv.js';
 import { HashNumbers } from './hash-set.js';
@@ -54,8 +55,8 @@ export class UsageMeter {
     });
   }
 
-  /** Describes a root in these namespaces that reaches the blob, by walking them all. Undefined if none does. */
-  referrerWithin(within: readonly string[], blob: BlobHash, signal: AbortSignal): Promise<string | undefined> {
+  /** Identifies a root in these namespaces that reaches the blob, by walking them all. Undefined if none does. */
+  referrerWithin(within: readonly string[], blob: BlobHash, signal: AbortSignal): Promise<RootLabel | undefined> {
     return this.#lock.run(async () => {
       let isReached = false;
       const marks = new CallbackMarks((marked) => {
@@ -64,7 +65,7 @@ export class UsageMeter {
       });
       for await (const { root } of this.#roots(within)) {
         await root.mark(marks);
-        if (isReached) return root.describe(blob);
+        if (isReached) return root.label(blob);
       }
       return undefined;
     });

@@ -60,7 +60,8 @@ export function BlobView({ text }: { readonly text: string }) {
     goTo('blobs');
   };
   const keptBy =
-    texts.blobs.referencedBy(reasons.neededBy) || (reasons.kept ? texts.blobs.keptAlone : texts.blobs.keptByNothing);
+    texts.blobs.referencedBy(reasons.neededBy, reasons.root) ||
+    (reasons.kept ? texts.blobs.keptAlone : texts.blobs.keptByNothing);
   return (
     <>
       <PageHead title={`${content.name.slice(0, 12)}…`} above={above}>

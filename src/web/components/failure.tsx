@@ -1,4 +1,4 @@
-// Displays an error with advice on what to do.
+// Displays an error with advice on what to do. Its reason selects the text, or else its code.
 
 import type { CairnError } from '../../client/browser.js';
 import { useTexts } from '../state/preferences.js';
@@ -22,7 +22,7 @@ export function Failure({
 }) {
   const texts = useTexts();
   const code = alike[error.code] ?? error.code;
-  const [title, advice] = texts.errors[code] ?? texts.errors.other!;
+  const [title, advice] = texts.errors[error.reason ?? code] ?? texts.errors[code] ?? texts.errors.other!;
   return (
     <div class="failure" role="alert">
       <p>

@@ -27,7 +27,7 @@ export function DamagedBlobs() {
         label={texts.store.damaged}
         columns={[{ name: texts.digest }, { name: texts.size, kind: 'number' }, { name: texts.blobs.keptBy }]}
         keyOf={({ digest }) => formatHash(digest.hash)}
-        row={({ digest, neededBy }) => (
+        row={({ digest, neededBy, root }) => (
           <>
             <td>
               <a href={hrefTo('blob', formatHash(digest.hash))}>
@@ -35,7 +35,7 @@ export function DamagedBlobs() {
               </a>
             </td>
             <td class="number">{format.bytes(digest.size)}</td>
-            <td>{texts.blobs.referencedBy(neededBy ?? '')}</td>
+            <td>{texts.blobs.referencedBy(neededBy ?? '', root)}</td>
           </>
         )}
         empty={null}

@@ -1,8 +1,24 @@
 // The Chinese strings of the views that operate the server: all but files and trees.
 
-import { chineseReason } from './chinese-reason.js';
+import type { RootLabel, RootPhrase } from '../../base/names/root-label.js';
 import { number } from './counts.js';
 import type { englishOperations } from './english-operations.js';
+
+const quote = JSON.stringify;
+
+const rootPhrases: Readonly<Record<string, RootPhrase>> = {
+  file: ({ name, version }) => `文件 ${quote(name)} 的第 ${version} 版`,
+  numbered_file: ({ name, version }) => `编号文件 ${name} 的第 ${version} 版`,
+  tree: ({ name, version, item }) => `目录树 ${quote(`${name}@${version}`)}${item ? ` 中的 ${quote(item)}` : ''}`,
+  upload: ({ name, item }) => `${quote(name)} 的上传${item ? ` ${item}` : ''}`,
+  pin: ({ name }) => `固定项 ${quote(name)}`,
+  stream: ({ name }) => `流 ${quote(name)}`,
+  live_stream: () => '进行中的流',
+  reference: ({ name, item }) => `${quote(name)} 中的引用 ${quote(item)}`,
+  lfs_object: ({ name, item }) => `${quote(name)} 的 git-lfs 对象 ${item}`,
+  chunked_blob: ({ name }) => `已分块的数据块 ${name}`,
+  old_alias: () => 'Cairn 0.2.0 的 SHA-256 别名，可能指向 git-lfs 对象',
+} satisfies Record<RootLabel['kind'], RootPhrase>;
 
 export const chineseOperations: typeof englishOperations = {
   chart: {
@@ -100,7 +116,7 @@ export const chineseOperations: typeof englishOperations = {
     checkedSince: '上次检查',
     notChecked: '尚未检查',
     keptBy: '保留原因',
-    referencedBy: chineseReason,
+    referencedBy: (english, root) => (root && rootPhrases[root.kind]?.(root)) ?? english,
     keptAlone: '单独存入，保留到被删除为止',
     keptByNothing: '无：下次回收时删除',
     keptUntil: '租约到期时间',

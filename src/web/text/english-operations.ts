@@ -1,5 +1,6 @@
 // The English strings of the views that operate the server: all but files and trees.
 
+import type { RootLabel } from '../../base/names/root-label.js';
 import { many } from './counts.js';
 
 export const englishOperations = {
@@ -107,7 +108,7 @@ export const englishOperations = {
     checkedSince: 'Last verified',
     notChecked: 'not yet',
     keptBy: 'Referenced by',
-    referencedBy: (reason: string) => reason,
+    referencedBy: (english: string, _root: RootLabel<string> | undefined) => english,
     keptAlone: 'Nothing (standalone blob, kept until it is deleted)',
     keptByNothing: 'Nothing (the next garbage collection deletes it)',
     keptUntil: 'Lease expires',

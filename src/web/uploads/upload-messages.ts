@@ -1,6 +1,6 @@
 // Messages between the web UI and its upload worker.
 
-import type { ErrorCode } from '../../client/browser.js';
+import type { ErrorCode, ErrorReason } from '../../base/errors.js';
 import type { NamedFile } from './named-file.js';
 
 /** Sent once, after the worker reports `ready`. The UI stops an upload by terminating the worker. */
@@ -12,6 +12,7 @@ export interface UploadRequest {
 
 export interface ErrorData {
   readonly code: ErrorCode;
+  readonly reason?: ErrorReason | undefined;
   readonly message: string;
 }
 

@@ -72,6 +72,6 @@ function emptyReport() {
 
 function toErrorData(error: unknown): ErrorData {
   return error instanceof CairnError
-    ? { code: error.code, message: error.message }
+    ? { code: error.code, reason: error.reason, message: error.message }
     : { code: 'internal', message: String(error) };
 }

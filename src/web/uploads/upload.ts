@@ -102,7 +102,10 @@ export class Upload {
     if (end === undefined) return;
     const { error } = end;
     if (error?.code === 'unauthenticated') endSession();
-    this.#end(error === undefined ? 'over' : 'broken', error && new CairnError(error.code, error.message));
+    this.#end(
+      error === undefined ? 'over' : 'broken',
+      error && new CairnError(error.code, error.message, { reason: error.reason }),
+    );
   }
 
   #end(state: UploadProgress['state'], error: CairnError | undefined): void {

@@ -132,8 +132,8 @@ describe('a value that shares a group commit with its key', () => {
 it('finds the cache key that protects a blob, until it is overwritten', async () => {
   const [old, next] = [await put('old'), await put('next')];
   await keyWriter.set({ namespace: 'needs', key: 'k' }, old);
-  const what = async () => (await needed().find([old.hash])).get(hashKey(old.hash))?.describe(old.hash);
-  expect(await what()).toBe('the reference "k" in "needs"');
+  const what = async () => (await needed().find([old.hash])).get(hashKey(old.hash))?.label(old.hash);
+  expect(await what()).toEqual({ kind: 'reference', name: 'needs', item: 'k' });
   await keyWriter.set({ namespace: 'needs', key: 'k' }, next);
   expect(await what()).toBeUndefined();
   expect((await needed().find([next.hash])).size).toBe(1);

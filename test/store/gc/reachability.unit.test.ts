@@ -27,7 +27,7 @@ async function begin() {
 /** The root that references each blob, in order. */
 async function namesOf(reachability: Reachability, wanted: readonly BlobHash[]): Promise<(string | undefined)[]> {
   const found = await reachability.find(wanted);
-  return Promise.all(wanted.map((blob) => found.get(hashKey(blob))?.describe(blob)));
+  return Promise.all(wanted.map(async (blob) => (await found.get(hashKey(blob))?.label(blob))?.name));
 }
 
 itRandom('finds exactly the reachable blobs after random changes', 2, async (random) => {
@@ -146,7 +146,7 @@ it('starts again after a failure below a tree node', async () => {
         for (const blob of below) marks.add(blob);
         return true;
       },
-      describe: async () => 'the root',
+      label: async () => ({ kind: 'pin', name: 'the root' }),
     }),
   };
   const reachability = new Reachability({ kv, clock: systemClock, kinds: [kind] });

@@ -165,7 +165,7 @@ it('does not commit a root whose blob was deleted after it was checked', async (
 it('checks reachability again behind the barrier', async () => {
   const plain = new MemoryStore();
   const { hash } = (await plain.write(Buffer.from('shared'))).digest;
-  const root: Root = { mark: async () => true, describe: async () => 'the root' };
+  const root: Root = { mark: async () => true, label: async () => ({ kind: 'pin', name: 'the root' }) };
   const roots = new Map<string, Root>();
   const store: RetainingStore = new RetainingStore({
     ...noRetentionHooks,
@@ -183,7 +183,7 @@ it('checks reachability again behind the barrier', async () => {
       findUnreachable: async (blobs) => [...blobs],
     },
   });
-  expect(await messageOf(store.delete([hash]))).toContain('referenced by the root');
+  expect(await messageOf(store.delete([hash]))).toContain('referenced by the pin "the root"');
 });
 
 it('waits for a commit in flight, and blocks later ones', async () => {

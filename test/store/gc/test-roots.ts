@@ -35,7 +35,7 @@ export class TestRoots implements RootKind {
         for (const blob of reachability) marks.add(blob);
         return !reachability.some((blob) => this.missing !== undefined && hashKey(blob) === hashKey(this.missing));
       },
-      describe: async () => name,
+      label: async () => ({ kind: 'pin', name }) as const,
     };
   };
 }

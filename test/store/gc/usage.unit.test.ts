@@ -36,7 +36,7 @@ function rootsOf(prefix: string, kind: 'file' | 'tree'): RootKind {
         }
         return true;
       },
-      describe: async () => '',
+      label: async () => ({ kind: 'pin' }),
     }),
   };
 }

@@ -4,6 +4,7 @@ import type { ServiceImpl } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
+import { formatRootLabel, type RootLabel } from '../../../base/names/root-label.js';
 import type { KeyRecord, ListedKeyRecord } from '../../../base/store/key-record-store.js';
 import {
   MeasureNamesResponse_Name_Kind as Kind,
@@ -39,7 +40,7 @@ export interface RetentionDeps extends Pick<HoldBlobsDeps, 'beginHold'>, Pick<Na
   collect(options: CollectAndSaveOptions): Promise<Collected & { readonly space?: SpaceReport }>;
   readonly unclassified: Pick<UnclassifiedBlobs, 'allowEviction'>;
   /** Describes what references the blob; undefined if nothing does. */
-  referrersOf(blob: BlobHash): Promise<string | undefined>;
+  referrersOf(blob: BlobHash): Promise<RootLabel | undefined>;
 }
 
 export interface RetentionServiceDeps extends RetentionDeps, HoldBlobsDeps, TreeCheckDeps, MissingDigestsDeps {
@@ -77,12 +78,13 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
       await handle?.close();
       if (kept?.isUnleased) end.onUnleased();
       const within = namespacesOf(principalOf(context), 'read');
-      const neededBy =
+      const root =
         handle && (await (within ? usage.referrerWithin(within, hash, context.signal) : deps.referrersOf(hash)));
       return {
         present: handle !== undefined,
         kept: kept !== undefined,
-        neededBy: neededBy ?? '',
+        neededBy: root ? formatRootLabel(root) : '',
+        root,
         keptUntilMs: end.milliseconds,
       };
     },

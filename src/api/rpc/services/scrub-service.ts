@@ -5,6 +5,7 @@ import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import type { Clock } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { taskLimits } from '../../../base/limits/task.js';
+import { formatRootLabel, type RootLabel } from '../../../base/names/root-label.js';
 import type { BlobStore } from '../../../base/store/blob-store.js';
 import type { ScrubService } from '../../../gen/cairn/v1/scrub_service_pb.js';
 import type { LocalStore } from '../../../store/cas/local-store.js';
@@ -23,7 +24,7 @@ export interface ScrubServiceDeps extends ScrubDeps {
   readonly store: Pick<BlobStore, 'usage'>;
   readonly clock: Pick<Clock, 'after'>;
   /** Undefined on a server without metadata. */
-  readonly retention?: { referrersOf(blob: BlobHash): Promise<string | undefined> } | undefined;
+  readonly retention?: { referrersOf(blob: BlobHash): Promise<RootLabel | undefined> } | undefined;
 }
 
 export function scrubService(deps: ScrubServiceDeps): ServiceImpl<typeof ScrubService> {
@@ -61,10 +62,12 @@ export function scrubService(deps: ScrubServiceDeps): ServiceImpl<typeof ScrubSe
         for (const digest of found) {
           throwIfCanceled(signal);
           const ranges = await damagedRanges(damaged, digest);
+          const root = await retention?.referrersOf(digest.hash);
           yield {
             digest: toDigestMessage(digest),
             damaged: ranges.map(({ start, end }) => ({ start: BigInt(start), length: BigInt(end - start) })),
-            neededBy: (await retention?.referrersOf(digest.hash)) ?? '',
+            neededBy: root ? formatRootLabel(root) : '',
+            root,
           };
         }
         after = found.at(-1)?.hash;

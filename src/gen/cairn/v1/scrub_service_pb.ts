@@ -4,6 +4,8 @@
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { RootLabel } from "./root_label_pb.js";
+import { file_cairn_v1_root_label } from "./root_label_pb.js";
 import type { Digest } from "../../zako/v1/digest/digest_pb.js";
 import { file_zako_v1_digest_digest } from "../../zako/v1/digest/digest_pb.js";
 import type { BlobRange } from "../../zako/v1/range/range_pb.js";
@@ -14,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/scrub_service.proto.
  */
 export const file_cairn_v1_scrub_service: GenFile = /*@__PURE__*/
-  fileDesc("ChxjYWlybi92MS9zY3J1Yl9zZXJ2aWNlLnByb3RvEghjYWlybi52MSIWChRHZXRTY3J1YlN0YXRlUmVxdWVzdCJ7ChVHZXRTY3J1YlN0YXRlUmVzcG9uc2USGAoQY2hlY2tlZF9zaW5jZV9tcxgBIAEoAxIXCg9jaGVja2VkX3BlcmNlbnQYAiABKA0SFQoNZGFtYWdlZF9jb3VudBgDIAEoBBIYChB1bnJlYWRhYmxlX2NvdW50GAQgASgEIhMKEUNoZWNrQmxvYnNSZXF1ZXN0Il8KEkNoZWNrQmxvYnNSZXNwb25zZRISCgpibG9iX2NvdW50GAEgASgEEhIKCmJsb2JfYnl0ZXMYAiABKAQSEwoLdG90YWxfYnl0ZXMYAyABKAQSDAoEZG9uZRgEIAEoCCIZChdMaXN0RGFtYWdlZEJsb2JzUmVxdWVzdCKAAQoYTGlzdERhbWFnZWRCbG9ic1Jlc3BvbnNlEiYKBmRpZ2VzdBgBIAEoCzIWLnpha28udjEuZGlnZXN0LkRpZ2VzdBIpCgdkYW1hZ2VkGAIgAygLMhguemFrby52MS5yYW5nZS5CbG9iUmFuZ2USEQoJbmVlZGVkX2J5GAMgASgJMogCCgxTY3J1YlNlcnZpY2USUAoNR2V0U2NydWJTdGF0ZRIeLmNhaXJuLnYxLkdldFNjcnViU3RhdGVSZXF1ZXN0Gh8uY2Fpcm4udjEuR2V0U2NydWJTdGF0ZVJlc3BvbnNlEkkKCkNoZWNrQmxvYnMSGy5jYWlybi52MS5DaGVja0Jsb2JzUmVxdWVzdBocLmNhaXJuLnYxLkNoZWNrQmxvYnNSZXNwb25zZTABElsKEExpc3REYW1hZ2VkQmxvYnMSIS5jYWlybi52MS5MaXN0RGFtYWdlZEJsb2JzUmVxdWVzdBoiLmNhaXJuLnYxLkxpc3REYW1hZ2VkQmxvYnNSZXNwb25zZTABQh5aHGNhaXJuL3Byb3RvL2NhaXJuL3YxO2NhaXJudjFiBnByb3RvMw", [file_zako_v1_digest_digest, file_zako_v1_range_range]);
+  fileDesc("ChxjYWlybi92MS9zY3J1Yl9zZXJ2aWNlLnByb3RvEghjYWlybi52MSIWChRHZXRTY3J1YlN0YXRlUmVxdWVzdCJ7ChVHZXRTY3J1YlN0YXRlUmVzcG9uc2USGAoQY2hlY2tlZF9zaW5jZV9tcxgBIAEoAxIXCg9jaGVja2VkX3BlcmNlbnQYAiABKA0SFQoNZGFtYWdlZF9jb3VudBgDIAEoBBIYChB1bnJlYWRhYmxlX2NvdW50GAQgASgEIhMKEUNoZWNrQmxvYnNSZXF1ZXN0Il8KEkNoZWNrQmxvYnNSZXNwb25zZRISCgpibG9iX2NvdW50GAEgASgEEhIKCmJsb2JfYnl0ZXMYAiABKAQSEwoLdG90YWxfYnl0ZXMYAyABKAQSDAoEZG9uZRgEIAEoCCIZChdMaXN0RGFtYWdlZEJsb2JzUmVxdWVzdCKjAQoYTGlzdERhbWFnZWRCbG9ic1Jlc3BvbnNlEiYKBmRpZ2VzdBgBIAEoCzIWLnpha28udjEuZGlnZXN0LkRpZ2VzdBIpCgdkYW1hZ2VkGAIgAygLMhguemFrby52MS5yYW5nZS5CbG9iUmFuZ2USEQoJbmVlZGVkX2J5GAMgASgJEiEKBHJvb3QYBCABKAsyEy5jYWlybi52MS5Sb290TGFiZWwyiAIKDFNjcnViU2VydmljZRJQCg1HZXRTY3J1YlN0YXRlEh4uY2Fpcm4udjEuR2V0U2NydWJTdGF0ZVJlcXVlc3QaHy5jYWlybi52MS5HZXRTY3J1YlN0YXRlUmVzcG9uc2USSQoKQ2hlY2tCbG9icxIbLmNhaXJuLnYxLkNoZWNrQmxvYnNSZXF1ZXN0GhwuY2Fpcm4udjEuQ2hlY2tCbG9ic1Jlc3BvbnNlMAESWwoQTGlzdERhbWFnZWRCbG9icxIhLmNhaXJuLnYxLkxpc3REYW1hZ2VkQmxvYnNSZXF1ZXN0GiIuY2Fpcm4udjEuTGlzdERhbWFnZWRCbG9ic1Jlc3BvbnNlMAFCHlocY2Fpcm4vcHJvdG8vY2Fpcm4vdjE7Y2Fpcm52MWIGcHJvdG8z", [file_cairn_v1_root_label, file_zako_v1_digest_digest, file_zako_v1_range_range]);
 
 /**
  * @generated from message cairn.v1.GetScrubStateRequest
@@ -154,6 +156,13 @@ export type ListDamagedBlobsResponse = Message<"cairn.v1.ListDamagedBlobsRespons
    * @generated from field: string needed_by = 3;
    */
   neededBy: string;
+
+  /**
+   * The parts of `needed_by`. Since 0.6.0.
+   *
+   * @generated from field: cairn.v1.RootLabel root = 4;
+   */
+  root?: RootLabel | undefined;
 };
 
 /**

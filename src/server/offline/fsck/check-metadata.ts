@@ -19,6 +19,7 @@ import { openLevelRowDb } from '../../../meta/level-row-db.js';
 import { decodeUploadRow, uploadKeys } from '../../../names/file/upload-rows.js';
 import { CallbackMarks } from '../../../store/gc/marks.js';
 import { Reachability } from '../../../store/gc/reachability.js';
+import { describeRoot } from '../../../store/gc/root.js';
 import { evidenceFiles } from '../../../store/trust/evidence-files.js';
 import { knownMetadataFile, readKnown } from '../../../store/trust/known-metadata.js';
 import { readReachedRevision } from '../../../store/trust/metadata-progress.js';
@@ -87,14 +88,15 @@ export async function findReferencedDamage(
     wrong.clear();
     const isWhole = await root.mark(marks);
     // Finding the path of a blob walks a whole tree. A hash that no entry has yields the description without a path.
-    const withoutPath = wrong.size > fsckPathsCountMax ? await root.describe(toHash(new Uint8Array(hashLength))) : '';
+    const withoutPath =
+      wrong.size > fsckPathsCountMax ? await describeRoot(root, toHash(new Uint8Array(hashLength))) : '';
     for (const [index, [key, hash]] of [...wrong].entries()) {
-      found.set(key, { hash, referrer: index < fsckPathsCountMax ? await root.describe(hash) : withoutPath });
+      found.set(key, { hash, referrer: index < fsckPathsCountMax ? await describeRoot(root, hash) : withoutPath });
     }
     // A node under this root was unreadable. Unless damage found so far, under any root, explains that, it is malformed.
     if (!isWhole && wrong.size === 0 && found.size === 0) {
       report({
-        where: await root.describe(emptyDigest.hash),
+        where: await describeRoot(root, emptyDigest.hash),
         what: 'its list of blobs is invalid',
         advice: 'store it again, or delete it',
       });
