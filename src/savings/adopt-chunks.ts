@@ -2,8 +2,7 @@
 // first, so that the chunks stay from their verification on. After a failure the caller must release it.
 
 import { yieldTurn } from '../base/async/interruptible.js';
-import type { Digest } from '../base/digest.js';
-import { formatHash } from '../base/digest.js';
+import { type Digest, formatHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { storeLimits } from '../base/limits/store.js';
 import type { BlobStore } from '../base/store/blob-store.js';

@@ -15,18 +15,15 @@ import type { KvStore } from '../meta/kv.js';
 import { manifestsReferrer } from '../names/file/file-roots.js';
 import { isCompressibleSize } from '../store/cas/encoding/compress-blob.js';
 import type { StoredBlob } from '../store/cas/encoding/stored-blobs.js';
-import type { CopyTarget } from '../store/copy/copy-target.js';
-import { writeFramed } from '../store/copy/copy-target.js';
+import { type CopyTarget, writeFramed } from '../store/copy/copy-target.js';
 import type { StoredForm, StoredForms } from '../store/copy/stored-forms.js';
 import type { HashSet } from '../store/gc/hash-set.js';
 import { CallbackMarks } from '../store/gc/marks.js';
 import type { Retention } from '../store/gc/retaining-store.js';
-import type { AdoptOptions } from './adopt-chunks.js';
-import { adoptChunks } from './adopt-chunks.js';
+import { type AdoptOptions, adoptChunks } from './adopt-chunks.js';
 import { checkChunked } from './check-chunked.js';
 import { ChunkClaims } from './chunk-claims.js';
-import type { Claim } from './claim-rows.js';
-import { allClaims } from './claim-rows.js';
+import { allClaims, type Claim } from './claim-rows.js';
 import type { SavingsBackend } from './savings-backend.js';
 
 export interface OfflineSavingsDeps {

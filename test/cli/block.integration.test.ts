@@ -1,19 +1,16 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 
-const work = mkdtempSync(join(tmpdir(), 'cairn-block-'));
+const work = suiteDirectory('block');
 let server: CairnServerProcess;
 beforeAll(async () => {
   server = await startCairnServer(['--data', join(work, 'data')]);
 });
-afterAll(async () => {
-  await server.stop();
-  rmSync(work, { recursive: true });
-});
+afterAll(() => server.stop());
 
 const run = (args: readonly string[], input?: string) =>
   runCairn(['block', ...args], { server: server.url, ...(input !== undefined && { input: Buffer.from(input) }) });

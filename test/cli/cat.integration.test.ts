@@ -1,22 +1,19 @@
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { type CairnClient, connect } from '../../src/client/client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { seededRandom } from '../support/random.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 import { uploadTree } from '../support/upload-tree.js';
 
-let directory: string;
+const directory = suiteDirectory('cat');
 let server: CairnServerProcess;
 let client: CairnClient;
 let tree: string;
 const large = seededRandom(9).bytes(500_000);
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-cat-'));
   server = await startCairnServer(['--data', directory]);
   client = connect(server.url);
   tree = await uploadTree(client, {
@@ -38,7 +35,6 @@ beforeAll(async () => {
 afterAll(async () => {
   client.close();
   await server.stop();
-  await rm(directory, { recursive: true, force: true });
 });
 
 const cat = (path: string, { ownProcess = false } = {}) =>

@@ -1,18 +1,15 @@
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { type CairnClient, connect } from '../../src/client/client.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 import { uploadTree } from '../support/upload-tree.js';
 
-let directory: string;
+const directory = suiteDirectory('diff');
 let server: CairnServerProcess;
 let client: CairnClient;
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-diff-'));
   server = await startCairnServer(['--data', directory]);
   client = connect(server.url);
 });
@@ -20,7 +17,6 @@ beforeAll(async () => {
 afterAll(async () => {
   client.close();
   await server.stop();
-  await rm(directory, { recursive: true, force: true });
 });
 
 const run = (args: readonly string[]) => runCairn(['diff', ...args], { server: server.url });

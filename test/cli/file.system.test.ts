@@ -1,8 +1,7 @@
 import { once } from 'node:events';
-import { appendFile, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { appendFile, mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { createServer, get } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
@@ -11,19 +10,16 @@ import { FileClient } from '../../src/client/files/file-client.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { seededRandom } from '../support/random.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 
-let directory: string;
+const directory = suiteDirectory('file');
 let server: CairnServerProcess;
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-file-'));
   server = await startCairnServer(['--data', join(directory, 'data')]);
 });
 
-afterAll(async () => {
-  await server.stop();
-  await rm(directory, { recursive: true });
-});
+afterAll(() => server.stop());
 
 const cairn = (...args: string[]) => runCairn(['file', ...args], { server: server.url });
 const path = (name: string) => join(directory, name);

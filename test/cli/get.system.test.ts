@@ -1,6 +1,5 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
@@ -19,6 +18,7 @@ import {
 import { type CuttingProxy, startCuttingProxy } from '../support/cutting-proxy.js';
 import { flipInSevens } from '../support/flip-in-sevens.js';
 import { seededRandom } from '../support/random.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 
 /** Larger than one range request. */
 const bytes = seededRandom(3).bytes(9_000_000);
@@ -28,22 +28,18 @@ const partial = `file.${name.slice(7, 39)}.part`;
 const smallName = formatHash(digestBlob(small).hash);
 const emptyName = formatHash(digestBlob(new Uint8Array(0)).hash);
 
-let directory: string;
+const directory = suiteDirectory('get-test');
 let server: CairnServerProcess;
 let proxy: CuttingProxy;
 let work: string;
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-get-test-'));
   server = await startCairnServer(['--data', join(directory, 'data')]);
   await runCairn(['put', '-'], { server: server.url, input: bytes });
   await runCairn(['put', '-'], { server: server.url, input: small });
 });
 
-afterAll(async () => {
-  await server.stop();
-  await rm(directory, { recursive: true, force: true });
-});
+afterAll(() => server.stop());
 
 beforeEach(async () => {
   work = await mkdtemp(join(directory, 'work-'));

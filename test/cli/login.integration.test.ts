@@ -1,13 +1,13 @@
-import { chmodSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { type CairnServerProcess, type RunOptions, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { silentUrl } from '../support/silent-address.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 
 const password = 'correct horse';
-const work = mkdtempSync(join(tmpdir(), 'cairn-login-'));
+const work = suiteDirectory('login');
 const config = join(work, 'config');
 const file = join(config, 'cairn', 'logins.json');
 let server: CairnServerProcess;
@@ -24,10 +24,7 @@ const tokensOf = async (name: string) => {
 beforeAll(async () => {
   server = await startCairnServer(['--data', join(work, 'data')]);
 });
-afterAll(async () => {
-  await server.stop();
-  rmSync(work, { recursive: true });
-});
+afterAll(() => server.stop());
 
 it('does not prompt if the server has no accounts', async () => {
   const { code, stderr } = await run(['login']);

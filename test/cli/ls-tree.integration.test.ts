@@ -1,21 +1,18 @@
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { type CairnClient, connect } from '../../src/client/client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 import { uploadTree } from '../support/upload-tree.js';
 
-let directory: string;
+const directory = suiteDirectory('ls');
 let server: CairnServerProcess;
 let client: CairnClient;
 let tree: string;
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-ls-'));
   server = await startCairnServer(['--data', directory]);
   client = connect(server.url);
   tree = await uploadTree(client, {
@@ -31,7 +28,6 @@ beforeAll(async () => {
 afterAll(async () => {
   client.close();
   await server.stop();
-  await rm(directory, { recursive: true, force: true });
 });
 
 const ls = (args: readonly string[]) => runCairn(['ls', ...args], { server: server.url });

@@ -1,7 +1,6 @@
 // Runs the commands against a real server, and checks their output and exit codes.
 
-import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
@@ -10,19 +9,16 @@ import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { type CairnServerProcess, finished, runCairn, spawnCairn, startCairnServer } from '../support/cairn-process.js';
 import { seededRandom } from '../support/random.js';
 import { silentUrl } from '../support/silent-address.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 
-let directory: string;
+const directory = suiteDirectory('cli');
 let server: CairnServerProcess;
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-cli-'));
   server = await startCairnServer(['--data', join(directory, 'data')]);
 });
 
-afterAll(async () => {
-  await server.stop();
-  await rm(directory, { recursive: true, force: true });
-});
+afterAll(() => server.stop());
 
 const run = (args: readonly string[], input?: string | Uint8Array) =>
   runCairn(args, { server: server.url, input, cwd: directory });

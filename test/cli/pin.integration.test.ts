@@ -1,11 +1,11 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 
-const work = mkdtempSync(join(tmpdir(), 'cairn-pin-'));
+const work = suiteDirectory('pin');
 let server: CairnServerProcess;
 
 const run = (...args: string[]) => runCairn(args, { server: server.url });
@@ -18,10 +18,7 @@ const printed = async (...args: string[]) => {
 beforeAll(async () => {
   server = await startCairnServer(['--data', join(work, 'data')]);
 });
-afterAll(async () => {
-  await server.stop();
-  rmSync(work, { recursive: true });
-});
+afterAll(() => server.stop());
 
 it('protects and lists pinned blobs', async () => {
   const film = join(work, 'film');

@@ -1,5 +1,4 @@
-import { appendFile, mkdir, mkdtemp, open, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { appendFile, mkdir, mkdtemp, open, readdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
@@ -8,21 +7,18 @@ import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { type CairnServerProcess, finished, runCairn, spawnCairn, startCairnServer } from '../support/cairn-process.js';
 import { startCuttingProxy } from '../support/cutting-proxy.js';
 import { seededRandom } from '../support/random.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 
-let directory: string;
+const directory = suiteDirectory('put-test');
 let server: CairnServerProcess;
 let work: string;
 let temporary: string;
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-put-test-'));
   server = await startCairnServer(['--data', join(directory, 'data')]);
 });
 
-afterAll(async () => {
-  await server.stop();
-  await rm(directory, { recursive: true, force: true });
-});
+afterAll(() => server.stop());
 
 beforeEach(async () => {
   work = await mkdtemp(join(directory, 'work-'));

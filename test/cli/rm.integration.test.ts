@@ -1,11 +1,11 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 
-const work = mkdtempSync(join(tmpdir(), 'cairn-rm-'));
+const work = suiteDirectory('rm');
 let server: CairnServerProcess;
 
 const run = (args: string[], input = '') => runCairn(args, { server: server.url, input });
@@ -14,10 +14,7 @@ const put = async (text: string) => (await run(['put', '-'], text)).stdout.split
 beforeAll(async () => {
   server = await startCairnServer(['--data', join(work, 'data')]);
 });
-afterAll(async () => {
-  await server.stop();
-  rmSync(work, { recursive: true });
-});
+afterAll(() => server.stop());
 
 it('prints the blobs with --dry-run, without deleting them', async () => {
   const folder = join(work, 'folder');

@@ -1,20 +1,16 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { silentUrl } from '../support/silent-address.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 
-const work = mkdtempSync(join(tmpdir(), 'cairn-stream-'));
+const work = suiteDirectory('stream');
 let server: CairnServerProcess;
 beforeAll(async () => {
   server = await startCairnServer(['--data', join(work, 'data')]);
 });
-afterAll(async () => {
-  await server.stop();
-  rmSync(work, { recursive: true });
-});
+afterAll(() => server.stop());
 
 const run = (args: readonly string[], input = '') => runCairn(['stream', ...args], { server: server.url, input });
 const printed = async (args: readonly string[], input?: string) => {

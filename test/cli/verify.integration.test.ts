@@ -1,7 +1,6 @@
 // cairn slice, and cairn verify with files. test/cli/checkout/verify-directory.integration.test.ts has it with directories.
 
-import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { formatHash, hashHex } from '../../src/base/digest.js';
@@ -10,18 +9,18 @@ import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { type CuttingProxy, startCuttingProxy } from '../support/cutting-proxy.js';
 import { seededRandom } from '../support/random.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 
 const bytes = seededRandom(8).bytes(2_500_000);
 const name = formatHash(digestBlob(bytes).hash);
 const other = formatHash(digestBlob(new Uint8Array(1)).hash);
 
-let work: string;
+const work = suiteDirectory('verify-file');
 let server: CairnServerProcess;
 /** Counts connections, for commands that must not contact a server. */
 let unasked: CuttingProxy;
 
 beforeAll(async () => {
-  work = await mkdtemp(join(tmpdir(), 'cairn-verify-file-'));
   server = await startCairnServer(['--data', join(work, 'data')]);
   await runCairn(['put', '-'], { server: server.url, input: bytes });
   await writeFile(join(work, 'file'), bytes);
@@ -33,7 +32,6 @@ afterEach(() => expect(unasked.connectionCount).toBe(0));
 afterAll(async () => {
   await unasked.close();
   await server.stop();
-  await rm(work, { recursive: true, force: true });
 });
 
 const run = (args: readonly string[], { asks = false, input }: { asks?: boolean; input?: Uint8Array } = {}) =>

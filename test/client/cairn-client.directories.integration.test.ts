@@ -1,21 +1,20 @@
 // What `connect` adds to blobs: sync, checkout and files. The commands' tests cover the runs that both share.
 
 import { execFileSync } from 'node:child_process';
-import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, mkdtemp, readdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { type CairnClient, connect, digestBlob, formatDigest, formatHash } from '../../src/client/client.js';
 import { password } from '../support/accounts.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { snapshot } from '../support/file-tree.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 
-let work: string;
+const work = suiteDirectory('library');
 let server: CairnServerProcess;
 let client: CairnClient;
 
 beforeAll(async () => {
-  work = await mkdtemp(join(tmpdir(), 'cairn-library-'));
   const data = ['--data', join(work, 'data')];
   await runCairn(['user', 'add', 'root', '--role', 'admin', ...data], { input: `${password}\n` });
   server = await startCairnServer(data);
@@ -27,7 +26,6 @@ afterAll(async () => {
   vi.unstubAllEnvs();
   client.close();
   await server.stop();
-  await rm(work, { recursive: true });
 });
 
 async function directoryOf(files: Readonly<Record<string, string>> = {}): Promise<string> {

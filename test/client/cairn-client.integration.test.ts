@@ -2,11 +2,11 @@
 
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Digest, emptyDigest, toDigest } from '../../src/base/digest.js';
-import { errorCode } from '../../src/base/errors.js';
 import { clientLimits } from '../../src/base/limits/client.js';
 import type { CairnClient } from '../../src/client/cairn-client.js';
 import { connect } from '../../src/client/client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
+import { codeOf } from '../conformance/blob-store-kit.js';
 import { seededRandom } from '../support/random.js';
 import { type Served, serve, WatchedStore } from '../support/served.js';
 
@@ -27,13 +27,6 @@ afterEach(async () => {
 
 function blob(size: number, seed = size): Uint8Array {
   return seededRandom(seed + 1).bytes(size);
-}
-
-async function codeOf(operation: Promise<unknown>): Promise<string> {
-  return operation.then(
-    () => 'ok',
-    (error: unknown) => errorCode(error),
-  );
 }
 
 async function read(pieces: AsyncIterable<Uint8Array>): Promise<Buffer> {

@@ -1,7 +1,6 @@
 // What the commands move after an edit, counted by a proxy. Each machine is a directory with its own cache.
 
-import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, mkdtemp, readdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
@@ -11,6 +10,7 @@ import { compressibleBytes } from '../support/converted-blobs.js';
 import { type CuttingProxy, startCuttingProxy } from '../support/cutting-proxy.js';
 import { spliced } from '../support/edits.js';
 import { seededRandom } from '../support/random.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 
 const size = 2_000_000;
 /** An edit costs a few chunks and the list. */
@@ -18,7 +18,7 @@ const few = 100_000;
 const random = seededRandom(1);
 const digestOf = (bytes: Uint8Array) => formatHash(hashBytes(bytes));
 
-let directory: string;
+const directory = suiteDirectory('delta');
 let server: CairnServerProcess;
 let proxy: CuttingProxy;
 let first: Buffer;
@@ -26,7 +26,6 @@ let second: Buffer;
 let name: string;
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-delta-'));
   server = await startCairnServer(['--data', join(directory, 'data')]);
   proxy = await startCuttingProxy(server.url);
 });
@@ -34,7 +33,6 @@ beforeAll(async () => {
 afterAll(async () => {
   await proxy.close();
   await server.stop();
-  await rm(directory, { recursive: true });
 });
 
 beforeEach(() => {

@@ -1,15 +1,15 @@
 // What the command, the library and HTTP report for lost content, and the advice that depends on the kind of failure.
 
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, FileClient } from '../../src/client/client.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 
 const lost = { code: 'corrupt', reason: 'content_lost' };
-let cwd: string;
+const cwd = suiteDirectory('failures');
 let server: CairnServerProcess;
 let client: ReturnType<typeof connect>;
 let files: FileClient;
@@ -17,7 +17,6 @@ let files: FileClient;
 const run = (line: string) => runCairn(line.split(' '), { server: server.url, cwd });
 
 beforeAll(async () => {
-  cwd = await mkdtemp(join(tmpdir(), 'cairn-failures-'));
   server = await startCairnServer(['--data', join(cwd, 'data')]);
   client = connect(server.url);
   files = new FileClient({ addresses: [server.url] });
@@ -34,7 +33,6 @@ afterAll(async () => {
   client.close();
   files.close();
   await server.stop();
-  await rm(cwd, { recursive: true });
 });
 
 it.each([

@@ -1,30 +1,25 @@
 // Malformed and malicious requests get their documented response and store nothing, and the server keeps serving. The
 // tests use raw sockets, so that no HTTP client corrects the requests.
 
-import { mkdtemp, rm } from 'node:fs/promises';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type CairnServerProcess, startCairnServer } from '../support/cairn-process.js';
 import { ask } from '../support/http-client.js';
 import { formHeaders, formOf } from '../support/multipart.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 
-let directory: string;
+const directory = suiteDirectory('hostile');
 let server: CairnServerProcess;
 let kept: string;
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-hostile-'));
   server = await startCairnServer(['--data', join(directory, 'data')]);
   const body = formOf({ name: 'kept', content: 'kept' });
   const { data } = await json('POST', '/api/v1/files', body, formHeaders);
   kept = `/api/v1/files/${data.file_id}`;
 });
-afterAll(async () => {
-  await server?.stop();
-  await rm(directory, { recursive: true, force: true });
-});
+afterAll(() => server?.stop());
 
 async function json(method: string, path: string, body?: Uint8Array, headers: Record<string, string> = {}) {
   const response = await ask('h1', server.url + path, { method, headers, body });

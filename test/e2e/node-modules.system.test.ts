@@ -1,30 +1,26 @@
 // End-to-end test on real input: stores files of this checkout's node_modules with `cairn put`, restarts the server,
 // and reads each back byte for byte. A second put uploads nothing.
 
-import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Digest, parseHash, toDigest } from '../../src/base/digest.js';
 import { connect } from '../../src/client/client.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { projectRoot } from '../support/project-root.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 
 /** How many files are compared in one batch. */
 const comparedCountMax = 500;
 
-let directory: string;
+const directory = suiteDirectory('e2e');
 let server: CairnServerProcess;
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-e2e-'));
   server = await startCairnServer(['--data', join(directory, 'data')]);
 });
 
-afterAll(async () => {
-  await server.stop();
-  await rm(directory, { recursive: true, force: true });
-});
+afterAll(() => server.stop());
 
 /** Every fourth file, except those in dot directories, which tools write to while they run. */
 async function listFiles(): Promise<string[]> {

@@ -3,10 +3,9 @@
 // test/e2e/released` writes the next set with that version's server.
 
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { parseHash } from '../../src/base/digest.js';
 import { type ConnectOptions, connect, FileClient } from '../../src/client/client.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
@@ -14,6 +13,7 @@ import { unlistedEntries } from '../support/data-entries.js';
 import { freePorts } from '../support/free-ports.js';
 import { packDirectory, unpackDirectory } from '../support/packed-directory.js';
 import { type Connected, readAll, type StoredNames, storeAll } from '../support/released-data.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 
 const archives = fileURLToPath(new URL('released/', import.meta.url));
 const account = { user: 'admin', password: 'correct horse 1' };
@@ -24,11 +24,7 @@ interface Expected {
   readonly token?: string;
 }
 
-let directory: string;
-beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-released-'));
-});
-afterAll(() => rm(directory, { recursive: true, force: true }));
+const directory = suiteDirectory('released');
 
 /** Starts a server on `<place>/data`. */
 async function start(place: string, kind: string): Promise<CairnServerProcess> {

@@ -2,29 +2,27 @@
 // differ between versions, so the server runs on each Node of CAIRN_NODES.
 
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
 import { connect as connectHttp2, constants } from 'node:http2';
 import { connect as connectTcp } from 'node:net';
-import { tmpdir } from 'node:os';
-import { delimiter, join } from 'node:path';
+import { delimiter } from 'node:path';
 import type { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
-import { afterAll, beforeAll, describe, expect } from 'vitest';
+import { beforeAll, describe, expect } from 'vitest';
 import { connect } from '../../src/client/connect.js';
 import { startCairnServer } from '../support/cairn-process.js';
 import { useAuthority } from '../support/certificates.js';
 import { type Download, storeForDownloads } from '../support/content-routes.js';
 import { itRandom, roundsFor } from '../support/it-random.js';
 import { type SeededRandom, seededRandom } from '../support/random.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 
 const authority = useAuthority();
 const downloads: Download[] = [];
-let directory: string;
+const directory = suiteDirectory('sent-bytes');
 const commonFlags = () => ['--data', directory, '--gateway', 'all'];
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-sent-bytes-'));
   const { url, stop } = await startCairnServer(commonFlags());
   const client = connect(url);
   try {
@@ -35,7 +33,6 @@ beforeAll(async () => {
     await stop();
   }
 });
-afterAll(() => rm(directory, { recursive: true, force: true }));
 
 /** Sends the requests on one connection, and returns the bodies. That of a canceled download is undefined. */
 type Reader = (url: URL, batch: readonly Download[], random: SeededRandom) => Promise<(Buffer | undefined)[]>;

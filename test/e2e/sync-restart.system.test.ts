@@ -3,13 +3,13 @@
 
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { appendFile, cp, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { appendFile, cp, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { protocolLimits } from '../../src/base/limits/protocol.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 
 const modules = fileURLToPath(new URL('../../node_modules', import.meta.url));
 const parts = ['.bin', '@connectrpc', '@types', 'commander', 'piscina'];
@@ -23,12 +23,11 @@ interface Summary {
   readonly bytesUploaded: number;
 }
 
-let directory: string;
+const directory = suiteDirectory('sync-restart');
 let source: string;
 let server: CairnServerProcess;
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-sync-restart-'));
   source = join(directory, 'source');
   await mkdir(source);
   for (const part of parts) {
@@ -39,10 +38,7 @@ beforeAll(async () => {
   server = await startCairnServer(['--data', join(directory, 'data')]);
 });
 
-afterAll(async () => {
-  await server.stop();
-  await rm(directory, { recursive: true, force: true });
-});
+afterAll(() => server.stop());
 
 async function restart(): Promise<void> {
   expect(await server.stop()).toBe(0);

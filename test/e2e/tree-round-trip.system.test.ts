@@ -3,20 +3,18 @@
 
 import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, vi } from 'vitest';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { snapshot } from '../support/file-tree.js';
 import { itRandom } from '../support/it-random.js';
 import type { SeededRandom } from '../support/random.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 
-let directory: string;
+const directory = suiteDirectory('round-trip');
 let server: CairnServerProcess;
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-round-trip-'));
   vi.stubEnv('XDG_CACHE_HOME', join(directory, 'cache'));
   server = await startCairnServer(['--data', join(directory, 'data'), '--durability', 'memory']);
 });
@@ -24,7 +22,6 @@ beforeAll(async () => {
 afterAll(async () => {
   vi.unstubAllEnvs();
   await server.stop();
-  await rm(directory, { recursive: true, force: true });
 });
 
 /**

@@ -1,10 +1,9 @@
 // Corrupts one byte of a stopped store. fsck must detect it anywhere, and a server that still starts must never return
 // wrong bytes. Files whose content does not matter are excluded.
 
-import { cp, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { cp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect } from 'vitest';
+import { beforeAll, expect } from 'vitest';
 import { CairnError, errorCode } from '../../src/base/errors.js';
 import { connect } from '../../src/client/client.js';
 import { FileClient } from '../../src/client/files/file-client.js';
@@ -13,17 +12,17 @@ import { fsck } from '../../src/server/offline/fsck/fsck.js';
 import { fillStore, film, letter, serveDirectory } from '../support/full-store.js';
 import { itRandom } from '../support/it-random.js';
 import type { SeededRandom } from '../support/random.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 
 /** Only the length of `reserve` matters. The metrics' `history`, and LevelDB's LOG and LOG.old, are diagnostics. */
 const meaningless = /(^|\/)(reserve|history|outboards\/.*|LOG(\.old)?)$/;
 
-let root: string;
+const root = suiteDirectory('flip');
 let sound: string;
 let filmId: string;
 let paths: string[];
 
 beforeAll(async () => {
-  root = await mkdtemp(join(tmpdir(), 'cairn-flip-'));
   sound = join(root, 'sound');
   filmId = await fillStore(sound);
   // It is large, and the server recreates it.
@@ -34,7 +33,6 @@ beforeAll(async () => {
     if (found.isFile() && found.size > 0 && !meaningless.test(name)) paths.push(name);
   }
 });
-afterAll(() => rm(root, { recursive: true }));
 
 /** Flips one bit in a file chosen uniformly. Returns the location and a function that undoes it. */
 async function flipOne(random: SeededRandom, data: string): Promise<{ where: string; undo: () => Promise<void> }> {

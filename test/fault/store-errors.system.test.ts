@@ -5,6 +5,7 @@
 import { describe, expect } from 'vitest';
 import { CairnError, type ErrorCode, errorCode } from '../../src/base/errors.js';
 import type { Durability } from '../../src/base/store/blob-store.js';
+import { codeOf } from '../conformance/blob-store-kit.js';
 import type { Fault, Operation } from '../support/fault-file-system.js';
 import { withinAMinute } from '../support/hang.js';
 import { itRandom } from '../support/it-random.js';
@@ -21,13 +22,6 @@ type Failing = (operation: Operation) => Exclude<Fault, 'crash'> | undefined;
 const isSync = ({ name, path }: Operation) =>
   (name === 'sync' && !/^\/data\/(table|CAIRN)/.test(path)) || (name === 'syncDirectory' && path !== '/data');
 const allAbsent = blobs.map(() => 'absent' as const);
-
-async function codeOf(promise: Promise<unknown>): Promise<ErrorCode | 'ok'> {
-  return promise.then(
-    () => 'ok',
-    (error: unknown) => errorCode(error),
-  );
-}
 
 interface Outcome {
   /** The operations that were made to fail. */

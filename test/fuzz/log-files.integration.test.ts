@@ -1,15 +1,15 @@
 // Fuzzes the segment files of a log. The log either refuses to open, or yields only what was written.
 
-import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect } from 'vitest';
+import { beforeAll, describe, expect } from 'vitest';
 import { systemClock } from '../../src/base/clock.js';
 import { Log } from '../../src/lib/log/log.js';
 import { nodeFileSystem } from '../../src/lib/log/node-file-system.js';
 import type { RecordPlace, ScannedRecord } from '../../src/lib/log/record.js';
 import { itRandom } from '../support/it-random.js';
 import { type SeededRandom, seededRandom } from '../support/random.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 import { mutateBytes, tryDecodeAsync } from './fuzzing.js';
 
 interface Written {
@@ -17,7 +17,7 @@ interface Written {
   readonly payload: Uint8Array;
 }
 
-let root: string;
+const root = suiteDirectory('fuzz');
 let sound: string;
 const written = new Map<string, Written>();
 const names: string[] = [];
@@ -43,15 +43,12 @@ async function append(log: Log, name: string, payload: Uint8Array): Promise<void
 }
 
 beforeAll(async () => {
-  root = await mkdtemp(join(tmpdir(), 'cairn-fuzz-'));
   sound = join(root, 'sound');
   const random = seededRandom(1);
   const log = await Log.open(parts(sound, 1), undefined, () => {});
   for (let i = 0; i < 40; i++) await append(log, `record ${i}`, random.bytes(random.pick([0, 10, 500, 5000, 70_000])));
   await log.close();
 });
-
-afterAll(() => rm(root, { recursive: true, force: true }));
 
 async function damageOne(random: SeededRandom, directory: string): Promise<void> {
   const files = (await readdir(directory)).filter((name) => name.endsWith('.log'));

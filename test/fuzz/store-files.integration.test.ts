@@ -1,10 +1,9 @@
 // Fuzzes the saved table and the file CAIRN in an otherwise valid data directory. Each loads exactly as saved, or not
 // at all.
 
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect } from 'vitest';
+import { beforeAll, describe, expect } from 'vitest';
 import { type BlobHash, toHash } from '../../src/base/digest.js';
 import { nodeFileSystem as fs } from '../../src/lib/log/node-file-system.js';
 import { BlobFilter } from '../../src/store/cas/rows/blob-filter.js';
@@ -13,16 +12,11 @@ import { loadTable, saveTable } from '../../src/store/cas/rows/table-file.js';
 import { openStoreFile } from '../../src/store/cas/store-file.js';
 import { itRandom } from '../support/it-random.js';
 import { type SeededRandom, seededRandom } from '../support/random.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 import { tableSource } from '../support/table-source.js';
 import { mutateBytes, tryDecodeAsync } from './fuzzing.js';
 
-let root: string;
-
-beforeAll(async () => {
-  root = await mkdtemp(join(tmpdir(), 'cairn-fuzz-'));
-});
-
-afterAll(() => rm(root, { recursive: true, force: true }));
+const root = suiteDirectory('fuzz');
 
 /** Mutates the bytes, half the time near the start. */
 function damaged(random: SeededRandom, bytes: Uint8Array): Uint8Array {

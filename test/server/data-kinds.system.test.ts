@@ -2,20 +2,20 @@
 // first test.
 
 import { createHash } from 'node:crypto';
-import { cp, mkdir, mkdtemp, open, readdir, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { cp, mkdir, open, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import { dataKinds } from '../../src/server/data-kinds.js';
 import type { DataKind } from '../../src/store/gc/data-kind.js';
 import { runCairn, startCairnServer } from '../support/cairn-process.js';
 import { seededRandom } from '../support/random.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 import { textBytes } from '../support/text-bytes.js';
 
 const password = 'correct horse';
-let work: string;
+const work = suiteDirectory('kinds');
 
 /** A server, which has the account `root` or none. */
 async function start(name: string, ...flags: string[]) {
@@ -198,7 +198,6 @@ async function withServer(name: string, flags: string[], body: (server: Server) 
 }
 
 beforeAll(async () => {
-  work = await mkdtemp(join(tmpdir(), 'cairn-kinds-'));
   await withServer('original', [], async (server) => {
     let known: string[] = [];
     for (const [kind, sample] of Object.entries(samples)) {
@@ -213,7 +212,6 @@ beforeAll(async () => {
     await server.ok('backup', join(work, 'place'));
   });
 });
-afterAll(() => rm(work, { recursive: true }));
 
 it('has a sample of every kind, with a referrer if the kind references blobs', () => {
   expect(Object.keys(samples).sort()).toEqual(kindNames);

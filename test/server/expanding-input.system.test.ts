@@ -3,8 +3,6 @@
 // traversals that are called directly.
 
 import { createHash } from 'node:crypto';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { create, toBinary } from '@bufbuild/protobuf';
@@ -37,11 +35,12 @@ import { runCairn } from '../support/cairn-process.js';
 import { withDirectory } from '../support/local-store.js';
 import { MemoryStore } from '../support/memory-store.js';
 import { type Served, serve } from '../support/served.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 import { all, branch, file, leaf, link } from '../support/trees.js';
 
 const rows = protocolLimits.manifestRowsCountMax;
 const store = new MemoryStore();
-let data: string;
+const data = suiteDirectory('test');
 let served: Served;
 let client: ReturnType<typeof connect>;
 let sessionManager: Http2SessionManager;
@@ -72,7 +71,6 @@ async function sharingTree(): Promise<string> {
 }
 
 beforeAll(async () => {
-  data = await mkdtemp(join(tmpdir(), 'cairn-test-'));
   served = await serve(undefined, { data, gateways: ['bazel'] });
   client = connect(served.url);
   sessionManager = new Http2SessionManager(served.url);
@@ -81,7 +79,6 @@ afterAll(async () => {
   client.close();
   sessionManager.abort();
   await served.server.close();
-  await rm(data, { recursive: true });
 });
 
 const cairn = (...args: string[]) => runCairn(args, { server: served.url });

@@ -1,9 +1,8 @@
 // What fsck reports for each kind of damage, and what it leaves unchanged.
 
-import { cp, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { cp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import { beforeAll, beforeEach, expect, it } from 'vitest';
 import { systemClock } from '../../src/base/clock.js';
 import { formatHash, hashHex } from '../../src/base/digest.js';
 import { systemRandom } from '../../src/base/random.js';
@@ -20,19 +19,18 @@ import { fillStore, film, letter, serveDirectory } from '../support/full-store.j
 import { openStoreIn } from '../support/local-store.js';
 import { MemoryStore } from '../support/memory-store.js';
 import { seededRandom } from '../support/random.js';
+import { suiteDirectory } from '../support/suite-directory.js';
 
-let root: string;
+const root = suiteDirectory('fsck');
 let sound: string;
 let data: string;
 let count = 0;
 let filmId: string;
 
 beforeAll(async () => {
-  root = await mkdtemp(join(tmpdir(), 'cairn-fsck-'));
   sound = join(root, 'sound');
   filmId = await fillStore(sound);
 });
-afterAll(() => rm(root, { recursive: true }));
 beforeEach(async () => {
   data = join(root, `data-${count++}`);
   await cp(sound, data, { recursive: true });

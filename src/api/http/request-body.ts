@@ -1,8 +1,7 @@
 // Reads request bodies. A body that is truncated, stalled, too long or has the wrong hash always ends with an error,
 // never silently, because the store takes the end of its source for the end of the blob.
 
-import type { BlobHash } from '../../base/digest.js';
-import { formatHash, hashesEqual } from '../../base/digest.js';
+import { type BlobHash, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { freeBuffer } from '../../base/node/buffers.js';

@@ -38,8 +38,7 @@ import { type AccountServiceDeps, accountService } from './services/account-serv
 import { type AgentDeps, agentService } from './services/agent-service.js';
 import { blockService } from './services/block-service.js';
 import { type ClusterDeps, clusterService } from './services/cluster-service.js';
-import type { CopyCalls } from './services/copy-service.js';
-import { copyService } from './services/copy-service.js';
+import { type CopyCalls, copyService } from './services/copy-service.js';
 import { DescriptorCatalog } from './services/descriptor-catalog.js';
 import { healthService } from './services/health-service.js';
 import { memberService } from './services/member-service.js';

@@ -6,8 +6,7 @@ import { type BlobHash, type Digest, formatHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { CairnClient } from '../../client/cairn-client.js';
-import type { Copied, CopyDeps } from '../../store/copy/copy-blobs.js';
-import { copyBlobs } from '../../store/copy/copy-blobs.js';
+import { type Copied, type CopyDeps, copyBlobs } from '../../store/copy/copy-blobs.js';
 import { damagedAt } from './damaged-blobs.js';
 import { sourceAt, targetAt } from './server-copies.js';
 

@@ -1,8 +1,7 @@
 // Batch reads and writes of small blobs, with a status per blob.
 
 import type { Client } from '@connectrpc/connect';
-import type { Digest } from '../../base/digest.js';
-import { formatHash, hashesEqual } from '../../base/digest.js';
+import { type Digest, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { protocolLimits } from '../../base/limits/protocol.js';

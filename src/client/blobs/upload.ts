@@ -2,8 +2,7 @@
 // blob whose source can be read again is resumable.
 
 import { slicesOf } from '../../base/bytes.js';
-import type { Digest } from '../../base/digest.js';
-import { formatHash } from '../../base/digest.js';
+import { type Digest, formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { gatewayLimits } from '../../base/limits/gateway.js';

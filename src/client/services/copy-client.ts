@@ -1,8 +1,7 @@
 // The client for CopyService.
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
-import type { BlobHash, Digest } from '../../base/digest.js';
-import { formatHash, toHash } from '../../base/digest.js';
+import { type BlobHash, type Digest, formatHash, toHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { clusterLimits } from '../../base/limits/cluster.js';
 import type { Collectable, NamedBlob, WriteOptions } from '../../base/store/blob-store.js';

@@ -1,7 +1,6 @@
 // The interface through which tree nodes are read.
 
-import type { BlobHash } from '../../base/digest.js';
-import { formatHash } from '../../base/digest.js';
+import { type BlobHash, formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { BlobStore } from '../../base/store/blob-store.js';

@@ -39,8 +39,7 @@ import { holdSharer } from './hold-sharer.js';
 import { peerAgents } from './peer-agents.js';
 import { placementControl } from './placement-control.js';
 import { preexistingBlobs } from './preexisting-blobs.js';
-import type { ReplicaMoves } from './replica-moves.js';
-import { replicaMoves } from './replica-moves.js';
+import { type ReplicaMoves, replicaMoves } from './replica-moves.js';
 import type { ThisNode } from './this-node.js';
 import { throttledRebalancing } from './throttled-rebalancing.js';
 

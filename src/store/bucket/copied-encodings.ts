@@ -8,8 +8,7 @@ import { FrameTable } from '../cas/encoding/frame-table.js';
 import { emptyHandle } from '../cas/files/blob-handles.js';
 import { compressedPackedRecord } from '../cas/rows/blob-records.js';
 import { roundStoredSize } from '../cas/rows/table-slot.js';
-import type { Spooled } from '../cas/writes/spool.js';
-import { spooledSize } from '../cas/writes/spool.js';
+import { type Spooled, spooledSize } from '../cas/writes/spool.js';
 import type { BlobItem } from './format/log-object.js';
 import type { BlobItems } from './write/blob-items.js';
 

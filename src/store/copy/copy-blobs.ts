@@ -8,17 +8,14 @@ import { inBatches } from '../../base/async/in-batches.js';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { Semaphore } from '../../base/async/semaphore.js';
 import { TaskGroup } from '../../base/async/task-group.js';
-import type { BlobHash, Digest } from '../../base/digest.js';
-import { hashKey } from '../../base/digest.js';
+import { type BlobHash, type Digest, hashKey } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import type { Collectable } from '../../base/store/blob-store.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { manifestNodes } from '../../format/chunk/manifest-nodes.js';
-import type { TransferDeps } from './copy-content.js';
-import { copyCompressed, copyPlain } from './copy-content.js';
-import type { CopySource, Loss } from './copy-source.js';
-import { lossIn } from './copy-source.js';
+import { copyCompressed, copyPlain, type TransferDeps } from './copy-content.js';
+import { type CopySource, type Loss, lossIn } from './copy-source.js';
 import type { StoredForm } from './stored-forms.js';
 
 /** Blobs that a copy looks up with one call, and the batches that it transfers concurrently. */

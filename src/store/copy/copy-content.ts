@@ -6,10 +6,8 @@ import { CairnError, errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { storeLimits } from '../../base/limits/store.js';
 import type { Collectable, NamedBlob } from '../../base/store/blob-store.js';
-import type { CopySource, Loss } from './copy-source.js';
-import { lossIn, readBatch } from './copy-source.js';
-import type { CopyTarget, FramedBlob } from './copy-target.js';
-import { storeAll } from './copy-target.js';
+import { type CopySource, type Loss, lossIn, readBatch } from './copy-source.js';
+import { type CopyTarget, type FramedBlob, storeAll } from './copy-target.js';
 import type { BlobPiece } from './stored-forms.js';
 
 export interface TransferDeps {

@@ -7,8 +7,7 @@ import type { BlobStore } from '../../base/store/blob-store.js';
 import { splitFrames } from '../../lib/zstd/frame-format.js';
 import type { EncodableStore } from '../cas/encoding/encodable-store.js';
 import { lossIn } from './copy-source.js';
-import type { BlobPiece, PieceFrames, StoredForms } from './stored-forms.js';
-import { pieceEnd } from './stored-forms.js';
+import { type BlobPiece, type PieceFrames, pieceEnd, type StoredForms } from './stored-forms.js';
 
 export type FormRecords = Pick<EncodableStore, 'findStored' | 'manifestOf' | 'openStored'>;
 

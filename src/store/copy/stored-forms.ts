@@ -3,8 +3,7 @@
 
 import { concurrently } from '../../base/async/concurrently.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
-import type { CairnError } from '../../base/errors.js';
-import { errorCode } from '../../base/errors.js';
+import { type CairnError, errorCode } from '../../base/errors.js';
 import { callLimits } from '../../base/limits/call.js';
 import { storeLimits } from '../../base/limits/store.js';
 import type { BufferScope } from '../../base/node/buffer-scope.js';

@@ -1,7 +1,6 @@
 // What a server with a worker, behind a proxy, records about its callers: in keys and versions, and in the audit log.
 
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { tokenId } from '../../../src/api/audit/token-id.js';
@@ -15,16 +14,16 @@ import { password } from '../../support/accounts.js';
 import { runCairn } from '../../support/cairn-process.js';
 import { formHeaders, formOf } from '../../support/multipart.js';
 import { signingKey } from '../../support/signing-key.js';
+import { suiteDirectory } from '../../support/suite-directory.js';
 import { startTeams, type TeamCaller, type Teams } from '../../support/teams.js';
 import { startTier } from '../../support/tiers.js';
 
-let directory: string;
+const directory = suiteDirectory('writers');
 let teams: Teams;
 let job: TeamCaller;
 let writer: Writer;
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-writers-'));
   const { jwk, sign } = signingKey();
   const rules = [{ claims: { sub: 'job' }, grants: [{ namespace: 'web', operations: ['read', 'write'] }] }] as const;
   teams = await startTeams(join(directory, 'data'), {
@@ -40,10 +39,7 @@ beforeAll(async () => {
   writer = { account: 'oidc:job', credential: `exchanged:${id}`, run: '88/2' };
 });
 
-afterAll(async () => {
-  await teams.close();
-  await rm(directory, { recursive: true });
-});
+afterAll(() => teams.close());
 
 const cairn = async (...args: string[]) =>
   (await runCairn([...args, '--token', teams.root.token!], { server: teams.url })).stdout;

@@ -15,17 +15,14 @@ import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { password } from '../../support/accounts.js';
 import { MemoryObjectStore } from '../../support/memory-object-store.js';
 import { type Served, serve } from '../../support/served.js';
+import { suiteDirectory } from '../../support/suite-directory.js';
 
-let data: string;
+const data = suiteDirectory('gateways');
 let served: Served;
 beforeAll(async () => {
-  data = await mkdtemp(join(tmpdir(), 'cairn-gateways-'));
   served = await serve(undefined, { data, gateways: gatewayNames });
 });
-afterAll(async () => {
-  await served.server.close();
-  await rm(data, { recursive: true });
-});
+afterAll(() => served.server.close());
 
 const sha256 = (text: string) => createHash('sha256').update(text).digest('hex');
 

@@ -1,7 +1,6 @@
 // Backups to a real disk that fills up or is mounted read-only.
 
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
@@ -9,16 +8,14 @@ import { type CairnServerProcess, runCairn, startCairnServer } from '../../suppo
 import { seededRandom } from '../../support/random.js';
 import { describeWith } from '../../support/shared.js';
 import { makeSmallDisk, smallDisks } from '../../support/small-disk.js';
+import { suiteDirectory } from '../../support/suite-directory.js';
 
-const work = mkdtempSync(join(tmpdir(), 'cairn-backup-'));
+const work = suiteDirectory('backup');
 let server: CairnServerProcess;
 beforeAll(async () => {
   server = await startCairnServer(['--data', join(work, 'data')]);
 });
-afterAll(async () => {
-  await server.stop();
-  rmSync(work, { recursive: true });
-});
+afterAll(() => server.stop());
 
 const run = (...args: string[]) => runCairn(args, { server: server.url });
 const printed = async (...args: string[]) => {

@@ -1,7 +1,6 @@
 // Backups taken under concurrent writes, and restores of everything or of single names.
 
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { BackupSnapshot } from '../../../src/backup/snapshot.js';
@@ -13,10 +12,11 @@ import { FileClient } from '../../../src/client/files/file-client.js';
 import { keepBusy } from '../../support/busy-client.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
 import { seededRandom } from '../../support/random.js';
+import { suiteDirectory } from '../../support/suite-directory.js';
 
 const password = 'correct horse';
 const env = { CAIRN_PASSWORD: password };
-const work = mkdtempSync(join(tmpdir(), 'cairn-backup-'));
+const work = suiteDirectory('backup');
 const [data, place, film, docs] = ['data', 'place', 'film', 'docs'].map((name) => join(work, name)) as [
   string,
   ...string[],
@@ -50,10 +50,7 @@ beforeAll(async () => {
   const tree = await printed('sync', docs!, '--name', 'docs', '--exclude', '.env');
   await printed('pin', 'add', 'release', tree.split('\n').at(-1)!);
 });
-afterAll(async () => {
-  await server.stop();
-  rmSync(work, { recursive: true });
-});
+afterAll(() => server.stop());
 
 const digestOf = async (path: string) => (await runCairn(['hash', path])).stdout.split(' ')[0]!;
 

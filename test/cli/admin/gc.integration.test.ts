@@ -1,14 +1,14 @@
 // cairn gc and cairn why.
 
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
 import { seededRandom } from '../../support/random.js';
+import { suiteDirectory } from '../../support/suite-directory.js';
 
-const work = mkdtempSync(join(tmpdir(), 'cairn-gc-'));
+const work = suiteDirectory('gc');
 const data = join(work, 'data');
 const film = join(work, 'film');
 let server: CairnServerProcess;
@@ -20,10 +20,7 @@ beforeAll(async () => {
   writeFileSync(film, seededRandom(1).bytes(3 << 20));
   server = await startCairnServer(['--data', data]);
 });
-afterAll(async () => {
-  await server.stop();
-  rmSync(work, { recursive: true });
-});
+afterAll(() => server.stop());
 
 it('deletes unreferenced blobs and reports their size', async () => {
   const alone = (await run(['put', '-'], 'alone')).stdout.split(' ')[0]!;

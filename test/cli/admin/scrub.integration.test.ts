@@ -1,14 +1,14 @@
 // cairn scrub on a healthy, a damaged and a repaired store.
 
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
 import { seededRandom } from '../../support/random.js';
+import { suiteDirectory } from '../../support/suite-directory.js';
 
-const work = mkdtempSync(join(tmpdir(), 'cairn-scrub-'));
+const work = suiteDirectory('scrub');
 const data = join(work, 'data');
 const film = join(work, 'film');
 let server: CairnServerProcess;
@@ -19,10 +19,7 @@ beforeAll(async () => {
   writeFileSync(film, seededRandom(1).bytes(200_000));
   server = await startCairnServer(['--data', data]);
 });
-afterAll(async () => {
-  await server.stop();
-  rmSync(work, { recursive: true });
-});
+afterAll(() => server.stop());
 
 it('reports damage and what it affects, until it is repaired', async () => {
   const { stdout: put } = await run(['file', 'put', film]);

@@ -2,8 +2,7 @@
 // unchanged.
 
 import { execFileSync } from 'node:child_process';
-import { chmod, lstat, mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { chmod, lstat, mkdir, mkdtemp, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { formatHash } from '../../../src/base/digest.js';
@@ -12,16 +11,16 @@ import { type CairnClient, connect } from '../../../src/client/client.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
 import { snapshot, touches } from '../../support/file-tree.js';
+import { suiteDirectory } from '../../support/suite-directory.js';
 import { type TestEntry, uploadNode, uploadTree } from '../../support/upload-tree.js';
 
-let directory: string;
+const directory = suiteDirectory('hostile');
 let server: CairnServerProcess;
 let client: CairnClient;
 let work: string;
 let canary: Record<string, string>;
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-hostile-'));
   vi.stubEnv('XDG_CACHE_HOME', join(directory, 'cache'));
   server = await startCairnServer(['--data', join(directory, 'data')]);
   client = connect(server.url);
@@ -31,7 +30,6 @@ afterAll(async () => {
   vi.unstubAllEnvs();
   client.close();
   await server.stop();
-  await rm(directory, { recursive: true, force: true });
 });
 
 beforeEach(async () => {

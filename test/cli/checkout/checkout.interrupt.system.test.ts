@@ -1,7 +1,6 @@
 // An interrupted or killed checkout leaves no partial file under a real name, and a rerun completes it.
 
-import { chmod, mkdir, mkdtemp, readdir, rm, symlink, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { chmod, mkdir, mkdtemp, readdir, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
@@ -16,13 +15,14 @@ import {
 import { startCuttingProxy } from '../../support/cutting-proxy.js';
 import { snapshot } from '../../support/file-tree.js';
 import { seededRandom } from '../../support/random.js';
+import { suiteDirectory } from '../../support/suite-directory.js';
 
 const random = seededRandom(1);
 const fileCount = 1000;
 /** Three of these fit into the second attempt's byte budget, so that it also writes small files. */
 const largeBytes = 1_100_000;
 
-let directory: string;
+const directory = suiteDirectory('interrupt');
 let server: CairnServerProcess;
 let source: string;
 let tree: string;
@@ -30,7 +30,6 @@ let totalBytes = 0;
 let want: Record<string, string>;
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-interrupt-'));
   vi.stubEnv('XDG_CACHE_HOME', join(directory, 'cache'));
   // Concurrent transfers could use up a proxy's byte budget before any of them is complete.
   const flags = ['--durability', 'memory', '--recommended-concurrency', '1'];
@@ -55,7 +54,6 @@ beforeAll(async () => {
 afterAll(async () => {
   vi.unstubAllEnvs();
   await server.stop();
-  await rm(directory, { recursive: true, force: true });
 });
 
 const into = async () => join(await mkdtemp(join(directory, 'work-')), 'out');

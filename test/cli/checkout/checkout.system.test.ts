@@ -3,7 +3,6 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { chmod, chown, link, lstat, mkdir, mkdtemp, rm, stat, symlink, utimes, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { formatHash, parseHash } from '../../../src/base/digest.js';
@@ -14,15 +13,15 @@ import { bundledCairn, type CairnServerProcess, runCairn, startCairnServer } fro
 import { snapshot, touches } from '../../support/file-tree.js';
 import { seededRandom } from '../../support/random.js';
 import { silentUrl } from '../../support/silent-address.js';
+import { suiteDirectory } from '../../support/suite-directory.js';
 import { makeItem, type TestEntry, type TestTree, uploadNode, uploadTree } from '../../support/upload-tree.js';
 
-let directory: string;
+const directory = suiteDirectory('checkout');
 let server: CairnServerProcess;
 let client: CairnClient;
 let work: string;
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-checkout-'));
   await chmod(directory, 0o755);
   server = await startCairnServer(['--data', join(directory, 'data')]);
   client = connect(server.url);
@@ -31,7 +30,6 @@ beforeAll(async () => {
 afterAll(async () => {
   client.close();
   await server.stop();
-  await rm(directory, { recursive: true, force: true });
 });
 
 beforeEach(async () => {

@@ -1,19 +1,18 @@
-import { chmod, mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { chmod, mkdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { type CairnClient, connect } from '../../../src/client/client.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
 import { touches } from '../../support/file-tree.js';
+import { suiteDirectory } from '../../support/suite-directory.js';
 import { uploadTree } from '../../support/upload-tree.js';
 
-let directory: string;
+const directory = suiteDirectory('verify');
 let server: CairnServerProcess;
 let client: CairnClient;
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-verify-'));
   vi.stubEnv('XDG_CACHE_HOME', join(directory, 'cache'));
   server = await startCairnServer(['--data', join(directory, 'data')]);
   client = connect(server.url);
@@ -23,7 +22,6 @@ afterAll(async () => {
   vi.unstubAllEnvs();
   client.close();
   await server.stop();
-  await rm(directory, { recursive: true, force: true });
 });
 
 const run = (args: readonly string[]) => runCairn(args, { server: server.url, cwd: directory });

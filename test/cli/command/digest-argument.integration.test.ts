@@ -1,14 +1,14 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
+import { suiteDirectory } from '../../support/suite-directory.js';
 
 /** Their digests share the first eight digits. */
 const alike = { texts: ['41092', '52490'], digits: 'ca89fb24' };
 
-const work = mkdtempSync(join(tmpdir(), 'cairn-digits-'));
+const work = suiteDirectory('digits');
 let server: CairnServerProcess;
 
 const run = (args: string[], input = '') => runCairn(args, { server: server.url, input });
@@ -18,10 +18,7 @@ const digitsOf = (digest: string, count = 8) => digest.slice(7, 7 + count);
 beforeAll(async () => {
   server = await startCairnServer(['--data', join(work, 'data')]);
 });
-afterAll(async () => {
-  await server.stop();
-  rmSync(work, { recursive: true });
-});
+afterAll(() => server.stop());
 
 it('resolves a digest prefix', async () => {
   const digest = await put('hello');

@@ -1,12 +1,12 @@
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
 import { silentUrl } from '../../support/silent-address.js';
+import { suiteDirectory } from '../../support/suite-directory.js';
 
-let cwd: string;
+const cwd = suiteDirectory('wrong-command');
 let server: CairnServerProcess;
 
 const run = (...args: string[]) => runCairn(args, { server: server.url, cwd, env: { XDG_CACHE_HOME: cwd } });
@@ -15,7 +15,6 @@ const run = (...args: string[]) => runCairn(args, { server: server.url, cwd, env
 const blob = 'ea8f163d';
 
 beforeAll(async () => {
-  cwd = await mkdtemp(join(tmpdir(), 'cairn-wrong-command-'));
   server = await startCairnServer(['--data', join(cwd, 'data')]);
   await mkdir(join(cwd, 'site'));
   await writeFile(join(cwd, 'site/index.html'), 'index');
@@ -26,10 +25,7 @@ beforeAll(async () => {
   await run('sync', 'site', '--name', 'site');
 });
 
-afterAll(async () => {
-  await server.stop();
-  await rm(cwd, { recursive: true, force: true });
-});
+afterAll(() => server.stop());
 
 const { usage, notFound, failed } = exitCodes;
 

@@ -1,25 +1,17 @@
 // Compares hashing on worker threads with hashing inline.
 
-import { mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { errorCode } from '../../../src/base/errors.js';
 import { commandLimits } from '../../../src/base/limits/command.js';
 import { FileHasher, type NamedFile } from '../../../src/cli/files/hash-files.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { seededRandom } from '../../support/random.js';
+import { suiteDirectory } from '../../support/suite-directory.js';
 
-let directory: string;
+const directory = suiteDirectory('hash');
 let hasher: FileHasher;
-
-beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-hash-'));
-});
-
-afterAll(async () => {
-  await rm(directory, { recursive: true, force: true });
-});
 
 beforeEach(() => {
   hasher = new FileHasher();

@@ -1,5 +1,4 @@
-import { chmod, link, mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { chmod, link, mkdir, readdir, readFile, stat, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { CommandContext } from '../../../src/cli/command/command-context.js';
@@ -14,13 +13,13 @@ import { FileServer } from '../../support/file-server.js';
 import { streamOf } from '../../support/file-service.js';
 import { snapshot, touches } from '../../support/file-tree.js';
 import { seededRandom } from '../../support/random.js';
+import { suiteDirectory } from '../../support/suite-directory.js';
 
-let directory: string;
+const directory = suiteDirectory('folder');
 let server: FileServer;
 let files: FileClient;
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-folder-'));
   server = await FileServer.start();
   files = new FileClient({ addresses: [server.url] });
 });
@@ -28,7 +27,6 @@ beforeAll(async () => {
 afterAll(async () => {
   files.close();
   await server.close();
-  await rm(directory, { recursive: true });
 });
 
 const cairn = (...args: string[]) => runCairn(args, { server: server.url });

@@ -1,8 +1,7 @@
 // cairn sync --watch: a line for each new tree, for as long as it runs.
 
 import { mkdirSync, readFileSync, realpathSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, mkdtemp, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
@@ -21,17 +20,16 @@ import { finished, runCairn, spawnCairn, startCairnServer } from '../../support/
 import { freePorts } from '../../support/free-ports.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { silentUrl } from '../../support/silent-address.js';
+import { suiteDirectory } from '../../support/suite-directory.js';
 
-let directory: string;
+const directory = suiteDirectory('watch-test');
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-watch-test-'));
   vi.stubEnv('XDG_CACHE_HOME', join(directory, 'cache'));
 });
 
 afterAll(async () => {
   vi.unstubAllEnvs();
-  await rm(directory, { recursive: true, force: true });
 });
 
 /** Watches a directory in-process, without a server. `seen` is the content of all files at the last scan. */

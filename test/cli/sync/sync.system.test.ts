@@ -11,13 +11,11 @@ import {
   readdir,
   readFile,
   rename,
-  rm,
   symlink,
   unlink,
   utimes,
   writeFile,
 } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
@@ -41,15 +39,15 @@ import {
 } from '../../support/cairn-process.js';
 import { seededRandom } from '../../support/random.js';
 import { silentUrl } from '../../support/silent-address.js';
+import { suiteDirectory } from '../../support/suite-directory.js';
 
-let directory: string;
+const directory = suiteDirectory('sync-test');
 let server: CairnServerProcess;
 let client: CairnClient;
 let reader: SyncReader;
 let work: string;
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-sync-test-'));
   vi.stubEnv('XDG_CACHE_HOME', join(directory, 'cache'));
   server = await startCairnServer(['--data', join(directory, 'data')]);
   client = connect(server.url);
@@ -61,7 +59,6 @@ afterAll(async () => {
   await reader.close();
   client.close();
   await server.stop();
-  await rm(directory, { recursive: true, force: true });
 });
 
 beforeEach(async () => {

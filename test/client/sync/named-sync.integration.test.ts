@@ -1,7 +1,6 @@
 // Named syncs whose blobs are deleted concurrently, or whose server crashes.
 
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
@@ -17,9 +16,10 @@ import { startCairnServer } from '../../support/cairn-process.js';
 import { freePorts } from '../../support/free-ports.js';
 import { MemoryStore } from '../../support/memory-store.js';
 import { type Served, serve } from '../../support/served.js';
+import { suiteDirectory } from '../../support/suite-directory.js';
 import { all } from '../../support/trees.js';
 
-const directory = mkdtempSync(join(tmpdir(), 'cairn-named-sync-'));
+const directory = suiteDirectory('named-sync');
 const store = new MemoryStore();
 let served: Served;
 let client: CairnClient;
@@ -34,7 +34,6 @@ afterAll(async () => {
   await reader.close();
   client.close();
   await served.server.close();
-  rmSync(directory, { recursive: true, force: true });
 });
 
 /** A directory with these files, each with its name as its content. */

@@ -10,6 +10,7 @@ import { ManifestReader, type PlacedChunk } from '../../../src/format/chunk/mani
 import { digestBlob, hashBytes } from '../../../src/lib/blake3/hasher.js';
 import { MemoryStore } from '../../support/memory-store.js';
 import { type SeededRandom, seededRandom } from '../../support/random.js';
+import { all } from '../../support/trees.js';
 
 function randomChunk(random: SeededRandom): Chunk {
   return { digest: toDigest(hashBytes(random.bytes(8)), random.between(1, 1 << 20)), sha256: random.bytes(32) };
@@ -19,12 +20,6 @@ async function build(store: MemoryStore, chunks: readonly Chunk[]): Promise<Mani
   const builder = new ManifestBuilder(store);
   for (const chunk of chunks) await builder.add(chunk);
   return builder.finish();
-}
-
-async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
-  const all: T[] = [];
-  for await (const item of items) all.push(item);
-  return all;
 }
 
 /** Compares chunks as text, since comparing thousands of arrays takes minutes. */
@@ -57,16 +52,16 @@ describe('a manifest', () => {
       expect(manifest.chunkCount).toBe(count);
       expect(manifest.bytes).toBe((want.at(-1)?.offset ?? 0) + (want.at(-1)?.digest.size ?? 0));
       const reader = new ManifestReader(store, manifest);
-      expect(lines(await collect(reader.chunksFrom(0)))).toEqual(lines(want));
+      expect(lines(await all(reader.chunksFrom(0)))).toEqual(lines(want));
       for (let round = 0; round < 5; round++) {
         const from = random.between(0, count + 1);
-        expect(lines(await collect(reader.chunksFrom(from)))).toEqual(lines(want.slice(from)));
+        expect(lines(await all(reader.chunksFrom(from)))).toEqual(lines(want.slice(from)));
         const [a, b] = [random.between(0, manifest.bytes), random.between(0, manifest.bytes)];
         const range = { start: Math.min(a, b), end: Math.max(a, b) };
         const inside = want.filter(
           ({ offset, digest }) => range.start < range.end && offset < range.end && offset + digest.size > range.start,
         );
-        expect(lines(await collect(reader.chunksIn(range)))).toEqual(lines(inside));
+        expect(lines(await all(reader.chunksIn(range)))).toEqual(lines(inside));
       }
     },
   );
@@ -95,7 +90,7 @@ describe('a manifest', () => {
     const builder = new ManifestBuilder(store);
     for (let count = 0; count < rows * rows + rows + 1; count++) await builder.add(chunk);
     const manifest = await builder.finish();
-    const last = await collect(new ManifestReader(store, manifest).chunksFrom(rows * rows + rows));
+    const last = await all(new ManifestReader(store, manifest).chunksFrom(rows * rows + rows));
     expect(last).toEqual([{ ...chunk, index: rows * rows + rows, offset: (rows * rows + rows) * chunk.digest.size }]);
   });
 
@@ -129,7 +124,7 @@ describe('a manifest', () => {
       },
     };
     const middle = Math.floor(manifest.bytes / 2);
-    await collect(new ManifestReader(counting, manifest).chunksIn({ start: middle, end: middle + 1 }));
+    await all(new ManifestReader(counting, manifest).chunksIn({ start: middle, end: middle + 1 }));
     expect(opened).toBe(2);
   });
 
@@ -143,12 +138,12 @@ describe('a manifest', () => {
     const single = encodeBranch(1, [{ node: manifest.root, bytes: manifest.bytes, chunkCount: 512 }]);
     const { digest } = await store.write(single);
     const above = { root: digest.hash, bytes: manifest.bytes, chunkCount: 512 };
-    await expect(collect(new ManifestReader(store, above).chunksFrom(0))).rejects.toMatchObject({ code: 'corrupt' });
+    await expect(all(new ManifestReader(store, above).chunksFrom(0))).rejects.toMatchObject({ code: 'corrupt' });
     const other = { ...manifest, bytes: manifest.bytes + 1 };
-    await expect(collect(new ManifestReader(store, other).chunksFrom(0))).rejects.toMatchObject({ code: 'corrupt' });
+    await expect(all(new ManifestReader(store, other).chunksFrom(0))).rejects.toMatchObject({ code: 'corrupt' });
     for (const { hash } of await store.list({ limit: 10 })) {
       if (hashHex(hash) !== hashHex(manifest.root)) await store.delete([hash]);
     }
-    await expect(collect(new ManifestReader(store, manifest).chunksFrom(0))).rejects.toMatchObject({ code: 'corrupt' });
+    await expect(all(new ManifestReader(store, manifest).chunksFrom(0))).rejects.toMatchObject({ code: 'corrupt' });
   });
 });

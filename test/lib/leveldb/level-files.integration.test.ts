@@ -1,15 +1,15 @@
 // Runs on databases written by LevelDB itself, with tables and logs of several blocks.
 
-import { cp, mkdtemp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { cp, readdir, readFile, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
 import { LevelDb } from '../../../src/lib/leveldb/level-db.js';
 import { checkLevelFiles, cutChanges, damagedChanges } from '../../../src/lib/leveldb/level-files.js';
 import { itRandom } from '../../support/it-random.js';
 import { seededRandom } from '../../support/random.js';
+import { suiteDirectory } from '../../support/suite-directory.js';
 
-let root: string;
+const root = suiteDirectory('level-files');
 let sound: string;
 
 async function fill(directory: string, rounds: number): Promise<void> {
@@ -28,13 +28,11 @@ async function fill(directory: string, rounds: number): Promise<void> {
 }
 
 beforeAll(async () => {
-  root = await mkdtemp(join(tmpdir(), 'cairn-level-files-'));
   sound = join(root, 'sound');
   // Reopening converts the log into a table.
   await fill(sound, 5);
   await fill(sound, 3);
 });
-afterAll(() => rm(root, { recursive: true }));
 
 it('accepts the files that LevelDB has written', async () => {
   const names = (await readdir(sound)).map((name) => name.replace(/\d+/, ''));

@@ -2,10 +2,7 @@
 
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { createClient } from '@connectrpc/connect';
 import { createGrpcTransport } from '@connectrpc/connect-node';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
@@ -16,8 +13,9 @@ import type { PeerTls } from '../../../src/meta/raft/peer-links.js';
 import { listenToPeers } from '../../../src/meta/raft/peer-listener.js';
 import { type CertificateFile, useAuthority } from '../../support/certificates.js';
 import { bootstrapGroup, type StartedNode, startNode } from '../../support/raft-nodes.js';
+import { suiteDirectory } from '../../support/suite-directory.js';
 
-let directory: string;
+const directory = suiteDirectory('raft');
 const authority = useAuthority();
 const stranger = useAuthority();
 let nodes: StartedNode[];
@@ -25,15 +23,11 @@ let nodes: StartedNode[];
 const pems = ({ cert, key }: CertificateFile) => ({ cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') });
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-raft-'));
   const tls: PeerTls = { ...pems(authority.issue('node/OU=node')), ca: `${authority.trusted}` };
   nodes = await bootstrapGroup(directory, 3, { tls });
 });
 
-afterAll(async () => {
-  await Promise.all(nodes.map(({ kv }) => kv.close()));
-  await rm(directory, { recursive: true });
-});
+afterAll(() => Promise.all(nodes.map(({ kv }) => kv.close())));
 
 async function hello(options: { readonly cert?: string; readonly key?: string }, scheme = 'https'): Promise<string> {
   const { address } = nodes[0]!.node.self;

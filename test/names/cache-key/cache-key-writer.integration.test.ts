@@ -1,8 +1,5 @@
 // Cache keys point to blobs, protect them from explicit deletes, and are dropped when their blobs are gone.
 
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { hashKey } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
@@ -19,10 +16,11 @@ import type { LocalStore } from '../../../src/store/cas/local-store.js';
 import { openStoreIn } from '../../support/local-store.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { noWriteHooks } from '../../support/no-hooks.js';
+import { suiteDirectory } from '../../support/suite-directory.js';
 import { tasksOn } from '../../support/tasks.js';
 import { trusted } from '../../support/trusted.js';
 
-let directory: string;
+const directory = suiteDirectory('keys');
 let store: LocalStore;
 let referenced: ReferencedBlobs;
 let keyWriter: CacheKeyWriter;
@@ -35,7 +33,6 @@ const retention = {
 };
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-keys-'));
   store = await openStoreIn(directory);
   referenced = new ReferencedBlobs(store.keyRecords);
   keyWriter = new CacheKeyWriter({
@@ -47,10 +44,7 @@ beforeAll(async () => {
     clock: { now: () => 1234 },
   });
 });
-afterAll(async () => {
-  await store.close();
-  await rm(directory, { recursive: true });
-});
+afterAll(() => store.close());
 
 const put = async (text: string) => (await store.write(Buffer.from(text))).digest;
 const needed = () =>

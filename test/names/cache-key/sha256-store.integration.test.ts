@@ -1,9 +1,6 @@
 // Blobs addressed by SHA-256 are ordinary blobs of the store, and are stored once.
 
 import { createHash } from 'node:crypto';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type BlobHash, toHash } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
@@ -15,19 +12,16 @@ import { Leases, shareLeases } from '../../../src/store/gc/leases.js';
 import { LeasingStore } from '../../../src/store/gc/leasing-store.js';
 import { openStoreIn } from '../../support/local-store.js';
 import { seededRandom } from '../../support/random.js';
+import { suiteDirectory } from '../../support/suite-directory.js';
 
-let directory: string;
+const directory = suiteDirectory('sha256');
 let store: LocalStore;
 let named: Sha256Store;
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-sha256-'));
   store = await openStoreIn(directory);
   named = new Sha256Store({ store, keyRecords: store.keyRecords, durability: 'disk' });
 });
-afterAll(async () => {
-  await store.close();
-  await rm(directory, { recursive: true });
-});
+afterAll(() => store.close());
 
 const random = seededRandom(11);
 

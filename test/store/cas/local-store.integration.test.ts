@@ -4,10 +4,10 @@ import { readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { type BlobHash, type Digest, hashHex } from '../../../src/base/digest.js';
-import { errorCode } from '../../../src/base/errors.js';
 import { storeLimits } from '../../../src/base/limits/store.js';
 import type { BlobStore } from '../../../src/base/store/blob-store.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import { codeOf } from '../../conformance/blob-store-kit.js';
 import { openStoreIn, withDirectory } from '../../support/local-store.js';
 import { seededRandom } from '../../support/random.js';
 
@@ -38,13 +38,6 @@ async function expectAll(store: BlobStore, all: readonly Uint8Array[]): Promise<
     const found = await readWhole(store, digestBlob(bytes).hash);
     expect(found !== undefined && Buffer.compare(found, bytes) === 0).toBe(true);
   }
-}
-
-async function codeOf(promise: Promise<unknown>): Promise<string> {
-  return promise.then(
-    () => 'ok',
-    (error: unknown) => errorCode(error),
-  );
 }
 
 describe('LocalStore', () => {

@@ -4,8 +4,7 @@
 // A chunked blob has only its record to verify, since its chunks are blobs.
 
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
-import type { BlobHash } from '../../../base/digest.js';
-import { formatHash, hashesEqual, toDigest } from '../../../base/digest.js';
+import { type BlobHash, formatHash, hashesEqual, toDigest } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { taskLimits } from '../../../base/limits/task.js';
 import type { BlobStore } from '../../../base/store/blob-store.js';

@@ -6,12 +6,9 @@ import { throwIfCanceled, unlessCanceled } from '../../../base/async/interruptib
 import type { Semaphore } from '../../../base/async/semaphore.js';
 import { type BlobHash, type Digest, hashKey } from '../../../base/digest.js';
 import { storeLimits } from '../../../base/limits/store.js';
-import type { CopyDeps } from '../../copy/copy-blobs.js';
-import { copyBlobs } from '../../copy/copy-blobs.js';
-import type { CopySource, Loss } from '../../copy/copy-source.js';
-import { sourceOver } from '../../copy/copy-source.js';
-import type { CopyTarget, StoreChunked } from '../../copy/copy-target.js';
-import { writeFramed } from '../../copy/copy-target.js';
+import { type CopyDeps, copyBlobs } from '../../copy/copy-blobs.js';
+import { type CopySource, type Loss, sourceOver } from '../../copy/copy-source.js';
+import { type CopyTarget, type StoreChunked, writeFramed } from '../../copy/copy-target.js';
 import type { StoredForms } from '../../copy/stored-forms.js';
 import type { NodeStores } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';

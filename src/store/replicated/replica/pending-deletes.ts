@@ -4,8 +4,7 @@
 
 import { setMaxListeners } from 'node:events';
 import { type Clock, sleep } from '../../../base/clock.js';
-import type { BlobHash } from '../../../base/digest.js';
-import { hashKey } from '../../../base/digest.js';
+import { type BlobHash, hashKey } from '../../../base/digest.js';
 import { clusterLimits } from '../../../base/limits/cluster.js';
 import type { DeletionCause } from '../../../base/store/deletion-cause.js';
 

@@ -1,14 +1,12 @@
 // The Batch API and the File Locking API of git-lfs, on a server with accounts.
 
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { lfsObjectsCountMax } from '../../../../src/api/gateway/git-lfs/batch.js';
 import { lfsLockPathCharactersMax } from '../../../../src/api/gateway/git-lfs/lock-routes.js';
 import { connect } from '../../../../src/client/connect.js';
 import { password } from '../../../support/accounts.js';
 import { type Served, serve } from '../../../support/served.js';
+import { suiteDirectory } from '../../../support/suite-directory.js';
 
 const mediaType = 'application/vnd.git-lfs+json';
 const oid = 'a'.repeat(64);
@@ -20,10 +18,9 @@ interface Lock {
   readonly path: string;
 }
 
-let data: string;
+const data = suiteDirectory('lfs-api');
 let served: Served;
 beforeAll(async () => {
-  data = await mkdtemp(join(tmpdir(), 'cairn-lfs-api-'));
   served = await serve(undefined, { data, gateways: ['lfs'] });
   const open = connect(served.url);
   await (await open.accounts()).addAccount({ name: 'root', roles: ['admin'], password });
@@ -37,10 +34,7 @@ beforeAll(async () => {
   tokens.limitedBob = (await accounts.createToken({ account: 'bob', operations: ['read', 'write'] })).token;
   client.close();
 });
-afterAll(async () => {
-  await served.server.close();
-  await rm(data, { recursive: true });
-});
+afterAll(() => served.server.close());
 
 /** A POST if there is a body, and a GET otherwise. */
 async function call(caller: Caller, path: string, body?: object, headers: Record<string, string> = {}) {

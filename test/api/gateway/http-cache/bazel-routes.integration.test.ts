@@ -2,9 +2,7 @@
 
 import { hash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
 import { connect } from 'node:http2';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
@@ -20,19 +18,16 @@ import {
 import { TierService } from '../../../../src/gen/cairn/v1/tier_service_pb.js';
 import { encodeCacheKey, recordKeyOf } from '../../../../src/names/cache-key/cache-key.js';
 import { startCuttingProxy } from '../../../support/cutting-proxy.js';
+import { suiteDirectory } from '../../../support/suite-directory.js';
 import { startTeams, type TeamCaller, type Teams } from '../../../support/teams.js';
 import { startTier } from '../../../support/tiers.js';
 
-let data: string;
+const data = suiteDirectory('bazel-routes');
 let teams: Teams;
 beforeAll(async () => {
-  data = await mkdtemp(join(tmpdir(), 'cairn-bazel-routes-'));
   teams = await startTeams(data);
 });
-afterAll(async () => {
-  await teams.close();
-  await rm(data, { recursive: true });
-});
+afterAll(() => teams.close());
 
 const protocols = ['grpc', 'root', 'cache'] as const;
 type Protocol = (typeof protocols)[number];

@@ -1,9 +1,6 @@
 // The `http` gateway's verified blobs, encodings and WebDAV methods.
 
 import { createHash, randomBytes } from 'node:crypto';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { brotliCompressSync, gzipSync } from 'node:zlib';
 import { create, toBinary } from '@bufbuild/protobuf';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -14,6 +11,7 @@ import { hashBytes } from '../../../../src/lib/blake3/hasher.js';
 import { encodeCacheKey, recordKeyOf } from '../../../../src/names/cache-key/cache-key.js';
 import { openStoreIn } from '../../../support/local-store.js';
 import { type Served, serve } from '../../../support/served.js';
+import { suiteDirectory } from '../../../support/suite-directory.js';
 
 const sha256 = (bytes: Buffer) => createHash('sha256').update(bytes).digest('hex');
 const blake3 = (bytes: Buffer) => hashHex(hashBytes(bytes));
@@ -22,10 +20,9 @@ const anyHash = () => randomBytes(32).toString('hex');
 /** Stored as the values of keys: as 0.2.0 did below a prefix of several segments, and 0.4.0 directly below `/cache`. */
 const earlier = { content: randomBytes(100), wrongHash: anyHash(), action: anyHash() };
 
-let data: string;
+const data = suiteDirectory('http-cache');
 let served: Served;
 beforeAll(async () => {
-  data = await mkdtemp(join(tmpdir(), 'cairn-http-cache-'));
   const store = await openStoreIn(data);
   const { digest: blob } = await store.write(earlier.content);
   const point = (namespace: string, key: string, to = blob) => {
@@ -40,10 +37,7 @@ beforeAll(async () => {
   await store.close();
   served = await serve(undefined, { data, gateways: ['http'] });
 });
-afterAll(async () => {
-  await served.server.close();
-  await rm(data, { recursive: true });
-});
+afterAll(() => served.server.close());
 
 async function send(method: string, path: string, body?: Buffer, headers: Record<string, string> = {}) {
   const response = await fetch(served.url + path, { method, headers, ...(body && { body }) });

@@ -1,8 +1,7 @@
 // Folders, their conversions to and from trees, and their URLs, on a server with accounts and a worker.
 
 import { execFileSync } from 'node:child_process';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { formatHash, hashHex } from '../../../../src/base/digest.js';
@@ -15,10 +14,11 @@ import { hashBytes } from '../../../../src/lib/blake3/hasher.js';
 import { runCairn } from '../../../support/cairn-process.js';
 import { FileServer } from '../../../support/file-server.js';
 import { convertBothWays, sharedConversions } from '../../../support/folder-conversions.js';
+import { suiteDirectory } from '../../../support/suite-directory.js';
 import { everything, startTeams, type TeamCaller, type Teams } from '../../../support/teams.js';
 import { emptyDirectory, file, link, sorted } from '../../../support/trees.js';
 
-let directory: string;
+const directory = suiteDirectory('folders');
 let teams: Teams;
 let root: TeamCaller;
 let files: FileClient;
@@ -30,7 +30,6 @@ function filesOf({ url, token }: TeamCaller): FileClient {
 }
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cairn-folders-'));
   teams = await startTeams(join(directory, 'data'), { workers: 1, auditLog: join(directory, 'audit') });
   root = teams.root;
   files = filesOf(root);
@@ -39,7 +38,6 @@ beforeAll(async () => {
 afterAll(async () => {
   for (const client of clients) client.close();
   await teams.close();
-  await rm(directory, { recursive: true });
 });
 
 /** Each file contains its path. */

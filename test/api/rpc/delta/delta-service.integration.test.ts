@@ -14,6 +14,7 @@ import { password } from '../../../support/accounts.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 import { seededRandom } from '../../../support/random.js';
 import { type Served, serve, WatchedStore } from '../../../support/served.js';
+import { all } from '../../../support/trees.js';
 import { startRpcServer } from '../rpc-server.js';
 
 type Request = MessageInitShape<typeof AssembleRequestSchema>;
@@ -50,12 +51,6 @@ afterEach(async () => {
   expect(store.misuses).toBe(0);
   await served.server.close();
 });
-
-async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
-  const found: T[] = [];
-  for await (const item of items) found.push(item);
-  return found;
-}
 
 async function* streamOf(requests: readonly Request[]) {
   yield* requests;

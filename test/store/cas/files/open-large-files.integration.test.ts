@@ -5,7 +5,6 @@ import { open, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { type BlobHash, type Digest, hashHex } from '../../../../src/base/digest.js';
-import { errorCode } from '../../../../src/base/errors.js';
 import { storeLimits } from '../../../../src/base/limits/store.js';
 import { systemRandom } from '../../../../src/base/random.js';
 import type { BlobHandle, BlobStore } from '../../../../src/base/store/blob-store.js';
@@ -19,6 +18,7 @@ import {
 import type { LocalStore } from '../../../../src/store/cas/local-store.js';
 import type { SharedChange } from '../../../../src/store/cas/main-thread-store.js';
 import { SharedStore } from '../../../../src/store/cas/shared-store.js';
+import { codeOf } from '../../../conformance/blob-store-kit.js';
 import { openStoreIn, withDirectory } from '../../../support/local-store.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 import { seededRandom } from '../../../support/random.js';
@@ -130,13 +130,6 @@ function filesOf(directory: string, hash: BlobHash): Promise<string[]> {
 /** Polls until a condition holds. */
 async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
   while (!(await condition())) await new Promise((resolve) => setImmediate(resolve));
-}
-
-async function codeOf(promise: Promise<unknown>): Promise<string> {
-  return promise.then(
-    () => 'ok',
-    (error: unknown) => errorCode(error),
-  );
 }
 
 describe.each(['main', 'beside'] as const)('OpenLargeFiles, of a store (%s)', (kind) => {
