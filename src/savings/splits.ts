@@ -22,10 +22,7 @@ export interface SplitsDeps {
 }
 
 export class Splits {
-  readonly #small = {
-    slots: new Semaphore(awaitedSplitsConcurrencyMax),
-    pending: new Map<string, Promise<void>>(),
-  };
+  readonly #small = { slots: new Semaphore(awaitedSplitsConcurrencyMax), pending: new Map<string, Promise<void>>() };
   readonly #large = { slots: new Semaphore(1), pending: new Map<string, Promise<void>>() };
 
   constructor(private readonly deps: SplitsDeps) {}

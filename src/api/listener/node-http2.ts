@@ -15,10 +15,7 @@ import type { Http2Server, Http2ServerDeps } from './http2-server.js';
 const nodeStreamResetsCountMax = 100_000;
 
 /** Ignored by Node 20. The values are high, because Node also counts resets that arrive too late to emit an event. */
-const resetsAllowed = {
-  streamResetBurst: nodeStreamResetsCountMax,
-  streamResetRate: nodeStreamResetsCountMax,
-};
+const resetsAllowed = { streamResetBurst: nodeStreamResetsCountMax, streamResetRate: nodeStreamResetsCountMax };
 
 export function nodeHttp2(deps: Http2ServerDeps): Http2Server {
   const { clock, settingsMilliseconds, openStreams, onStream, onException } = deps;

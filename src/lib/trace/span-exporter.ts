@@ -62,11 +62,7 @@ export class SpanExporter {
   readonly #agent: Agent;
 
   constructor(private readonly deps: SpanExporterDeps) {
-    const options = {
-      keepAlive: true,
-      timeout: spansIdleConnectionMilliseconds,
-      secureContext: deps.secureContext,
-    };
+    const options = { keepAlive: true, timeout: spansIdleConnectionMilliseconds, secureContext: deps.secureContext };
     this.#agent = deps.settings.url.protocol === 'https:' ? new TlsAgent(options) : new Agent(options);
   }
 

@@ -213,10 +213,7 @@ function connect(url: string, { secureContext, onEngineRequest }: EtcdAccess, cl
   const interceptors = onEngineRequest ? [observing(onEngineRequest, clock)] : [];
   const sessionManager = new SessionManager(
     url,
-    {
-      pingIntervalMs: clientLimits.clientPingIntervalMilliseconds,
-      pingTimeoutMs: etcdPingMillisecondsMax,
-    },
+    { pingIntervalMs: clientLimits.clientPingIntervalMilliseconds, pingTimeoutMs: etcdPingMillisecondsMax },
     secureContext && { secureContext },
   );
   const transport = (readMaxBytes: number) =>

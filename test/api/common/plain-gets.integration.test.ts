@@ -186,10 +186,7 @@ describe('the response is the same', () => {
     { name: 'to a space before a colon', pieces: [`${line}host : localhost\r\n\r\n`] },
     { name: 'to bare line feeds', pieces: [get.replaceAll('\r', '')] },
     { name: 'to non-ASCII characters', pieces: [`${line}host: localhost\r\na: \u00e4\r\n\r\n`] },
-    {
-      name: 'to long headers',
-      pieces: [`${line}host: localhost\r\na: ${'b'.repeat(plainHeadersBytesMax)}\r\n\r\n`],
-    },
+    { name: 'to long headers', pieces: [`${line}host: localhost\r\na: ${'b'.repeat(plainHeadersBytesMax)}\r\n\r\n`] },
     { name: 'to garbage after a request', pieces: [get, 'nonsense\r\n\r\n'], fast: 1 },
   ])('$name', async ({ pieces, fast = 0, corsOrigins }) => {
     if (corsOrigins !== undefined) await open(corsOrigins);

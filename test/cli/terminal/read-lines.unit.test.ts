@@ -47,11 +47,7 @@ describe('readLines', () => {
     { what: 'UTF-16 that is cut off', text: utf16('ab').subarray(0, 5), names: ['list', 'UTF-16'] },
     { what: 'a partial BOM', text: Buffer.of(0xef, 0xbb), names: ['line 1 of list'] },
     { what: 'a long line, truncated between words', text: latin1(`ü${' abcdefgh'.repeat(9)}`), names: ['abcdefgh …"'] },
-    {
-      what: 'an endless line',
-      text: Buffer.alloc(textLineBytesMax + 1, 'x'),
-      names: ['line 1 of list', 'long'],
-    },
+    { what: 'an endless line', text: Buffer.alloc(textLineBytesMax + 1, 'x'), names: ['line 1 of list', 'long'] },
   ])('rejects $what, and reports its position', async ({ text, names }) => {
     const error = await linesOf(input(text)).catch((thrown: unknown) => thrown);
     expect(error).toBeInstanceOf(CairnError);

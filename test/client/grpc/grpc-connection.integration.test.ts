@@ -70,10 +70,7 @@ describe('a session', () => {
       await vi.waitFor(() => connection.call('/1000', envelope), { timeout: 60_000 });
       expect(sessions).toHaveLength(round);
       const session = sessions.at(-1)!;
-      expect(session.remoteSettings).toMatchObject({
-        initialWindowSize: small,
-        maxFrameSize: clientFrameBytesMax,
-      });
+      expect(session.remoteSettings).toMatchObject({ initialWindowSize: small, maxFrameSize: clientFrameBytesMax });
       await expect
         .poll(() => session.state.remoteWindowSize)
         .toBeGreaterThan(clientLimits.clientSessionWindowBytes / 2);

@@ -208,11 +208,7 @@ describe('invalid bodies', () => {
     { name: 'a field without a file name', body: `${part('name="file"', 'hello')}--b--`, status: 400 },
     { name: 'another field', body: whole.replace('"file"', '"data"'), status: 400 },
     { name: 'two files', body: `${file('a', '1')}${whole}`, status: 413 },
-    {
-      name: 'many fields',
-      body: `${part('name="x"', 'y').repeat(formFieldsCountMax + 1)}${whole}`,
-      status: 413,
-    },
+    { name: 'many fields', body: `${part('name="x"', 'y').repeat(formFieldsCountMax + 1)}${whole}`, status: 413 },
     { name: 'many headers', body: part('name="file"; filename="a"', '', 'X: y\r\n'.repeat(10_000)), status: 400 },
     { name: 'an endless header', body: `--b\r\nX: ${'y'.repeat(1_000_000)}\r\n\r\n1\r\n--b--`, status: 400 },
   ])('$name', async ({ body, status }) => {
