@@ -32,7 +32,7 @@ try {
 
 function audit(subject: string, prefix: string): void {
   console.log(`Auditing ${subject}`);
-  const flags = ['--package-lock-only', '--omit=dev', '--prefix', prefix];
+  const flags = ['--package-lock-only', '--omit=dev', '--loglevel=notice', '--prefix', prefix];
   const { status, error } = spawnSync('npm', ['audit', ...flags], { stdio: 'inherit' });
   if (error !== undefined) throw error;
   if (status !== 0) process.exitCode = 1;
