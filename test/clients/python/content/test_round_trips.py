@@ -132,6 +132,20 @@ def test_get_leaves_a_file_as_it_was_if_it_cannot_grow(tmp_path):
     assert target.read_bytes() == b"old"
 
 
+@pytest.mark.parametrize("old_size", [2000, 3000, 4000])
+def test_an_interrupted_get_leaves_no_mix_of_versions(tmp_path, old_size):
+    target = write(tmp_path, {"file": b"o" * old_size}) / "file"
+    unlimited = resource.getrlimit(resource.RLIMIT_FSIZE)
+    try:
+        with pytest.raises(OSError, match="too large"), replacing(str(target)) as staged:
+            staged.write(b"n" * 3000)
+            staged.flush()
+            resource.setrlimit(resource.RLIMIT_FSIZE, (2999, unlimited[1]))
+    finally:
+        resource.setrlimit(resource.RLIMIT_FSIZE, unlimited)
+    assert target.read_bytes() in (b"n" * 2999, b"o" * old_size)
+
+
 def test_ranges_of_a_file(fs, proxy):
     data, path = Random("ranges").randbytes(6 * MIB), "files/ranges"
     fs.pipe(path, data)

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import os
+import shutil
 import tempfile
 import uuid
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from threading import Lock
 from typing import Any, BinaryIO
+
+from ..limits import PIECE_BYTES
 
 
 class LocalFiles:
@@ -82,34 +85,30 @@ def _copied(target: str, directory: str) -> Iterator[BinaryIO]:
     with tempfile.TemporaryFile(dir=directory if os.access(directory, os.W_OK) else None) as staged:
         yield staged
         staged.flush()
-        with open(os.open(target, os.O_WRONLY), "wb", buffering=0) as file:
-            _overwrite(file, staged)
+        with open(os.open(target, os.O_WRONLY), "wb") as file:
+            _check_space(file.fileno(), os.fstat(staged.fileno()).st_size)
+            # A copy that is interrupted then leaves a short file, and no mix of two versions.
+            file.truncate(0)
+            staged.seek(0)
+            shutil.copyfileobj(staged, file, PIECE_BYTES)
 
 
-def _overwrite(file: BinaryIO, source: BinaryIO) -> None:
-    """Appends what exceeds the old size first, so that a full disk fails before any old byte has changed."""
-    old_size, new_size = (os.fstat(each.fileno()).st_size for each in (file, source))
-    shared_size = min(old_size, new_size)
+def _check_space(descriptor: int, new_size: int) -> None:
+    """Grows the file and shrinks it again, so that a full disk fails before any old byte is lost."""
+    old_size = os.fstat(descriptor).st_size
+    # One byte less, so that the file never has its final size without its final content.
+    end = new_size - 1
+    if end <= old_size:
+        return
     try:
-        source.seek(shared_size)
-        file.seek(shared_size)
-        _copy(source, file)
-    except BaseException:
-        with suppress(OSError):
-            file.truncate(old_size)
-        raise
-    source.truncate(shared_size)
-    source.seek(0)
-    file.seek(0)
-    _copy(source, file)
-    file.truncate(new_size)
-
-
-def _copy(source: BinaryIO, file: BinaryIO) -> None:
-    """`file` is unbuffered, so it may write only a part of a piece."""
-    while piece := memoryview(source.read(1 << 20)):
-        while piece:
-            piece = piece[file.write(piece) :]
+        os.posix_fallocate(descriptor, old_size, end - old_size)
+    except (AttributeError, OSError):
+        # macOS and some file systems allocate only by writing. A full disk fails here too.
+        at = old_size
+        while at < end:
+            at += os.pwrite(descriptor, bytes(min(PIECE_BYTES, end - at)), at)
+    finally:
+        os.ftruncate(descriptor, old_size)
 
 
 @contextmanager
