@@ -27,7 +27,7 @@ type CheckoutOptions struct {
 	DeleteExcluded bool
 	// Exclude reports whether to leave a path and everything below it untouched. Paths are relative, with slashes.
 	Exclude func(path string) bool
-	// Ignore leaves untouched what matches these .gitignore patterns.
+	// Ignore leaves untouched what matches these .gitignore patterns, which are relative to the directory.
 	Ignore []string
 	// OnWarning is called for an incomplete version, and for each removed file that was edited since Previous.
 	OnWarning func(message string)
@@ -63,6 +63,11 @@ func (s *Store) CheckoutVersion(ctx context.Context, tree Tree, directory string
 		_, err := filepath.Localize(entry.Path)
 		if err != nil || filepath.ToSlash(entry.Target) != entry.Target || filepath.VolumeName(entry.Target) != "" {
 			return invalid("this operating system cannot represent %q", entry.Path)
+		}
+	}
+	if options.Delete || options.Overwrite {
+		if err := checkIgnore(options.Ignore, directory, entries); err != nil {
+			return err
 		}
 	}
 	target := &destination{

@@ -15,7 +15,7 @@ export function addExcludeOptions(command: Command, effect: string): Command {
   return command
     .option(
       '--exclude <pattern>',
-      `${effect} entries that match this .gitignore pattern; ./name means /name; repeatable`,
+      `${effect} entries that match this .gitignore pattern, which is relative to <directory>; ./name means /name; repeatable`,
       append,
     )
     .option('--exclude-from <file>', 'read exclude patterns from this file; repeatable', append);

@@ -12,7 +12,7 @@ import { syncWithName } from '../../client/sync/named-sync.js';
 import { realDirectory } from '../../client/sync/real-directory.js';
 import { saveOmissions } from '../../client/sync/saved-omissions.js';
 import { statCachePath } from '../../client/sync/stat-cache.js';
-import { type Excludes, omissionsOf } from '../../client/sync/sync-excludes.js';
+import { describeUnmatched, type Excludes, omissionsOf } from '../../client/sync/sync-excludes.js';
 import { SyncReader } from '../../client/sync/sync-reader.js';
 import { type SyncDeps, type SyncResult, syncDirectory } from '../../client/sync/sync-run.js';
 import { checkTreeName } from '../../names/tree/tree-reference.js';
@@ -26,9 +26,6 @@ import type { Progress } from '../terminal/progress.js';
 import { addExcludeOptions, type ExcludeFlags, readExcludes } from './exclude-options.js';
 import { RestlessFiles } from './restless-files.js';
 import { SyncReports } from './sync-reports.js';
-
-/** Patterns listed in the warning that they match nothing. */
-const unmatchedPatternsShownCountMax = 10;
 
 interface SyncFlags extends ExcludeFlags, ReplicasFlags {
   readonly name?: string;
@@ -211,12 +208,7 @@ function report(
 function warnOfUnmatched({ log }: CommandContext, excludes: Excludes | undefined): void {
   const unmatched = excludes?.unmatched ?? [];
   if (unmatched.length === 0) return;
-  const shown = unmatched.slice(0, unmatchedPatternsShownCountMax).map((pattern) => JSON.stringify(pattern));
-  const more = unmatched.length > shown.length ? ` and ${unmatched.length - shown.length} more` : '';
-  const what = `${shown.join(', ')}${more}`;
-  log(`warning: nothing matches ${what}; patterns are relative to the directory, as in a .gitignore`, {
-    patterns: unmatched,
-  });
+  log(`warning: ${describeUnmatched(unmatched)}`, { patterns: unmatched });
 }
 
 function isFile(path: string): boolean {

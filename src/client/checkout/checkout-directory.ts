@@ -15,6 +15,7 @@ import type { ResolvedTree } from '../services/named-tree-client.js';
 import { readSavedOmissions } from '../sync/saved-omissions.js';
 import type { Excludes } from '../sync/sync-excludes.js';
 import { foldsCase } from './case-folding.js';
+import { checkExcludes } from './check-excludes.js';
 import { CheckoutBases } from './checkout-bases.js';
 import { type CheckoutFlags, CheckoutGuard, type Verdict } from './checkout-guard.js';
 import { CheckoutRecord, isAtOrBelow } from './checkout-record.js';
@@ -94,6 +95,8 @@ export async function checkoutInto(
   const root = openRoot(path, flags);
   try {
     const directory = root === undefined ? resolve(path) : realpathSync(path);
+    const isDestructive = flags.delete === true || flags.force === true;
+    if (excludes !== undefined) await checkExcludes({ excludes, reader, directory, isDestructive, signal, onWarning });
     const preserved = new PreservedEntries(
       [
         { patterns: excludes?.patterns ?? [], paths: [] },

@@ -19,6 +19,16 @@ export function omissionsOf(excludes: Excludes | undefined, skippedPaths: readon
   return { patterns, paths: skippedPaths, incomplete: skippedPaths.length > 0 };
 }
 
+/** The warning only counts the others. */
+const unmatchedPatternsShownCountMax = 10;
+
+/** The warning for patterns that have matched nothing. */
+export function describeUnmatched(patterns: readonly string[]): string {
+  const shown = patterns.slice(0, unmatchedPatternsShownCountMax).map((pattern) => JSON.stringify(pattern));
+  const more = patterns.length > shown.length ? ` and ${patterns.length - shown.length} more` : '';
+  return `nothing matches ${shown.join(', ')}${more}; patterns are relative to the directory, as in a .gitignore`;
+}
+
 export class Excludes {
   #rules: Ignore;
   #testedCount = 0;
@@ -46,6 +56,10 @@ export class Excludes {
   /** Patterns that have matched nothing so far. */
   get unmatched(): readonly string[] {
     return [...this.#unmatchedPatterns];
+  }
+
+  get hasMatchedAll(): boolean {
+    return this.#unmatchedPatterns.size === 0;
   }
 
   #notice(name: string): void {

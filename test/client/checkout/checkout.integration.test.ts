@@ -2,7 +2,7 @@
 
 import { chmod, chown, mkdir, mkdtemp, readdir, rename, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { basename, dirname, join } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { clientLimits } from '../../../src/base/limits/client.js';
 import { protocolLimits } from '../../../src/base/limits/protocol.js';
@@ -90,7 +90,10 @@ it.each(cases.checkouts)('$name', async (each) => {
   await rename(await directoryOf(each.before), directory);
 
   const onWarning = vi.fn();
-  const options = { delete: each.delete, exclude: each.ignore, force, deleteExcluded, onWarning };
+  const exclude = each.ignore?.map((line) =>
+    line.replace('TARGET', relative('.', directory)).replace('ABSOLUTE', directory),
+  );
+  const options = { delete: each.delete, exclude, force, deleteExcluded, onWarning };
   const checkout = client.checkout(name ?? tree, directory, options);
   if (each.fails) await expect(checkout).rejects.toHaveProperty('code');
   else {
@@ -98,6 +101,21 @@ it.each(cases.checkouts)('$name', async (each) => {
     expect(onWarning.mock.calls.flat()).toEqual(each.warning ? [expect.stringContaining(each.warning)] : []);
   }
   expect(await snapshot(directory)).toEqual(each.after);
+});
+
+it.each([
+  { flags: '--delete --exclude work/out/', code: exitCodes.usage, says: 'write "/out"' },
+  { flags: '--delete --dry-run --exclude ./work/o*', code: exitCodes.usage, says: 'write "/o*"' },
+  { flags: '--exclude work/out/', code: exitCodes.ok, says: 'nothing matches "work/out/";' },
+  { flags: '--delete --exclude work/out/ --exclude out', code: exitCodes.ok, says: 'nothing matches "work/out/";' },
+  { flags: '--delete --exclude b --exclude a --exclude work/c', code: exitCodes.ok, says: 'nothing matches "work/c";' },
+])('reports the pattern that matches nothing in $flags', async ({ flags, code, says }) => {
+  await client.sync(await directoryOf({ a: '644 a' }), { name: 'unmatched' });
+  const cwd = await directoryOf({ 'real/out/b': '644 mine', work: '-> real' });
+  const options = { server: server.url, cwd, env: { XDG_CACHE_HOME: join(work, 'cache') } };
+  const result = await runCairn(['checkout', 'unmatched', 'work', ...flags.split(' ')], options);
+  expect(result).toMatchObject({ code, stderr: expect.stringContaining(says) });
+  expect(await readdir(join(cwd, 'work/out'))).toEqual(['b']);
 });
 
 it('keeps the mode, owner and group of a large file', async () => {

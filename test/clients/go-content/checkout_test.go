@@ -100,6 +100,10 @@ func TestSharedCheckouts(t *testing.T) {
 				options.Previous = must(writer.Sync(ctx, c.Previous.create(t), cas.SyncOptions{})).Hash
 			}
 			directory := c.Before.create(t)
+			paths := strings.NewReplacer("TARGET", must(filepath.Rel(must(os.Getwd()), directory)), "ABSOLUTE", directory)
+			for i, line := range options.Ignore {
+				options.Ignore[i] = paths.Replace(line)
+			}
 			if err := reader.Checkout(ctx, tree.Hash, directory, options); (err != nil) != c.Fails {
 				t.Error("got the error", err)
 			}

@@ -53,7 +53,10 @@ def test_checkout(client, server, tmp_path, caplog, case):
         server.request("POST", "/cairn.v1.TreeService/SetNamedTree", version)
     previous = client.sync(create(tmp_path / "previous", case["previous"])) if "previous" in case else None
     root = create(tmp_path / "directory", case["before"])
-    options = {key: case[key] for key in ("force", "delete", "ignore") if key in case}
+    options = {key: case[key] for key in ("force", "delete") if key in case}
+    options["ignore"] = [
+        line.replace("TARGET", os.path.relpath(root)).replace("ABSOLUTE", str(root)) for line in case.get("ignore", ())
+    ]
     with pytest.raises(LumeoFSError) if "fails" in case else nullcontext():
         client.checkout(name or tree, root, previous=previous, delete_excluded="deleteExcluded" in case, **options)
     assert {str(path.relative_to(root)): describe(path) for path in root.rglob("*") if describe(path)} == case["after"]

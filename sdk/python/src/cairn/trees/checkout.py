@@ -20,6 +20,7 @@ from ..errors import referenced_content
 from ..formats.digest import Digest, is_digest
 from ..formats.tree_entry import TreeEntry
 from ..limits import BATCH_ITEM_BYTES_MAX, TRANSFERS_MAX
+from .check_ignore import check_ignore
 from .checkout_plan import CheckoutOptions, CheckoutPlan
 from .destination import Destination, Write
 from .names import resolve_tree
@@ -36,6 +37,8 @@ async def check_out(
     earlier, earlier_omissions = ([], NO_OMISSIONS) if previous is None else await _read_tree(calls, previous)
     if omissions.incomplete:
         logging.getLogger(__name__).warning("%s is incomplete: its sync could not store every entry", tree)
+    if options.delete or options.force:
+        await offload(lambda: check_ignore(options.ignore, directory, entries))
     destination = Destination(directory, options.force)
     plan = CheckoutPlan(destination, options, earlier, (omissions, earlier_omissions))
     await offload(lambda: plan.compare(entries))

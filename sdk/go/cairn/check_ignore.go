@@ -1,0 +1,92 @@
+//go:build go1.25
+
+package cairn
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// checkIgnore refuses a pattern that matches nothing, but is the path of an unprotected entry of the directory. For a
+// checkout into work, that is work/results/ in place of /results/.
+func checkIgnore(lines []string, directory string, tree []Entry) error {
+	directory = realPath(directory)
+	ignored := compilePatterns(lines)
+	local := sync.OnceValue(func() []Entry { return localEntries(directory, ignored) })
+	for _, line := range lines {
+		literals, intended := readAsPath(line, directory)
+		literals = slices.DeleteFunc(literals, func(name string) bool { return ignored.match(name, false) })
+		if !isRule(line) || len(literals)+len(intended) == 0 {
+			continue
+		}
+		own := compilePatterns([]string{line})
+		if slices.ContainsFunc(tree, own.matchEntry) || slices.ContainsFunc(local(), own.matchEntry) {
+			continue
+		}
+		for _, entry := range local() {
+			if (slices.Contains(literals, entry.Path) || intended.matchEntry(entry)) && !ignored.matchEntry(entry) {
+				return invalid("Ignore pattern %q matches nothing, so it would not protect %q. "+
+					"Patterns are relative to the target directory, as in a .gitignore", line, entry.Path)
+			}
+		}
+	}
+	return nil
+}
+
+// readAsPath returns the existing entries that the line names literally, and what it would match if it were relative to
+// the working directory.
+func readAsPath(line, directory string) (literals []string, intended patterns) {
+	slash := line[len(strings.TrimSuffix(line, "/")):]
+	parent, base := filepath.Split(filepath.Clean(line))
+	fromTop, fromShell := filepath.Join(directory, line), filepath.Join(realPath(parent), base)
+	for _, path := range []string{fromTop, fromShell} {
+		name, err := filepath.Rel(directory, path)
+		if err != nil || name == "." || !filepath.IsLocal(name) {
+			continue
+		}
+		name = filepath.ToSlash(name)
+		if _, err := os.Stat(path + slash); err == nil {
+			literals = append(literals, name)
+		}
+		if path != fromTop && strings.Contains(line, "/") {
+			intended = compilePatterns([]string{"/" + name + slash})
+		}
+	}
+	return literals, intended
+}
+
+func (p patterns) matchEntry(entry Entry) bool {
+	return p.match(entry.Path, entry.Kind == EmptyDirectory)
+}
+
+// localEntries lists each directory as an EmptyDirectory. It does not enter those that are ignored or unreadable.
+func localEntries(directory string, ignored patterns) (entries []Entry) {
+	_ = fs.WalkDir(os.DirFS(directory), ".", func(name string, found fs.DirEntry, err error) error {
+		if err != nil {
+			return nil
+		}
+		if !found.IsDir() {
+			entries = append(entries, Entry{Path: name, Kind: File})
+			return nil
+		}
+		entries = append(entries, Entry{Path: name, Kind: EmptyDirectory})
+		if ignored.match(name, true) {
+			return fs.SkipDir
+		}
+		return nil
+	})
+	return entries
+}
+
+// realPath returns an absolute path, and resolves the links in the part of it that exists.
+func realPath(path string) string {
+	path, _ = filepath.Abs(path)
+	if resolved, err := filepath.EvalSymlinks(path); err == nil || filepath.Dir(path) == path {
+		return resolved
+	}
+	return filepath.Join(realPath(filepath.Dir(path)), filepath.Base(path))
+}
