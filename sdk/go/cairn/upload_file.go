@@ -25,7 +25,8 @@ func (s *Store) UploadFile(
 	if options.Size != 0 && options.Size != digest.Size {
 		return "", invalid("Size is %d, but the content has %d bytes", options.Size, digest.Size)
 	}
-	if digest.isLarge() && cmp.Or(options.IfExists, files.IfExistsVersion) == files.IfExistsVersion {
+	// A delta carries no condition.
+	if digest.isLarge() && options.IfMatch == "" && cmp.Or(options.IfExists, files.IfExistsVersion) == files.IfExistsVersion {
 		if latest, err := s.latestVersion(ctx, fileName); err == nil {
 			file := wire.Message{}.Text(1, fileName).Text(2, options.ContentType).Int(4, latest.Version)
 			base, target := wire.Message{}.Bytes(2, latest.Manifest[:]), wire.Message{}.Bytes(5, file)

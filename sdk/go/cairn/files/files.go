@@ -25,6 +25,8 @@ type FileInfo struct {
 	ChunkCount   int    `json:"chunk_count"`
 	ReplicaCount int    `json:"replica_count"`
 	ContentType  string `json:"content_type"`
+	// Manifest is the digest of the chunk list. Servers of 0.1.0 omit it.
+	Manifest string `json:"manifest,omitempty"`
 }
 
 // ListOptions select a page of results. Pages start at 1, and have 20 entries by default and at most 100.
@@ -102,12 +104,37 @@ func (c *Client) RestoreVersion(ctx context.Context, fileID string, version int)
 
 // Delete removes a file and all its versions.
 func (c *Client) Delete(ctx context.Context, fileID string) error {
-	fileID, err := c.idOf(ctx, fileID)
+	return c.delete(ctx, fileID, nil)
+}
+
+// DeleteIfMatch is Delete with the condition of UploadOptions.IfMatch.
+func (c *Client) DeleteIfMatch(ctx context.Context, fileID, ifMatch string) error {
+	condition, err := matchHeader(ifMatch)
 	if err != nil {
 		return err
 	}
-	path := pathOf(nil, "files", fileID)
-	_, err = c.calls.data(ctx, call{method: http.MethodDelete, path: path, isOnce: true}, nil)
+	info, err := c.GetFileInfo(ctx, fileID)
+	if err != nil {
+		return err
+	}
+	if info.Manifest == "" {
+		return errCannotMatch()
+	}
+	return c.delete(ctx, fileID, condition)
+}
+
+func (c *Client) delete(ctx context.Context, file string, condition http.Header) error {
+	fileID, err := c.idOf(ctx, file)
+	if err != nil {
+		return err
+	}
+	var query url.Values
+	if fileID != file {
+		// A file that was renamed after the lookup is no longer the one that the caller means.
+		query = url.Values{"file_name": {file}}
+	}
+	path := pathOf(query, "files", fileID)
+	_, err = c.calls.data(ctx, call{method: http.MethodDelete, path: path, header: condition, isOnce: true}, nil)
 	return err
 }
 

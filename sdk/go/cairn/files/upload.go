@@ -18,6 +18,9 @@ type UploadOptions struct {
 	IfExists string
 	// Resume continues an interrupted upload of the same content, started by any process. The content must be seekable.
 	Resume bool
+	// IfMatch makes the upload fail with failed_precondition unless the latest version has this content. It is
+	// FileInfo.ETag(), the ETag of a download, or * for any existing file. A non-seekable stream then needs a Size.
+	IfMatch string
 }
 
 // Upload stores bytes under a name, and returns the file's id. An existing name gets a new version.
@@ -32,6 +35,9 @@ func (c *Client) UploadFrom(
 	if err := checkContent(content); err != nil {
 		return "", err
 	}
+	if _, err := matchHeader(options.IfMatch); options.IfMatch != "" && err != nil {
+		return "", err
+	}
 	if file, canSeek := content.(io.ReadSeeker); canSeek {
 		if whole, err := restOf(file); err == nil {
 			if options.Size != 0 && options.Size != whole.size {
@@ -41,6 +47,9 @@ func (c *Client) UploadFrom(
 		}
 	}
 	if options.Size == 0 {
+		if options.IfMatch != "" {
+			return "", ErrInvalidParameter.withMessage("IfMatch needs the Size of a stream")
+		}
 		return c.uploadStream(ctx, fileName, content, options)
 	}
 	session, err := c.CreateUploadSession(ctx, options.session(fileName, options.Size))
@@ -50,7 +59,7 @@ func (c *Client) UploadFrom(
 	if err := session.UploadRest(content); err != nil {
 		return "", err
 	}
-	return session.Complete()
+	return session.finish(options.IfMatch)
 }
 
 // checkFileName rejects invalid UTF-8, because JSON encoding would silently change the name.
@@ -89,7 +98,7 @@ func (c *Client) uploadSection(
 		if err != nil {
 			return "", err
 		}
-		fileID, err := session.uploadMissing(whole)
+		fileID, err := session.uploadMissing(whole, options.IfMatch)
 		// Another process may have resumed or ended the same session.
 		if err == nil || isLast || !isConflict(err) && !errors.Is(err, ErrFileNotFound) {
 			return fileID, err
@@ -120,7 +129,7 @@ func (c *Client) findResumable(
 }
 
 // uploadMissing uploads the rest of the file, and completes the session.
-func (s *UploadSession) uploadMissing(whole section) (string, error) {
+func (s *UploadSession) uploadMissing(whole section, ifMatch string) (string, error) {
 	most := whole.size
 	if s.compression {
 		most = partBytes
@@ -132,5 +141,17 @@ func (s *UploadSession) uploadMissing(whole section) (string, error) {
 			return "", err
 		}
 	}
-	return s.Complete()
+	return s.finish(ifMatch)
+}
+
+// finish completes the session. It aborts one whose condition fails, which would count against a quota until it expires.
+func (s *UploadSession) finish(ifMatch string) (string, error) {
+	if ifMatch == "" {
+		return s.Complete()
+	}
+	fileID, err := s.CompleteIfMatch(ifMatch)
+	if errors.Is(err, ErrInvalidParameter) {
+		_ = s.Abort()
+	}
+	return fileID, err
 }

@@ -160,9 +160,23 @@ func (s *UploadSession) Refresh() error {
 }
 
 // Complete creates the file and returns its id. It fails with ErrInvalidParameter if bytes are missing.
-func (s *UploadSession) Complete() (string, error) {
+func (s *UploadSession) Complete() (string, error) { return s.complete(nil) }
+
+// CompleteIfMatch is Complete with the condition of UploadOptions.IfMatch.
+func (s *UploadSession) CompleteIfMatch(ifMatch string) (string, error) {
+	condition, err := matchHeader(ifMatch)
+	if err != nil {
+		return "", err
+	}
+	if s.state.IfExists == "" {
+		return "", errCannotMatch()
+	}
+	return s.complete(condition)
+}
+
+func (s *UploadSession) complete(condition http.Header) (string, error) {
 	var stored FileEntry
-	_, err := s.calls.data(s.ctx, call{method: http.MethodPost, path: s.path("complete")}, &stored)
+	_, err := s.calls.data(s.ctx, call{method: http.MethodPost, path: s.path("complete"), header: condition}, &stored)
 	return stored.FileID, err
 }
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import AsyncGenerator, Sequence
+from contextlib import suppress
 from types import TracebackType
 from typing import TYPE_CHECKING, cast
 
@@ -15,6 +16,7 @@ from .content import Content, WholePart, open_path, whole_part
 from .content_client import ContentClient
 from .download import Asked, download
 from .errors import CairnError, FileNotFound
+from .if_match import cannot_match, match_header
 from .info_cache import InfoCache
 from .limits import LIST_PAGE, RESUMED_UPLOADS_MAX, SESSIONS_PAGE
 from .named_files import find_file, id_of, id_of_name, iter_files, upload_changes
@@ -51,6 +53,7 @@ class AsyncClient(ContentClient):
         size: int | None = None,
         content_type: str | None = None,
         if_exists: IfExists = "version",
+        if_match: str | None = None,
         resume: bool = False,
         delta: bool = False,
     ) -> str:
@@ -60,8 +63,12 @@ class AsyncClient(ContentClient):
         An existing name gets a new version, or raises with `if_exists="fail"`. `resume` continues an interrupted upload
         of the same content. A stream without a `size` fails if its connection breaks. `delta` sends only the chunks
         that the latest version lacks, unless the content is a stream.
+
+        `if_match` raises `failed_precondition` unless the latest version has this content. It is the `manifest` of
+        `get_file_info`, the ETag of a download, or `*` for any existing file. A stream then needs a `size`.
         """
         check_text(file_name, "file_name")
+        match_header(if_match)
         if isinstance(content, os.PathLike):
             with open_path(content) as file:
                 return await self.upload(
@@ -70,31 +77,35 @@ class AsyncClient(ContentClient):
                     size=size,
                     content_type=content_type,
                     if_exists=if_exists,
+                    if_match=if_match,
                     resume=resume,
                     delta=delta,
                 )
         whole = whole_part(content, self._calls.wire)
         if whole is not None and size not in (None, whole.size):
             raise wrong_argument("size", f"is {size}, but the content has {whole.size} bytes")
-        if whole is not None and delta and if_exists == "version":
+        # A delta carries no condition.
+        if whole is not None and delta and if_exists == "version" and if_match is None:
             file_id = await upload_changes(self._calls, file_name, whole, content_type)
             if file_id is not None:
                 return file_id
         if whole is not None and resume:
-            return await self._upload_resumable(file_name, whole, content_type, if_exists)
+            return await self._upload_resumable(file_name, whole, content_type, if_exists, if_match)
         if whole is not None:
             size = whole.size
         if size is None:
+            if if_match is not None:
+                raise wrong_argument("if_match", "needs the size of a stream")
             [result] = await upload_batch(self._calls, [(file_name, content)], if_exists, content_type)
             if isinstance(result, CairnError):
                 raise result
             return result
         session = await self.create_upload_session(file_name, size, content_type=content_type, if_exists=if_exists)
         await session.upload_rest(content)
-        return await session.complete()
+        return await _finish(session, if_match)
 
     async def _upload_resumable(
-        self, name: str, whole: WholePart, content_type: str | None, if_exists: IfExists
+        self, name: str, whole: WholePart, content_type: str | None, if_exists: IfExists, if_match: str | None
     ) -> str:
         attempt = 1
         while True:
@@ -107,7 +118,7 @@ class AsyncClient(ContentClient):
                 )
             try:
                 await session.upload_missing(whole)
-                return await session.complete()
+                return await _finish(session, if_match)
             except CairnError as error:
                 # Another process may have resumed or ended the same session.
                 if is_last or not (is_conflict(error) or isinstance(error, FileNotFound)):
@@ -206,10 +217,15 @@ class AsyncClient(ContentClient):
         path = path_of("files", file_id, "versions", str(version), "restore")
         return cast(FileInfo, await self._calls.data("POST", path, is_repeatable=False))
 
-    async def delete(self, file_id: str) -> None:
-        """Deletes a file and all its versions."""
-        file_id = await id_of(self._calls, file_id)
-        await self._calls.data("DELETE", path_of("files", file_id), is_repeatable=False)
+    async def delete(self, file_id: str, *, if_match: str | None = None) -> None:
+        """Deletes a file and all its versions. `if_match` is as in `upload`."""
+        headers = match_header(if_match)
+        found_id = await id_of(self._calls, file_id)
+        if headers and "manifest" not in await self.get_file_info(found_id):
+            raise cannot_match()
+        # A file that was renamed after the lookup is no longer the one that the caller means.
+        path = path_of("files", found_id, file_name=None if found_id == file_id else file_id)
+        await self._calls.data("DELETE", path, headers=headers, is_repeatable=False)
 
     async def create_upload_session(
         self,
@@ -260,3 +276,14 @@ class AsyncClient(ContentClient):
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         await self.close()
+
+
+async def _finish(session: AsyncUploadSession, if_match: str | None) -> str:
+    """Completes the session. Aborts one whose condition fails, which would count against a quota until it expires."""
+    try:
+        return await session.complete(if_match=if_match)
+    except CairnError as error:
+        if if_match is not None and error.error_code in ("failed_precondition", "unimplemented"):
+            with suppress(CairnError):
+                await session.abort()
+        raise

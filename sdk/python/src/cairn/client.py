@@ -94,6 +94,7 @@ class Client:
         size: int | None = None,
         content_type: str | None = None,
         if_exists: IfExists = "version",
+        if_match: str | None = None,
         resume: bool = False,
         delta: bool = False,
     ) -> str:
@@ -103,6 +104,9 @@ class Client:
         An existing name gets a new version, or raises with `if_exists="fail"`. `resume` continues an interrupted upload
         of the same content. A stream without a `size` fails if its connection breaks. `delta` sends only the chunks
         that the latest version lacks, unless the content is a stream.
+
+        `if_match` raises `failed_precondition` unless the latest version has this content. It is the `manifest` of
+        `get_file_info`, the ETag of a download, or `*` for any existing file. A stream then needs a `size`.
         """
         return run(
             self._client.upload(
@@ -111,6 +115,7 @@ class Client:
                 size=size,
                 content_type=content_type,
                 if_exists=if_exists,
+                if_match=if_match,
                 resume=resume,
                 delta=delta,
             )
@@ -140,9 +145,9 @@ class Client:
         """Restores an earlier version as the latest one."""
         return run(self._client.restore_version(file_id, version))
 
-    def delete(self, file_id: str) -> None:
-        """Deletes a file and all its versions."""
-        run(self._client.delete(file_id))
+    def delete(self, file_id: str, *, if_match: str | None = None) -> None:
+        """Deletes a file and all its versions. `if_match` is as in `upload`."""
+        run(self._client.delete(file_id, if_match=if_match))
 
     def create_upload_session(
         self,
@@ -223,9 +228,9 @@ class UploadSession:
         """Fetches the session's state from the server."""
         run(self._session.refresh())
 
-    def complete(self) -> str:
+    def complete(self, *, if_match: str | None = None) -> str:
         """Creates the file and returns its id. Raises `InvalidParameter` if bytes are missing."""
-        return run(self._session.complete())
+        return run(self._session.complete(if_match=if_match))
 
     def abort(self) -> None:
         run(self._session.abort())

@@ -18,7 +18,12 @@ class FileEntry(TypedDict):
     modified_at: str
 
 
-class FileInfo(FileEntry):
+class _Manifest(TypedDict, total=False):
+    manifest: str
+    """The digest of the chunk list, for `if_match`. Servers of 0.1.0 omit it."""
+
+
+class FileInfo(FileEntry, _Manifest):
     chunk_count: int
     replica_count: int
     content_type: str | None

@@ -15,6 +15,7 @@ from typing import Any
 from .calls import Calls, body_of, has_lost_server, is_conflict, path_of
 from .content import BytesPart, Content, Part, body_of_part, gathered, pieces_of, whole_part
 from .errors import CairnError, InvalidParameter, NetworkError
+from .if_match import cannot_match, match_header
 from .limits import STANDSTILLS_MAX
 from .per_process import PerProcess
 
@@ -75,9 +76,13 @@ class AsyncUploadSession:
         """Fetches the session's state from the server."""
         self._state = await self._calls.data("GET", path_of("uploads", self.upload_id))
 
-    async def complete(self) -> str:
+    async def complete(self, *, if_match: str | None = None) -> str:
         """Creates the file and returns its id. Raises `InvalidParameter` if bytes are missing."""
-        stored = await self._calls.data("POST", path_of("uploads", self.upload_id, "complete"))
+        if if_match is not None and "if_exists" not in self._state:
+            raise cannot_match()
+        stored = await self._calls.data(
+            "POST", path_of("uploads", self.upload_id, "complete"), headers=match_header(if_match)
+        )
         return str(stored["file_id"])
 
     async def abort(self) -> None:

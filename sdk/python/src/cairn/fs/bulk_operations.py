@@ -23,7 +23,7 @@ from .content_reader import ContentReader
 from .file_names import check_new_names
 from .literal_paths import LiteralPaths
 from .local_files import LocalFiles, replacing
-from .options import are_plain, pop_version, warn_of_unknown
+from .options import VERSION_NAMES, are_plain, pop_version, refuse_restrictions, warn_of_unknown
 from .os_errors import os_errors
 
 
@@ -77,6 +77,7 @@ class BulkOperations(LiteralPaths):
     def get_file(
         self, rpath: str, lpath: Any = None, callback: Any = DEFAULT_CALLBACK, outfile: Any = None, **kwargs: Any
     ) -> None:
+        refuse_restrictions(kwargs, VERSION_NAMES)
         if "_plan" in kwargs:
             kwargs["_plan"].append((self._strip_protocol(rpath), lpath))
         elif outfile is None and _is_streamable(lpath) and are_plain(kwargs):

@@ -27,7 +27,7 @@ from .file_names import canonical_path, check_new_names
 from .infos import Info
 from .literal_paths import path_list
 from .open_files import CompressedWriter, FileReader, FileWriter, TextWriter
-from .options import pop_version, warn_of_unknown
+from .options import is_exclusive, pop_version, refuse_restrictions, warn_of_unknown
 from .os_errors import os_errors
 
 
@@ -106,8 +106,9 @@ class CairnFileSystem(BulkOperations):
         self._catalog.empty_directories.remove(self._canonical(path))
 
     def pipe_file(self, path: str, value: bytes, mode: str = "overwrite", **kwargs: Any) -> None:
+        refuse_restrictions(kwargs)
         warn_of_unknown(kwargs)
-        self._store(self._target_name(path), value, is_exclusive=mode == "create")
+        self._store(self._target_name(path), value, is_exclusive=is_exclusive(mode))
 
     def put_file(
         self, lpath: str, rpath: str, callback: Any = DEFAULT_CALLBACK, mode: str = "overwrite", **kwargs: Any
@@ -118,7 +119,7 @@ class CairnFileSystem(BulkOperations):
         # The inherited method stops at the reported size, which is 0 for files in /proc.
         if os.path.isdir(lpath):
             return
-        with open(lpath, "rb") as source, self.open(rpath, "xb" if mode == "create" else "wb", **kwargs) as target:
+        with open(lpath, "rb") as source, self.open(rpath, "xb" if is_exclusive(mode) else "wb", **kwargs) as target:
             callback.set_size(os.path.getsize(lpath))
             while piece := source.read(PIECE_BYTES):
                 target.write(piece)
@@ -127,6 +128,7 @@ class CairnFileSystem(BulkOperations):
     def cp_file(self, path1: str, path2: str, **kwargs: Any) -> None:
         """Copying a file moves no bytes, unless it comes from a tree."""
         version = pop_version(kwargs)
+        refuse_restrictions(kwargs)
         try:
             info = self._content(path1, version)
         except IsADirectoryError:
@@ -148,6 +150,7 @@ class CairnFileSystem(BulkOperations):
 
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **kwargs: Any) -> None:
         """Moves one file at a time. The inherited method would also delete its own copies, or files beyond `maxdepth`."""
+        refuse_restrictions(kwargs)
         source, target = (
             self._canonical(each) if isinstance(each, str) else self._strip_protocol(each) for each in (path1, path2)
         )
@@ -257,6 +260,8 @@ class CairnFileSystem(BulkOperations):
         **kwargs: Any,
     ) -> FileReader | FileWriter:
         version = pop_version(kwargs)
+        if mode != "rb":
+            refuse_restrictions(kwargs)
         warn_of_unknown(kwargs)
         if mode == "rb":
             options = {
@@ -295,6 +300,8 @@ class CairnFileSystem(BulkOperations):
     def _writable_name(self, path: str) -> str:
         if self._version is not None:
             raise PermissionError(f"{path} is read-only with the option version")
+        # `fsspec.open` passes its further arguments to the constructor.
+        refuse_restrictions(self.storage_options)
         top, _, name = self._canonical(path).partition("/")
         if top != "files":
             raise PermissionError(f"{path} is read-only: write below cairn://files/")
