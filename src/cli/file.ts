@@ -242,7 +242,7 @@ export function addFileCommand(program: Command): void {
       run(command, async (client, context) => {
         if (flags.recursive) return removeFolders(client, context, ids, flags);
         if (flags.dryRun) throw new CairnError('invalid_argument', '--dry-run requires -r');
-        for (const id of ids) await client.delete(await idOf(client, id));
+        for (const id of ids) await client.delete(await idOf(client, id), { name: isFileId(id) ? undefined : id });
       }),
     );
   addUploadCommands(file);

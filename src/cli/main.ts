@@ -8,7 +8,14 @@ import { exitCodes } from './terminal/exit-codes.js';
 /** Runs one command line. Resolves only if the command has not exited the process itself. */
 export async function main(argv: readonly string[]): Promise<void> {
   try {
-    await (await createProgram(argv[0])).parseAsync([...argv], { from: 'user' });
+    const program = await createProgram(argv[0]);
+    // `file rm a --version 1` must not look as if it had succeeded.
+    if (!argv.includes('--') && argv.some((word, i) => word === '--version' && /^\d+$/.test(argv[i + 1] ?? ''))) {
+      program.error(
+        'error: --version takes no number; the commands that select a version have --file-version or NAME@VERSION',
+      );
+    }
+    await program.parseAsync([...argv], { from: 'user' });
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error;
     process.exitCode = error.exitCode === 0 ? exitCodes.ok : exitCodes.usage;

@@ -3,6 +3,7 @@
 import { type BlobHash, type Digest, formatHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { protocolLimits } from '../base/limits/protocol.js';
+import { refuseRestrictions } from '../base/restrictions.js';
 import type { BlobStat } from '../base/store/blob-store.js';
 import { arrayArgument, type HashInput, hashArgument } from './arguments.js';
 import type { Services } from './services/services.js';
@@ -131,8 +132,9 @@ export class BlobInventory {
 
   async delete(
     hashes: readonly HashInput[],
-    { signal, force = false, partsOnly = false }: DeleteOptions,
+    { signal, force = false, partsOnly = false, ...others }: DeleteOptions,
   ): Promise<boolean[]> {
+    refuseRestrictions('deleteBlobs', others, { partsOnly });
     const blobs = await this.service();
     const all: boolean[] = [];
     for (const run of inRunsOf(arrayArgument(hashes, 'hashes', hashArgument), protocolLimits.batchItemsCountMax)) {

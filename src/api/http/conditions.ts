@@ -53,6 +53,10 @@ function endOf(time: number): number {
 
 /** Throws `failed_precondition` unless the preconditions hold. Must be atomic with the guarded change. */
 export function requireConditions(exchange: Exchange, tag: string | undefined, modifiedAt?: number): void {
+  const hasOnlyDate = exchange.header('if-unmodified-since') !== undefined && exchange.header('if-match') === undefined;
+  if (hasOnlyDate && modifiedAt === undefined && exchange.method === 'DELETE') {
+    throw new CairnError('failed_precondition', 'this resource has no date for if-unmodified-since: use if-match');
+  }
   if (checkConditions(exchange, tag, modifiedAt) === 'met') return;
   throw new CairnError(
     'failed_precondition',

@@ -3,6 +3,7 @@
 // the route's methods unless it has its own handler.
 
 import { CairnError } from '../../base/errors.js';
+import { type ChangeKind, refuseRestrictions } from '../../base/restrictions.js';
 import type { Permission } from '../auth/principal.js';
 import { noRouteMessage } from '../common/error-map.js';
 import { refuseConditions } from './conditions.js';
@@ -25,6 +26,8 @@ export interface RouteMethod {
   readonly openRange?: OpenRange | undefined;
   /** Whether the handler evaluates preconditions. If not, the router refuses conditional writes. */
   readonly isConditional?: boolean | undefined;
+  /** Set if the handler deletes or overwrites, and reads no restriction from the query. The router then refuses them. */
+  readonly change?: ChangeKind | undefined;
 }
 
 export interface Route {
@@ -77,13 +80,14 @@ export class Router {
     const { route, parts } = match;
     const found = route.methods[method === 'HEAD' ? 'GET' : method];
     if (Object.hasOwn(route.methods, method === 'HEAD' ? 'GET' : method) && found !== undefined) {
-      const { need, handle, isConditional = false } = found;
+      const { need, handle, change, isConditional = false } = found;
       return {
         name: `${method} ${route.path}`,
         need,
         describeError: route.describeError,
         handle(exchange) {
           if (!isConditional) refuseConditions(exchange);
+          if (change !== undefined) refuseRestrictions(change, exchange.query);
           return handle(exchange, ...parts);
         },
       };

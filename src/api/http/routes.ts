@@ -40,7 +40,12 @@ export function routes(deps: RoutesDeps): Route[] {
           openRange: (request, hash) => openBlobRange(store, request, parseHash(hash), plainView),
         },
         PUT: { need: 'write:blob', isConditional: true, handle: (exchange, hash) => putBlob(deps, exchange, hash) },
-        DELETE: { need: 'delete', isConditional: true, handle: (exchange, hash) => deleteBlob(store, exchange, hash) },
+        DELETE: {
+          need: 'delete',
+          change: 'deleteBlobs',
+          isConditional: true,
+          handle: (exchange, hash) => deleteBlob(store, exchange, hash),
+        },
       },
     },
     { path: '/blobs', methods: { POST: { need: 'write:blob', handle: (exchange) => postBlob(deps, exchange) } } },

@@ -7,6 +7,7 @@ import { Value } from '@sinclair/typebox/value';
 import { concatBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { callLimits } from '../../base/limits/call.js';
+import { refuseRestrictions } from '../../base/restrictions.js';
 import { mib } from '../../base/units.js';
 import type { HeldBytes } from '../flow/held-bytes.js';
 import { countJsonFields } from '../flow/message-cost.js';
@@ -107,8 +108,10 @@ function requestOf(action: Action, data: unknown): unknown {
     const first = Value.Errors(schema, data).First();
     throw invalid(`data${first?.path.replaceAll('/', '.') ?? ''}: ${first?.message ?? 'invalid value'}`);
   }
+  if (action === 'DELETE') refuseRestrictions('deleteVersions', data);
   if (action !== 'UPLOAD') return data;
-  const { file_content: text, ...rest } = data as { file_content: string };
+  const { file_content: text, ...rest } = data as { file_content: string; if_exists?: string };
+  refuseRestrictions('overwrite', rest, { if_exists: rest.if_exists });
   return { ...rest, isSizeExact: false, content: contentOf(text) };
 }
 

@@ -25,6 +25,7 @@ import { callRecorder } from './call/call-recorder.js';
 import { callRefusal } from './call/call-refusal.js';
 import { type CallState, callerKey, callStateKey, codeName, principalKey } from './call/call-state.js';
 import { withPlainMessage } from './call/grpc-message.js';
+import { withoutRestrictions } from './call/json-restrictions.js';
 import { acceptedCompression, compressedResponse, responseCompression } from './call/message-compression.js';
 import { MessageCost, type MessageLimitTable, messageLimitsOf } from './call/message-limits.js';
 import { nodeRequestKey, sessionOf } from './call/peer.js';
@@ -141,7 +142,7 @@ async function serve(
     if (call.refusal.code !== Code.PermissionDenied) countAnonymous();
   }
   try {
-    const messages = wholeMessages({
+    const whole = wholeMessages({
       pieces: isText ? decodeText(body) : body,
       method: handler.method,
       header: received.header,
@@ -151,7 +152,11 @@ async function serve(
       },
     });
     const headerOf = (name: string) => request.headers[name];
-    const protocol = streamingProtocol(received.header.get('content-type') ?? '');
+    const contentType = received.header.get('content-type') ?? '';
+    const messages = withoutRestrictions(whole, handler.method, contentType, (error) =>
+      refusalOf(deps, call, error, received.signal),
+    );
+    const protocol = streamingProtocol(contentType);
     const compression = protocol && responseCompression(request.headers, protocol);
     // Connect would compress every message or none.
     if (protocol && compression) received.header.set(protocol.acceptEncodingHeader, 'identity');

@@ -48,6 +48,15 @@ export function parseGrant(text: string): GrantInfo {
 
 /** Undefined without `--namespace`. `otherwise` is for a namespace that has no operations, if there is no `--allow`. */
 export function grantsOf({ namespace, allow }: GrantFlags, otherwise: readonly string[] = []): GrantInfo[] | undefined {
+  if (allow !== undefined && namespace?.every(({ operations }) => operations.length > 0)) {
+    const allowed: readonly string[] = allow.includes('write') ? [...allow, 'cache'] : allow;
+    const excess = namespace.flatMap(({ operations }) => operations).find((each) => !allowed.includes(each));
+    if (excess !== undefined)
+      throw new CairnError(
+        'invalid_argument',
+        `--namespace grants ${excess}, but --allow does not: omit one of the lists`,
+      );
+  }
   return namespace?.map((grant) =>
     grant.operations.length > 0 ? grant : { ...grant, operations: allow ?? otherwise },
   );

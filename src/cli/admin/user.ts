@@ -52,6 +52,8 @@ export function addUserCommand(program: Command): void {
         const grants = grantsOf(flags, grantOperations);
         const { role = grants ? undefined : 'reader', email } = flags;
         output.line(line(await admin.addAccount({ name, roles: role ? [role] : [], grants, password, email }), json));
+        if (role && grants)
+          log(`warning: --namespace does not restrict --role: ${name} has the role ${role} on the whole store`);
         if (role === flags.role) return;
         log(`warning: without --role or --namespace, ${name} is a reader of the whole store, in every namespace`);
       }),

@@ -5,6 +5,7 @@ import { TaskGroup } from '../../base/async/task-group.js';
 import { type BlobHash, type Digest, formatHash, toDigest } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
+import { refuseRestrictions } from '../../base/restrictions.js';
 import type { Chunk } from '../../format/chunk/chunk.js';
 import { manifestOf } from '../../format/chunk/manifest-of.js';
 import { browserEngine } from '../../lib/blake3/browser-engine.js';
@@ -54,6 +55,7 @@ export async function storeFiles<File extends FileToStore>(
   all: Iterable<File> | AsyncIterable<File>,
   options: StoreFilesOptions<File> = {},
 ): Promise<void> {
+  refuseRestrictions('overwrite', options);
   let incomplete = await storeRound(clients, all, options);
   for (let round = 2; incomplete.size > 0 && round <= clientLimits.syncRoundsCountMax; round++) {
     incomplete = await storeRound(clients, incomplete.keys(), { ...options, onBytes: undefined });

@@ -9,8 +9,9 @@ import { clientLimits } from '../../base/limits/client.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { KeepRule } from '../../base/names/keep-rule.js';
 import { type Random, uniqueName } from '../../base/random.js';
+import { refuseRestrictions } from '../../base/restrictions.js';
 import { comparePaths } from '../../format/tree/tree-item.js';
-import { type HashInput, hashArgument, stringArgument, wrongType } from '../arguments.js';
+import { type HashInput, hashArgument, stringArgument, wrongArgument, wrongType } from '../arguments.js';
 import {
   type BytesInput,
   bytesArgument,
@@ -33,11 +34,12 @@ import type {
   UploadedFile,
 } from './file-shapes.js';
 import { type FileCalls, filePath, getCall, jsonBody, query } from './http-call.js';
+import { cannotMatch, type MatchOptions, matchHeader } from './if-match.js';
 import { explainUnknownRoute, longCall } from './long-call.js';
 import { PartBuffer } from './part-buffer.js';
 import type { UploadSession } from './upload-session.js';
 
-export interface UploadFileOptions extends ReuseOptions {
+export interface UploadFileOptions extends ReuseOptions, MatchOptions {
   /** In Node: stored content that resembles this one, as a base for a delta in addition to the latest version. */
   readonly like?: BaseInput | undefined;
   readonly contentType?: string | undefined;
@@ -48,6 +50,13 @@ export interface UploadFileOptions extends ReuseOptions {
   /** Called with the total number of durable bytes whenever it increases. */
   readonly onProgress?: ((bytes: number) => void) | undefined;
   readonly signal?: AbortSignal | undefined;
+}
+
+export interface DeleteFileOptions extends MatchOptions {
+  /** Throws `not_found` unless the file still has this name. */
+  readonly name?: string | undefined;
+  /** Throws `invalid_argument` unless this is the file's only version. */
+  readonly version?: number | undefined;
 }
 
 export interface DownloadFileOptions {
@@ -75,7 +84,11 @@ interface Cancelable {
 
 const idPattern = /^f_[0-9a-f]{12,}$/;
 
-const post = (path: string, request: object) => ({ method: 'POST', path, ...jsonBody(request) }) as const;
+function post(path: string, request: object, ifMatch?: MatchOptions['ifMatch']) {
+  const { body, headers } = jsonBody(request);
+  return { method: 'POST', path, body, headers: { ...headers, ...matchHeader(ifMatch) } } as const;
+}
+
 export class BasicFileClient<Session extends UploadSession = UploadSession> {
   readonly #deps: BasicFileClientDeps<Session>;
 
@@ -103,22 +116,44 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     options: UploadFileOptions = {},
   ): Promise<UploadedFile> {
     const pieces = piecesArgument(content, 'content');
-    return this.#resume(await this.createUploadSession(name, size, options), pieces, options);
+    this.checkUpload(options);
+    return this.#resume(
+      await this.createUploadSession(name, size, { ...options, ifMatch: undefined }),
+      pieces,
+      options,
+    );
+  }
+
+  /** Throws `invalid_argument` for options that an upload cannot obey. */
+  protected checkUpload({ ifExists, ifMatch, ...others }: UploadFileOptions): void {
+    refuseRestrictions('overwrite', others, { ifExists, ifMatch });
+    matchHeader(ifMatch);
   }
 
   /** Resumes and completes an upload session. `content` must start at `session.uploadedSize`. */
   async resume(session: Session, content: ContentInput, options: UploadFileOptions = {}): Promise<UploadedFile> {
+    this.checkUpload(options);
+    if (options.ifExists === 'fail' && session.ifExists === 'version')
+      throw wrongArgument('ifExists', 'must be set when the session is created');
     return this.#resume(session, piecesArgument(content, 'content'), options);
   }
 
-  #resume(session: Session, content: Pieces, { onProgress, signal }: UploadFileOptions): Promise<UploadedFile> {
+  #resume(
+    session: Session,
+    content: Pieces,
+    { onProgress, ifMatch, signal }: UploadFileOptions,
+  ): Promise<UploadedFile> {
     // The content stream may stall, and it does not observe the signal.
     return this.#deps.calls.pending.run(signal, (linked) =>
-      unlessCanceled(this.#send(session, content, { onProgress, signal: linked }), linked),
+      unlessCanceled(this.#send(session, content, { onProgress, ifMatch, signal: linked }), linked),
     );
   }
 
-  async #send(session: Session, content: Pieces, { onProgress, signal }: UploadFileOptions): Promise<UploadedFile> {
+  async #send(
+    session: Session,
+    content: Pieces,
+    { onProgress, ifMatch, signal }: UploadFileOptions,
+  ): Promise<UploadedFile> {
     const parts = new PartBuffer(clientLimits.filePartBytes);
     const send = async (part: Uint8Array) => {
       await session.uploadChunk(part, signal);
@@ -127,16 +162,30 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     for await (const piece of content) for (const part of parts.add(piece)) await send(part);
     const last = parts.rest();
     if (last.length > 0) await send(last);
-    const stored = await session.complete(signal);
+    const stored = await session.complete(signal, { ifMatch }).catch(async (error: unknown) => {
+      // The session would count against a quota until it expires.
+      if (ifMatch !== undefined && ['failed_precondition', 'unimplemented'].includes(errorCode(error)))
+        await session.abort().catch(() => {});
+      throw error;
+    });
     this.#deps.onChange?.(stored.file_id);
     return stored;
   }
 
+  /** The server does not store `ifMatch` with a session, so pass that to `resume` or `complete`. */
   async createUploadSession(
     name: string,
     size: number,
-    { contentType, ifExists, copiesMin, chunkSize, signal }: UploadFileOptions & { readonly chunkSize?: number } = {},
+    {
+      contentType,
+      ifExists,
+      copiesMin,
+      chunkSize,
+      signal,
+      ...others
+    }: UploadFileOptions & { readonly chunkSize?: number } = {},
   ): Promise<Session> {
+    refuseRestrictions('overwrite', others, { ifExists });
     const sender = uniqueName(this.#deps.random);
     const request = {
       file_name: stringArgument(name, 'name'),
@@ -161,8 +210,15 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
   async addStored(
     name: string,
     root: HashInput,
-    { contentType, ifExists, signal }: Pick<UploadFileOptions, 'contentType' | 'ifExists' | 'signal'> = {},
+    {
+      contentType,
+      ifExists,
+      ifMatch,
+      signal,
+      ...others
+    }: Pick<UploadFileOptions, 'contentType' | 'ifExists' | 'ifMatch' | 'signal'> = {},
   ): Promise<FileDetails> {
+    refuseRestrictions('overwrite', others, { ifExists, ifMatch });
     const manifest = formatHash(hashArgument(root, 'manifest'));
     const request = {
       file_name: stringArgument(name, 'name'),
@@ -170,8 +226,8 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
       content_type: contentType,
       if_exists: ifExists,
     };
-    const call = { method: 'POST', path: '/api/v1/files/stored', isIdempotent: true, signal } as const;
-    const stored = await this.#deps.calls.data<FileDetails>({ ...call, ...jsonBody(request) });
+    const call = post('/api/v1/files/stored', request, ifMatch);
+    const stored = await this.#deps.calls.data<FileDetails>({ ...call, isIdempotent: ifMatch === undefined, signal });
     this.#deps.onChange?.(stored.file_id);
     return stored;
   }
@@ -287,10 +343,15 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
   }
 
   /** Renames a file, which keeps its id and its versions. Throws `already_exists` if another file has the name. */
-  async rename(file: string, newName: string, { signal }: Cancelable = {}): Promise<FileDetails> {
+  async rename(
+    file: string,
+    newName: string,
+    { ifMatch, signal, ...others }: Cancelable & MatchOptions = {},
+  ): Promise<FileDetails> {
+    refuseRestrictions('any', others, { ifMatch });
     const fileId = await this.idOf(file, signal);
     this.#deps.onChange?.(fileId);
-    const call = post(`${filePath(fileId)}/rename`, { file_name: stringArgument(newName, 'newName') });
+    const call = post(`${filePath(fileId)}/rename`, { file_name: stringArgument(newName, 'newName') }, ifMatch);
     return this.#deps.calls.data<FileDetails>({ ...call, isIdempotent: false, signal }).catch(explainUnknownRoute);
   }
 
@@ -301,8 +362,9 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
   async moveFolder(
     fromPrefix: string,
     toPrefix: string,
-    { signal }: Cancelable = {},
+    { signal, ...others }: Cancelable = {},
   ): Promise<{ readonly count: number }> {
+    refuseRestrictions('moveFolder', others);
     const request = { from: stringArgument(fromPrefix, 'fromPrefix'), to: stringArgument(toPrefix, 'toPrefix') };
     try {
       return await longCall(this.#deps.calls, {
@@ -318,7 +380,8 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
   }
 
   /** Stores a folder, such as `photos/`, as the next version of a named tree, unless the latest one is the same. */
-  async snapshot(prefix: string, treeName: string, { signal }: Cancelable = {}): Promise<FolderSnapshot> {
+  async snapshot(prefix: string, treeName: string, { signal, ...others }: Cancelable = {}): Promise<FolderSnapshot> {
+    refuseRestrictions('convertFolder', others);
     const request = { prefix: stringArgument(prefix, 'prefix'), tree_name: stringArgument(treeName, 'treeName') };
     return longCall(this.#deps.calls, { ...post('/api/v1/folders/snapshot', request), isIdempotent: true, signal });
   }
@@ -330,8 +393,9 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
   async openTree(
     reference: string,
     prefix: string,
-    { overwrite, signal }: Cancelable & { readonly overwrite?: boolean | undefined } = {},
+    { overwrite, signal, ...others }: Cancelable & { readonly overwrite?: boolean | undefined } = {},
   ): Promise<OpenedTree> {
+    refuseRestrictions('convertFolder', others, { overwrite: overwrite ?? false });
     const request = {
       tree: stringArgument(reference, 'reference'),
       prefix: stringArgument(prefix, 'prefix'),
@@ -349,11 +413,13 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
   }
 
   /** Restores an earlier version as the latest one. */
-  async restore(file: string, version: number): Promise<FileDetails> {
+  async restore(file: string, version: number, { ifMatch, ...others }: MatchOptions = {}): Promise<FileDetails> {
+    refuseRestrictions('any', others, { ifMatch });
     const fileId = await this.idOf(file);
     this.#deps.onChange?.(fileId);
     const path = `${filePath(fileId)}/versions/${version}/restore`;
-    return this.#deps.calls.data({ method: 'POST', path, isIdempotent: false });
+    const headers = await this.#matchHeader(fileId, ifMatch);
+    return this.#deps.calls.data({ method: 'POST', path, headers, isIdempotent: false });
   }
 
   /**
@@ -362,9 +428,11 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
    */
   async *prune(
     file: string,
-    { last, daily, weekly, monthly }: KeepRule,
-    { dryRun = false }: { readonly dryRun?: boolean | undefined } = {},
+    { last, daily, weekly, monthly, ...misplaced }: KeepRule,
+    { dryRun = false, ...others }: { readonly dryRun?: boolean | undefined } = {},
   ): AsyncGenerator<FileDetails> {
+    for (const given of [misplaced, others])
+      refuseRestrictions('deleteVersions', given, { last, daily, weekly, monthly, dryRun });
     const rule = { keep_last: last, keep_daily: daily, keep_weekly: weekly, keep_monthly: monthly };
     const path = `${filePath(await this.idOf(file))}/versions/prune`;
     let before: number | undefined;
@@ -378,12 +446,30 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     }
   }
 
-  /** Deletes a file and all its versions. Throws `not_found` if it does not exist, or no longer has `name`. */
-  async delete(file: string, { name }: { readonly name?: string | undefined } = {}): Promise<void> {
+  /** Deletes a file and all its versions. Throws `not_found` if it does not exist. */
+  async delete(file: string, { name, version, ifMatch, ...others }: DeleteFileOptions = {}): Promise<void> {
+    refuseRestrictions('deleteFile', others, { name, version, ifMatch });
     const fileId = await this.idOf(file);
+    // Servers before 0.6.0 ignore `version`.
+    const only = version === undefined || version === null ? undefined : await this.#onlyVersion(fileId, version);
+    const headers = await this.#matchHeader(fileId, ifMatch === undefined ? only?.manifest : ifMatch);
     this.#deps.onChange?.(fileId);
     // A file that was renamed after the lookup is no longer the one that the caller means.
-    const path = filePath(fileId) + query({ file_name: name ?? (fileId === file ? undefined : file) });
-    await this.#deps.calls.data({ method: 'DELETE', path, isIdempotent: false });
+    const path =
+      filePath(fileId) + query({ file_name: name ?? (fileId === file ? undefined : file), version: only?.version });
+    await this.#deps.calls.data({ method: 'DELETE', path, headers, isIdempotent: false });
+  }
+
+  async #onlyVersion(fileId: string, version: number): Promise<FileDetails> {
+    const { total, versions } = await this.versions(fileId, { pageSize: 1 });
+    if (total === 1 && versions[0]?.version === Number(version)) return versions[0];
+    throw wrongArgument('version', "is not the file's only version: prune old versions, or omit it to delete all");
+  }
+
+  /** For the routes that 0.1.0 has too. That release is the one that reports no manifest. */
+  async #matchHeader(fileId: string, ifMatch: MatchOptions['ifMatch']): Promise<Record<string, string>> {
+    const headers = matchHeader(ifMatch);
+    if (ifMatch !== undefined && (await this.info(fileId)).manifest === undefined) throw cannotMatch();
+    return headers;
   }
 }

@@ -11,6 +11,7 @@ import { fileLimits } from '../../base/limits/file.js';
 import { type BoundedMap, boundedMap } from '../../base/memory/bounded-map.js';
 import { ordinaryFile } from '../../base/node/ordinary-file.js';
 import { type Random, systemRandom } from '../../base/random.js';
+import { refuseRestrictions } from '../../base/restrictions.js';
 import { kib } from '../../base/units.js';
 import { formatChunkId } from '../../format/chunk/chunk.js';
 import { arrayArgument, type HashInput, hashArgument, stringArgument, wrongType } from '../arguments.js';
@@ -129,6 +130,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
 
   /** Stores bytes, a string (as UTF-8), a `Blob` or a stream under a name. Sends only what the latest version lacks. */
   override async upload(name: string, content: ContentInput, options: UploadFileOptions = {}): Promise<UploadedFile> {
+    this.checkUpload(options);
     if (!isBytesInput(content) && !(content instanceof Blob)) return this.#uploadSpooled(name, content, options);
     const source = isBytesInput(content) ? bytesArgument(content, 'content') : content;
     const [size, type] = source instanceof Blob ? [source.size, source.type || undefined] : [source?.byteLength];
@@ -154,6 +156,8 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   async #uploadDelta(
     ...[name, size, open, options]: Parameters<FileDeltas['upload']>
   ): Promise<UploadedFile | undefined> {
+    // A delta carries no other condition than `fail`.
+    if (options.ifMatch !== undefined || !['version', 'fail'].includes(options.ifExists ?? 'version')) return undefined;
     const stored = await this.#deltas?.upload(stringArgument(name, 'name'), size, open, options);
     if (stored === undefined) return undefined;
     this.#cache?.delete(stored.file_id);
@@ -172,6 +176,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     options: UploadFileOptions = {},
   ): Promise<UploadedFile> {
     if (typeof read !== 'function') throw wrongType('read', 'a function', read);
+    this.checkUpload(options);
     const list = () => this.listUploadSessions({ pageSize: fileLimits.filesPageCountMax });
     // Started early, so that looking for an earlier version adds no round trip to a first upload.
     const listed = [list()];
@@ -186,7 +191,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
       copiesMin: options.copiesMin,
       read,
       list: () => listed.pop() ?? list(),
-      create: () => this.createUploadSession(name, size, options),
+      create: () => this.createUploadSession(name, size, { ...options, ifMatch: undefined }),
       send: async (session) => {
         options.onProgress?.(session.uploadedSize);
         // Gzip needs each part in memory.
@@ -210,6 +215,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   async uploadBatch(files: readonly NamedContent[], call: BatchCall = {}): Promise<BatchUploaded[]> {
     if (!Array.isArray(files)) throw wrongType('files', 'an array', files);
     checkBatch(files.length);
+    for (const given of [call, ...files]) refuseRestrictions('overwrite', given, { ifExists: call.ifExists });
     if (files.length === 0) return [];
     const form = formOf(files, this.#random);
     const names = files.map(({ name }) => name);

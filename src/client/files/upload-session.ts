@@ -9,6 +9,7 @@ import { type BytesInput, bytesArgument } from '../content-argument.js';
 import { isBrokenConnection } from '../transport/error-codes.js';
 import type { SessionState, UploadedFile } from './file-shapes.js';
 import type { FileCalls, HttpCall, SentBody } from './http-call.js';
+import { cannotMatch, type MatchOptions, matchHeader } from './if-match.js';
 
 /** The request for a part, without its headers and body. */
 export type PutCall = Omit<HttpCall, 'headers' | 'body'>;
@@ -146,9 +147,16 @@ export class UploadSession {
   }
 
   /** Completes the upload and creates the file. Throws `invalid_argument` if bytes are missing. */
-  complete(signal?: AbortSignal): Promise<UploadedFile> {
+  async complete(signal?: AbortSignal, { ifMatch }: MatchOptions = {}): Promise<UploadedFile> {
+    if (ifMatch !== undefined && this.ifExists === undefined) throw cannotMatch();
     const path = `/api/v1/uploads/${this.uploadId}/complete`;
-    return this.#deps.calls.data<UploadedFile>({ method: 'POST', path, isIdempotent: true, signal });
+    return this.#deps.calls.data<UploadedFile>({
+      method: 'POST',
+      path,
+      headers: matchHeader(ifMatch),
+      isIdempotent: true,
+      signal,
+    });
   }
 
   /** Cancels the upload. */

@@ -5,6 +5,7 @@ import { isHashText } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { NamespaceSettings, QuotaEvictions } from '../../base/names/namespace.js';
+import { refuseRestrictions } from '../../base/restrictions.js';
 import { AccessService, type NamespaceSettings as SettingsMessage } from '../../gen/cairn/v1/access_service_pb.js';
 import { type DigestInput, digestArgument, type HashInput, hashArgument, wrongType } from '../arguments.js';
 import { called } from '../transport/called.js';
@@ -47,8 +48,10 @@ export class AccessClient {
   }
 
   /** Changes the settings that are given; an empty text, false and 0 turn one off. Needs an admin. */
-  async setNamespace(changes: NamespaceSettings, { signal }: CallOptions = {}): Promise<NamespaceSettings> {
+  async setNamespace(changes: NamespaceSettings, { signal, ...others }: CallOptions = {}): Promise<NamespaceSettings> {
     const { namespace, fallback, isWriteOnce, isPublic, quotaBytes, logsWrites } = changes;
+    for (const given of [changes, others])
+      refuseRestrictions('namespace', given, { isWriteOnce, isPublic, quotaBytes });
     const request = {
       namespace,
       ...(fallback !== undefined && { fallback }),
@@ -76,14 +79,16 @@ export class AccessClient {
     }));
   }
 
-  /** Signs a link that works without credentials for this many seconds, and no longer than the caller's credentials. */
-  async createLink(
-    target: LinkTarget,
-    seconds: number = protocolLimits.linkSeconds,
-    { signal }: CallOptions = {},
-  ): Promise<Link> {
-    if (!Number.isFinite(Number(seconds))) throw wrongType('seconds', 'a number', seconds);
-    const request = { target: targetMessage(target), expiresIn: BigInt(Math.ceil(seconds)) };
+  /** Signs a link that works without credentials for `seconds` (an hour by default), and no longer than the caller's credentials. */
+  async createLink(target: LinkTarget, seconds?: number, { signal, ...others }: CallOptions = {}): Promise<Link> {
+    const lifetime = seconds === undefined ? protocolLimits.linkSeconds : seconds;
+    if (!Number.isFinite(Number(lifetime))) throw wrongType('seconds', 'a number', seconds);
+    const request = { target: targetMessage(target), expiresIn: BigInt(Math.ceil(lifetime)) };
+    // A digest already identifies one version, as in the results of `sync` and `find`.
+    const version =
+      request.target.case === 'treeName' ? /@(\d+)$/.exec(request.target.value)?.[1] : Object(target).version;
+    const kind = 'tree' in target ? 'link' : 'upload' in target ? 'uploadLink' : 'contentLink';
+    for (const given of [target, others]) refuseRestrictions(kind, given, { seconds, version });
     const { path, expiresAtMs } = await called(this.#service.createLink(request, signal && { signal }));
     return { url: this.#serverUrl + path, expiresAt: Number(expiresAtMs) };
   }

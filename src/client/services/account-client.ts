@@ -3,6 +3,7 @@
 
 import type { Client } from '@connectrpc/connect';
 import { CairnError } from '../../base/errors.js';
+import { refuseRestrictions } from '../../base/restrictions.js';
 import {
   type AccountService,
   type CreateTokenResponse,
@@ -109,7 +110,8 @@ export class AccountClient implements AccountAdmin {
     return { account: user && fromUser(user), operations: operations.map(fromWireOperation), ...withGrants(grants) };
   }
 
-  async addAccount({ name, roles, grants = [], password, email = '' }: NewAccount): Promise<AccountInfo> {
+  async addAccount({ name, roles, grants = [], password, email = '', ...others }: NewAccount): Promise<AccountInfo> {
+    refuseRestrictions('grant', others, { roles, grants });
     const request = {
       username: name,
       roles: roles.map(toWireRole),
@@ -149,7 +151,8 @@ export class AccountClient implements AccountAdmin {
     await this.#call((service) => service.setPassword({ username: name ?? '', password, oldPassword }));
   }
 
-  async createToken({ account = '', label = '', operations = [], grants, seconds = 0 }: NewToken) {
+  async createToken({ account = '', label = '', operations = [], grants, seconds = 0, ...others }: NewToken) {
+    refuseRestrictions('token', others, { account: account || undefined, operations, grants, seconds });
     if (grants !== undefined && operations.length > 0) {
       throw new CairnError('invalid_argument', 'a token has operations or grants, not both');
     }
@@ -203,7 +206,8 @@ function fromWireOperation(operation: WireOperation): string {
   return String(WireOperation[operation]).toLowerCase();
 }
 
-function toWireGrant({ namespace, operations }: GrantInfo) {
+function toWireGrant({ namespace, operations, ...others }: GrantInfo) {
+  refuseRestrictions('grant', others, { namespace, operations });
   return {
     namespace,
     operations: operations.map((name) => toWireOperation(name as OperationName) ?? WireOperation.UNSPECIFIED),

@@ -5,6 +5,7 @@ import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { KeepRule } from '../../base/names/keep-rule.js';
 import { crc32 } from '../../base/node/crc32.js';
+import { refuseRestrictions } from '../../base/restrictions.js';
 import {
   BlockService,
   type ListNumberedFilesResponse,
@@ -69,7 +70,12 @@ export class BlockClient {
   }
 
   /** Writes a block as a new version, creating the file if necessary. Returns the block's index. */
-  async write(ino: FileNumber, block: BytesInput, { index, signal }: WriteBlockOptions = {}): Promise<number> {
+  async write(
+    ino: FileNumber,
+    block: BytesInput,
+    { index, signal, ...others }: WriteBlockOptions = {},
+  ): Promise<number> {
+    refuseRestrictions('overwrite', others);
     const bytes = bytesArgument(block, 'bytes');
     const request = { ino: BigInt(ino), blockData: bytes, crc32: crc32(bytes) };
     const at = index === undefined ? {} : { blockIdx: BigInt(index) };
@@ -136,12 +142,14 @@ export class BlockClient {
   }
 
   /** Deletes the file and all its versions. Throws `not_found` if it does not exist. */
-  async remove(ino: FileNumber, { signal }: CallOptions = {}): Promise<void> {
+  async remove(ino: FileNumber, { signal, ...others }: CallOptions = {}): Promise<void> {
+    refuseRestrictions('deleteVersions', others);
     await called(this.#versions.deleteNumberedFile({ ino: BigInt(ino) }, signal && { signal }), signal);
   }
 
   /** Creates a version without the blocks at index `end` and above. */
-  async truncate(ino: FileNumber, end: number, { signal }: CallOptions = {}): Promise<BlockVersion> {
+  async truncate(ino: FileNumber, end: number, { signal, ...others }: CallOptions = {}): Promise<BlockVersion> {
+    refuseRestrictions('any', others);
     const request = { ino: BigInt(ino), end: BigInt(end) };
     return decode((await called(this.#versions.truncate(request, signal && { signal }), signal)).version!);
   }
@@ -152,9 +160,11 @@ export class BlockClient {
    */
   prune(
     ino: FileNumber,
-    { last = 0, daily = 0, weekly = 0, monthly = 0 }: KeepRule,
-    { dryRun = false, signal }: PruneVersionsOptions = {},
+    { last = 0, daily = 0, weekly = 0, monthly = 0, ...misplaced }: KeepRule,
+    { dryRun = false, signal, ...others }: PruneVersionsOptions = {},
   ): AsyncGenerator<BlockVersion> {
+    for (const given of [misplaced, others])
+      refuseRestrictions('deleteVersions', given, { last, daily, weekly, monthly, dryRun });
     const rules = { keepLast: BigInt(last), keepDaily: BigInt(daily), keepWeekly: BigInt(weekly) };
     const request = { ino: BigInt(ino), ...rules, keepMonthly: BigInt(monthly), dryRun };
     return paged((pageToken) =>

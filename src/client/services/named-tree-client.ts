@@ -7,6 +7,7 @@ import { protocolLimits } from '../../base/limits/protocol.js';
 import type { KeepRule } from '../../base/names/keep-rule.js';
 import { copyOmissions, omissionsProperty, type TreeOmissions } from '../../base/names/tree-omissions.js';
 import { type Writer, writerProperty } from '../../base/names/writer.js';
+import { refuseRestrictions } from '../../base/restrictions.js';
 import { type NamedTree as Message, TreeService } from '../../gen/cairn/v1/tree_service_pb.js';
 import { type HashInput, hashArgument, stringArgument } from '../arguments.js';
 import { called } from '../transport/called.js';
@@ -60,8 +61,9 @@ export class NamedTreeClient {
   async set(
     name: string,
     root: HashInput,
-    { host = '', expectedVersion, omissions, signal }: NameOptions = {},
+    { host = '', expectedVersion, omissions, signal, ...others }: NameOptions = {},
   ): Promise<NamedTree> {
+    refuseRestrictions('overwrite', others, { expectedVersion });
     stringArgument(name, 'name');
     const tree = hashArgument(root, 'tree');
     const expected = expectedVersion === undefined ? {} : { expectedVersion: BigInt(expectedVersion) };
@@ -103,7 +105,8 @@ export class NamedTreeClient {
   }
 
   /** Deletes all versions (`docs`) or one version (`docs@3`). Throws `not_found` if there is no match. */
-  async delete(name: string, { signal }: CallOptions = {}): Promise<void> {
+  async delete(name: string, { signal, ...others }: CallOptions = {}): Promise<void> {
+    refuseRestrictions('deleteVersions', others, /@\d+$/.test(name) ? { version: name.split('@').at(-1) } : {});
     await called(this.#service.deleteNamedTree({ name }, withSignal(signal)), signal);
   }
 
@@ -113,9 +116,11 @@ export class NamedTreeClient {
    */
   prune(
     name: string,
-    { last = 0, daily = 0, weekly = 0, monthly = 0 }: KeepRule,
-    { dryRun = false, signal }: PruneOptions = {},
+    { last = 0, daily = 0, weekly = 0, monthly = 0, ...misplaced }: KeepRule,
+    { dryRun = false, signal, ...others }: PruneOptions = {},
   ): AsyncGenerator<NamedTree> {
+    for (const given of [misplaced, others])
+      refuseRestrictions('deleteVersions', given, { last, daily, weekly, monthly, dryRun });
     const rules = { keepLast: BigInt(last), keepDaily: BigInt(daily), keepWeekly: BigInt(weekly) };
     const request = { name, ...rules, keepMonthly: BigInt(monthly), dryRun };
     return paged(({ pageToken }) =>

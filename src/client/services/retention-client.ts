@@ -6,6 +6,7 @@ import { errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { type Writer, writerProperty } from '../../base/names/writer.js';
+import { refuseRestrictions } from '../../base/restrictions.js';
 import {
   type ExplainBlobResponse,
   MeasureNamesResponse_Name_Kind as Kind,
@@ -175,7 +176,9 @@ export class RetentionClient {
     saveSpace = false,
     forgetPaths = false,
     signal,
+    ...others
   }: CollectPartsOptions = {}): AsyncGenerator<CollectedBlobs> {
+    refuseRestrictions('collect', others);
     const collecting = streamed(
       (options) =>
         this.#service.collectParts({ trustMetadata, acceptLoss, evictUnclassified, saveSpace, forgetPaths }, options),
@@ -244,7 +247,8 @@ export class RetentionClient {
   }
 
   /** Deletes all keys of a namespace on all servers, and returns how many had a value. After a failure, call it again. */
-  async clearNamespace(namespace: string, { signal }: CallOptions = {}): Promise<number> {
+  async clearNamespace(namespace: string, { signal, ...others }: CallOptions = {}): Promise<number> {
+    refuseRestrictions('deleteKeys', others);
     const request = { namespace: stringArgument(namespace, 'namespace') };
     let count = 0;
     for await (const { keyCount } of streamed((options) => this.#service.clearNamespace(request, options), signal)) {
@@ -254,7 +258,8 @@ export class RetentionClient {
   }
 
   /** Deletes a cache key, and returns whether it existed. */
-  async deleteCacheKey(namespace: string, key: string, { signal }: CallOptions = {}): Promise<boolean> {
+  async deleteCacheKey(namespace: string, key: string, { signal, ...others }: CallOptions = {}): Promise<boolean> {
+    refuseRestrictions('any', others);
     const request = { namespace: stringArgument(namespace, 'namespace'), key: stringArgument(key, 'key') };
     return (await called(this.#service.deleteCacheKey(request, signal && { signal }))).deleted;
   }
@@ -320,7 +325,8 @@ export class RetentionClient {
   }
 
   /** Removes one pin, or all pins with `name` if `hash` is omitted. Throws `not_found` if there is no match. */
-  async unpin(name: string, hash?: HashInput, { signal }: CallOptions = {}): Promise<void> {
+  async unpin(name: string, hash?: HashInput, { signal, ...others }: CallOptions = {}): Promise<void> {
+    refuseRestrictions('unpin', others, { hash });
     const which = hash === undefined ? {} : { hash: hashArgument(hash, 'hash') };
     await called(this.#service.removePins({ name, ...which }, signal && { signal }));
   }

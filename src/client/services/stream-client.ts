@@ -4,6 +4,7 @@ import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../base/digest.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { uniqueName } from '../../base/random.js';
+import { refuseRestrictions } from '../../base/restrictions.js';
 import {
   type GetStreamStatusResponse,
   StreamRecord_Type as RecordType,
@@ -193,13 +194,15 @@ export class StreamClient {
   }
 
   /** Stops a stream. Idempotent. Throws `not_found` for an unknown key. */
-  async stop(key: string, { waitForBlob = false, signal }: StopStreamOptions = {}): Promise<StreamStatus> {
+  async stop(key: string, { waitForBlob = false, signal, ...others }: StopStreamOptions = {}): Promise<StreamStatus> {
+    refuseRestrictions('deleteStream', others);
     const request = { streamKey: key, waitForBlob };
     return decode((await called(this.#service.stopStream(request, signal && { signal }), signal)).status!);
   }
 
   /** Deletes a live or stopped stream, and its blob unless referenced. Throws `not_found` for an unknown key. */
-  async remove(key: string, { signal }: CallOptions = {}): Promise<void> {
+  async remove(key: string, { signal, ...others }: CallOptions = {}): Promise<void> {
+    refuseRestrictions('deleteStream', others);
     await called(this.#service.deleteStream({ streamKey: key }, signal && { signal }), signal);
   }
 }

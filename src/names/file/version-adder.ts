@@ -239,11 +239,12 @@ function distinctNames(queue: readonly Waiting[]): Waiting[] {
 
 /** Throws if `ifExists` or `when` rejects the existing file, or its absence. */
 function refuseTaken({ ifExists, when }: Pick<NewVersion, 'ifExists' | 'when'>, found: FoundFile | undefined): void {
-  if (found !== undefined && ifExists === 'fail') {
-    const subject = { kind: 'file', id: found.row.fileId } as const;
-    throw new CairnError('already_exists', 'a file of that name exists', { subject });
-  }
+  if (found !== undefined && ifExists === 'fail') throw fileExists(found.row.fileId);
   when?.(found && fileInfo(found.row, found.row.latest));
+}
+
+export function fileExists(id: string): CairnError {
+  return new CairnError('already_exists', 'a file of that name exists', { subject: { kind: 'file', id } });
 }
 
 export function nextVersion(

@@ -141,6 +141,8 @@ describe('version 1', () => {
       const wrong = [
         ['DOWNLOAD', { file_id: 'f_000000000000' }, 1002, { file_id: 'f_000000000000' }],
         ['DELETE', { file_id: 'f_000000000000' }, 1002, { file_id: 'f_000000000000' }],
+        ['DELETE', { file_id, version: 9 }, 1001, { parameter: 'version' }],
+        ['UPLOAD', { file_name: 'taken', overwrite: false, ...content }, 1001, { parameter: 'overwrite' }],
         ['DOWNLOAD', { file_id, offset: 11 }, 1001, {}],
         ['DOWNLOAD', { file_id, version: 9 }, 1002, {}],
         ['UPLOAD', { file_name: 'taken', if_exists: 'fail', ...content }, 1003, {}],

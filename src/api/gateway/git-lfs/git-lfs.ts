@@ -51,6 +51,7 @@ export function gitLfsRoutes(deps: GatewayDeps): Route[] {
           },
         },
         DELETE: {
+          change: 'any',
           need: 'delete:name',
           async handle(_exchange, repository, oid) {
             if (await deps.lfsObjects.remove(repository, parseHash(oid))) return { status: 204, headers: {} };
@@ -68,8 +69,9 @@ export function gitLfsRoutes(deps: GatewayDeps): Route[] {
 }
 
 /** The repository, which is the first part of every path, is the name that the caller needs the permission for. */
-function inRepository({ need, handle }: RouteMethod): RouteMethod {
+function inRepository({ need, handle, ...others }: RouteMethod): RouteMethod {
   return {
+    ...others,
     need,
     handle(exchange, repository, ...parts) {
       authorizeName(exchange.principal, operationOf(need) as DataOperation, repository);

@@ -35,7 +35,10 @@ export function bazelRoutes(deps: GatewayDeps): Route[] {
     ...['', '/{instance...}'].flatMap((prefix): Route[] => [
       {
         path: `${prefix}/ac/{hash}`,
-        methods: { GET: { need: 'read:name', handle: readResult }, PUT: { need: 'write:name', handle: writeResult } },
+        methods: {
+          GET: { need: 'read:name', handle: readResult },
+          PUT: { need: 'write:name', change: 'overwrite', handle: writeResult },
+        },
       },
       {
         path: `${prefix}/cas/{hash}`,

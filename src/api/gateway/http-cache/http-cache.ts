@@ -47,6 +47,7 @@ export function httpCacheRoutes(deps: GatewayDeps): Route[] {
           },
         },
         PUT: {
+          change: 'overwrite',
           need: 'write:name',
           async handle(exchange, namespace, key) {
             const hash = hashIn(namespace, key);
@@ -60,6 +61,7 @@ export function httpCacheRoutes(deps: GatewayDeps): Route[] {
           },
         },
         DELETE: {
+          change: 'any',
           need: 'delete:name',
           async handle({ principal }, namespace, key) {
             const existed = await deleteValue(deps, principal, nameOf(namespace, key));

@@ -83,6 +83,7 @@ export function turborepoRoutes(deps: GatewayDeps): Route[] {
           handle: (exchange, hash) => readValue(deps, exchange, nameOf(exchange, hash), { headersOf }),
         },
         PUT: {
+          change: 'overwrite',
           need: 'write:name',
           async handle(exchange, hash) {
             const written = writeValue(deps, exchange, nameOf(exchange, hash), { details: detailsOf(exchange) });

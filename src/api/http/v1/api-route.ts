@@ -4,14 +4,15 @@
 import { type Static, type TObject, type TSchema, Type } from '@sinclair/typebox';
 import { Value } from '@sinclair/typebox/value';
 import { CairnError } from '../../../base/errors.js';
+import { type ChangeKind, refuseRestrictions } from '../../../base/restrictions.js';
 import { digestBlob } from '../../../lib/blake3/hasher.js';
 import type { Permission } from '../../auth/principal.js';
-import { blobTag, checkConditions, conditionOf, requireConditions } from '../conditions.js';
+import { blobTag, changeConditions, checkConditions, conditionOf, requireConditions } from '../conditions.js';
 import type { Exchange } from '../exchange.js';
 import { type HttpResponse, jsonResponse } from '../response.js';
 import type { Route } from '../router.js';
 import { checkShape, invalidParameter } from './check-shape.js';
-import { readJson } from './json-body.js';
+import { readJson, readUnexpectedJson } from './json-body.js';
 import { keepAlive } from './keep-alive.js';
 
 export interface ApiCall<Query, Body> {
@@ -34,6 +35,8 @@ interface RouteHead {
   readonly need: Permission;
   /** The handler checks the request's preconditions atomically with the change. */
   readonly isConditional?: true;
+  /** Set if the route deletes or overwrites. It then refuses the restrictions that its schemas lack. */
+  readonly change?: ChangeKind;
 }
 
 /** Request and response bodies other than JSON. */
@@ -92,6 +95,13 @@ export function routerRows(routes: readonly ApiRoute[]): Route[] {
 async function serveRoute(route: ApiRoute, exchange: Exchange, path: (name: string) => string): Promise<HttpResponse> {
   const query: Record<string, unknown> = readQuery(exchange.query, route.query ?? noQuery);
   const body = route.body && (await readJson(exchange, route.body));
+  if (route.change !== undefined) {
+    const obeyed = { ...declaredValues(route.query, query), ...declaredValues(route.body, body) };
+    if (route.isConditional) for (const name of changeConditions) obeyed[name] = exchange.header(name);
+    refuseRestrictions(route.change, exchange.query, obeyed);
+    if (route.takes === undefined)
+      refuseRestrictions(route.change, body ?? (await readUnexpectedJson(exchange)), obeyed);
+  }
   const checkTag: CheckTag = (tag, modifiedAt) => requireConditions(exchange, tag, modifiedAt);
   const hasConditions = conditionOf(exchange) !== undefined;
   const work = route.handle({ exchange, path, query, body, checkTag: hasConditions ? checkTag : undefined });
@@ -101,6 +111,11 @@ async function serveRoute(route: ApiRoute, exchange: Exchange, path: (name: stri
   }
   const data = await work;
   return route.gives === undefined ? successResponse(exchange, data) : (data as HttpResponse);
+}
+
+function declaredValues(shape: TSchema | undefined, values: unknown): Record<string, unknown> {
+  const declared = Object.entries<TSchema>(shape?.properties ?? {});
+  return Object.fromEntries(declared.map(([name, schema]) => [name, Object(values)[name] ?? schema.default]));
 }
 
 function envelopeOf(data: unknown): object {

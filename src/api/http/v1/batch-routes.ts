@@ -40,6 +40,7 @@ export function batchRoutes({ files, cluster, random }: FileRoutesDeps): ApiRout
       method: 'POST',
       path: '/api/v1/files/batch',
       need: 'write:name',
+      change: 'overwrite',
       summary: 'Upload several files; the response lists one result per file, in request order',
       query: Type.Object(ifExistsQuery),
       takes: 'multipart/form-data',

@@ -121,6 +121,7 @@ function collectionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
       path: '/api/v1/files/stored',
       need: 'write:name',
       isConditional: true,
+      change: 'overwrite',
       summary: 'Create a file or a new version from a manifest whose chunks are already stored',
       body: Type.Object({
         file_name: Type.String(),
@@ -154,18 +155,29 @@ function contentRoutes({ files, cluster, random, isAudited }: FileRoutesDeps): A
       path: '/api/v1/files/{file_id}',
       need: 'delete:name',
       isConditional: true,
+      change: 'deleteFile',
       summary: 'Delete a file and all its versions',
       query: Type.Object({
         file_name: Type.Optional(Type.String({ description: 'Deletes the file only if it still has this name' })),
+        version: Type.Optional(
+          Type.Integer({ ...version, description: 'Deletes the file only if this is its only version' }),
+        ),
       }),
       async handle(call) {
         const { fileId, when } = await accessTo(files, call, 'delete');
         if (isAudited) call.exchange.subjectName = (await files.info(fileId)).name;
-        const { file_name: name } = call.query;
+        const { file_name: name, version } = call.query;
+        const hasOthers = version !== undefined && (await files.versions(fileId, { pageSize: 1 })).total > 1;
         await files.delete(fileId, {
           when(current) {
             when(current);
             if (name !== undefined && name !== current?.name) throw fileNotFound(fileId);
+            if (hasOthers || (version !== undefined && version !== current?.version)) {
+              throw invalidParameter(
+                'version',
+                "is not the file's only version: prune old versions, or omit it to delete all",
+              );
+            }
           },
         });
       },
@@ -175,6 +187,7 @@ function contentRoutes({ files, cluster, random, isAudited }: FileRoutesDeps): A
       path: '/api/v1/files/{file_id}/rename',
       need: 'delete:name',
       isConditional: true,
+      change: 'any',
       summary: 'Rename a file, keeping its id and versions; never replaces another file',
       body: Type.Object({ file_name: Type.String() }),
       data: fileDetails,
@@ -247,6 +260,7 @@ function versionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
       path: '/api/v1/files/{file_id}/versions/{version}/restore',
       need: 'write:name',
       isConditional: true,
+      change: 'any',
       summary: 'Restore an earlier version by adding it as a new version',
       data: fileDetails,
       async handle({ exchange, path, checkTag }) {
@@ -262,6 +276,7 @@ function versionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
       method: 'POST',
       path: '/api/v1/files/{file_id}/versions/prune',
       need: 'delete:name',
+      change: 'deleteFile',
       summary: 'Delete the versions that no keep rule selects; the latest is always kept',
       body: Type.Object({ ...keepRule, dry_run: Type.Optional(Type.Boolean()), before: Type.Optional(version) }),
       data: Type.Object({ versions: Type.Array(fileDetails), more: Type.Boolean() }),

@@ -27,6 +27,7 @@ export function fileUploadRoute({ files, cluster }: FileUploadDeps): ApiRoute {
     path: '/api/v1/files',
     need: 'write:name',
     isConditional: true,
+    change: 'overwrite',
     summary: 'Upload a file, or a new version if the name exists',
     query: Type.Object(ifExistsQuery),
     takes: 'multipart/form-data',

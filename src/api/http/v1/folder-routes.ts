@@ -43,6 +43,7 @@ export function folderRoutes(deps: FolderRoutesDeps): ApiRoute[] {
       method: 'POST',
       path: '/api/v1/folders/move',
       need: 'delete:name',
+      change: 'moveFolder',
       summary: 'Move all files of a folder to another, with their ids and versions; never replaces a file',
       query: Type.Object(keepAliveQuery),
       body: Type.Object({ from: folder, to: folder }),
@@ -88,6 +89,7 @@ function conversionRoutes(deps: FolderRoutesDeps): ApiRoute[] {
       method: 'POST',
       path: '/api/v1/folders/snapshot',
       need: 'write:name',
+      change: 'convertFolder',
       summary: 'Store a folder as the next version of a named tree',
       query: Type.Object(keepAliveQuery),
       body: Type.Object({ prefix: folder, tree_name: Type.String() }),
@@ -109,9 +111,14 @@ function conversionRoutes(deps: FolderRoutesDeps): ApiRoute[] {
       method: 'POST',
       path: '/api/v1/folders/open',
       need: 'write:name',
+      change: 'convertFolder',
       summary: 'Create the files of a tree, given by name or digest, in a folder',
       query: Type.Object(keepAliveQuery),
-      body: Type.Object({ tree: Type.String(), prefix: folder, overwrite: Type.Optional(Type.Boolean()) }),
+      body: Type.Object({
+        tree: Type.String(),
+        prefix: folder,
+        overwrite: Type.Optional(Type.Boolean({ default: false })),
+      }),
       data: Type.Object({ count, unchanged: count, skipped: count, skipped_paths: Type.Array(Type.String()) }),
       async handle({ exchange: { principal, signal }, body: { tree: reference, prefix, overwrite = false } }) {
         authorizeName(principal, 'write', prefix);

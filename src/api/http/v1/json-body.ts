@@ -1,8 +1,8 @@
 // Reads a JSON request body, bounds its size before parsing, and validates it against a schema.
 
-import type { Static, TSchema } from '@sinclair/typebox';
+import { type Static, type TSchema, Type } from '@sinclair/typebox';
 import { concatBytes } from '../../../base/bytes.js';
-import { CairnError } from '../../../base/errors.js';
+import { CairnError, errorCode } from '../../../base/errors.js';
 import { callLimits } from '../../../base/limits/call.js';
 import { mib } from '../../../base/units.js';
 import { HeldBytes } from '../../flow/held-bytes.js';
@@ -46,6 +46,14 @@ export async function readJson<Shape extends TSchema>(
   }
   held.take(Math.max(0, fieldsCount * callLimits.decodedFieldBytes - callLimits.fastPathHeldBytesMax));
   return checkShape(parseJson(bytes), shape);
+}
+
+/** For a route that takes no body. Undefined unless the client has sent valid JSON anyway. */
+export async function readUnexpectedJson(exchange: Exchange): Promise<unknown> {
+  if (exchange.header('content-type') === undefined) return undefined;
+  return readJson(exchange, Type.Unknown()).catch((error: unknown) => {
+    if (errorCode(error) !== 'invalid_argument') throw error;
+  });
 }
 
 function parseJson(bytes: Uint8Array): unknown {

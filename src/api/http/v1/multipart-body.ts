@@ -1,8 +1,9 @@
 // Reads the files of a `multipart/form-data` body (RFC 7578) in order, skipping other fields. A file that has not fully
-// arrived is streamed, one piece at a time.
+// arrived is streamed, one piece at a time. A field that is a restriction, such as `if_exists`, is refused.
 
 import { CairnError } from '../../../base/errors.js';
 import { MultipartReader, type Part } from '../../../base/node/multipart-reader.js';
+import { refuseRestrictions, restrictionNamed } from '../../../base/restrictions.js';
 import { decodedBody } from '../decoded-body.js';
 import type { Exchange } from '../exchange.js';
 
@@ -33,10 +34,25 @@ export async function* readFileParts(exchange: Exchange, filesMax: number): Asyn
       if (files > filesMax) throw tooMany(filesMax === 1 ? 'one file' : `${filesMax} files`);
       if (fields > formFieldsCountMax) throw tooMany(`${formFieldsCountMax} fields`);
       if (file !== undefined) yield file;
+      else await refuseField(exchange, part);
     }
   } finally {
     reader.stop();
   }
+}
+
+/** Longer than any value that turns a restriction off. */
+const fieldValueBytesMax = 16;
+
+async function refuseField(exchange: Exchange, { headers, whole, body }: Part): Promise<void> {
+  const name = headerParameters(headers.get('content-disposition') ?? '').get('name') ?? '';
+  if (restrictionNamed(name) === undefined) return;
+  let value = '';
+  for await (const piece of whole === undefined ? body : [whole]) {
+    value += String.fromCharCode(...piece.subarray(0, fieldValueBytesMax - value.length));
+  }
+  const obeyed = { if_exists: exchange.query.get('if_exists'), 'if-match': exchange.header('if-match') };
+  refuseRestrictions('overwrite', { [name]: value }, obeyed);
 }
 
 export interface OnlyFilePart extends FilePart {

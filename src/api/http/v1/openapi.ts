@@ -1,6 +1,8 @@
 // Generates the OpenAPI 3.1 document from the route declarations.
 
 import type { TObject, TSchema } from '@sinclair/typebox';
+import { restrictionNames } from '../../../base/restrictions.js';
+import { changeConditions } from '../conditions.js';
 import type { ApiRoute } from './api-route.js';
 import { errorBody } from './schemas.js';
 
@@ -24,13 +26,23 @@ function operation(route: ApiRoute, named: Map<string, unknown>): Json {
   const body = requestBody(route, named);
   return {
     summary: route.summary,
-    parameters: [...pathParameters(route.path), ...queryParameters(route.query, named)],
+    ...(route.change && { description: describeRestrictions(restrictionNames(route.change)) }),
+    parameters: [...pathParameters(route.path), ...queryParameters(route.query, named), ...conditionHeaders(route)],
     ...(body && { requestBody: { required: true, content: body } }),
     responses: {
       200: { description: 'Success', content: responseBody(route, named) },
       default: { description: 'Error', content: { 'application/json': { schema: plain(errorBody, named) } } },
     },
   };
+}
+
+function describeRestrictions(names: readonly string[]): string {
+  return `These parameters and fields get the status 400, except where this operation declares them: ${names.join(', ')}. Other unknown ones are ignored.`;
+}
+
+function conditionHeaders({ isConditional }: ApiRoute): Json[] {
+  const names = isConditional ? changeConditions : [];
+  return names.map((name) => ({ name, in: 'header', required: false, schema: { type: 'string' } }));
 }
 
 function requestBody({ takes, body }: ApiRoute, named: Map<string, unknown>): Json | undefined {

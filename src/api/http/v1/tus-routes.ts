@@ -5,6 +5,7 @@ import { ReadableStream } from 'node:stream/web';
 import { type Locker, Server } from '@tus/server';
 import { CairnError, type ErrorCode, isError } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
+import { refuseRestrictions } from '../../../base/restrictions.js';
 import { authorizeUpload } from '../../auth/file-access.js';
 import { authorizeName, type Principal } from '../../auth/principal.js';
 import { writerOf } from '../../auth/writers.js';
@@ -36,6 +37,7 @@ export function tusRoutes({ uploads, cluster }: UploadRoutesDeps): Route[] {
     // The dispatcher handles CORS.
     allowedOrigins: () => false,
     async onUploadCreate(request, upload) {
+      refuseRestrictions('overwrite', upload.metadata);
       authorizeName(callers.get(request)!, 'write', fileNameOf(upload));
       store.writers.set(upload, writerOf(callers.get(request)!));
       return {};
@@ -54,6 +56,7 @@ export function tusRoutes({ uploads, cluster }: UploadRoutesDeps): Route[] {
       throw new Refusal(refusal, { 'tus-resumable': version, 'tus-version': version });
     }
     if (method === 'POST' || method === 'PATCH') cluster.refuseWrites();
+    if (method === 'POST' || method === 'DELETE') refuseRestrictions('overwrite', exchange.query);
     const request = webRequest(exchange, method);
     callers.set(request, exchange.principal);
     const response = await server.handleWeb(request);

@@ -6,6 +6,7 @@ import { formatTime } from '../../../base/clock.js';
 import type { Cluster } from '../../../cluster/cluster.js';
 import { formatChecksum } from '../../../format/chunk/chunk.js';
 import type { UploadInfo, UploadSessions } from '../../../names/file/session/upload-sessions.js';
+import { type Condition, fileExists } from '../../../names/file/version-adder.js';
 import { authorizeUpload } from '../../auth/file-access.js';
 import { type DataOperation, namespacesOf } from '../../auth/grants.js';
 import { authorizeName, operationOf } from '../../auth/principal.js';
@@ -17,7 +18,7 @@ import { wantedReplicas } from '../write-blob.js';
 import { type ApiRoute, apiRoute, type CheckTag, dataTag } from './api-route.js';
 import { invalidParameter } from './check-shape.js';
 import { pageOf, receivedChunk, storedFile, storedFileData } from './file-shapes.js';
-import { chunksQuery, count, oneOf, pageData, pageQuery, time } from './schemas.js';
+import { chunksQuery, count, ifExistsQuery, oneOf, pageData, pageQuery, time } from './schemas.js';
 import { timedPart } from './timed-part.js';
 import { whenFile } from './when-file.js';
 
@@ -80,6 +81,7 @@ function sessionRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
       method: 'POST',
       path: '/api/v1/uploads',
       need: 'write:name',
+      change: 'overwrite',
       summary: 'Start a resumable upload',
       body: Type.Object({
         file_name: Type.String(),
@@ -126,6 +128,7 @@ function sessionRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
       path: '/api/v1/uploads/{upload_id}',
       need: 'write:name',
       isConditional: true,
+      change: 'any',
       summary: 'Abort an upload',
       async handle({ path, checkTag }) {
         await uploads.abort(path('upload_id'), { when: whenUpload(checkTag) });
@@ -181,11 +184,17 @@ function partRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
       path: '/api/v1/uploads/{upload_id}/complete',
       need: 'write:name',
       isConditional: true,
+      change: 'overwrite',
       summary: 'Complete an upload and create its file; retries within a day return the same result',
+      query: Type.Object(ifExistsQuery),
       data: storedFile,
-      async handle({ path, checkTag }) {
+      async handle({ path, query, checkTag }) {
         cluster.refuseWrites();
-        return storedFileData(await uploads.complete(path('upload_id'), { when: whenFile(checkTag) }));
+        const when: Condition = (current) => {
+          if (current !== undefined && query.if_exists === 'fail') throw fileExists(current.fileId);
+          whenFile(checkTag)?.(current);
+        };
+        return storedFileData(await uploads.complete(path('upload_id'), { when }));
       },
     }),
   ];

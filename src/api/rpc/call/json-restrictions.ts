@@ -1,0 +1,71 @@
+// Refuses the restrictions that a JSON request has but its message type lacks, such as `grants` in `CreateToken`. The
+// decoder would drop them like any unknown field. A binary message has no field names to get wrong.
+
+import type { DescMethod } from '@bufbuild/protobuf';
+import { envelopeHeadBytes } from '../../../base/network/envelope.js';
+import { type ChangeKind, refuseRestrictions } from '../../../base/restrictions.js';
+import { streamingProtocol } from './protocols.js';
+
+const changes: Readonly<Record<string, Readonly<Record<string, ChangeKind>>>> = {
+  AccessService: { CreateLink: 'link', SetNamespace: 'namespace' },
+  AccountService: {
+    CreateToken: 'token',
+    CreateScopedToken: 'token',
+    CreateUser: 'grant',
+    SetRoles: 'grant',
+    SetGrant: 'grant',
+    DeleteUser: 'any',
+    RevokeToken: 'any',
+    RotateSigningKey: 'rotateKey',
+  },
+  BlobService: { Delete: 'deleteBlobs' },
+  BlockService: { DeleteNumberedFile: 'deleteVersions', PruneVersions: 'deleteVersions', Truncate: 'any' },
+  RetentionService: {
+    ClearNamespace: 'deleteKeys',
+    DeleteCacheKey: 'any',
+    RemovePins: 'unpin',
+    CollectParts: 'collect',
+  },
+  StreamService: { DeleteStream: 'deleteStream', StopStream: 'deleteStream' },
+  TreeService: { SetNamedTree: 'overwrite', DeleteNamedTree: 'deleteVersions', PruneNamedTree: 'deleteVersions' },
+};
+
+/** Passes on the result of `wholeMessages`. `onRefusal` converts the error that ends it. */
+export function withoutRestrictions(
+  messages: AsyncIterable<Uint8Array>,
+  method: DescMethod,
+  contentType: string,
+  onRefusal: (error: unknown) => Error,
+): AsyncIterable<Uint8Array> {
+  const kind = changes[method.parent.name]?.[method.name];
+  if (kind === undefined || !/json/i.test(contentType)) return messages;
+  const start = streamingProtocol(contentType) === undefined ? 0 : envelopeHeadBytes;
+  return (async function* () {
+    for await (const message of messages) {
+      try {
+        checkMessage(kind, method.input, parsed(message.subarray(start)));
+      } catch (error) {
+        throw onRefusal(error);
+      }
+      yield message;
+    }
+  })();
+}
+
+function checkMessage(kind: ChangeKind, { fields }: DescMethod['input'], json: unknown): void {
+  const given: Record<string, unknown> = Object(json);
+  const known = Object.fromEntries(fields.map(({ name, jsonName }) => [name, given[jsonName] ?? given[name]]));
+  refuseRestrictions(kind, json, known);
+  for (const { name, message } of fields) {
+    if (message !== undefined) for (const each of [known[name] ?? []].flat()) checkMessage(kind, message, each);
+  }
+}
+
+function parsed(bytes: Uint8Array): unknown {
+  try {
+    return JSON.parse(new TextDecoder().decode(bytes));
+  } catch {
+    // Connect reports the syntax error.
+    return undefined;
+  }
+}
