@@ -3,7 +3,7 @@
 
 import { TaskGroup } from '../../base/async/task-group.js';
 import { type BlobHash, type Digest, formatHash, toDigest } from '../../base/digest.js';
-import type { CairnError } from '../../base/errors.js';
+import { type CairnError, withMessage } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { refuseRestrictions } from '../../base/restrictions.js';
 import type { Chunk } from '../../format/chunk/chunk.js';
@@ -11,6 +11,7 @@ import { manifestOf } from '../../format/chunk/manifest-of.js';
 import { browserEngine } from '../../lib/blake3/browser-engine.js';
 import type { PutItem } from '../blobs/put-many.js';
 import type { ManagingClient } from '../managing-client.js';
+import { joinHold } from '../services/shared-holds.js';
 import { isBrokenConnection, sourceError, toCairnError } from '../transport/error-codes.js';
 import type { FileClient } from './browser-file-client.js';
 import { fileChunks } from './file-chunks.js';
@@ -48,7 +49,8 @@ interface StoreFilesClients {
 
 /**
  * Stores files under their names. An existing name gets a new version, unless the content is unchanged. Per-file errors
- * go to `onFile`. Errors that affect all files (`unavailable`, `unauthenticated`, `no_space`, …) reject.
+ * go to `onFile`. Without it, the call stores the other files, and then rejects with the first of them. Errors that affect
+ * all files (`unavailable`, `unauthenticated`, `no_space`, …) always reject.
  */
 export async function storeFiles<File extends FileToStore>(
   clients: StoreFilesClients,
@@ -56,11 +58,17 @@ export async function storeFiles<File extends FileToStore>(
   options: StoreFilesOptions<File> = {},
 ): Promise<void> {
   refuseRestrictions('overwrite', options);
-  let incomplete = await storeRound(clients, all, options);
+  let firstError: CairnError | undefined;
+  const remember = ({ name }: File, error: CairnError | undefined) => {
+    firstError ??= error && withMessage(error, `${JSON.stringify(name)} was not stored: ${error.message}`);
+  };
+  const onFile = options.onFile ?? remember;
+  let incomplete = await storeRound(clients, all, { ...options, onFile });
   for (let round = 2; incomplete.size > 0 && round <= clientLimits.syncRoundsCountMax; round++) {
-    incomplete = await storeRound(clients, incomplete.keys(), { ...options, onBytes: undefined });
+    incomplete = await storeRound(clients, incomplete.keys(), { ...options, onFile, onBytes: undefined });
   }
-  for (const [file, error] of incomplete) options.onFile?.(file, error);
+  for (const [file, error] of incomplete) onFile(file, error);
+  if (firstError !== undefined) throw firstError;
 }
 
 /**
@@ -108,7 +116,7 @@ async function storeRound<File extends FileToStore>(
     }
   }
   // Hold the chunks: nothing references them until the file has a name.
-  const release = await (await blobs.retention()).holdParts({ signal });
+  const release = await holdChunks(blobs, signal);
   try {
     await blobs.putMany(items(), {
       asParts: true,
@@ -124,6 +132,26 @@ async function storeRound<File extends FileToStore>(
     release();
   }
   return incomplete;
+}
+
+/** All clients of a page share the browser's six connections to a server, and each may use two of them for holds. */
+const holdingClientsCountMax = 2;
+const holdingRounds = new Set<{ readonly client: ManagingClient }>();
+
+/** Further clients take no hold. The holds of the others usually protect their chunks, and otherwise a round is repeated. */
+async function holdChunks(client: ManagingClient, signal: AbortSignal | undefined): Promise<() => void> {
+  const clients = new Set([...holdingRounds].map((round) => round.client)).add(client);
+  if (clients.size > holdingClientsCountMax) return () => {};
+  const round = { client };
+  holdingRounds.add(round);
+  const leave = await joinHold(client, signal).catch((error: unknown) => {
+    holdingRounds.delete(round);
+    throw error;
+  });
+  return () => {
+    holdingRounds.delete(round);
+    leave();
+  };
 }
 
 /** Yields a file's chunks, then its manifest nodes. */

@@ -9,6 +9,7 @@ import { clientLimits } from '../../base/limits/client.js';
 import { coversOmissions, truncateOmissions } from '../../base/names/tree-omissions.js';
 import type { DirectoryClient } from '../directory-client.js';
 import type { NamedTree } from '../services/named-tree-client.js';
+import { joinHold } from '../services/shared-holds.js';
 import { directoryBytes } from './directory-bytes.js';
 import { type Excludes, omissionsOf } from './sync-excludes.js';
 import { type SyncDeps, type SyncResult, syncDirectory } from './sync-run.js';
@@ -57,7 +58,7 @@ export async function syncWithName(
 
 async function holdParts(client: DirectoryClient, signal: AbortSignal): Promise<() => void> {
   try {
-    return await (await client.retention()).holdParts({ signal });
+    return await joinHold(client, signal);
   } catch (error) {
     // An older server without collectable blobs.
     if (errorCode(error) === 'unimplemented') return () => {};

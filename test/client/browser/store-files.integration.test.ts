@@ -1,12 +1,14 @@
 // Chunked uploads with the browser client, running in Node.
 
 import { randomFillSync } from 'node:crypto';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { deferred } from '../../../src/base/async/deferred.js';
 import type { CairnError } from '../../../src/base/errors.js';
 import { FileClient } from '../../../src/client/browser/browser-file-client.js';
 import { connect } from '../../../src/client/browser/connect.js';
 import { type FileToStore, storeFiles } from '../../../src/client/browser/store-files.js';
 import type { ManagingClient } from '../../../src/client/managing-client.js';
+import { RetentionClient } from '../../../src/client/services/retention-client.js';
 import { seededRandom } from '../../support/random.js';
 import { type Served, serve, WatchedStore } from '../../support/served.js';
 
@@ -133,6 +135,50 @@ describe('storeFiles', () => {
     ]);
     expect((await files.list()).files.map(({ file_name }) => file_name)).toEqual(['good']);
   });
+
+  it.each([{ name: 'text', content: 'no Blob' as unknown as Blob }, named('\0', 'no name')])(
+    'rejects without onFile, after it has stored the other files: $name',
+    async (bad) => {
+      await expect(storeFiles({ blobs, files }, [bad, named('good', 'good')])).rejects.toMatchObject({
+        code: 'invalid_argument',
+      });
+      expect((await files.list()).files.map(({ file_name }) => file_name)).toEqual(['good']);
+    },
+  );
+
+  it.each([1, 8])(
+    'leaves connections free during eight calls of %i clients, and cancels them separately',
+    async (count) => {
+      const holds = vi.spyOn(RetentionClient.prototype, 'holdParts');
+      const clients = Array.from({ length: count }, () => connect(served.url));
+      onTestFinished(() => {
+        holds.mockRestore();
+        for (const client of clients) client.close();
+      });
+      const openHolds = () => holds.mock.calls.filter(([options]) => !options?.signal?.aborted).length;
+      const [picked, canceled] = [deferred(), new AbortController()];
+      let begunCount = 0;
+      async function* pick(name: string) {
+        begunCount += 1;
+        await picked.promise;
+        yield named(name, name);
+      }
+      const calls = Promise.allSettled(
+        Array.from({ length: 8 }, (_, i) =>
+          storeFiles({ blobs: clients[i % count]!, files }, pick(`${i}`), {
+            signal: i === 1 ? canceled.signal : undefined,
+          }),
+        ),
+      );
+      await expect.poll(() => begunCount).toBe(8);
+      canceled.abort();
+      expect(openHolds()).toBe(2);
+      picked.resolve();
+      await calls;
+      expect((await files.list()).files.map(({ file_name }) => file_name).join('')).toBe('0234567');
+      expect(openHolds()).toBe(0);
+    },
+  );
 
   it('stops when it is canceled', async () => {
     const left = AbortSignal.abort();
