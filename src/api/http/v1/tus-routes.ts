@@ -67,6 +67,13 @@ export function tusRoutes({ uploads, cluster }: UploadRoutesDeps): Route[] {
     return { status: response.status, headers, body: Buffer.from(text) };
   }
 
+  /** A client that remembers a finished upload would report success without storing anything. After a 404 it starts again. */
+  async function refuseSuperseded(uploadId: string): Promise<void> {
+    if (!(await uploads.isSuperseded(uploadId, ({ name, metadata }) => fileNameOf({ id: name, metadata })))) return;
+    const refusal = new CairnError('not_found', "this upload's file has since been replaced or renamed");
+    throw new Refusal(refusal, { 'tus-resumable': version, 'cache-control': 'no-store' });
+  }
+
   /** The handlers for a path on which tus supports these methods. POST is always routed, for method overrides. */
   const methodsOf = (supported: readonly string[]): Route['methods'] => {
     const serve = async (exchange: Exchange, uploadId?: string) => {
@@ -75,6 +82,7 @@ export function tusRoutes({ uploads, cluster }: UploadRoutesDeps): Route[] {
         const operation = exchange.method === 'GET' || exchange.method === 'HEAD' ? 'read' : 'write';
         if (uploadId !== undefined && method !== 'OPTIONS')
           await authorizeUpload(uploads, exchange.principal, operation, uploadId);
+        if (uploadId !== undefined && method === 'HEAD') await refuseSuperseded(uploadId);
         return handle(exchange, method);
       }
       const allow = supported.join(', ');

@@ -17,7 +17,7 @@ export const replicasMetadataKey = 'cairn-copies';
  * Without a name from the client, it is the id that `@tus/server` generated. For a file of a dropped folder, Uppy adds
  * `relativePath`, which ends in the file's original name. For other files that is the text `null`.
  */
-export function fileNameOf({ id, metadata }: Upload): string {
+export function fileNameOf({ id, metadata }: Pick<Upload, 'id' | 'metadata'>): string {
   const name = metadata?.filename ?? metadata?.name;
   const path = metadata?.relativePath?.replace(/^(\.?\/)+/, '') ?? '';
   if (name === undefined || name === null) return path.includes('/') ? path : id;

@@ -3,7 +3,7 @@
 // byte the client completes the session, which commits a version of the file. Idle sessions expire.
 // The whole size counts in the name's quotas from the start.
 
-import { emptyDigest } from '../../../base/digest.js';
+import { emptyDigest, hashesEqual } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { fileLimits } from '../../../base/limits/file.js';
 import { isWithin, rowCost, type Within } from '../../../base/names/namespace.js';
@@ -259,6 +259,14 @@ export class UploadSessions {
         return doneThere;
       }
     });
+  }
+
+  /** Whether the upload is complete, and the name for which it was made no longer has its content. */
+  async isSuperseded(uploadId: string, nameOf: (upload: CompletedUpload) => string): Promise<boolean> {
+    const done = await this.#findDone(uploadId);
+    if (done === undefined) return false;
+    const latest = await this.#catalog.findByName(nameOf(done));
+    return latest === undefined || !hashesEqual(latest.manifest, done.manifest);
   }
 
   /** Returns the earlier result of `complete`, if there is one. */

@@ -4,6 +4,7 @@ import { connect } from 'node:net';
 import { Readable } from 'node:stream';
 import { Upload, type UploadOptions } from 'tus-js-client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { FileClient } from '../../../../src/client/files/file-client.js';
 import { FileServer } from '../../../support/file-server.js';
 import { seededRandom } from '../../../support/random.js';
 
@@ -66,6 +67,29 @@ describe('tus-js-client', () => {
     const { data } = await server.call('GET', `/api/v1/files/${fileId}/info`);
     expect(data).toMatchObject({ file_name: metadata.filename, content_type: 'image/png', file_size: content.length });
     expect(Buffer.compare((await contentOf(metadata.filename))!, content)).toBe(0);
+  });
+
+  it('resumes a finished upload only while its name has that content', async () => {
+    const send = (text: string, uploadUrl: string | null = null) =>
+      new Promise<string | null>((resolve, onError) => {
+        const upload: Upload = new Upload(Buffer.from(text), {
+          endpoint: server.url + path,
+          uploadUrl,
+          metadata: { filename: 'avatar', relativePath: '/ann/avatar' },
+          onError,
+          onSuccess: () => resolve(upload.url),
+        });
+        upload.start();
+      });
+    const first = await send('cat');
+    expect(await send('cat', first)).toBe(first);
+    await send('dog');
+    const second = await send('cat', first);
+    expect(`${await contentOf('ann/avatar')}`).toBe('cat');
+    const files = new FileClient({ addresses: [server.url] });
+    await files.rename('ann/avatar', 'ann/former').finally(() => files.close());
+    await send('cat', second);
+    expect(`${await contentOf('ann/avatar')}`).toBe('cat');
   });
 
   it('uploads an empty file', async () => {
