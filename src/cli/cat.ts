@@ -28,7 +28,8 @@ async function cat(context: CommandContext, text: string, path: string): Promise
   const { reader } = await readTree(context, text);
   const { digest } = await findFile(reader, path);
   try {
-    for await (const piece of client.get(digest, { signal })) await output.bytes(piece);
+    const hold = client.readHold({ kind: 'blob', hash: digest.hash });
+    for await (const piece of hold.during(client.get(digest, { signal }), digest.size)) await output.bytes(piece);
   } catch (error) {
     rethrowAsLost(error, formatPath(path));
   }

@@ -6,8 +6,9 @@ import type { Transport } from '@connectrpc/connect';
 import type { Bytes } from '../base/bytes.js';
 import { type Digest, digestKey, isHashText, toDigest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
+import type { HeldContent } from '../base/held-content.js';
 import { clientLimits } from '../base/limits/client.js';
-import { withFlag2 } from '../base/network/envelope.js';
+import { tags, withFlag2 } from '../base/network/envelope.js';
 import { type ByteRange, resolveRange } from '../base/range.js';
 import type { HashEngine } from '../lib/blake3/hash-engine.js';
 import {
@@ -18,6 +19,7 @@ import {
   type HashInput,
   hashArgument,
   isExactDigest,
+  wrongType,
 } from './arguments.js';
 import {
   BlobInventory,
@@ -34,6 +36,7 @@ import { collect } from './blobs/collect.js';
 import { download } from './blobs/download.js';
 import { type MissingOptions, negotiate } from './blobs/negotiate.js';
 import type { PutItem, PutManyOptions, PutPack, PutSummary } from './blobs/put-many.js';
+import { ReadHold } from './blobs/read-hold.js';
 import type { StoredTree } from './blobs/stored-tree.js';
 import type { ContentInput } from './content-argument.js';
 import { PendingCalls } from './pending-calls.js';
@@ -41,7 +44,7 @@ import type { NamedTreeClient, ResolvedTree } from './services/named-tree-client
 import type { Services } from './services/services.js';
 import type { BlobConnection } from './transport/blob-connection.js';
 import { called } from './transport/called.js';
-import { decodeTreeCheck, encodeBytes } from './transport/message.js';
+import { decodeTreeCheck, encodeBytes, encodeDigests } from './transport/message.js';
 import type { CallOptions, RangeOptions, ReadOptions } from './transport/read-options.js';
 
 export interface TreeCheck {
@@ -286,6 +289,22 @@ export class BlobClient {
     const envelope = asParts ? withFlag2(request) : request;
     const response = this.#connection.call('/cairn.v1.TreeService/CheckTree', envelope, signal);
     return decodeTreeCheck(await called(response, signal));
+  }
+
+  /** Returns a hold that has not begun. `checkout`, `getFile` and a tree's `read` take one by themselves. */
+  readHold({ kind, hash }: Pick<HeldContent, 'kind'> & { readonly hash: HashInput }): ReadHold {
+    if (!['tree', 'manifest', 'blob'].includes(kind)) throw wrongType('kind', "'tree', 'manifest' or 'blob'", kind);
+    return new ReadHold(
+      { call: this.#connection.call, pending: this.pending },
+      { kind, hash: hashArgument(hash, 'hash') },
+    );
+  }
+
+  /** Whether the server evicts blobs that no name references. */
+  async isCache({ signal }: CallOptions = {}): Promise<boolean> {
+    const response = this.#connection.call('/cairn.v1.RetentionService/ExtendLease', encodeDigests([]), signal);
+    // Only a cache reports when a lease ends.
+    return (await called(response, signal))[0] === tags.number2;
   }
 
   /** Returns the client for named trees. */

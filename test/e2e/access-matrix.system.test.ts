@@ -109,7 +109,12 @@ describe.each([0, 1])('with %i workers', (workers) => {
       ...['GET /{instance...}/cas/{hash}', 'MKCOL /cache/{namespace}/{key...}'],
       ...['POST /blobs', 'POST /v8/artifacts/events', 'PUT /blobs/{hash}'],
       ...['PUT /cas/{hash}', 'PUT /{instance...}/cas/{hash}'],
-      ...['RetentionService/ExtendLease', 'RetentionService/HoldParts', 'TierService/GetUpstreamInfo'],
+      ...[
+        'RetentionService/ExtendLease',
+        'RetentionService/HoldContent',
+        'RetentionService/HoldParts',
+        'TierService/GetUpstreamInfo',
+      ],
       ...['Transport/Download', 'Transport/Upload'],
       ...['CheckTree', 'DiffTrees', 'ListTree', 'StatTree'].map((name) => `TreeService/${name}`),
     ]);

@@ -2,13 +2,15 @@
 
 import { cp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { beforeAll, expect, it } from 'vitest';
+import { beforeAll, expect, it, onTestFinished } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
+import { connect } from '../../src/client/connect.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { runCairn } from '../support/cairn-process.js';
 import type { RaftProcesses } from '../support/raft-processes.js';
 import { seededRandom } from '../support/random.js';
 import { useCluster } from '../support/shared-cluster.js';
+import { uploadTree } from '../support/upload-tree.js';
 
 const random = seededRandom(36);
 let directory: string;
@@ -42,6 +44,20 @@ async function copiesOf(hex: string): Promise<string> {
 }
 
 const everywhere = (copy: string) => Array(3).fill(`current ${copy}`).join();
+
+it("keeps a deleted tree from GC while another node's client holds it", async () => {
+  const [writer, reader] = [connect(group.urls[0]!), connect(group.urls[1]!)];
+  for (const client of [writer, reader]) onTestFinished(() => client.close());
+  const [names, hash] = [await writer.namedTrees(), await uploadTree(writer, { a: 'held' }, { asParts: true })];
+  await names.set('held', hash);
+  const hold = reader.readHold({ kind: 'tree', hash });
+  await hold.begin();
+  await names.delete('held');
+  expect(await cairn('gc')).toMatchObject({ code: 0 });
+  expect(await reader.checkTree(hash, { asParts: true })).toMatchObject({ complete: true });
+  await hold.end();
+  await expect.poll(() => statusOf('GET', hash), slowly).toBe(404);
+});
 
 it('backfills a node whose directory is an old copy, also when it was forgotten', async () => {
   const [deleted, deletedLater] = [await store(), await store()];

@@ -418,6 +418,7 @@ async function withDeps(body: (deps: Omit<RequestWorkersDeps, 'onFailure'>) => P
             upload: noNames,
             hold: () => () => {},
           },
+          readHolds: { take: async () => {}, end: async () => {} },
           treeNames: { find: noNames },
           links: { open: noNames },
           authorizer: openAuthorizer,

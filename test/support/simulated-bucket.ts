@@ -206,8 +206,10 @@ export class SimulatedBucket {
         runSizes: this.#bug === undefined && random.seed % 2 === 1 ? smallRunSizes : undefined,
         use: undefined,
         compressesChunks: true,
-        findHeld: async (hashes) =>
-          this.#bug === 'clients of other nodes hold nothing' ? [] : ((await retaining?.findHeld(hashes)) ?? []),
+        findHeld: async (hashes, areStandalone) =>
+          this.#bug === 'clients of other nodes hold nothing'
+            ? []
+            : ((await retaining?.findHeld(hashes, areStandalone)) ?? []),
         report: (_level, _message, details) => {
           const { err } = details as { err?: unknown };
           if (err !== undefined && !(err instanceof CairnError)) this.errors.push(err);

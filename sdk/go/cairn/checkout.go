@@ -5,6 +5,7 @@
 package cairn
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -44,6 +45,7 @@ func (e *ConflictError) Error() string {
 
 // Checkout writes a tree to a directory, which it creates if necessary. It validates the whole tree first, downloads
 // only files that differ, and renames each into place once it is verified. It requires Go 1.25.
+// The server keeps the tree meanwhile. If a cache has evicted part of it, Checkout fails with ErrNotFound, and writes nothing.
 //
 // If this Store has recently returned a named version with that hash, Checkout acts like CheckoutVersion.
 func (s *Store) Checkout(ctx context.Context, tree Hash, directory string, options CheckoutOptions) error {
@@ -52,9 +54,17 @@ func (s *Store) Checkout(ctx context.Context, tree Hash, directory string, optio
 
 // CheckoutVersion is Checkout for a named version. It preserves what the version's sync left out.
 func (s *Store) CheckoutVersion(ctx context.Context, tree Tree, directory string, options CheckoutOptions) error {
+	defer s.holdTree(ctx, tree.Hash)()
+	isEvictable := false
+	if tree.Name == "" {
+		// A tier cannot tell while its upstream is away, and may still have the tree.
+		isEvictable, _ = s.isCache(ctx)
+	}
 	entries, err := s.ReadTree(ctx, tree.Hash)
 	if tree.Name != "" {
 		err = asLost(err)
+	} else if isEvictable && isLost(err) {
+		err = evictedTree(tree.Hash)
 	}
 	if err != nil {
 		return err
@@ -83,6 +93,9 @@ func (s *Store) CheckoutVersion(ctx context.Context, tree Tree, directory string
 	}
 	if tree.Omissions().Incomplete {
 		target.warn("this version is incomplete: its sync could not store every entry")
+	}
+	if isEvictable && s.lacksContent(ctx, entries, directory, *target) {
+		return cmp.Or(ctx.Err(), evictedTree(tree.Hash))
 	}
 	if err := os.MkdirAll(directory, 0o777); err != nil {
 		return err

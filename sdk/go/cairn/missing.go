@@ -28,6 +28,15 @@ func (s *Store) findMissing(ctx context.Context, digests []Digest, isCollectable
 	return missing, nil
 }
 
+// isCache reports whether the server evicts blobs. Only a cache reports when a lease ends.
+func (s *Store) isCache(ctx context.Context) (bool, error) {
+	response, err := s.unary(ctx, "cairn.v1.RetentionService/ExtendLease", nil)
+	if CodeOf(err) == CodeUnimplemented {
+		return false, nil
+	}
+	return response.Int(2) != 0, err
+}
+
 // negotiate returns the digests to upload. For standalone blobs, the server first promotes its collectable copies.
 func (s *Store) negotiate(ctx context.Context, digests []Digest, isCollectable bool) ([]Digest, error) {
 	missing, err := s.findMissing(ctx, digests, true)

@@ -16,6 +16,11 @@ func asLost(err error) error {
 	return errorWithReason("corrupt", "content of the tree is lost: "+missing.Message, files.ReasonContentLost)
 }
 
+func isLost(err error) bool {
+	var lost *files.Error
+	return errors.As(err, &lost) && lost.Reason == files.ReasonContentLost
+}
+
 func errorWithReason(code, message, reason string) error {
 	err := bridge.NamedError(code, message).(*files.Error)
 	err.Reason = reason

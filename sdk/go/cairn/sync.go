@@ -2,9 +2,11 @@ package cairn
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"sync"
 
+	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 )
 
@@ -68,12 +70,27 @@ func (s *Store) Sync(ctx context.Context, directory string, options SyncOptions)
 		}
 	}
 	if !isNamed {
+		if err := s.refuseEvicted(ctx, root.node.Hash); err != nil {
+			return Tree{}, err
+		}
 		return Tree{Hash: root.node.Hash, EntryCount: root.entryCount, FileBytes: root.fileBytes}, nil
 	}
 	request := wire.Message{}.Text(1, options.Name).Bytes(2, root.node.Hash[:])
 	request = request.Bytes(5, encodeOmissions(options.Ignore, excluded))
 	response, err := s.unary(ctx, "cairn.v1.TreeService/SetNamedTree", request)
 	return s.decodeNamedTree(response.Message(1)), err
+}
+
+// refuseEvicted fails if a cache has evicted the first files of a tree to admit the last.
+func (s *Store) refuseEvicted(ctx context.Context, tree Hash) error {
+	if isCache, err := s.isCache(ctx); !isCache {
+		return err
+	}
+	response, err := s.unary(ctx, "cairn.v1.TreeService/CheckTree", wire.Message{}.Bytes(1, tree[:]).Bool(2, true))
+	if err == nil && response.Int(1) == 0 || errors.Is(err, ErrNotFound) {
+		return bridge.NamedError("no_space", "the cache evicted part of the tree during the sync: enlarge the cache, or sync less")
+	}
+	return err
 }
 
 // earlierEntries returns the bases for deltas. If they cannot be read, whole files are sent.

@@ -69,6 +69,7 @@ const methodPermissions: ReadonlyMap<string, Permission> = new Map([
   }),
   ...service(RetentionService, {
     holdParts: 'write:blob',
+    holdContent: 'read:blob',
     extendLease: 'read:blob',
     collectParts: 'admin',
     explainBlob: 'read:report',

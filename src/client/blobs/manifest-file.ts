@@ -3,6 +3,7 @@
 
 import { type BlobHash, type Digest, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError, rethrowAsLost } from '../../base/errors.js';
+import type { HeldContent } from '../../base/held-content.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { type ByteRange, resolveRange } from '../../base/range.js';
@@ -10,11 +11,13 @@ import type { BlobHandle } from '../../base/store/blob-store.js';
 import { decodeManifestNode, type ManifestNode } from '../../format/chunk/manifest-node.js';
 import { ManifestReader, type PlacedChunk } from '../../format/chunk/manifest-reader.js';
 import type { RangeOptions, ReadOptions } from '../transport/read-options.js';
+import type { ReadHold } from './read-hold.js';
 
 /** Chunks of a file that are read ahead of the one being consumed. */
 const fileReadsAheadCount = 1;
 
 interface Reads {
+  readHold(content: HeldContent): ReadHold;
   digestOf(hash: BlobHash, options: Pick<ReadOptions, 'signal'>): Promise<Digest>;
   get(digest: Digest, options: ReadOptions): AsyncGenerator<Uint8Array>;
   readBatch(digests: readonly Digest[], options: Pick<ReadOptions, 'signal'>): Promise<(Uint8Array | undefined)[]>;
@@ -34,7 +37,8 @@ export async function* manifestFile(
   };
   const chunks = new ManifestReader(nodes, { root: manifest, bytes, chunkCount }).chunksIn(range);
   try {
-    yield* inOrder(readsOf(client, chunks, range, signal));
+    const hold = client.readHold({ kind: 'manifest', hash: manifest });
+    yield* hold.during(inOrder(readsOf(client, chunks, range, signal)), range.end - range.start);
   } catch (error) {
     rethrowAsLost(error, `the file ${formatHash(manifest)}`);
   }

@@ -3,6 +3,7 @@
 import type { Bytes } from '../../base/bytes.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { CairnError, rethrowAsLost } from '../../base/errors.js';
+import type { HeldContent } from '../../base/held-content.js';
 import { diffTrees, type TreeChange } from '../../format/tree/diff-trees.js';
 import { listDirectoryItems } from '../../format/tree/list-directory.js';
 import { type ResolvedPath, resolvePath } from '../../format/tree/resolve-path.js';
@@ -10,9 +11,11 @@ import type { TreeItem } from '../../format/tree/tree-item.js';
 import { type ItemsOptions, TreeReader } from '../../format/tree/tree-reader.js';
 import { type HashInput, hashArgument } from '../arguments.js';
 import type { ReadOptions } from '../transport/read-options.js';
+import type { ReadHold } from './read-hold.js';
 import { type NodeReads, treeSource } from './tree-source.js';
 
 interface TreeReads extends NodeReads {
+  readHold(content: HeldContent): ReadHold;
   get(digest: Digest, options: ReadOptions): AsyncGenerator<Bytes>;
 }
 
@@ -72,7 +75,9 @@ export class StoredTree {
     if (place === undefined) throw new CairnError('not_found', `${JSON.stringify(path)} not found in the tree`);
     if (place.kind !== 'file') throw new CairnError('failed_precondition', `${JSON.stringify(path)} is a directory`);
     try {
-      yield* this.#client.get(place.digest, options);
+      const { digest } = place;
+      const hold = this.#client.readHold({ kind: 'blob', hash: digest.hash });
+      yield* hold.during(this.#client.get(digest, options), options.length ?? digest.size);
     } catch (error) {
       rethrowAsLost(error, JSON.stringify(path));
     }

@@ -8,7 +8,6 @@ import { CairnError } from '../../base/errors.js';
 import { formatPath } from '../../base/text/escape-controls.js';
 import { checkItem, type SymlinkItem, type TreeItem } from '../../format/tree/tree-item.js';
 import type { TreeReader } from '../../format/tree/tree-reader.js';
-import { treeSource } from '../blobs/tree-source.js';
 import type { DirectoryClient } from '../directory-client.js';
 import { unwritable } from '../local/unwritable.js';
 import type { ResolvedTree } from '../services/named-tree-client.js';
@@ -24,11 +23,11 @@ import { CheckoutWriter } from './checkout-writer.js';
 import { type Compared, compare } from './compare-tree.js';
 import type { Difference, Examined } from './entry-worker.js';
 import { EntryWorkers } from './entry-workers.js';
-import { openValidTree } from './open-valid-tree.js';
 import { changeAttributes, isTemporaryName, placeSymlink, removeTemporary, temporaryName } from './place-entry.js';
 import { PreservedEntries } from './preserved-entries.js';
 import { type EntryKind, entryPath, errorName, SafeDirectory } from './safe-directory.js';
 import { type Extra, type Place, walkBeside } from './tree-walk.js';
+import { withHeldTree } from './with-held-tree.js';
 
 export interface CheckoutSum {
   /** Number of files, links and empty directories in the tree. `bytes` is the total size of its files. */
@@ -74,15 +73,27 @@ export interface CheckoutContext {
 }
 
 /** Reports per-entry errors to the context and continues. Rejects on any other error. */
-export async function checkoutInto(
+export function checkoutInto(
   context: CheckoutContext,
-  { tree, name, omissions }: ResolvedTree,
+  source: ResolvedTree,
+  path: string,
+  flags: CheckoutFlags,
+  excludes: Excludes | undefined,
+): Promise<CheckoutSum> {
+  const { client, signal } = context;
+  return withHeldTree({ client, signal, directory: path, excludes }, source, (reader) =>
+    writeTree(context, { ...source, reader }, path, flags, excludes),
+  );
+}
+
+async function writeTree(
+  context: CheckoutContext,
+  { tree, omissions, reader }: ResolvedTree & { readonly reader: TreeReader },
   path: string,
   flags: CheckoutFlags,
   excludes: Excludes | undefined,
 ): Promise<CheckoutSum> {
   const { client, signal, onWarning } = context;
-  const reader = await openValidTree(treeSource(client, signal), tree, name);
   if (omissions?.incomplete) onWarning('this version is incomplete: its sync could not store every entry');
   const concurrency = await client.recommendedConcurrency();
   async function* filtered(onExcluded?: (item: TreeItem) => void) {

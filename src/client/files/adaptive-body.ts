@@ -2,6 +2,7 @@
 // change to zstd starts again and skips the bytes already delivered. A change back continues with a range.
 
 import { Readable } from 'node:stream';
+import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { transferLimits } from '../../base/limits/transfer.js';
 import { idleMilliseconds } from '../../base/node/idle-time.js';
@@ -34,17 +35,26 @@ export interface AdaptiveBodyDeps {
   readonly size: number | undefined;
   /** Opens the same version from `start`. From 0, it asks for zstd if the link calls for it. */
   open(start: number): Promise<WholeResponse>;
+  /** Whether `open` would still find that version. Never rejects. */
+  canReopen(): Promise<boolean>;
+  readonly clock: Pick<Clock, 'monotonic'>;
 }
+
+/** Most restarts come this early. Their version was just found, and a check would cost a slow link a round trip. */
+const uncheckedRestartMilliseconds = 2000;
 
 export class AdaptiveBody implements DownloadBody {
   #response: WholeResponse;
   #isDestroyed = false;
+  readonly #openedAt: number;
+  #mayRestart = true;
 
   constructor(
     first: WholeResponse,
     private readonly deps: AdaptiveBodyDeps,
   ) {
     this.#response = first;
+    this.#openedAt = deps.clock.monotonic();
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
@@ -58,8 +68,10 @@ export class AdaptiveBody implements DownloadBody {
         skippedBytes -= piece.length - unseen.length;
         at += unseen.length;
         if (unseen.length > 0) yield unseen;
-        start = this.#restartOffset(at);
-        if (start !== undefined) break;
+        const offset = this.#mayRestart ? this.#restartOffset(at) : undefined;
+        if (offset === undefined || !(await this.#confirmRestart())) continue;
+        start = offset;
+        break;
       }
       if (start === undefined) return;
       this.#response = await this.deps.open(start);
@@ -71,6 +83,13 @@ export class AdaptiveBody implements DownloadBody {
   destroy(): void {
     this.#isDestroyed = true;
     this.#response.body.destroy();
+  }
+
+  /** Once the version is deleted or replaced, only the current response can finish it. */
+  async #confirmRestart(): Promise<boolean> {
+    const { clock, canReopen } = this.deps;
+    this.#mayRestart = clock.monotonic() - this.#openedAt < uncheckedRestartMilliseconds || (await canReopen());
+    return this.#mayRestart;
   }
 
   /** Returns the offset from which to request the file again, or undefined to keep the current response. */

@@ -2,11 +2,12 @@
 // address serves only HTTP, the transfer falls back like any other that fails.
 
 import { interruptible, unlessCanceled } from '../../base/async/interruptible.js';
-import { type Digest, hashesEqual } from '../../base/digest.js';
+import { type BlobHash, type Digest, hashesEqual } from '../../base/digest.js';
 import type { BlobSource } from '../../base/store/blob-store.js';
 import { mib } from '../../base/units.js';
 import { createHasher, digestBlob } from '../../lib/blake3/hasher.js';
 import { negotiate } from '../blobs/negotiate.js';
+import { ReadHold } from '../blobs/read-hold.js';
 import { type ContentInput, sourceArgument } from '../content-argument.js';
 import type { DeltaClient } from '../delta/delta-client.js';
 import { orFallBack } from '../delta/fall-back.js';
@@ -34,6 +35,11 @@ export class FileDeltas {
 
   async client(): Promise<DeltaClient> {
     return (await this.#connect()).deltas!.client();
+  }
+
+  async readHold(manifest: BlobHash): Promise<ReadHold> {
+    const { call } = await this.#connect();
+    return new ReadHold({ call, pending: this.deps.calls.pending }, { kind: 'manifest', hash: manifest });
   }
 
   async #connect(): Promise<ClientTransport> {

@@ -3,6 +3,7 @@
 import { posix } from 'node:path';
 import { Readable } from 'node:stream';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
+import { systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { type LocalBase, type LocalFile, openLocalBase } from '../../base/node/local-base.js';
 import { hashEngine } from '../../lib/blake3/hasher.js';
@@ -101,7 +102,15 @@ export class FileDownloads {
     // Without an ETag, a second request could get another version.
     if (link.mode !== 'auto' || options.start || first.tag === undefined) return first;
     const open = (start: number) => this.#request(fileId, { ...options, start }, first.tag);
-    return { ...first, body: new AdaptiveBody(first, { link, size: size ?? first.size, open }) };
+    const canReopen = () =>
+      this.#manifestOf({ file_id: fileId, version: options.version }, options.signal).then(
+        (manifest) => first.tag!.includes(manifest ?? ''),
+        () => false,
+      );
+    return {
+      ...first,
+      body: new AdaptiveBody(first, { link, size: size ?? first.size, open, canReopen, clock: systemClock }),
+    };
   }
 
   /** Throws `conflict` if the content's ETag differs from `tag`. */
@@ -189,14 +198,18 @@ export class FileDownloads {
           open: (start, tag) => this.#open(fileId, { version, start: from + start, signal }, tag),
         });
       const client = await this.deps.deltas!.client();
-      yield* check(client.download({ content: { kind: 'manifest', hash }, size, base, rest, onReused, signal }));
+      const pieces = client.download({ content: { kind: 'manifest', hash }, size, base, rest, onReused, signal });
+      yield* (await this.deps.deltas!.readHold(hash)).during(check(pieces), size);
     } finally {
       release();
       await base.close();
     }
   }
 
-  async #manifestOf({ file_id, version }: FileEntry, signal: AbortSignal | undefined): Promise<string | undefined> {
+  async #manifestOf(
+    { file_id, version }: Pick<FileEntry, 'file_id'> & Pick<DownloadFileOptions, 'version'>,
+    signal: AbortSignal | undefined,
+  ): Promise<string | undefined> {
     const path = `${filePath(file_id)}/info${query({ version })}`;
     return (await this.deps.caller.data<FileDetails>({ ...getCall(path, signal), servesDownload: true })).manifest;
   }

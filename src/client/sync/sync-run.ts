@@ -150,6 +150,7 @@ class SyncRun {
       await this.#keepUnread();
       const remembered = hasRemembered && this.#entries.areRemembered() ? this.#memory?.tree : undefined;
       const tree = remembered ?? (await this.#putTree());
+      await this.#refuseEvicted(tree);
       this.#remember(tree);
       for (const { path, item } of this.#changing) if (item !== undefined) this.deps.onChanged(path);
       return this.#result(tree);
@@ -158,6 +159,23 @@ class SyncRun {
       this.#remember(undefined);
       throw error;
     }
+  }
+
+  /** A cache may evict the first files of a tree to admit the last. A named tree is checked when it gets its name. */
+  async #refuseEvicted(tree: BlobHash): Promise<void> {
+    const { client, signal, asParts, onPreview } = this.deps;
+    if (asParts || onPreview !== undefined || this.#blobsUploaded === 0) return;
+    try {
+      if (!(await client.isCache({ signal })) || (await client.checkTree(tree, { signal, asParts: true })).complete)
+        return;
+    } catch (error) {
+      if (errorCode(error) === 'unimplemented') return;
+      if (errorCode(error) !== 'not_found') throw error;
+    }
+    throw new CairnError(
+      'no_space',
+      'the cache evicted part of the tree during the sync: enlarge the cache, or sync less',
+    );
   }
 
   /** Whether the server has all of the cached tree. */

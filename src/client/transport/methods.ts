@@ -3,7 +3,7 @@
 /** Methods that change nothing, or at most extend a lease. */
 const reads =
   /\/(Get|List|Find|Extend|Stat|Check|Diff|Count|Range|Negotiate|Download|BatchRead|Read|StreamRead|Watch)\w*$/;
-const idempotentWrites = /\/(Upload|BatchWrite|WriteCopies|Promote|StopStream)$/;
+const idempotentWrites = /\/(Upload|BatchWrite|WriteCopies|Promote|StopStream|HoldContent)$/;
 /** Methods that transfer blobs or run full scans. */
 const long =
   /\/(Download|Read|ReadSlice|ReadRanges|Assemble|Promote|StreamRead|Upload|Write|WriteCopy|WriteCopies|WriteKeys|ReadValue|WriteValues|UploadValue|SplitBlob|SpliceBlob|StreamWrite|Delete|CheckDelete|CheckTree|SetNamedTree|AddPin|CompactHistory|ListDamagedBlobs|Verify|StopStream)$/;

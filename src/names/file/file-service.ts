@@ -21,6 +21,7 @@ import { type Chunking, uncutBytesMax } from '../../format/chunk/chunking.js';
 import { type Manifest, ManifestBuilder } from '../../format/chunk/manifest-builder.js';
 import type { PlacedChunk } from '../../format/chunk/manifest-reader.js';
 import type { KvStore } from '../../meta/kv.js';
+import { ReaderHold } from '../../store/gc/reader-hold.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import { StoreSpill } from './chunk-spill.js';
 import { ChunkWriter } from './chunk-writer.js';
@@ -222,10 +223,11 @@ export class FileService {
     return this.#catalog.find(fileId, version);
   }
 
-  /** Protects a version's blobs from GC, even if the file is deleted, until the returned function is called. */
-  hold(manifest: BlobHash): () => void {
+  /** Protects the blobs of versions from GC, even if their files are deleted, until the returned function is called. */
+  hold(...manifests: readonly BlobHash[]): () => void {
     const { store, retention } = this.deps;
-    return retention.hold(manifestsReferrer(store, [manifest]));
+    const hold = new ReaderHold(retention, manifestsReferrer(store, manifests));
+    return () => hold.end();
   }
 
   /** Lists each file's latest version, sorted by UTF-8 name. Later pages cost more, as earlier names are scanned. */

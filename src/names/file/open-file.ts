@@ -24,6 +24,8 @@ export interface OpenFile {
   bytes(range?: ByteRange, options?: FileReadOptions): AsyncGenerator<Uint8Array>;
   /** Like `bytes`, in one step, for a range of at most `firstReadBytes`. It takes no hold. The result may be in `scratch`. */
   read(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array>;
+  /** Holds the version between several reads, until the returned function is called. */
+  hold(): () => void;
   /** Returns the manifest's encoded root node. Throws `corrupt` if it is damaged or missing. */
   manifestRoot(): Promise<Uint8Array>;
 }
@@ -41,6 +43,7 @@ export interface OpenFileDeps extends Pick<ReadFileDeps, 'store' | 'budget' | 'c
 export function openFile({ info, manifest }: FoundVersion, { store, budget, clock, hold }: OpenFileDeps): OpenFile {
   return {
     info,
+    hold: () => hold(manifest.root),
     read: async (range, scratch) => readChunks(store, await locateChunks(store, manifest, range, true), range, scratch),
     async manifestRoot() {
       const node = await loadManifestNode(store, manifest.root);

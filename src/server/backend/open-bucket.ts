@@ -42,7 +42,7 @@ export interface OpenBucketDeps extends Omit<OpenStoresDeps, 'quota'> {
   /** Receives the bucket's health check once the store is open. */
   readonly monitor?: Pick<HealthMonitor, 'add'>;
   /** Returns the blobs that a client or a write in flight on this node holds. */
-  findHeld(blobs: readonly BlobHash[]): Promise<readonly BlobHash[]>;
+  findHeld(blobs: readonly BlobHash[], areStandalone?: boolean): Promise<readonly BlobHash[]>;
   /** Undefined unless the server is a cache. */
   readonly use: BlobUse | undefined;
   /** A guest has no clients, and only does maintenance. */

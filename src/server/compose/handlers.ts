@@ -111,10 +111,13 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   const blobs = { store, outboards, uploads, keptUntil: tier ? tier.keptUntil : keptUntil(clock, numbers.leases) };
 
   const links = new Links({ accounts, clock });
+  // A tier fetches an evicted copy again.
+  const readHolds = tier ? undefined : deps.retentionCalls.readHolds;
   const http = httpHandler({
     ...blobs,
     ...calls,
     treeNames,
+    readHolds,
     authorizer,
     clock,
     budget,
@@ -129,7 +132,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     apiRoutes: [
       ...apiRoutes,
       historyRoute(deps.readHistory),
-      ...linkRoutes({ ...blobs, links, authorizer, files, treeNames, random }),
+      ...linkRoutes({ ...blobs, links, authorizer, files, treeNames, readHolds, random }),
       ...deps.gateways.routes,
     ],
   });

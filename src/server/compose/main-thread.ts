@@ -302,6 +302,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       maintenance: cluster.cluster,
       files: files.files,
       treeNames: files.treeNames,
+      readHolds: retentionCalls.readHolds,
       links,
       authorizer: accounts.authorizer,
       admit,

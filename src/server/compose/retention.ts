@@ -3,6 +3,7 @@
 
 import type { Metrics } from '../../api/metrics/metrics.js';
 import type { RetentionDeps as RetentionCalls } from '../../api/rpc/services/retention-service.js';
+import { ReadHolds } from '../../api/trees/read-holds.js';
 import { ChangeToken } from '../../backup/change-token.js';
 import { fingerprintsOf } from '../../backup/fingerprint.js';
 import type { Closers } from '../../base/async/closers.js';
@@ -162,8 +163,12 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   });
   closers.add(() => changeToken.close());
 
+  const readHolds = new ReadHolds({ store: blobs, retention: retaining, clock, cacheBytes: config.cache?.bytesMax });
+  closers.add(() => readHolds.close());
+
   const calls: Omit<RetentionCalls, 'collect' | 'cacheKeys'> = {
     listNotes,
+    readHolds,
     unclassified: { allowEviction: () => unclassified.allowEviction().then(() => cache?.evictor.forgetObstacle()) },
     pins: new Pins({ store: blobs, retention: retaining, kv, clock, rules: deps.namespaces.rules }),
     usage: new UsageMeter({ kv, store: blobs, kinds }),

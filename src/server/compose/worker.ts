@@ -188,7 +188,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   const handlersOver = (store: BlobStore, gatewayMethods: readonly FastPathMethod[] = []): ClientHandlers => {
     const over = { ...fastPathDeps, store, outboards, uploads };
     const files = filesProxy(channel, { store, budget, clock }, names);
-    const httpDeps = { ...over, authorizer, random, treeNames };
+    const httpDeps = { ...over, authorizer, random, treeNames, readHolds: channel.proxy('readHolds') };
     const apiRoutes = [
       ...routerRows([fileContentRoute({ files, random }), fileUploadRoute({ files })]),
       namedFileRoute({ files, random }),

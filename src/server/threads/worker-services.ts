@@ -9,6 +9,7 @@ import type { TokenClaims } from '../../api/auth/signed-tokens.js';
 import type { GatewayReading } from '../../api/gateway/gateway-deps.js';
 import type { Snapshot } from '../../api/metrics/metrics.js';
 import type { Admission } from '../../api/rpc/call/rpc-deps.js';
+import type { ReadHoldCalls } from '../../api/trees/read-holds.js';
 import type { AllUploads, UploadHolder } from '../../api/uploads/open-uploads.js';
 import { reclaimShare } from '../../base/async/byte-budget.js';
 import { Listeners } from '../../base/async/listeners.js';
@@ -44,6 +45,7 @@ interface MainThreadServices {
   readonly bucket: BucketService;
   readonly files: FilesService;
   readonly treeNames: Sharing['treeNames'];
+  readonly readHolds: ReadHoldCalls;
   readonly links: Sharing['links'];
   readonly auth: AuthService;
   /** Exists only with an audit log. */
@@ -100,6 +102,7 @@ export interface Sharing {
   readonly maintenance: Pick<Cluster, 'refuseWrites'>;
   readonly files: SharedFiles;
   readonly treeNames: Pick<TreeNames, 'find'>;
+  readonly readHolds: ReadHoldCalls;
   readonly links: Pick<Links, 'open'>;
   readonly authorizer: Authorizer;
   readonly admit: Admission;
@@ -148,6 +151,7 @@ export function shareWithWorker(sharing: Sharing): SharedWithWorker {
     else channel.expose('disk', share.mainThread);
     channel.expose('files', filesService(sharing.files));
     channel.expose('treeNames', sharing.treeNames);
+    channel.expose('readHolds', sharing.readHolds);
     channel.expose('links', sharing.links);
     channel.expose('auth', authService(sharing));
     if (sharing.audit !== undefined) channel.expose('audit', { record: sharing.audit });

@@ -98,7 +98,7 @@ export interface LiveSessionDeps {
   /** The node's display name. */
   readonly nodeName: string;
   /** See `TwoPhaseDeleteDeps`. */
-  readonly findHeld: (blobs: readonly BlobHash[]) => Promise<readonly BlobHash[]>;
+  readonly findHeld: (blobs: readonly BlobHash[], areStandalone?: boolean) => Promise<readonly BlobHash[]>;
   /** Undefined unless the store is a cache with eviction. */
   readonly use: BlobUse | undefined;
   /** A guest has no clients and only does maintenance. */

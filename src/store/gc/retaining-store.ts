@@ -314,7 +314,8 @@ async function withoutReferenced(blobs: readonly BlobHash[], referrers: Iterable
   const marks = new CallbackMarks((hash) => void left.delete(hashKey(hash)));
   for (const referrer of [...referrers]) {
     if (left.size === 0) break;
-    if (!(await referrer.mark(marks))) return [];
+    if (referrer.select !== undefined) for (const hash of await referrer.select([...left.values()])) marks.add(hash);
+    else if (!(await referrer.mark(marks))) return [];
   }
   return [...left.values()];
 }

@@ -27,6 +27,8 @@ export interface Holder {
 export interface Referrer {
   /** Marks every referenced blob. Returns false if a tree node is unreadable, so that its children are unknown. */
   mark(marks: Marks): Promise<boolean>;
+  /** Returns the candidates that a hold protects. If it is defined, a sweep calls it instead of `mark`. */
+  select?(candidates: readonly BlobHash[]): Promise<readonly BlobHash[]>;
 }
 
 export interface Root extends Referrer {

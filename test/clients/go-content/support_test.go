@@ -46,6 +46,9 @@ func connect(t *testing.T, configure ...func(*client.Config)) *fixture {
 		f.traffic.Add(int64(len(body)))
 		if change := f.change.Load(); change != nil {
 			body = (*change)(response.Request.URL.Path, body)
+			if response.ContentLength == 0 {
+				response.Header.Del("Content-Length")
+			}
 		}
 		response.Body = io.NopCloser(bytes.NewReader(body))
 		return err

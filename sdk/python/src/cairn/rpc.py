@@ -25,12 +25,15 @@ _UNARY = {"content-type": "application/proto", "connect-protocol-version": "1"}
 _STREAM = {"content-type": "application/connect+proto", "connect-protocol-version": "1"}
 
 
-async def unary(calls: Calls, method: str, *fields: bytes) -> Message:
+async def unary(calls: Calls, method: str, *fields: bytes, serves_download: bool = False) -> Message:
     request = b"".join(fields)
     shorter = await _compress(calls, request)
     headers = _UNARY if shorter is None else {**_UNARY, "content-encoding": "zstd"}
     body = body_of(shorter or request)
-    return Message(await calls.exchange("POST", f"/cairn.v1.{method}", _read_body, headers=headers, body=body))
+    path = f"/cairn.v1.{method}"
+    return Message(
+        await calls.exchange("POST", path, _read_body, headers=headers, body=body, serves_download=serves_download)
+    )
 
 
 async def paged(calls: Calls, method: str, token_field: int, *fields: bytes) -> AsyncGenerator[Message, None]:

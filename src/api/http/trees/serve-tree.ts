@@ -15,8 +15,10 @@ import {
   toDigest,
   toHash,
 } from '../../../base/digest.js';
-import { CairnError, rethrowAsLost } from '../../../base/errors.js';
+import { CairnError, errorReason, rethrowAsLost } from '../../../base/errors.js';
+import { heldReadBytesMin } from '../../../base/held-content.js';
 import { boundedMap } from '../../../base/memory/bounded-map.js';
+import { evictedTree } from '../../../format/tree/evicted-tree.js';
 import { resolvePath } from '../../../format/tree/resolve-path.js';
 import { TreeReader } from '../../../format/tree/tree-reader.js';
 import { hashBytes } from '../../../lib/blake3/hasher.js';
@@ -29,6 +31,7 @@ import { respondToCondition } from '../content-response.js';
 import { contentTypeOf } from '../content-type.js';
 import type { Exchange } from '../exchange.js';
 import { generatedResponse } from '../generated-response.js';
+import { type HeldResponseDeps, heldResponse, holdContent } from '../held-response.js';
 import { htmlIndex } from '../html-index.js';
 import { passivePage } from '../passive-page.js';
 import { type BlobView, immutableHeaders, openBlobRange, type ReadBlobDeps, serveBlob } from '../read-blob.js';
@@ -37,6 +40,7 @@ import type { ContentRequest, OpenContent, RangeRequest } from '../short-range.j
 import { archiveBytes } from '../tar-archive.js';
 import { decodePart } from '../v1/api-route.js';
 import { dispositionOf } from '../v1/download-file.js';
+import type { WriteBlobDeps } from '../write-blob.js';
 import { archiveItems, archiveVersion, refuseMissingFiles, selectItems } from './tree-archive.js';
 import { indexEntries, isRclone, wantsHtml } from './tree-index.js';
 import { listDirectory } from './tree-listing.js';
@@ -45,7 +49,7 @@ import { parseTreePath, type TreePath } from './tree-path.js';
 /** Paths per thread whose files are remembered for range requests. */
 const resolvedPathsCountMax = 4096;
 
-export interface ServeTreeDeps extends ReadBlobDeps {
+export interface ServeTreeDeps extends ReadBlobDeps, HeldResponseDeps, Pick<WriteBlobDeps, 'keptUntil'> {
   /** Undefined on a server without a metadata store. */
   readonly treeNames?: Pick<TreeNames, 'find'> | undefined;
 }
@@ -193,15 +197,21 @@ const indexVersion = 2;
 const listingVersion = 1;
 
 function serveFile(
-  deps: ReadBlobDeps,
+  deps: ServeTreeDeps,
   exchange: Exchange,
   tree: ServedTree,
   file: Digest,
   name: string,
 ): Promise<HttpResponse> {
-  return serveBlob(deps, exchange, file.hash, viewOf(tree, file, name)).catch((error) =>
+  const serving = serveBlob(deps, exchange, file.hash, viewOf(tree, file, name)).catch((error) =>
     rethrowAsLost(error, JSON.stringify(name)),
   );
+  if (file.size < heldReadBytesMin || exchange.method === 'HEAD') return serving;
+  // An open blob does not survive its deletion if it consists of chunks, or is on another node.
+  return serving.then(async (response) => {
+    if (response.body === undefined || Number(response.headers['content-length']) < heldReadBytesMin) return response;
+    return heldResponse(await holdContent(deps, exchange, { kind: 'blob', hash: file.hash }), () => serving);
+  });
 }
 
 function viewOf({ headers }: ServedTree, { size }: Digest, name: string): BlobView {
@@ -212,7 +222,7 @@ function notInTree(names: readonly string[]): CairnError {
   return new CairnError('not_found', `${JSON.stringify(names.join('/'))} not found in the tree`);
 }
 
-/** Checks that all blobs are present before sending, which is cheap. A later deletion aborts the response. */
+/** Holds the tree, and checks that all blobs are present before sending. A later explicit delete aborts the response. */
 export async function serveTreeArchive(
   deps: ServeTreeDeps,
   exchange: Exchange,
@@ -243,9 +253,14 @@ export async function serveTreeArchive(
   const unmodified = respondToCondition(exchange, tag, headers);
   if (unmodified !== undefined) return unmodified;
   const items = () => selectItems(reader, directory, only);
-  await refuseMissingFiles(store, items());
-  return generatedResponse(exchange, headers, {
-    pieces: () => archiveItems(store, items(), signal, exchange.memory),
-    measure: () => archiveBytes(items()),
+  return heldResponse(await holdContent(deps, exchange, { kind: 'tree', hash: root }), async () => {
+    await refuseMissingFiles(store, items()).catch((error: unknown) => {
+      const isEvicted = treeName === undefined && deps.keptUntil !== undefined && errorReason(error) === 'content_lost';
+      throw isEvicted ? evictedTree(root, error) : error;
+    });
+    return generatedResponse(exchange, headers, {
+      pieces: () => archiveItems(store, items(), signal, exchange.memory),
+      measure: () => archiveBytes(items()),
+    });
   });
 }

@@ -99,8 +99,13 @@ export function dispositionOf({ name }: Pick<FileInfo, 'name'>): string {
 }
 
 async function* partsOf(file: OpenFile, parts: readonly Part[], signal: AbortSignal): AsyncGenerator<Uint8Array> {
-  for (const part of parts) {
-    if (part instanceof Uint8Array) yield part;
-    else if (part.end > part.start) yield* file.bytes(part, { signal, recycles: true });
+  const release = parts.length > 1 ? file.hold() : undefined;
+  try {
+    for (const part of parts) {
+      if (part instanceof Uint8Array) yield part;
+      else if (part.end > part.start) yield* file.bytes(part, { signal, recycles: true });
+    }
+  } finally {
+    release?.();
   }
 }

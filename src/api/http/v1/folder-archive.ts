@@ -1,5 +1,6 @@
 // A folder of files as a tar archive. All names are checked before the response begins. The archive is not atomic: each
-// file has the version that was the latest when its page of names was read.
+// file has the version that was the latest when its page of names was read. The pages of that check are held and sent, so
+// later changes do not affect the archive, unless the folder is too large for that and is scanned again.
 
 import { CairnError } from '../../../base/errors.js';
 import { FolderPaths } from '../../../format/tree/folder-paths.js';
@@ -12,6 +13,7 @@ import { authorizeName } from '../../auth/principal.js';
 import { parentsOf } from '../archive-selection.js';
 import type { Exchange } from '../exchange.js';
 import { generatedResponse } from '../generated-response.js';
+import { heldResponse } from '../held-response.js';
 import type { BodyPieces, HttpResponse } from '../response.js';
 import { type ArchivedFile, archiveBytes, tarArchive } from '../tar-archive.js';
 import { dispositionOf } from './download-file.js';
@@ -19,6 +21,9 @@ import { dispositionOf } from './download-file.js';
 interface FolderFile extends ArchivedFile {
   readonly info: FileInfo;
 }
+
+/** The versions that one archive keeps in memory. */
+const heldFilesCountMax = 20_000;
 
 /** Like a listing, it has only the files that the caller may read. */
 export async function folderArchive(
@@ -28,7 +33,33 @@ export async function folderArchive(
 ): Promise<HttpResponse> {
   const { principal, signal } = exchange;
   checkFolder('prefix', prefix);
-  const items = () => itemsOf(files, { prefix, only, signal, within: namespacesOf(principal, 'read') });
+  const scan = () => files.scan({ prefix, only, signal, within: namespacesOf(principal, 'read') });
+  const pages: FileInfo[][] = [];
+  const releases: (() => void)[] = [];
+  const end = () => {
+    for (const release of releases) release();
+  };
+  return heldResponse({ end }, async () => {
+    let count = 0;
+    for await (const page of scan()) {
+      count += page.length;
+      if (count > heldFilesCountMax) break;
+      pages.push(page);
+      releases.push(files.hold(...page.map(({ manifest }) => manifest)));
+    }
+    return archiveOf(files, exchange, { prefix, only }, () =>
+      itemsOf(prefix, count > heldFilesCountMax ? scan() : pages),
+    );
+  });
+}
+
+async function archiveOf(
+  files: FileService,
+  exchange: Exchange,
+  { prefix, only }: Pick<FolderScan, 'prefix' | 'only'>,
+  items: () => AsyncGenerator<FolderFile>,
+): Promise<HttpResponse> {
+  const { principal, signal } = exchange;
   const missing = new Set(only);
   let count = 0;
   for await (const { path } of items()) {
@@ -57,9 +88,12 @@ export async function folderArchive(
   });
 }
 
-async function* itemsOf(files: FileService, scan: FolderScan): AsyncGenerator<FolderFile> {
-  const paths = new FolderPaths(scan.prefix);
-  for await (const page of files.scan(scan)) {
+async function* itemsOf(
+  prefix: string,
+  pages: Iterable<FileInfo[]> | AsyncIterable<FileInfo[]>,
+): AsyncGenerator<FolderFile> {
+  const paths = new FolderPaths(prefix);
+  for await (const page of pages) {
     for (const info of page) {
       const { name, size, modifiedAt } = info;
       yield {

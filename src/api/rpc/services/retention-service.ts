@@ -3,6 +3,7 @@
 import type { ServiceImpl } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
+import { readHoldIdBytes } from '../../../base/held-content.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { formatRootLabel, type RootLabel } from '../../../base/names/root-label.js';
 import type { KeyRecord, ListedKeyRecord } from '../../../base/store/key-record-store.js';
@@ -15,8 +16,9 @@ import type { Pins } from '../../../names/pin/pins.js';
 import type { CollectAndSaveOptions, SpaceReport } from '../../../savings/collect-and-save.js';
 import type { Collected } from '../../../store/gc/collector.js';
 import type { NameUsage, UsageMeter } from '../../../store/gc/usage.js';
-import { namespacesOf } from '../../auth/grants.js';
+import { allowsAnywhere, namespacesOf } from '../../auth/grants.js';
 import { authorize } from '../../auth/principal.js';
+import type { ReadHoldCalls } from '../../trees/read-holds.js';
 import type { TreeCheckDeps } from '../../trees/refuse-incomplete.js';
 import { findMissing, type KeptUntil, LeaseEnd, type MissingDigestsDeps } from '../blobs/missing-digests.js';
 import { principalOf, protectionOf } from '../call/call-state.js';
@@ -27,6 +29,7 @@ import { pinCalls } from './pin-calls.js';
 
 export interface RetentionDeps extends Pick<HoldBlobsDeps, 'beginHold'>, Pick<NamespaceCallsDeps, 'cacheKeys'> {
   readonly pins: Pins;
+  readonly readHolds: ReadHoldCalls;
   /** Lists key records in key order, starting after `after`. An empty result marks the end. */
   listNotes(after: BlobHash | undefined, limit: number): Promise<readonly ListedKeyRecord[]>;
   writeNotes(keyRecords: readonly KeyRecord[]): Promise<void>;
@@ -55,6 +58,19 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
       // A hold on all blobs blocks garbage collection entirely.
       if (all) authorize(principalOf({ values }), 'admin');
       yield* holdBlobs(deps, signal, all);
+    },
+    async holdContent({ holdId, content }, context) {
+      if (holdId.length !== readHoldIdBytes)
+        throw new CairnError('invalid_argument', `hold_id must have ${readHoldIdBytes} bytes`);
+      const principal = principalOf(context);
+      const id = `${Buffer.from(holdId).toString('hex')} ${principal.name}`;
+      if (content.case === undefined) await deps.readHolds.end(id);
+      else {
+        // The copy does not keep the request in memory.
+        const hash = toHash(new Uint8Array(content.value));
+        await deps.readHolds.take(id, { kind: content.case, hash }, !allowsAnywhere(principal, 'cache'));
+      }
+      return {};
     },
     extendLease: (request, context) =>
       findMissing(deps, { ...request, protection: protectionOf(context) }, context.signal),

@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/retention_service.proto.
  */
 export const file_cairn_v1_retention_service: GenFile = /*@__PURE__*/
-  fileDesc("CiBjYWlybi92MS9yZXRlbnRpb25fc2VydmljZS5wcm90bxIIY2Fpcm4udjEiHwoQSG9sZFBhcnRzUmVxdWVzdBILCgNhbGwYASABKAgiEwoRSG9sZFBhcnRzUmVzcG9uc2UiPQoSRXh0ZW5kTGVhc2VSZXF1ZXN0EicKB2RpZ2VzdHMYASADKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QiVQoTRXh0ZW5kTGVhc2VSZXNwb25zZRInCgdtaXNzaW5nGAEgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0EhUKDWtlcHRfdW50aWxfbXMYAiABKAMiiAEKE0NvbGxlY3RQYXJ0c1JlcXVlc3QSFgoOdHJ1c3RfbWV0YWRhdGEYASABKAgSGgoSZXZpY3RfdW5jbGFzc2lmaWVkGAIgASgIEhIKCnNhdmVfc3BhY2UYAyABKAgSFAoMZm9yZ2V0X3BhdGhzGAQgASgIEhMKC2FjY2VwdF9sb3NzGAUgASgIIo0CChRDb2xsZWN0UGFydHNSZXNwb25zZRISCgpibG9iX2NvdW50GAEgASgEEhIKCmJsb2JfYnl0ZXMYAiABKAQSDAoEZG9uZRgDIAEoCBIzCgVzcGFjZRgEIAEoCzIkLmNhaXJuLnYxLkNvbGxlY3RQYXJ0c1Jlc3BvbnNlLlNwYWNlGokBCgVTcGFjZRITCgtzYXZlZF9ieXRlcxgBIAEoBBIVCg1sb2dpY2FsX2J5dGVzGAIgASgEEhQKDHN0b3JlZF9ieXRlcxgDIAEoBBIXCg9rZXB0X3BhdGhfYnl0ZXMYBCABKAQSEQoJb2JzdGFjbGVzGAUgAygJEhIKCm5vZGVfY291bnQYBiABKA0iIgoSRXhwbGFpbkJsb2JSZXF1ZXN0EgwKBGhhc2gYASABKAwigQEKE0V4cGxhaW5CbG9iUmVzcG9uc2USDwoHcHJlc2VudBgBIAEoCBIMCgRrZXB0GAIgASgIEhEKCW5lZWRlZF9ieRgDIAEoCRIVCg1rZXB0X3VudGlsX21zGAQgASgDEiEKBHJvb3QYBSABKAsyEy5jYWlybi52MS5Sb290TGFiZWwiWgoDUGluEgwKBG5hbWUYASABKAkSDAoEaGFzaBgCIAEoDBIiCgRraW5kGAMgASgOMhQuY2Fpcm4udjEuUGlubmVkS2luZBITCgthZGRlZF9hdF9tcxgEIAEoAyIrCg1BZGRQaW5SZXF1ZXN0EgwKBG5hbWUYASABKAkSDAoEaGFzaBgCIAEoDCIsCg5BZGRQaW5SZXNwb25zZRIaCgNwaW4YASABKAsyDS5jYWlybi52MS5QaW4iRgoPTGlzdFBpbnNSZXF1ZXN0EgwKBG5hbWUYASABKAkSEQoJcGFnZV9zaXplGAIgASgFEhIKCnBhZ2VfdG9rZW4YAyABKAkiXQoQTGlzdFBpbnNSZXNwb25zZRIbCgRwaW5zGAEgAygLMg0uY2Fpcm4udjEuUGluEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRITCgt0b3RhbF9jb3VudBgDIAEoAyIvChFSZW1vdmVQaW5zUmVxdWVzdBIMCgRuYW1lGAEgASgJEgwKBGhhc2gYAiABKAwiFAoSUmVtb3ZlUGluc1Jlc3BvbnNlIiEKEExpc3ROb3Rlc1JlcXVlc3QSDQoFYWZ0ZXIYASABKAwiaAoRTGlzdE5vdGVzUmVzcG9uc2USLwoFbm90ZXMYASADKAsyIC5jYWlybi52MS5MaXN0Tm90ZXNSZXNwb25zZS5Ob3RlGiIKBE5vdGUSCwoDa2V5GAEgASgMEg0KBXZhbHVlGAIgASgMIkQKEVdyaXRlTm90ZXNSZXF1ZXN0Ei8KBW5vdGVzGAEgAygLMiAuY2Fpcm4udjEuTGlzdE5vdGVzUmVzcG9uc2UuTm90ZSIUChJXcml0ZU5vdGVzUmVzcG9uc2UiFgoUQ2hlY2tNZXRhZGF0YVJlcXVlc3QiFwoVQ2hlY2tNZXRhZGF0YVJlc3BvbnNlIhUKE01lYXN1cmVOYW1lc1JlcXVlc3Qi5AIKFE1lYXN1cmVOYW1lc1Jlc3BvbnNlEjIKBW5hbWVzGAEgAygLMiMuY2Fpcm4udjEuTWVhc3VyZU5hbWVzUmVzcG9uc2UuTmFtZRITCgt0b3RhbF9ieXRlcxgCIAEoBBqCAgoETmFtZRI2CgRraW5kGAEgASgOMiguY2Fpcm4udjEuTWVhc3VyZU5hbWVzUmVzcG9uc2UuTmFtZS5LaW5kEgwKBG5hbWUYAiABKAkSEgoKYmxvYl9ieXRlcxgDIAEoBBITCgthbG9uZV9ieXRlcxgEIAEoBBIRCglpc191cGxvYWQYBSABKAgieAoES2luZBIUChBLSU5EX1VOU1BFQ0lGSUVEEAASDQoJS0lORF9GSUxFEAESDQoJS0lORF9UUkVFEAISDAoIS0lORF9QSU4QAxIPCgtLSU5EX0JMT0NLUxAEEg8KC0tJTkRfU1RSRUFNEAUSDAoIS0lORF9MRlMQBiIaChhNZWFzdXJlTmFtZXNwYWNlc1JlcXVlc3QihgIKGU1lYXN1cmVOYW1lc3BhY2VzUmVzcG9uc2USQQoKbmFtZXNwYWNlcxgBIAMoCzItLmNhaXJuLnYxLk1lYXN1cmVOYW1lc3BhY2VzUmVzcG9uc2UuTmFtZXNwYWNlEhMKC3RvdGFsX2J5dGVzGAIgASgEEhMKC2xpbWl0X2J5dGVzGAMgASgEGnwKCU5hbWVzcGFjZRIMCgRuYW1lGAEgASgJEhEKCWtleV9jb3VudBgCIAEoBBISCgpibG9iX2J5dGVzGAMgASgEEhMKC2Fsb25lX2J5dGVzGAQgASgEEhEKCWhpdF9jb3VudBgFIAEoBBISCgptaXNzX2NvdW50GAYgASgEIikKFExpc3RDYWNoZUtleXNSZXF1ZXN0EhEKCW5hbWVzcGFjZRgBIAEoCSK+AQoVTGlzdENhY2hlS2V5c1Jlc3BvbnNlEjEKBGtleXMYASADKAsyIy5jYWlybi52MS5MaXN0Q2FjaGVLZXlzUmVzcG9uc2UuS2V5GnIKA0tleRILCgNrZXkYASABKAkSJQoFdmFsdWUYAiABKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QSFQoNd3JpdHRlbl9hdF9tcxgDIAEoAxIgCgZ3cml0ZXIYBCABKAsyEC5jYWlybi52MS5Xcml0ZXIiKgoVQ2xlYXJOYW1lc3BhY2VSZXF1ZXN0EhEKCW5hbWVzcGFjZRgBIAEoCSI5ChZDbGVhck5hbWVzcGFjZVJlc3BvbnNlEhEKCWtleV9jb3VudBgBIAEoBBIMCgRkb25lGAIgASgIIjcKFURlbGV0ZUNhY2hlS2V5UmVxdWVzdBIRCgluYW1lc3BhY2UYASABKAkSCwoDa2V5GAIgASgJIikKFkRlbGV0ZUNhY2hlS2V5UmVzcG9uc2USDwoHZGVsZXRlZBgBIAEoCCIYChZHZXRGaW5nZXJwcmludHNSZXF1ZXN0Ii4KF0dldEZpbmdlcnByaW50c1Jlc3BvbnNlEhMKC2ZpbmdlcnByaW50GAEgASgJIhcKFUdldENoYW5nZVRva2VuUmVxdWVzdCInChZHZXRDaGFuZ2VUb2tlblJlc3BvbnNlEg0KBXRva2VuGAEgASgJKmsKClBpbm5lZEtpbmQSGwoXUElOTkVEX0tJTkRfVU5TUEVDSUZJRUQQABIUChBQSU5ORURfS0lORF9CTE9CEAESFAoQUElOTkVEX0tJTkRfVFJFRRACEhQKEFBJTk5FRF9LSU5EX0ZJTEUQAzLNCgoQUmV0ZW50aW9uU2VydmljZRJGCglIb2xkUGFydHMSGi5jYWlybi52MS5Ib2xkUGFydHNSZXF1ZXN0GhsuY2Fpcm4udjEuSG9sZFBhcnRzUmVzcG9uc2UwARJKCgtFeHRlbmRMZWFzZRIcLmNhaXJuLnYxLkV4dGVuZExlYXNlUmVxdWVzdBodLmNhaXJuLnYxLkV4dGVuZExlYXNlUmVzcG9uc2USTwoMQ29sbGVjdFBhcnRzEh0uY2Fpcm4udjEuQ29sbGVjdFBhcnRzUmVxdWVzdBoeLmNhaXJuLnYxLkNvbGxlY3RQYXJ0c1Jlc3BvbnNlMAESSgoLRXhwbGFpbkJsb2ISHC5jYWlybi52MS5FeHBsYWluQmxvYlJlcXVlc3QaHS5jYWlybi52MS5FeHBsYWluQmxvYlJlc3BvbnNlEk8KDE1lYXN1cmVOYW1lcxIdLmNhaXJuLnYxLk1lYXN1cmVOYW1lc1JlcXVlc3QaHi5jYWlybi52MS5NZWFzdXJlTmFtZXNSZXNwb25zZTABEjsKBkFkZFBpbhIXLmNhaXJuLnYxLkFkZFBpblJlcXVlc3QaGC5jYWlybi52MS5BZGRQaW5SZXNwb25zZRJBCghMaXN0UGlucxIZLmNhaXJuLnYxLkxpc3RQaW5zUmVxdWVzdBoaLmNhaXJuLnYxLkxpc3RQaW5zUmVzcG9uc2USRwoKUmVtb3ZlUGlucxIbLmNhaXJuLnYxLlJlbW92ZVBpbnNSZXF1ZXN0GhwuY2Fpcm4udjEuUmVtb3ZlUGluc1Jlc3BvbnNlEl4KEU1lYXN1cmVOYW1lc3BhY2VzEiIuY2Fpcm4udjEuTWVhc3VyZU5hbWVzcGFjZXNSZXF1ZXN0GiMuY2Fpcm4udjEuTWVhc3VyZU5hbWVzcGFjZXNSZXNwb25zZTABElIKDUxpc3RDYWNoZUtleXMSHi5jYWlybi52MS5MaXN0Q2FjaGVLZXlzUmVxdWVzdBofLmNhaXJuLnYxLkxpc3RDYWNoZUtleXNSZXNwb25zZTABElUKDkNsZWFyTmFtZXNwYWNlEh8uY2Fpcm4udjEuQ2xlYXJOYW1lc3BhY2VSZXF1ZXN0GiAuY2Fpcm4udjEuQ2xlYXJOYW1lc3BhY2VSZXNwb25zZTABElMKDkRlbGV0ZUNhY2hlS2V5Eh8uY2Fpcm4udjEuRGVsZXRlQ2FjaGVLZXlSZXF1ZXN0GiAuY2Fpcm4udjEuRGVsZXRlQ2FjaGVLZXlSZXNwb25zZRJECglMaXN0Tm90ZXMSGi5jYWlybi52MS5MaXN0Tm90ZXNSZXF1ZXN0GhsuY2Fpcm4udjEuTGlzdE5vdGVzUmVzcG9uc2USRwoKV3JpdGVOb3RlcxIbLmNhaXJuLnYxLldyaXRlTm90ZXNSZXF1ZXN0GhwuY2Fpcm4udjEuV3JpdGVOb3Rlc1Jlc3BvbnNlElAKDUNoZWNrTWV0YWRhdGESHi5jYWlybi52MS5DaGVja01ldGFkYXRhUmVxdWVzdBofLmNhaXJuLnYxLkNoZWNrTWV0YWRhdGFSZXNwb25zZRJYCg9HZXRGaW5nZXJwcmludHMSIC5jYWlybi52MS5HZXRGaW5nZXJwcmludHNSZXF1ZXN0GiEuY2Fpcm4udjEuR2V0RmluZ2VycHJpbnRzUmVzcG9uc2UwARJTCg5HZXRDaGFuZ2VUb2tlbhIfLmNhaXJuLnYxLkdldENoYW5nZVRva2VuUmVxdWVzdBogLmNhaXJuLnYxLkdldENoYW5nZVRva2VuUmVzcG9uc2VCHlocY2Fpcm4vcHJvdG8vY2Fpcm4vdjE7Y2Fpcm52MWIGcHJvdG8z", [file_cairn_v1_root_label, file_cairn_v1_writer, file_zako_v1_digest_digest]);
+  fileDesc("CiBjYWlybi92MS9yZXRlbnRpb25fc2VydmljZS5wcm90bxIIY2Fpcm4udjEiHwoQSG9sZFBhcnRzUmVxdWVzdBILCgNhbGwYASABKAgiEwoRSG9sZFBhcnRzUmVzcG9uc2UiZAoSSG9sZENvbnRlbnRSZXF1ZXN0Eg8KB2hvbGRfaWQYASABKAwSDgoEdHJlZRgCIAEoDEgAEhIKCG1hbmlmZXN0GAMgASgMSAASDgoEYmxvYhgEIAEoDEgAQgkKB2NvbnRlbnQiFQoTSG9sZENvbnRlbnRSZXNwb25zZSI9ChJFeHRlbmRMZWFzZVJlcXVlc3QSJwoHZGlnZXN0cxgBIAMoCzIWLnpha28udjEuZGlnZXN0LkRpZ2VzdCJVChNFeHRlbmRMZWFzZVJlc3BvbnNlEicKB21pc3NpbmcYASADKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QSFQoNa2VwdF91bnRpbF9tcxgCIAEoAyKIAQoTQ29sbGVjdFBhcnRzUmVxdWVzdBIWCg50cnVzdF9tZXRhZGF0YRgBIAEoCBIaChJldmljdF91bmNsYXNzaWZpZWQYAiABKAgSEgoKc2F2ZV9zcGFjZRgDIAEoCBIUCgxmb3JnZXRfcGF0aHMYBCABKAgSEwoLYWNjZXB0X2xvc3MYBSABKAgijQIKFENvbGxlY3RQYXJ0c1Jlc3BvbnNlEhIKCmJsb2JfY291bnQYASABKAQSEgoKYmxvYl9ieXRlcxgCIAEoBBIMCgRkb25lGAMgASgIEjMKBXNwYWNlGAQgASgLMiQuY2Fpcm4udjEuQ29sbGVjdFBhcnRzUmVzcG9uc2UuU3BhY2UaiQEKBVNwYWNlEhMKC3NhdmVkX2J5dGVzGAEgASgEEhUKDWxvZ2ljYWxfYnl0ZXMYAiABKAQSFAoMc3RvcmVkX2J5dGVzGAMgASgEEhcKD2tlcHRfcGF0aF9ieXRlcxgEIAEoBBIRCglvYnN0YWNsZXMYBSADKAkSEgoKbm9kZV9jb3VudBgGIAEoDSIiChJFeHBsYWluQmxvYlJlcXVlc3QSDAoEaGFzaBgBIAEoDCKBAQoTRXhwbGFpbkJsb2JSZXNwb25zZRIPCgdwcmVzZW50GAEgASgIEgwKBGtlcHQYAiABKAgSEQoJbmVlZGVkX2J5GAMgASgJEhUKDWtlcHRfdW50aWxfbXMYBCABKAMSIQoEcm9vdBgFIAEoCzITLmNhaXJuLnYxLlJvb3RMYWJlbCJaCgNQaW4SDAoEbmFtZRgBIAEoCRIMCgRoYXNoGAIgASgMEiIKBGtpbmQYAyABKA4yFC5jYWlybi52MS5QaW5uZWRLaW5kEhMKC2FkZGVkX2F0X21zGAQgASgDIisKDUFkZFBpblJlcXVlc3QSDAoEbmFtZRgBIAEoCRIMCgRoYXNoGAIgASgMIiwKDkFkZFBpblJlc3BvbnNlEhoKA3BpbhgBIAEoCzINLmNhaXJuLnYxLlBpbiJGCg9MaXN0UGluc1JlcXVlc3QSDAoEbmFtZRgBIAEoCRIRCglwYWdlX3NpemUYAiABKAUSEgoKcGFnZV90b2tlbhgDIAEoCSJdChBMaXN0UGluc1Jlc3BvbnNlEhsKBHBpbnMYASADKAsyDS5jYWlybi52MS5QaW4SFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhMKC3RvdGFsX2NvdW50GAMgASgDIi8KEVJlbW92ZVBpbnNSZXF1ZXN0EgwKBG5hbWUYASABKAkSDAoEaGFzaBgCIAEoDCIUChJSZW1vdmVQaW5zUmVzcG9uc2UiIQoQTGlzdE5vdGVzUmVxdWVzdBINCgVhZnRlchgBIAEoDCJoChFMaXN0Tm90ZXNSZXNwb25zZRIvCgVub3RlcxgBIAMoCzIgLmNhaXJuLnYxLkxpc3ROb3Rlc1Jlc3BvbnNlLk5vdGUaIgoETm90ZRILCgNrZXkYASABKAwSDQoFdmFsdWUYAiABKAwiRAoRV3JpdGVOb3Rlc1JlcXVlc3QSLwoFbm90ZXMYASADKAsyIC5jYWlybi52MS5MaXN0Tm90ZXNSZXNwb25zZS5Ob3RlIhQKEldyaXRlTm90ZXNSZXNwb25zZSIWChRDaGVja01ldGFkYXRhUmVxdWVzdCIXChVDaGVja01ldGFkYXRhUmVzcG9uc2UiFQoTTWVhc3VyZU5hbWVzUmVxdWVzdCLkAgoUTWVhc3VyZU5hbWVzUmVzcG9uc2USMgoFbmFtZXMYASADKAsyIy5jYWlybi52MS5NZWFzdXJlTmFtZXNSZXNwb25zZS5OYW1lEhMKC3RvdGFsX2J5dGVzGAIgASgEGoICCgROYW1lEjYKBGtpbmQYASABKA4yKC5jYWlybi52MS5NZWFzdXJlTmFtZXNSZXNwb25zZS5OYW1lLktpbmQSDAoEbmFtZRgCIAEoCRISCgpibG9iX2J5dGVzGAMgASgEEhMKC2Fsb25lX2J5dGVzGAQgASgEEhEKCWlzX3VwbG9hZBgFIAEoCCJ4CgRLaW5kEhQKEEtJTkRfVU5TUEVDSUZJRUQQABINCglLSU5EX0ZJTEUQARINCglLSU5EX1RSRUUQAhIMCghLSU5EX1BJThADEg8KC0tJTkRfQkxPQ0tTEAQSDwoLS0lORF9TVFJFQU0QBRIMCghLSU5EX0xGUxAGIhoKGE1lYXN1cmVOYW1lc3BhY2VzUmVxdWVzdCKGAgoZTWVhc3VyZU5hbWVzcGFjZXNSZXNwb25zZRJBCgpuYW1lc3BhY2VzGAEgAygLMi0uY2Fpcm4udjEuTWVhc3VyZU5hbWVzcGFjZXNSZXNwb25zZS5OYW1lc3BhY2USEwoLdG90YWxfYnl0ZXMYAiABKAQSEwoLbGltaXRfYnl0ZXMYAyABKAQafAoJTmFtZXNwYWNlEgwKBG5hbWUYASABKAkSEQoJa2V5X2NvdW50GAIgASgEEhIKCmJsb2JfYnl0ZXMYAyABKAQSEwoLYWxvbmVfYnl0ZXMYBCABKAQSEQoJaGl0X2NvdW50GAUgASgEEhIKCm1pc3NfY291bnQYBiABKAQiKQoUTGlzdENhY2hlS2V5c1JlcXVlc3QSEQoJbmFtZXNwYWNlGAEgASgJIr4BChVMaXN0Q2FjaGVLZXlzUmVzcG9uc2USMQoEa2V5cxgBIAMoCzIjLmNhaXJuLnYxLkxpc3RDYWNoZUtleXNSZXNwb25zZS5LZXkacgoDS2V5EgsKA2tleRgBIAEoCRIlCgV2YWx1ZRgCIAEoCzIWLnpha28udjEuZGlnZXN0LkRpZ2VzdBIVCg13cml0dGVuX2F0X21zGAMgASgDEiAKBndyaXRlchgEIAEoCzIQLmNhaXJuLnYxLldyaXRlciIqChVDbGVhck5hbWVzcGFjZVJlcXVlc3QSEQoJbmFtZXNwYWNlGAEgASgJIjkKFkNsZWFyTmFtZXNwYWNlUmVzcG9uc2USEQoJa2V5X2NvdW50GAEgASgEEgwKBGRvbmUYAiABKAgiNwoVRGVsZXRlQ2FjaGVLZXlSZXF1ZXN0EhEKCW5hbWVzcGFjZRgBIAEoCRILCgNrZXkYAiABKAkiKQoWRGVsZXRlQ2FjaGVLZXlSZXNwb25zZRIPCgdkZWxldGVkGAEgASgIIhgKFkdldEZpbmdlcnByaW50c1JlcXVlc3QiLgoXR2V0RmluZ2VycHJpbnRzUmVzcG9uc2USEwoLZmluZ2VycHJpbnQYASABKAkiFwoVR2V0Q2hhbmdlVG9rZW5SZXF1ZXN0IicKFkdldENoYW5nZVRva2VuUmVzcG9uc2USDQoFdG9rZW4YASABKAkqawoKUGlubmVkS2luZBIbChdQSU5ORURfS0lORF9VTlNQRUNJRklFRBAAEhQKEFBJTk5FRF9LSU5EX0JMT0IQARIUChBQSU5ORURfS0lORF9UUkVFEAISFAoQUElOTkVEX0tJTkRfRklMRRADMpkLChBSZXRlbnRpb25TZXJ2aWNlEkYKCUhvbGRQYXJ0cxIaLmNhaXJuLnYxLkhvbGRQYXJ0c1JlcXVlc3QaGy5jYWlybi52MS5Ib2xkUGFydHNSZXNwb25zZTABEkoKC0hvbGRDb250ZW50EhwuY2Fpcm4udjEuSG9sZENvbnRlbnRSZXF1ZXN0Gh0uY2Fpcm4udjEuSG9sZENvbnRlbnRSZXNwb25zZRJKCgtFeHRlbmRMZWFzZRIcLmNhaXJuLnYxLkV4dGVuZExlYXNlUmVxdWVzdBodLmNhaXJuLnYxLkV4dGVuZExlYXNlUmVzcG9uc2USTwoMQ29sbGVjdFBhcnRzEh0uY2Fpcm4udjEuQ29sbGVjdFBhcnRzUmVxdWVzdBoeLmNhaXJuLnYxLkNvbGxlY3RQYXJ0c1Jlc3BvbnNlMAESSgoLRXhwbGFpbkJsb2ISHC5jYWlybi52MS5FeHBsYWluQmxvYlJlcXVlc3QaHS5jYWlybi52MS5FeHBsYWluQmxvYlJlc3BvbnNlEk8KDE1lYXN1cmVOYW1lcxIdLmNhaXJuLnYxLk1lYXN1cmVOYW1lc1JlcXVlc3QaHi5jYWlybi52MS5NZWFzdXJlTmFtZXNSZXNwb25zZTABEjsKBkFkZFBpbhIXLmNhaXJuLnYxLkFkZFBpblJlcXVlc3QaGC5jYWlybi52MS5BZGRQaW5SZXNwb25zZRJBCghMaXN0UGlucxIZLmNhaXJuLnYxLkxpc3RQaW5zUmVxdWVzdBoaLmNhaXJuLnYxLkxpc3RQaW5zUmVzcG9uc2USRwoKUmVtb3ZlUGlucxIbLmNhaXJuLnYxLlJlbW92ZVBpbnNSZXF1ZXN0GhwuY2Fpcm4udjEuUmVtb3ZlUGluc1Jlc3BvbnNlEl4KEU1lYXN1cmVOYW1lc3BhY2VzEiIuY2Fpcm4udjEuTWVhc3VyZU5hbWVzcGFjZXNSZXF1ZXN0GiMuY2Fpcm4udjEuTWVhc3VyZU5hbWVzcGFjZXNSZXNwb25zZTABElIKDUxpc3RDYWNoZUtleXMSHi5jYWlybi52MS5MaXN0Q2FjaGVLZXlzUmVxdWVzdBofLmNhaXJuLnYxLkxpc3RDYWNoZUtleXNSZXNwb25zZTABElUKDkNsZWFyTmFtZXNwYWNlEh8uY2Fpcm4udjEuQ2xlYXJOYW1lc3BhY2VSZXF1ZXN0GiAuY2Fpcm4udjEuQ2xlYXJOYW1lc3BhY2VSZXNwb25zZTABElMKDkRlbGV0ZUNhY2hlS2V5Eh8uY2Fpcm4udjEuRGVsZXRlQ2FjaGVLZXlSZXF1ZXN0GiAuY2Fpcm4udjEuRGVsZXRlQ2FjaGVLZXlSZXNwb25zZRJECglMaXN0Tm90ZXMSGi5jYWlybi52MS5MaXN0Tm90ZXNSZXF1ZXN0GhsuY2Fpcm4udjEuTGlzdE5vdGVzUmVzcG9uc2USRwoKV3JpdGVOb3RlcxIbLmNhaXJuLnYxLldyaXRlTm90ZXNSZXF1ZXN0GhwuY2Fpcm4udjEuV3JpdGVOb3Rlc1Jlc3BvbnNlElAKDUNoZWNrTWV0YWRhdGESHi5jYWlybi52MS5DaGVja01ldGFkYXRhUmVxdWVzdBofLmNhaXJuLnYxLkNoZWNrTWV0YWRhdGFSZXNwb25zZRJYCg9HZXRGaW5nZXJwcmludHMSIC5jYWlybi52MS5HZXRGaW5nZXJwcmludHNSZXF1ZXN0GiEuY2Fpcm4udjEuR2V0RmluZ2VycHJpbnRzUmVzcG9uc2UwARJTCg5HZXRDaGFuZ2VUb2tlbhIfLmNhaXJuLnYxLkdldENoYW5nZVRva2VuUmVxdWVzdBogLmNhaXJuLnYxLkdldENoYW5nZVRva2VuUmVzcG9uc2VCHlocY2Fpcm4vcHJvdG8vY2Fpcm4vdjE7Y2Fpcm52MWIGcHJvdG8z", [file_cairn_v1_root_label, file_cairn_v1_writer, file_zako_v1_digest_digest]);
 
 /**
  * @generated from message cairn.v1.HoldPartsRequest
@@ -51,6 +51,63 @@ export const HoldPartsResponseSchema: GenMessage<HoldPartsResponse> = /*@__PURE_
   messageDesc(file_cairn_v1_retention_service, 1);
 
 /**
+ * @generated from message cairn.v1.HoldContentRequest
+ */
+export type HoldContentRequest = Message<"cairn.v1.HoldContentRequest"> & {
+  /**
+   * 16 random bytes, which the client chooses.
+   *
+   * @generated from field: bytes hold_id = 1;
+   */
+  holdId: Uint8Array;
+
+  /**
+   * A BLAKE3 hash, 32 bytes. Without one, the call ends the hold.
+   *
+   * @generated from oneof cairn.v1.HoldContentRequest.content
+   */
+  content: {
+    /**
+     * @generated from field: bytes tree = 2;
+     */
+    value: Uint8Array;
+    case: "tree";
+  } | {
+    /**
+     * @generated from field: bytes manifest = 3;
+     */
+    value: Uint8Array;
+    case: "manifest";
+  } | {
+    /**
+     * @generated from field: bytes blob = 4;
+     */
+    value: Uint8Array;
+    case: "blob";
+  } | { case: undefined; value?: undefined };
+};
+
+/**
+ * Describes the message cairn.v1.HoldContentRequest.
+ * Use `create(HoldContentRequestSchema)` to create a new message.
+ */
+export const HoldContentRequestSchema: GenMessage<HoldContentRequest> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_retention_service, 2);
+
+/**
+ * @generated from message cairn.v1.HoldContentResponse
+ */
+export type HoldContentResponse = Message<"cairn.v1.HoldContentResponse"> & {
+};
+
+/**
+ * Describes the message cairn.v1.HoldContentResponse.
+ * Use `create(HoldContentResponseSchema)` to create a new message.
+ */
+export const HoldContentResponseSchema: GenMessage<HoldContentResponse> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_retention_service, 3);
+
+/**
  * @generated from message cairn.v1.ExtendLeaseRequest
  */
 export type ExtendLeaseRequest = Message<"cairn.v1.ExtendLeaseRequest"> & {
@@ -67,7 +124,7 @@ export type ExtendLeaseRequest = Message<"cairn.v1.ExtendLeaseRequest"> & {
  * Use `create(ExtendLeaseRequestSchema)` to create a new message.
  */
 export const ExtendLeaseRequestSchema: GenMessage<ExtendLeaseRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 2);
+  messageDesc(file_cairn_v1_retention_service, 4);
 
 /**
  * @generated from message cairn.v1.ExtendLeaseResponse
@@ -93,7 +150,7 @@ export type ExtendLeaseResponse = Message<"cairn.v1.ExtendLeaseResponse"> & {
  * Use `create(ExtendLeaseResponseSchema)` to create a new message.
  */
 export const ExtendLeaseResponseSchema: GenMessage<ExtendLeaseResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 3);
+  messageDesc(file_cairn_v1_retention_service, 5);
 
 /**
  * @generated from message cairn.v1.CollectPartsRequest
@@ -141,7 +198,7 @@ export type CollectPartsRequest = Message<"cairn.v1.CollectPartsRequest"> & {
  * Use `create(CollectPartsRequestSchema)` to create a new message.
  */
 export const CollectPartsRequestSchema: GenMessage<CollectPartsRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 4);
+  messageDesc(file_cairn_v1_retention_service, 6);
 
 /**
  * @generated from message cairn.v1.CollectPartsResponse
@@ -179,7 +236,7 @@ export type CollectPartsResponse = Message<"cairn.v1.CollectPartsResponse"> & {
  * Use `create(CollectPartsResponseSchema)` to create a new message.
  */
 export const CollectPartsResponseSchema: GenMessage<CollectPartsResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 5);
+  messageDesc(file_cairn_v1_retention_service, 7);
 
 /**
  * In a cluster, these are sums over the nodes, so every replica counts.
@@ -233,7 +290,7 @@ export type CollectPartsResponse_Space = Message<"cairn.v1.CollectPartsResponse.
  * Use `create(CollectPartsResponse_SpaceSchema)` to create a new message.
  */
 export const CollectPartsResponse_SpaceSchema: GenMessage<CollectPartsResponse_Space> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 5, 0);
+  messageDesc(file_cairn_v1_retention_service, 7, 0);
 
 /**
  * @generated from message cairn.v1.ExplainBlobRequest
@@ -252,7 +309,7 @@ export type ExplainBlobRequest = Message<"cairn.v1.ExplainBlobRequest"> & {
  * Use `create(ExplainBlobRequestSchema)` to create a new message.
  */
 export const ExplainBlobRequestSchema: GenMessage<ExplainBlobRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 6);
+  messageDesc(file_cairn_v1_retention_service, 8);
 
 /**
  * @generated from message cairn.v1.ExplainBlobResponse
@@ -297,7 +354,7 @@ export type ExplainBlobResponse = Message<"cairn.v1.ExplainBlobResponse"> & {
  * Use `create(ExplainBlobResponseSchema)` to create a new message.
  */
 export const ExplainBlobResponseSchema: GenMessage<ExplainBlobResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 7);
+  messageDesc(file_cairn_v1_retention_service, 9);
 
 /**
  * @generated from message cairn.v1.Pin
@@ -337,7 +394,7 @@ export type Pin = Message<"cairn.v1.Pin"> & {
  * Use `create(PinSchema)` to create a new message.
  */
 export const PinSchema: GenMessage<Pin> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 8);
+  messageDesc(file_cairn_v1_retention_service, 10);
 
 /**
  * @generated from message cairn.v1.AddPinRequest
@@ -361,7 +418,7 @@ export type AddPinRequest = Message<"cairn.v1.AddPinRequest"> & {
  * Use `create(AddPinRequestSchema)` to create a new message.
  */
 export const AddPinRequestSchema: GenMessage<AddPinRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 9);
+  messageDesc(file_cairn_v1_retention_service, 11);
 
 /**
  * @generated from message cairn.v1.AddPinResponse
@@ -380,7 +437,7 @@ export type AddPinResponse = Message<"cairn.v1.AddPinResponse"> & {
  * Use `create(AddPinResponseSchema)` to create a new message.
  */
 export const AddPinResponseSchema: GenMessage<AddPinResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 10);
+  messageDesc(file_cairn_v1_retention_service, 12);
 
 /**
  * @generated from message cairn.v1.ListPinsRequest
@@ -413,7 +470,7 @@ export type ListPinsRequest = Message<"cairn.v1.ListPinsRequest"> & {
  * Use `create(ListPinsRequestSchema)` to create a new message.
  */
 export const ListPinsRequestSchema: GenMessage<ListPinsRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 11);
+  messageDesc(file_cairn_v1_retention_service, 13);
 
 /**
  * @generated from message cairn.v1.ListPinsResponse
@@ -442,7 +499,7 @@ export type ListPinsResponse = Message<"cairn.v1.ListPinsResponse"> & {
  * Use `create(ListPinsResponseSchema)` to create a new message.
  */
 export const ListPinsResponseSchema: GenMessage<ListPinsResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 12);
+  messageDesc(file_cairn_v1_retention_service, 14);
 
 /**
  * @generated from message cairn.v1.RemovePinsRequest
@@ -466,7 +523,7 @@ export type RemovePinsRequest = Message<"cairn.v1.RemovePinsRequest"> & {
  * Use `create(RemovePinsRequestSchema)` to create a new message.
  */
 export const RemovePinsRequestSchema: GenMessage<RemovePinsRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 13);
+  messageDesc(file_cairn_v1_retention_service, 15);
 
 /**
  * @generated from message cairn.v1.RemovePinsResponse
@@ -479,7 +536,7 @@ export type RemovePinsResponse = Message<"cairn.v1.RemovePinsResponse"> & {
  * Use `create(RemovePinsResponseSchema)` to create a new message.
  */
 export const RemovePinsResponseSchema: GenMessage<RemovePinsResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 14);
+  messageDesc(file_cairn_v1_retention_service, 16);
 
 /**
  * @generated from message cairn.v1.ListNotesRequest
@@ -498,7 +555,7 @@ export type ListNotesRequest = Message<"cairn.v1.ListNotesRequest"> & {
  * Use `create(ListNotesRequestSchema)` to create a new message.
  */
 export const ListNotesRequestSchema: GenMessage<ListNotesRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 15);
+  messageDesc(file_cairn_v1_retention_service, 17);
 
 /**
  * @generated from message cairn.v1.ListNotesResponse
@@ -517,7 +574,7 @@ export type ListNotesResponse = Message<"cairn.v1.ListNotesResponse"> & {
  * Use `create(ListNotesResponseSchema)` to create a new message.
  */
 export const ListNotesResponseSchema: GenMessage<ListNotesResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 16);
+  messageDesc(file_cairn_v1_retention_service, 18);
 
 /**
  * A key record. docs/reference/formats.md describes its encoding.
@@ -541,7 +598,7 @@ export type ListNotesResponse_Note = Message<"cairn.v1.ListNotesResponse.Note"> 
  * Use `create(ListNotesResponse_NoteSchema)` to create a new message.
  */
 export const ListNotesResponse_NoteSchema: GenMessage<ListNotesResponse_Note> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 16, 0);
+  messageDesc(file_cairn_v1_retention_service, 18, 0);
 
 /**
  * @generated from message cairn.v1.WriteNotesRequest
@@ -560,7 +617,7 @@ export type WriteNotesRequest = Message<"cairn.v1.WriteNotesRequest"> & {
  * Use `create(WriteNotesRequestSchema)` to create a new message.
  */
 export const WriteNotesRequestSchema: GenMessage<WriteNotesRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 17);
+  messageDesc(file_cairn_v1_retention_service, 19);
 
 /**
  * @generated from message cairn.v1.WriteNotesResponse
@@ -573,7 +630,7 @@ export type WriteNotesResponse = Message<"cairn.v1.WriteNotesResponse"> & {
  * Use `create(WriteNotesResponseSchema)` to create a new message.
  */
 export const WriteNotesResponseSchema: GenMessage<WriteNotesResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 18);
+  messageDesc(file_cairn_v1_retention_service, 20);
 
 /**
  * @generated from message cairn.v1.CheckMetadataRequest
@@ -586,7 +643,7 @@ export type CheckMetadataRequest = Message<"cairn.v1.CheckMetadataRequest"> & {
  * Use `create(CheckMetadataRequestSchema)` to create a new message.
  */
 export const CheckMetadataRequestSchema: GenMessage<CheckMetadataRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 19);
+  messageDesc(file_cairn_v1_retention_service, 21);
 
 /**
  * @generated from message cairn.v1.CheckMetadataResponse
@@ -599,7 +656,7 @@ export type CheckMetadataResponse = Message<"cairn.v1.CheckMetadataResponse"> & 
  * Use `create(CheckMetadataResponseSchema)` to create a new message.
  */
 export const CheckMetadataResponseSchema: GenMessage<CheckMetadataResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 20);
+  messageDesc(file_cairn_v1_retention_service, 22);
 
 /**
  * @generated from message cairn.v1.MeasureNamesRequest
@@ -612,7 +669,7 @@ export type MeasureNamesRequest = Message<"cairn.v1.MeasureNamesRequest"> & {
  * Use `create(MeasureNamesRequestSchema)` to create a new message.
  */
 export const MeasureNamesRequestSchema: GenMessage<MeasureNamesRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 21);
+  messageDesc(file_cairn_v1_retention_service, 23);
 
 /**
  * Names are sorted by `blob_bytes`, largest first.
@@ -638,7 +695,7 @@ export type MeasureNamesResponse = Message<"cairn.v1.MeasureNamesResponse"> & {
  * Use `create(MeasureNamesResponseSchema)` to create a new message.
  */
 export const MeasureNamesResponseSchema: GenMessage<MeasureNamesResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 22);
+  messageDesc(file_cairn_v1_retention_service, 24);
 
 /**
  * A file or a named tree with all its versions, or all pins of a name.
@@ -683,7 +740,7 @@ export type MeasureNamesResponse_Name = Message<"cairn.v1.MeasureNamesResponse.N
  * Use `create(MeasureNamesResponse_NameSchema)` to create a new message.
  */
 export const MeasureNamesResponse_NameSchema: GenMessage<MeasureNamesResponse_Name> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 22, 0);
+  messageDesc(file_cairn_v1_retention_service, 24, 0);
 
 /**
  * @generated from enum cairn.v1.MeasureNamesResponse.Name.Kind
@@ -735,7 +792,7 @@ export enum MeasureNamesResponse_Name_Kind {
  * Describes the enum cairn.v1.MeasureNamesResponse.Name.Kind.
  */
 export const MeasureNamesResponse_Name_KindSchema: GenEnum<MeasureNamesResponse_Name_Kind> = /*@__PURE__*/
-  enumDesc(file_cairn_v1_retention_service, 22, 0, 0);
+  enumDesc(file_cairn_v1_retention_service, 24, 0, 0);
 
 /**
  * @generated from message cairn.v1.MeasureNamespacesRequest
@@ -748,7 +805,7 @@ export type MeasureNamespacesRequest = Message<"cairn.v1.MeasureNamespacesReques
  * Use `create(MeasureNamespacesRequestSchema)` to create a new message.
  */
 export const MeasureNamespacesRequestSchema: GenMessage<MeasureNamespacesRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 23);
+  messageDesc(file_cairn_v1_retention_service, 25);
 
 /**
  * Namespaces are sorted by `blob_bytes`, largest first.
@@ -781,7 +838,7 @@ export type MeasureNamespacesResponse = Message<"cairn.v1.MeasureNamespacesRespo
  * Use `create(MeasureNamespacesResponseSchema)` to create a new message.
  */
 export const MeasureNamespacesResponseSchema: GenMessage<MeasureNamespacesResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 24);
+  messageDesc(file_cairn_v1_retention_service, 26);
 
 /**
  * @generated from message cairn.v1.MeasureNamespacesResponse.Namespace
@@ -833,7 +890,7 @@ export type MeasureNamespacesResponse_Namespace = Message<"cairn.v1.MeasureNames
  * Use `create(MeasureNamespacesResponse_NamespaceSchema)` to create a new message.
  */
 export const MeasureNamespacesResponse_NamespaceSchema: GenMessage<MeasureNamespacesResponse_Namespace> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 24, 0);
+  messageDesc(file_cairn_v1_retention_service, 26, 0);
 
 /**
  * @generated from message cairn.v1.ListCacheKeysRequest
@@ -850,7 +907,7 @@ export type ListCacheKeysRequest = Message<"cairn.v1.ListCacheKeysRequest"> & {
  * Use `create(ListCacheKeysRequestSchema)` to create a new message.
  */
 export const ListCacheKeysRequestSchema: GenMessage<ListCacheKeysRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 25);
+  messageDesc(file_cairn_v1_retention_service, 27);
 
 /**
  * @generated from message cairn.v1.ListCacheKeysResponse
@@ -867,7 +924,7 @@ export type ListCacheKeysResponse = Message<"cairn.v1.ListCacheKeysResponse"> & 
  * Use `create(ListCacheKeysResponseSchema)` to create a new message.
  */
 export const ListCacheKeysResponseSchema: GenMessage<ListCacheKeysResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 26);
+  messageDesc(file_cairn_v1_retention_service, 28);
 
 /**
  * @generated from message cairn.v1.ListCacheKeysResponse.Key
@@ -903,7 +960,7 @@ export type ListCacheKeysResponse_Key = Message<"cairn.v1.ListCacheKeysResponse.
  * Use `create(ListCacheKeysResponse_KeySchema)` to create a new message.
  */
 export const ListCacheKeysResponse_KeySchema: GenMessage<ListCacheKeysResponse_Key> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 26, 0);
+  messageDesc(file_cairn_v1_retention_service, 28, 0);
 
 /**
  * @generated from message cairn.v1.ClearNamespaceRequest
@@ -920,7 +977,7 @@ export type ClearNamespaceRequest = Message<"cairn.v1.ClearNamespaceRequest"> & 
  * Use `create(ClearNamespaceRequestSchema)` to create a new message.
  */
 export const ClearNamespaceRequestSchema: GenMessage<ClearNamespaceRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 27);
+  messageDesc(file_cairn_v1_retention_service, 29);
 
 /**
  * @generated from message cairn.v1.ClearNamespaceResponse
@@ -946,7 +1003,7 @@ export type ClearNamespaceResponse = Message<"cairn.v1.ClearNamespaceResponse"> 
  * Use `create(ClearNamespaceResponseSchema)` to create a new message.
  */
 export const ClearNamespaceResponseSchema: GenMessage<ClearNamespaceResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 28);
+  messageDesc(file_cairn_v1_retention_service, 30);
 
 /**
  * @generated from message cairn.v1.DeleteCacheKeyRequest
@@ -968,7 +1025,7 @@ export type DeleteCacheKeyRequest = Message<"cairn.v1.DeleteCacheKeyRequest"> & 
  * Use `create(DeleteCacheKeyRequestSchema)` to create a new message.
  */
 export const DeleteCacheKeyRequestSchema: GenMessage<DeleteCacheKeyRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 29);
+  messageDesc(file_cairn_v1_retention_service, 31);
 
 /**
  * @generated from message cairn.v1.DeleteCacheKeyResponse
@@ -987,7 +1044,7 @@ export type DeleteCacheKeyResponse = Message<"cairn.v1.DeleteCacheKeyResponse"> 
  * Use `create(DeleteCacheKeyResponseSchema)` to create a new message.
  */
 export const DeleteCacheKeyResponseSchema: GenMessage<DeleteCacheKeyResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 30);
+  messageDesc(file_cairn_v1_retention_service, 32);
 
 /**
  * @generated from message cairn.v1.GetFingerprintsRequest
@@ -1000,7 +1057,7 @@ export type GetFingerprintsRequest = Message<"cairn.v1.GetFingerprintsRequest"> 
  * Use `create(GetFingerprintsRequestSchema)` to create a new message.
  */
 export const GetFingerprintsRequestSchema: GenMessage<GetFingerprintsRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 31);
+  messageDesc(file_cairn_v1_retention_service, 33);
 
 /**
  * @generated from message cairn.v1.GetFingerprintsResponse
@@ -1019,7 +1076,7 @@ export type GetFingerprintsResponse = Message<"cairn.v1.GetFingerprintsResponse"
  * Use `create(GetFingerprintsResponseSchema)` to create a new message.
  */
 export const GetFingerprintsResponseSchema: GenMessage<GetFingerprintsResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 32);
+  messageDesc(file_cairn_v1_retention_service, 34);
 
 /**
  * @generated from message cairn.v1.GetChangeTokenRequest
@@ -1032,7 +1089,7 @@ export type GetChangeTokenRequest = Message<"cairn.v1.GetChangeTokenRequest"> & 
  * Use `create(GetChangeTokenRequestSchema)` to create a new message.
  */
 export const GetChangeTokenRequestSchema: GenMessage<GetChangeTokenRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 33);
+  messageDesc(file_cairn_v1_retention_service, 35);
 
 /**
  * @generated from message cairn.v1.GetChangeTokenResponse
@@ -1051,7 +1108,7 @@ export type GetChangeTokenResponse = Message<"cairn.v1.GetChangeTokenResponse"> 
  * Use `create(GetChangeTokenResponseSchema)` to create a new message.
  */
 export const GetChangeTokenResponseSchema: GenMessage<GetChangeTokenResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 34);
+  messageDesc(file_cairn_v1_retention_service, 36);
 
 /**
  * @generated from enum cairn.v1.PinnedKind
@@ -1109,6 +1166,18 @@ export const RetentionService: GenService<{
     methodKind: "server_streaming";
     input: typeof HoldPartsRequestSchema;
     output: typeof HoldPartsResponseSchema;
+  },
+  /**
+   * Takes, renews or ends a read hold. For five minutes, it protects a tree, a file version or a blob from GC and
+   * eviction, even if its name is deleted. NOT_FOUND if the root is missing, and RESOURCE_EXHAUSTED if readers hold too
+   * much. Since 0.6.0.
+   *
+   * @generated from rpc cairn.v1.RetentionService.HoldContent
+   */
+  holdContent: {
+    methodKind: "unary";
+    input: typeof HoldContentRequestSchema;
+    output: typeof HoldContentResponseSchema;
   },
   /**
    * Extends the leases of blobs in a cache, and reports which are missing.

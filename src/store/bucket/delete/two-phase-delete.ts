@@ -41,7 +41,7 @@ export interface TwoPhaseDeleteDeps {
   /** Resolves when the conversions of these blobs that are being committed have ended. Undefined if there are none. */
   readonly whenConverted: (hashes: readonly BlobHash[]) => Promise<unknown> | undefined;
   /** Returns the collectable blobs that this node's clients hold. Called once no new hold can be taken on them. */
-  readonly findHeld: (blobs: readonly BlobHash[]) => Promise<readonly BlobHash[]>;
+  readonly findHeld: (blobs: readonly BlobHash[], areStandalone?: boolean) => Promise<readonly BlobHash[]>;
   /** Returns the blobs that this node's clients have leased, or used in the last `seconds`. */
   readonly findUsed: (blobs: readonly BlobHash[], seconds: number) => readonly BlobHash[];
 }
@@ -89,7 +89,8 @@ export class TwoPhaseDelete {
     const converting = this.deps.whenConverted(hashes);
     if (converting !== undefined) await converting;
     if (kind === 'all') return [];
-    if (kind === 'unused') return [...stored, ...this.deps.findUsed(hashes, unusedSeconds)];
+    if (kind === 'unused')
+      return [...stored, ...this.deps.findUsed(hashes, unusedSeconds), ...(await this.deps.findHeld(hashes, true))];
     return kind === 'ordered' ? stored : [...stored, ...(await this.deps.findHeld(hashes))];
   }
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from ..calls import Calls
-from ..errors import StorageError
+from ..errors import CairnError, StorageError
 from ..formats.digest import Digest, decode_digest, encode_digest, hash_of
 from ..formats.protobuf import field
 from ..limits import DIGESTS_MAX, SMALL_BYTES_MAX
@@ -33,6 +33,16 @@ async def find_missing(calls: Calls, digests: Iterable[Digest], *, collectable: 
     if not set(missing).issubset(unique):
         raise StorageError("the server reported a blob that was not requested")
     return missing
+
+
+async def is_cache(calls: Calls) -> bool:
+    """Whether the server evicts blobs. Only a cache reports when a lease ends."""
+    try:
+        return (await unary(calls, "RetentionService/ExtendLease")).integer(2) != 0
+    except CairnError as error:
+        if error.error_code != "unimplemented":
+            raise
+        return False
 
 
 def is_small(digest: Digest) -> bool:

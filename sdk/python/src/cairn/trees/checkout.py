@@ -13,10 +13,11 @@ from functools import partial
 from pathlib import Path
 
 from ..batching import in_batches
+from ..blobs.lookup import find_missing, is_cache
 from ..blobs.node_cache import NodeCache
 from ..blobs.read import read_blobs, stream_blob
 from ..calls import Calls
-from ..errors import referenced_content
+from ..errors import CairnError, error_of_name, referenced_content
 from ..formats.digest import Digest, is_digest
 from ..formats.tree_entry import TreeEntry
 from ..limits import BATCH_ITEM_BYTES_MAX, TRANSFERS_MAX
@@ -25,6 +26,7 @@ from .checkout_plan import CheckoutOptions, CheckoutPlan
 from .destination import Destination, Write
 from .names import resolve_tree
 from .omissions import NO_OMISSIONS, Omissions
+from .read_hold import ReadHold
 from .reader import TreeReader
 
 
@@ -32,36 +34,71 @@ async def check_out(
     calls: Calls, tree: Digest | str, previous: Digest | str | None, directory: Path, options: CheckoutOptions
 ) -> list[str]:
     """Returns the paths that it wrote."""
-    offload = calls.wire.offload
-    entries, omissions = await _read_tree(calls, tree)
-    earlier, earlier_omissions = ([], NO_OMISSIONS) if previous is None else await _read_tree(calls, previous)
-    if omissions.incomplete:
-        logging.getLogger(__name__).warning("%s is incomplete: its sync could not store every entry", tree)
-    if options.delete or options.force:
-        await offload(lambda: check_ignore(options.ignore, directory, entries))
-    destination = Destination(directory, options.force)
-    plan = CheckoutPlan(destination, options, earlier, (omissions, earlier_omissions))
-    await offload(lambda: plan.compare(entries))
-    await offload(lambda: directory.mkdir(parents=True, exist_ok=True))
-    try:
-        with referenced_content():
-            await _write_all(calls, plan.writes, destination)
-        await offload(plan.finish)
-    except BaseException:
-        for temporary in plan.staged.values():
-            with suppress(OSError):
-                destination.remove_all(temporary)
-        raise
+    root, omissions = await resolve_tree(calls, tree)
+    hold = ReadHold(calls, root)
+    async with hold:
+        try:
+            entries = await _read_entries(calls, tree, root)
+        except CairnError as error:
+            if error.reason == "content_lost" and await _is_evictable(calls, tree):
+                raise _evicted(tree) from error
+            raise
+        earlier, earlier_omissions = ([], NO_OMISSIONS) if previous is None else await _read_tree(calls, previous)
+        if omissions.incomplete:
+            logging.getLogger(__name__).warning("%s is incomplete: its sync could not store every entry", tree)
+        if options.delete or options.force:
+            await calls.wire.offload(lambda: check_ignore(options.ignore, directory, entries))
+        destination = Destination(directory, options.force)
+        plan = CheckoutPlan(destination, options, earlier, (omissions, earlier_omissions))
+        await calls.wire.offload(lambda: plan.compare(entries))
+        await hold.renew()
+        if plan.writes and await _is_evictable(calls, tree) and await _lacks_content(calls, plan.writes):
+            raise _evicted(tree)
+        await calls.wire.offload(lambda: directory.mkdir(parents=True, exist_ok=True))
+        await _apply(calls, plan, destination, hold)
     return [write.entry.path for write in plan.writes]
 
 
 async def _read_tree(calls: Calls, tree: Digest | str) -> tuple[list[TreeEntry], Omissions]:
     root, omissions = await resolve_tree(calls, tree)
-    reader = TreeReader(NodeCache(calls), root, is_named=not is_digest(tree))
-    return [entry async for entry in reader.entries()], omissions
+    return await _read_entries(calls, tree, root), omissions
 
 
-async def _write_all(calls: Calls, writes: Sequence[Write], destination: Destination) -> None:
+async def _read_entries(calls: Calls, tree: Digest | str, root: bytes) -> list[TreeEntry]:
+    return [entry async for entry in TreeReader(NodeCache(calls), root, is_named=not is_digest(tree)).entries()]
+
+
+async def _is_evictable(calls: Calls, tree: Digest | str) -> bool:
+    # A tier cannot tell while its upstream is away, and may still have the tree.
+    with suppress(CairnError):
+        return is_digest(tree) and await is_cache(calls)
+    return False
+
+
+async def _lacks_content(calls: Calls, writes: Sequence[Write]) -> bool:
+    # A lookup needs a quorum, and the downloads may succeed without one.
+    with suppress(CairnError):
+        return bool(await find_missing(calls, filter(None, (write.entry.digest for write in writes)), collectable=True))
+    return False
+
+
+def _evicted(tree: Digest | str) -> CairnError:
+    return error_of_name("not_found", f"the cache no longer has all of the tree {tree}: sync it again")
+
+
+async def _apply(calls: Calls, plan: CheckoutPlan, destination: Destination, hold: ReadHold) -> None:
+    try:
+        with referenced_content():
+            await _write_all(calls, plan.writes, destination, hold)
+        await calls.wire.offload(plan.finish)
+    except BaseException:
+        for temporary in plan.staged.values():
+            with suppress(OSError):
+                destination.remove_all(temporary)
+        raise
+
+
+async def _write_all(calls: Calls, writes: Sequence[Write], destination: Destination, hold: ReadHold) -> None:
     offload = calls.wire.offload
 
     async def stream(write: Write, digest: Digest) -> None:
@@ -70,10 +107,12 @@ async def _write_all(calls: Calls, writes: Sequence[Write], destination: Destina
             with destination.create_file(write) as file:
                 async for piece in pieces:
                     await offload(partial(file.write, piece))
+                    await hold.renew()
         finally:
             await pieces.aclose()
 
     async def write_batch(batch: list[Write]) -> None:
+        await hold.renew()
         digests = [write.entry.digest for write in batch]
         if digests[0] and digests[0].size > BATCH_ITEM_BYTES_MAX:
             return await stream(batch[0], digests[0])

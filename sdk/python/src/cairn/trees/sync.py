@@ -12,11 +12,11 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from ..blobs.lookup import is_small
+from ..blobs.lookup import is_cache, is_small
 from ..blobs.node_cache import NodeCache
 from ..blobs.write import put_missing
 from ..calls import Calls
-from ..errors import CairnError, FileNotFound, PermissionDenied, StorageError
+from ..errors import CairnError, FileNotFound, PermissionDenied, StorageError, error_of_name
 from ..formats.digest import Digest
 from ..formats.protobuf import field
 from ..formats.tree_entry import TreeEntry
@@ -46,6 +46,7 @@ async def store_tree(
     if name is None:
         for stage in stages:
             await put_missing(calls, stage, bases)
+        await _refuse_evicted(calls, root)
         return root
     request = field(1, name) + field(2, root.hash) + field(3, socket.gethostname())
     request += field(5, encode_omissions(omissions))
@@ -61,6 +62,17 @@ async def store_tree(
                 rounds += 1
                 if error.status not in (404, 412) or rounds == SYNC_ROUNDS_MAX:
                     raise
+
+
+async def _refuse_evicted(calls: Calls, root: Digest) -> None:
+    """A cache may evict the first files of a tree to admit the last."""
+    if not await is_cache(calls):
+        return
+    with suppress(FileNotFound):
+        if (await unary(calls, "TreeService/CheckTree", field(1, root.hash), field(2, True))).integer(1):
+            return
+    message = "the cache evicted part of the tree during the sync: enlarge the cache, or sync less"
+    raise error_of_name("no_space", message)
 
 
 async def _find_bases(calls: Calls, entries: Sequence[TreeEntry], earlier: Digest | str) -> dict[Digest, bytes]:
