@@ -21,12 +21,13 @@ import {
   tlsOptions,
 } from '../transport/connect-options.js';
 import { connectionFailure } from '../transport/connection-failure.js';
+import { isIntercepted } from '../transport/is-intercepted.js';
 import { Link } from '../transport/link.js';
 import { openProxyRoute, withProxy } from '../transport/proxy.js';
 import { decompressedBody } from './adaptive-body.js';
 import { sendPart } from './compressed-body.js';
 import { type FileCalls, type HttpCall, mayRetry, type StreamedBody } from './http-call.js';
-import { bodyOf, withOwnBuffers } from './long-body.js';
+import { allowDirectReads, bodyOf, withOwnBuffers } from './long-body.js';
 import { dataOf, textOf } from './read-body.js';
 import { responseError } from './response-error.js';
 import { SocketTraffic } from './socket-traffic.js';
@@ -140,6 +141,7 @@ export class HttpCaller implements FileCalls {
     request.once('close', stopListening);
     request.once('socket', (socket) => {
       this.traffic.add(socket);
+      allowDirectReads(socket);
       const isConnected = () => socket.setTimeout(this.#options.timeoutMilliseconds);
       if (socket.connecting) socket.once('connect', isConnected);
       else isConnected();
@@ -222,14 +224,22 @@ async function send(
   await connected(request);
   const open = () => (typeof body === 'function' ? body() : body);
   // Capture the source's error. The request itself would only report an abort.
-  if (partBytes === undefined) {
-    await pipeline(Readable.from(open(), { objectMode: false }).once('error', onSourceFailure), request);
+  const needsCopies = isIntercepted(request.socket!);
+  if (partBytes === undefined || needsCopies) {
+    await pipeline(
+      Readable.from(needsCopies ? copiesOf(open()) : open(), { objectMode: false }).once('error', onSourceFailure),
+      request,
+    );
     return;
   }
   await sendInTurn(request, open()).catch((error: Error) => {
     onSourceFailure(error);
     request.destroy(error);
   });
+}
+
+async function* copiesOf(pieces: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  for await (const piece of pieces) yield Buffer.from(piece);
 }
 
 /** Requests each piece only when the socket has finished with the one before. Rejects only with the source's error. */
@@ -257,7 +267,7 @@ function isLocalStall(request: ClientRequest, response: Readable | undefined): b
 function connected(request: ClientRequest): Promise<void> {
   return new Promise((resolve) => {
     request.once('socket', (socket) => {
-      if (socket.connecting) socket.once('connect', resolve);
+      if (socket.connecting && !isIntercepted(socket)) socket.once('connect', resolve);
       else resolve();
     });
   });

@@ -5,6 +5,7 @@ import type { Agent, IncomingMessage } from 'node:http';
 import type { OnReadOpts, Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import { kib, mib } from '../../base/units.js';
+import { isIntercepted } from '../transport/is-intercepted.js';
 
 /** Sockets whose data currently bypasses Node's parser. */
 const readers = new WeakMap<Socket, LongBody>();
@@ -14,6 +15,14 @@ export const fileReadBytes = 256 * kib;
 export const fileLongBodyBytesMin = 32 * mib;
 /** Each of the buffers that a long response body is read into. */
 export const fileLongReadBytes = mib;
+
+/** Sockets whose data goes straight to Node's parser. An interceptor in between would keep the bytes of a reused buffer. */
+const direct = new WeakSet<Socket>();
+
+/** Call it with the socket of each request. */
+export function allowDirectReads(socket: Socket): void {
+  if (!isIntercepted(socket)) direct.add(socket);
+}
 
 /** Makes the agent's sockets read into our buffers. By default, Node allocates one for every read. */
 export function withOwnBuffers<A extends Agent>(agent: A): A {
@@ -27,7 +36,7 @@ export function withOwnBuffers<A extends Agent>(agent: A): A {
       callback(length, buffer) {
         const bytes = buffer.subarray(0, length) as Buffer;
         const long = reader();
-        if (long === undefined) socket!.emit('data', bytes);
+        if (long === undefined) socket!.emit('data', direct.has(socket!) ? bytes : Buffer.from(bytes));
         else long.receive(bytes);
         return true;
       },
@@ -42,7 +51,7 @@ export function withOwnBuffers<A extends Agent>(agent: A): A {
 export function bodyOf(response: IncomingMessage): Readable {
   const { 'content-length': length, 'content-encoding': encoding } = response.headers;
   const isLong = Number(length) >= fileLongBodyBytesMin && encoding === undefined && !response.complete;
-  return isLong ? new LongBody(response, Number(length)) : response;
+  return isLong && direct.has(response.socket) ? new LongBody(response, Number(length)) : response;
 }
 
 /**

@@ -8,6 +8,7 @@ import { clientLimits } from '../../base/limits/client.js';
 import type { Route } from '../../base/node/route.js';
 import type { Address } from '../transport/address.js';
 import { type Credentials, type Timeouts, tlsOptions } from '../transport/connect-options.js';
+import { isIntercepted } from '../transport/is-intercepted.js';
 import { openProxyRoute } from '../transport/proxy.js';
 import type { CallStream, Session } from './session.js';
 
@@ -105,7 +106,9 @@ class Http1Stream extends Duplex implements CallStream {
   }
 
   override _write(piece: Uint8Array, _encoding: BufferEncoding, done: (error?: Error | null) => void): void {
-    this.#request.write(piece, done);
+    const { socket } = this.#request;
+    // The caller reuses its buffer after `done`.
+    this.#request.write(socket === null || isIntercepted(socket) ? Buffer.from(piece) : piece, done);
   }
 
   override _final(done: () => void): void {

@@ -11,6 +11,7 @@ import { transferLimits } from '../../base/limits/transfer.js';
 import { mib } from '../../base/units.js';
 import type { Address } from '../transport/address.js';
 import { type ConnectOptions, tlsOptions } from '../transport/connect-options.js';
+import { isIntercepted } from '../transport/is-intercepted.js';
 import { ReceiveWindows } from './receive-windows.js';
 import type { CallStream, Session } from './session.js';
 
@@ -35,6 +36,7 @@ export class Http2Session implements Session {
   readonly #clock: Clock;
   readonly #probes = new Semaphore(1);
   #hasSettings = false;
+  #isIntercepted = false;
   #takesStreams = true;
   #streamsCount = 0;
   #streamsCountMax: number = connectionLimits.streamsPerSessionCountMax;
@@ -67,9 +69,14 @@ export class Http2Session implements Session {
         if (session.connecting) session.destroy(new CairnError('timeout', `${address.host} is not responding`));
       });
     });
-    session.once('connect', () => {
+    session.once('connect', (_, socket) => {
       // Node emits `connect` even if the session has been destroyed meanwhile.
       if (session.destroyed) return;
+      if (isIntercepted(socket)) {
+        this.#isIntercepted = true;
+        session.destroy(new CairnError('unavailable', `an interceptor cannot pass HTTP/2 on to ${address.host}`));
+        return;
+      }
       session.setTimeout(0);
       session.setLocalWindowSize(clientLimits.clientSessionWindowBytes);
       this.#watch();
@@ -94,10 +101,10 @@ export class Http2Session implements Session {
     return this.#takesStreams && !this.#wasFull && !this.#session.closed && !this.#session.destroyed;
   }
 
-  /** True if the call failed because the server or its proxy supports only HTTP/1.1. */
+  /** True if the call failed because the server, its proxy or an interceptor supports only HTTP/1.1. */
   wantsHttp1({ cause }: CairnError): boolean {
     const code = isError(cause) && 'code' in cause ? cause.code : undefined;
-    return !this.#hasSettings && (code === 'ERR_HTTP2_ERROR' || code === noCommonProtocol);
+    return !this.#hasSettings && (this.#isIntercepted || code === 'ERR_HTTP2_ERROR' || code === noCommonProtocol);
   }
 
   request(headers: OutgoingHttpHeaders): CallStream {

@@ -6,6 +6,7 @@ import type { AddressInfo, Server, Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import { afterEach, describe, expect, it } from 'vitest';
 import {
+  allowDirectReads,
   bodyOf,
   fileLongBodyBytesMin,
   fileLongReadBytes,
@@ -50,7 +51,9 @@ async function ask(
   );
   const options = { host: '127.0.0.1', port: (server.address() as AddressInfo).port, agent, method };
   const [response] = await once(
-    (isTls ? httpsGet : httpGet)(options).on('error', () => {}),
+    (isTls ? httpsGet : httpGet)(options)
+      .once('socket', allowDirectReads)
+      .on('error', () => {}),
     'response',
   );
   return { response, body: bodyOf(response) };
