@@ -20,8 +20,8 @@ import { credentialOf } from './signed-tokens.js';
 export const linkSecondsMax = 30 * 24 * 3600;
 
 /**
- * Hashes are in hex. `name` is the name that the maker needed the right to read. `urlName` is the only name that may
- * follow the token. Links that were issued without one accept any.
+ * Hashes are in hex. `name` is the name that the maker needed the right to read. `urlName` is the name in which the
+ * link was issued to end. Links without one also answer under the names of side files.
  */
 export type LinkTarget =
   | { readonly kind: 'blob'; readonly hash: string; readonly urlName?: string }

@@ -3,10 +3,11 @@
 //
 // | request | effect |
 // |---|---|
-// | GET, HEAD `/links/TOKEN/NAME` | reads the link's blob or file. Other names are not found: programs look for side files there |
+// | GET, HEAD `/links/TOKEN/NAME` | reads the link's blob or file, under any name but that of a side file, or under none |
 // | GET, HEAD `/links/TOKEN/PATH`, `/links/TOKEN.tar` | reads the link's tree, as under `/trees` |
 // | PUT `/links/TOKEN` | stores the blob of an upload link |
 
+import { unescape as decodeLeniently } from 'node:querystring';
 import { hashHex, parseHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { FileService } from '../../names/file/file-service.js';
@@ -17,6 +18,7 @@ import { endedLink, type Links, type LinkTarget, permissionOfLink } from '../aut
 import { contentTypeOf } from './content-type.js';
 import { isEncoded } from './decoded-body.js';
 import type { Exchange } from './exchange.js';
+import { isSideFile } from './is-side-file.js';
 import { linkErrorPage } from './link-error-page.js';
 import { passivePage } from './passive-page.js';
 import { openBlobRange, serveBlob } from './read-blob.js';
@@ -26,7 +28,6 @@ import type { Route, RouteHandler, RouteMethod } from './router.js';
 import type { ContentRequest, OpenContent, RangeRequest } from './short-range.js';
 import { openTreeRange, type ServeTreeDeps, serveTree, serveTreeArchive, type TreeLink } from './trees/serve-tree.js';
 import { isRclone, wantsHtml } from './trees/tree-index.js';
-import { decodePart } from './v1/api-route.js';
 import { downloadFile, fileContent } from './v1/download-file.js';
 import { putBlob, type WriteBlobDeps } from './write-blob.js';
 
@@ -104,7 +105,12 @@ async function read(
   token: string,
   path: string,
 ): Promise<HttpResponse> {
-  refuseOtherName(target, path);
+  if (namesSideFile(target, path, exchange.header('user-agent')?.startsWith('GDAL/') === true)) {
+    throw new CairnError(
+      'not_found',
+      'this name is that of a side file, and a link has none: use the name that it was issued with',
+    );
+  }
   switch (target.kind) {
     case 'blob':
       return serveBlob(deps, exchange, parseHash(target.hash), blobView);
@@ -129,7 +135,8 @@ async function openRange(
 ): Promise<OpenContent | undefined> {
   const target = await admit(deps, request, token);
   const rest = restOf(path);
-  refuseOtherName(target, rest);
+  // The general handler knows the user agent.
+  if (namesSideFile(target, rest, true)) return undefined;
   switch (target.kind) {
     case 'blob':
       return openBlobRange(deps.store, request, parseHash(target.hash), blobView);
@@ -144,9 +151,10 @@ async function openRange(
   }
 }
 
-function refuseOtherName(target: LinkTarget, path: string): void {
-  if (!('urlName' in target) || decodePart(path) === `/${target.urlName}`) return;
-  throw new CairnError('not_found', `this link ends in ${JSON.stringify(target.urlName)}`);
+function namesSideFile(target: LinkTarget, path: string, isGdal: boolean): boolean {
+  if (!('urlName' in target) || path === '') return false;
+  const name = decodeLeniently(path.slice(path.lastIndexOf('/') + 1));
+  return name !== target.urlName && isSideFile(name, target.urlName, isGdal);
 }
 
 async function openFile(

@@ -53,7 +53,7 @@ it('reads a blob, a version of a file and a tree, with ranges, and nothing else'
   expect(await guest.get(paths[2]!.replace('a.txt', `../../blobs/${contentPath.slice(-64)}`))).toBe(404);
 });
 
-it('responds only under its own name, also after the file is renamed', async () => {
+it('responds under any name but that of a side file, also after the file is renamed', async () => {
   const { ann, guest, paths } = await start();
   const [{ file_id: id }] = JSON.parse(`${await ann.get('/api/v1/files')}`).data.files;
   expect(await ann.status(`POST /api/v1/files/${id}/rename`, { file_name: 'mobile/c.mp4' })).toBe(200);
@@ -62,7 +62,17 @@ it('responds only under its own name, also after the file is renamed', async () 
     const directory = path.slice(0, path.lastIndexOf('/'));
     for (const headers of [{}, { range: 'bytes=0-3' }]) {
       expect(await guest.status(`GET ${path}`, undefined, headers)).toBeLessThan(300);
-      for (const other of [`${path}.ovr`, `${path}/`, `${directory}/c.mp4`, `${directory}/`, directory]) {
+      for (const other of [
+        `${path}/video.mp4`,
+        `${directory}/c.mp4`,
+        `${directory}/100%.txt`,
+        `${directory}/`,
+        directory,
+      ]) {
+        expect(await guest.status(`GET ${other}`, undefined, headers), other).toBeLessThan(300);
+      }
+      expect(await guest.status(`GET ${directory}/`, undefined, { 'user-agent': 'GDAL/3.13.3', ...headers })).toBe(404);
+      for (const other of [`${path}.ovr`, `${path}/map.tif.msk`]) {
         expect(await guest.status(`GET ${other}`, undefined, headers), other).toBe(404);
       }
     }
