@@ -25,6 +25,9 @@ const reserveSoonFactor = 64;
 const reservePieceBytes = 64 * kib;
 const reservePiecesCount = 16;
 
+/** A disk is filling up when it has less free than this many times the enlarged reserve. */
+const ampleSpaceFactor = 32;
+
 export interface DiskReserveDeps {
   readonly fs: FileSystem;
   /** No other process may use it. */
@@ -131,11 +134,12 @@ export class DiskReserve {
     this.#setFull(true);
   }
 
-  /** Restores the reserve if it fits with a margin. A complete reserve grows by `extraBytes` if those fit too. */
+  /** Restores the reserve if it fits with a margin. On a disk that is filling up, it then grows by `extraBytes`, if those fit too. */
   refill(extraBytes = 0): Promise<void> {
     return this.#inTurn(async () => {
       const { usualBytes, freeBytes } = await this.#space();
-      const wantedBytes = this.#heldBytes < usualBytes ? usualBytes : usualBytes + extraBytes;
+      const isAmple = freeBytes > ampleSpaceFactor * (usualBytes + extraBytes);
+      const wantedBytes = this.#heldBytes < usualBytes || isAmple ? usualBytes : usualBytes + extraBytes;
       const missingBytes = wantedBytes - this.#heldBytes;
       if (missingBytes > 0 && missingBytes <= holdable(freeBytes)) await this.#resize(wantedBytes);
       const isExhausted = freeBytes < usualBytes / fullDiskReserveDivisor;

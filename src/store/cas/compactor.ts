@@ -43,6 +43,8 @@ const tombstoneFractionMax = 0.25;
 /** Concurrent appends during compaction, and their payloads. */
 const compactionAppendsMax = 256;
 const compactionAppendBytesMax = 2 * mib;
+/** A store compacts a settled segment if that frees this many times `gainBytesMin`: usually 4 MiB. */
+const settledGainFactor = 64;
 
 export interface CompactorDeps {
   readonly log: Log;
@@ -61,6 +63,8 @@ export interface CompactorDeps {
 export class Compactor {
   /** Segments with live records beside damage, skipped until they have fewer live bytes than this. 0 if unreadable. */
   readonly #damaged = new Map<number, number>();
+  /** The segments with dead space, as of the last choice. */
+  #seen = new Map<number, MeasuredSegment>();
   #scannedCount = 0;
   #stopped = false;
 
@@ -71,10 +75,19 @@ export class Compactor {
     this.#stopped = true;
   }
 
-  /** The usual maximum of bytes that compacting one segment copies. That much space should stay free. */
+  /**
+   * The space that should stay available for compaction. A cache can evict until a segment is cheap to copy. A store must
+   * be able to copy any segment, or deleting a file on a full disk would free nothing.
+   */
   get copiedBytes(): number {
-    const largest = Math.max(0, ...this.deps.log.segments().map(({ bytes }) => bytes));
-    return Math.ceil(usualCopiedFraction * largest);
+    const largest = this.deps.log.segments().reduce((most, { bytes }) => Math.max(most, bytes), 0);
+    return Math.ceil(this.deps.quota ? usualCopiedFraction * largest : largest / copiedFractionMax);
+  }
+
+  /** Whether a sealed segment has no blob left, so that compacting it costs next to nothing. */
+  get hasEmptySegment(): boolean {
+    const { usage } = this.deps.catalog;
+    return this.#measure().some((each) => each.sealed && usage.blobBytes(each.id) === 0 && this.#isGainful(each));
   }
 
   /** The bytes that the compactions of a crowded cache would free now. */
@@ -139,11 +152,23 @@ export class Compactor {
       if (isThorough) return planCompaction(gainful, 'thorough');
       return quota?.isCrowded ? planForCache(gainful, segments) : planCompaction(sealed, 'usual');
     };
-    const [best] = plan();
+    const settled = this.#findSettled(gainful);
+    const best = plan()[0] ?? (quota ? undefined : planCompaction(settled, 'thorough')[0]);
     if (best !== undefined) return best;
     const tooManyTombstones = usage.tombstoneBytes > tombstoneFractionMax * usage.totalBlobBytes;
     // Tombstones are dropped only from the oldest segment; compacting another one would just move them.
     return tooManyTombstones && sealed[0] === segments[0] ? sealed[0] : undefined;
+  }
+
+  /**
+   * The segments with much dead space that has not grown since the last call. The deletion of their files has probably
+   * ended, so waiting would not make them cheaper.
+   */
+  #findSettled(segments: readonly MeasuredSegment[]): MeasuredSegment[] {
+    const seen = this.#seen;
+    this.#seen = new Map(segments.map((segment) => [segment.id, segment]));
+    const gainBytesMin = settledGainFactor * this.deps.gainBytesMin;
+    return segments.filter(({ id, gainBytes }) => gainBytes >= gainBytesMin && gainBytes === seen.get(id)?.gainBytes);
   }
 
   /** Moves a sealed segment's live records and removes it. False after damage, a full disk, `stop` or a racing delete. */

@@ -65,7 +65,7 @@ export class Upkeep {
         this.#task.progress();
         if (segment !== undefined) report('info', 'compacted a log segment', { segment });
         // Keep compacting while space is scarce, since writes may be refused until there is more.
-      } while (segment !== undefined && (isThorough || (await compactor.isSpaceScarce())));
+      } while (segment !== undefined && (isThorough || compactor.hasEmptySegment || (await compactor.isSpaceScarce())));
     } catch (error) {
       failed(error);
     }
