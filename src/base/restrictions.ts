@@ -51,6 +51,7 @@ const rights = ['dryRun', 'namespace', 'prefix', 'operations', 'role', 'lifetime
 const restrictionsOf = {
   any: conditions,
   overwrite: [...conditions, 'absent'],
+  putFile: [...conditions, 'absent', 'version'],
   moveFolder: [...conditions, 'paths', 'prefix'],
   convertFolder: [...conditions, 'absent', 'paths', 'version'],
   deleteFile: [...conditions, ...versions, 'name'],

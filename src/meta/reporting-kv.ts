@@ -2,18 +2,28 @@
 // reports before the transaction's caller continues, and it misses the transactions of other servers.
 
 import { compareKeys, isInSpan, type KeySpan, prefixRange, spanOf } from './keys.js';
-import type { KvStore, Operation } from './kv.js';
+import type { KeyRange, KvStore, Operation } from './kv.js';
 
-/** Calls `onChange` when a transaction that writes below one of the prefixes has ended, even with an error. */
-export function reportingKv(kv: KvStore, prefixes: readonly Uint8Array[], onChange: () => void): KvStore {
+/** Calls `onChange` for each write below one of the prefixes when its transaction has ended, even with an error. */
+export function reportingKv(
+  kv: KvStore,
+  prefixes: readonly Uint8Array[],
+  onChange: (written: KeyRange) => void,
+): KvStore {
   const spans = prefixes.map((prefix) => spanOf(prefixRange(prefix)));
   const isReported = (operation: Operation) => spans.some((span) => writesIn(operation, span));
   return {
     get: (...request) => kv.get(...request),
     range: (...request) => kv.range(...request),
     count: (...request) => kv.count(...request),
-    txn: (txn) =>
-      txn.success.some(isReported) || txn.failure?.some(isReported) ? kv.txn(txn).finally(onChange) : kv.txn(txn),
+    txn(txn) {
+      const reported = txn.success.concat(txn.failure ?? []).filter(isReported);
+      if (reported.length === 0) return kv.txn(txn);
+      return kv.txn(txn).finally(() => {
+        for (const operation of reported)
+          onChange(operation.kind === 'put' ? { start: operation.key } : operation.range);
+      });
+    },
     watch: (range, options) => kv.watch(range, options),
     compact: (revision) => kv.compact(revision),
     status: () => kv.status(),

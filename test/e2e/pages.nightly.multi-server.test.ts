@@ -207,10 +207,9 @@ describeWith('the examples of the manual', 'curl', curl, () => {
 
   it('use files over HTTP', async () => {
     const lines = (await bash('hello.txt', 'docs/guides/http.md')).split('\n');
-    expect(lines.filter((line) => !line.startsWith('{'))).toEqual(['Hello, Cairn!', 'Cairn!', 'Hello, Cairn!', '']);
-    const [uploaded, listed, second, restored, deleted] = jsonLines(lines.filter((line) => line.startsWith('{')));
-    const { version } = uploaded.data;
-    expect([listed.data.total, second.data.version, restored.data.version]).toEqual([1, version + 1, version + 2]);
+    expect(lines.filter((line) => !line.startsWith('{'))).toEqual(['Hello again', 'Cairn!', '']);
+    const [first, second, listed, deleted] = jsonLines(lines.filter((line) => line.startsWith('{')));
+    expect([first.data.version, second.data.version, listed.data.total]).toEqual([1, 2, 1]);
     expect(deleted).toEqual({ code: 0, message: 'success' });
   });
 

@@ -3,6 +3,7 @@
 
 import { describe, expect } from 'vitest';
 import { ByteBudget } from '../../src/base/async/byte-budget.js';
+import { BatchingStore } from '../../src/base/store/batching-store.js';
 import type { Chunking } from '../../src/format/chunk/chunking.js';
 import { KvState } from '../../src/meta/kv-state.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
@@ -49,7 +50,7 @@ async function start(disk: Disk, rows: MemoryRowDb, random: SeededRandom, settin
   const machine = await Machine.start(disk, 'disk', random);
   const kv = new LevelKv(await KvState.open(rowsOn(disk, rows)), 'test');
   const deps = {
-    store: machine.store,
+    store: new BatchingStore(machine.store, 'chunks'),
     retention: withoutDeletions(kv),
     ...noWriteHooks,
     kv,
@@ -117,12 +118,35 @@ async function uploadOverStops(lifeSeed: number, setting: Setting): Promise<void
   await running.machine.store.close();
 }
 
+const longChunks: Setting = { chunking: { kind: 'fixed', chunkBytes: 150_000 }, budgetBytes: 1 << 30 };
+
+itRandom('a crash leaves each upload whole or absent, and loses none that was acknowledged', 16, async (random) => {
+  const [disk, rows] = [emptyDisk(random.seed), new MemoryRowDb()];
+  const contents = [4000, 300_000, 3_500_000].map((size) => random.bytes(size));
+  const first = await start(disk, rows, random, longChunks);
+  const last = disk.fs.operations + 1 + random.below(random.pick([30, 200]));
+  disk.fs.inject = ({ number }) => (number === last ? 'crash' : undefined);
+  const outcomes = await Promise.allSettled(contents.map((bytes, at) => first.files.upload(`${at}`, bytes)));
+  disk.fs.stop();
+  await first.machine.kill();
+  const { files, machine } = await start(crashDisk(disk, random.seed), rows, random, longChunks);
+  for (const [at, bytes] of contents.entries()) {
+    const found = await files.findByName(`${at}`);
+    if (outcomes[at]!.status === 'fulfilled') expect(found).toBeDefined();
+    const info = found ?? (await files.upload(`${at}`, bytes));
+    expect((await bytesOf(files.openVersion(info).bytes())).equals(bytes)).toBe(true);
+  }
+  expect(machine.filesIn('large')).toEqual([]);
+  await machine.store.close();
+});
+
 describe('an upload session on a machine that crashes', () => {
   describe.each<{ name: string; setting: Setting }>([
     {
       name: 'buffered in memory',
       setting: { chunking: { kind: 'fastcdc', averageBytes: 4096 }, budgetBytes: 1 << 30 },
     },
+    { name: 'with long chunks in the log', setting: longChunks },
     { name: 'spooled to disk', setting: { chunking: { kind: 'fixed', chunkBytes: 90_000 }, budgetBytes: 0 } },
   ])('$name', ({ setting }) => {
     itRandom('resumes at its acknowledged offset', 8, ({ seed }) =>

@@ -125,6 +125,8 @@ export function httpSamples({ fileId, manifest }: Fixtures): readonly Sample[] {
         ['POST /v8/artifacts?slug=web', { hashes: [hex] }],
         ['POST /api/v1/files?if_exists=version', form, formHeaders],
         ['POST /api/v1/files', gzipSync(form), { ...formHeaders, 'content-encoding': 'gzip' }],
+        ['DELETE /files/{name...}', undefined, { 'if-match': `"${hex}"` }],
+        ['PUT /files/{name...}?if_exists=version', blob, { 'idempotency-key': 'key' }],
         ['POST /api/v1/files/batch', form, formHeaders],
         ['POST /api/v1/files/batch/download', { file_ids: [fileId, fileId] }],
         ['POST /api/v1/files/stored', { file_name: 'fuzz/stored', manifest, content_type: 'text/plain' }],

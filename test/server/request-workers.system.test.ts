@@ -22,6 +22,7 @@ import { serverConfig } from '../../src/server/config/config.js';
 import { RequestWorkers, type RequestWorkersDeps, workerStartsCountMax } from '../../src/server/request-workers.js';
 import { newSharedNumbers } from '../../src/server/threads/shared-numbers.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
+import { flipInLog } from '../support/damage-blobs.js';
 import { openStoreIn, withDirectory } from '../support/local-store.js';
 import { killWorker, mortalWorkers } from '../support/mortal-workers.js';
 import { openAuthorizer } from '../support/open-authorizer.js';
@@ -144,8 +145,7 @@ describe('workers', () => {
 
   it('treat a damaged blob as missing until it is uploaded again, and keep its remains for the file that references it', async () => {
     await upload(large);
-    const folder = join(directory, 'large', hashHex(digestBlob(large).hash).slice(0, 2));
-    await writeFile(join(folder, (await readdir(folder))[0]!), new Uint8Array(large.length));
+    await flipInLog(directory, large);
     const broken = await ask(large, 'GET');
     expect([broken.status, await broken.text()]).toEqual([500, expect.not.stringContaining(directory)]);
     const heads = await Promise.all([1, 2, 3, 4].map(() => ask(large, 'HEAD')));
@@ -410,12 +410,14 @@ async function withDeps(body: (deps: Omit<RequestWorkersDeps, 'onFailure'>) => P
           retaining: store,
           numbers: newSharedNumbers(),
           maintenance: { refuseWrites: () => {} },
+          sessions: { info: noNames, nameOf: noNames, beginPart: noNames },
           files: {
             find: noNames,
             findByName: noNames,
             listAfter: noNames,
             folder: noNames,
-            upload: noNames,
+            deleteByName: noNames,
+            beginVersion: () => expect.unreachable(),
             hold: () => () => {},
           },
           readHolds: { take: async () => {}, end: async () => {} },

@@ -27,3 +27,14 @@ export async function flipInLog(data: string, bytes: Uint8Array): Promise<void> 
   }
   throw new Error('the log does not have these bytes');
 }
+
+/** Damages the first frame of a compressed blob in the log. In its record, that frame closely follows the hash. */
+export async function flipCompressedInLog(data: string, content: Uint8Array): Promise<void> {
+  const record = new RegExp(`${hashHex(digestBlob(content).hash)}(..){0,40}28b52ffd`);
+  for (const name of await readdir(join(data, 'log'))) {
+    const path = join(data, 'log', name);
+    const found = record.exec(await readFile(path, 'hex'));
+    if (found !== null) return flipByte(path, (found.index + found[0].length) / 2);
+  }
+  throw new Error('the log does not have this blob compressed');
+}

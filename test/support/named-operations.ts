@@ -261,6 +261,8 @@ const rows: readonly Row[] = [
   route('POST /api/v1/files/{file_id}/versions/prune', 'delete', aFile, { keep_last: 1 }),
   route('DELETE /api/v1/files/{file_id}', 'delete', aFile),
   route('GET /files/{name...}', 'read', aFile),
+  route('PUT /files/{name...}', 'write', nothing, { any: 'content' }),
+  route('DELETE /files/{name...}', 'delete', aFile),
   route('POST /api/v1/files/{file_id}/rename', 'delete', aFile, { file_name: '{name}.new' }),
   [
     'POST /api/v1/files/batch/digests',

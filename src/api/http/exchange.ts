@@ -212,7 +212,7 @@ export class Exchange {
       this.respond(refusal.status, { 'content-type': refusal.contentType, ...always }, refusal.body);
       return;
     }
-    const described: ErrorBody = this.path.startsWith(numberedErrorsPath)
+    const described: ErrorBody = hasNumberedErrors(this)
       ? { body: jsonBody(toLumeoError(error, this.clock.now())) }
       : this.describeError(code, publicMessage(error));
     const allHeaders = { 'content-type': 'application/json', ...described.headers, ...headers, ...always };
@@ -247,5 +247,7 @@ function clientLeft(): CairnError {
   return new CairnError('canceled', 'the client disconnected');
 }
 
-/** Below this path all errors have the LumeoFS format, whichever layer produces them. */
-const numberedErrorsPath = '/api/';
+/** The errors of the file API have the LumeoFS format, whichever layer produces them. */
+function hasNumberedErrors({ method, path }: Exchange): boolean {
+  return path.startsWith('/api/') || (path.startsWith('/files/') && (method === 'PUT' || method === 'DELETE'));
+}

@@ -1,4 +1,4 @@
-// GET and HEAD under /files: a file by its name, or the HTML index of a folder. The path is decoded as a whole, so a name
+// The route /files, and its GET and HEAD: a file by its name, or the HTML index of a folder. The path is decoded as a whole, so a name
 // that clients would normalize, such as `a/../b`, is reachable with its slashes encoded.
 
 import { CairnError } from '../../base/errors.js';
@@ -12,6 +12,7 @@ import { authorizeName } from '../auth/principal.js';
 import { contentTypeOf } from './content-type.js';
 import type { Exchange } from './exchange.js';
 import { htmlIndex, type IndexEntry } from './html-index.js';
+import { type NamedFileWriter, namedFileWrites } from './named-file-writes.js';
 import type { HttpResponse } from './response.js';
 import type { Route } from './router.js';
 import type { ContentRequest, OpenContent, RangeRequest } from './short-range.js';
@@ -20,7 +21,7 @@ import { downloadFile, fileContent } from './v1/download-file.js';
 import { versionQuery } from './v1/schemas.js';
 
 export interface NamedFileDeps {
-  readonly files: Pick<FileService, 'findByName' | 'open' | 'openVersion' | 'listAfter' | 'folder'>;
+  readonly files: NamedFileWriter & Pick<FileService, 'findByName' | 'open' | 'openVersion' | 'listAfter' | 'folder'>;
   /** Generates multipart boundaries. */
   readonly random: Random;
 }
@@ -34,6 +35,7 @@ export function namedFileRoute(deps: NamedFileDeps): Route {
         handle: (exchange, path) => serveName(deps, exchange, path),
         openRange: (request, path) => openName(deps, request, path),
       },
+      ...namedFileWrites(deps.files),
     },
   };
 }

@@ -1,21 +1,15 @@
 // The plain HTTP requests that a worker thread serves itself. It forwards all others to the main thread.
 
 import type { NodeRequest } from '../common/request-listener.js';
-import { isShortForm } from './v1/file-upload-route.js';
+import { changeConditions } from './conditions.js';
 
-export function isWorkerRoute(request: NodeRequest): boolean {
-  return hasContentPath(request) || isFileRead(request) || isShortUpload(request);
-}
+const content = /^\/(blobs([/?]|$)|(trees|links)\/)/;
+const fileRead = /^\/(files\/|api\/v1\/files\/f_[0-9a-f]{16}(\?|$))/;
+const fileChange = /^((PUT|DELETE) \/files\/|(POST \/api\/v1\/files(\/batch)?|PUT \/api\/v1\/uploads\/\w+)(\?|$))/;
 
-function hasContentPath({ url = '' }: NodeRequest): boolean {
-  return /^\/(blobs([/?]|$)|(trees|files|links)\/)/.test(url);
-}
-
-function isFileRead({ method, url = '' }: NodeRequest): boolean {
-  return (method === 'GET' || method === 'HEAD') && /^\/api\/v1\/files\/f_[0-9a-f]{16}(\?|$)/.test(url);
-}
-
-/** Forwarding such a request would cost more than storing its file. */
-function isShortUpload({ method, url = '', headers }: NodeRequest): boolean {
-  return method === 'POST' && /^\/api\/v1\/files(\?|$)/.test(url) && isShortForm(headers);
+export function isWorkerRoute({ method, url = '', headers }: NodeRequest): boolean {
+  if (content.test(url)) return true;
+  if (method === 'GET' || method === 'HEAD') return fileRead.test(url);
+  // The main thread evaluates a precondition within its commit.
+  return fileChange.test(`${method} ${url}`) && changeConditions.every((name) => headers[name] === undefined);
 }

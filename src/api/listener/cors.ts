@@ -40,6 +40,8 @@ const exposedHeaders = [
   'Upload-Metadata',
   'Upload-Offset',
   'X-File-Id',
+  'Cairn-File-Version',
+  'Cairn-Manifest',
 ].join(', ');
 
 /** How long a browser may cache a preflight. Some browsers allow no more than this. */

@@ -3,8 +3,6 @@
 import { kib, mib } from '../units.js';
 
 export const fileLimits = {
-  /** Chunks up to this size (all content-defined ones) are buffered in memory before storing, budget permitting. */
-  bufferedChunkBytesMax: 4 * mib,
   /** Bytes of an upload that are chunked and hashed per event loop turn. */
   uploadSliceBytes: mib,
   /** Longest file name, in UTF-8. */

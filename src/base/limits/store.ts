@@ -28,6 +28,8 @@ export const storeLimits = {
   packedBlobBytesMax: 64 * kib,
   /** A writer may ask for a log record up to this size, where creating and syncing a file would cost more than the bytes. */
   packableBlobBytesMax: 256 * kib,
+  /** The same for the chunks of files. It is the largest chunk of the default chunking. */
+  packedChunkBytesMax: 2 * mib,
   /** Spool buffer of one write. At least `packedBlobBytesMax`. */
   spoolBufferBytes: 64 * kib,
   /** Bytes per group commit. */

@@ -127,8 +127,11 @@ export interface WriteManyOptions {
   readonly copiesMin?: number | undefined;
   /** The caller has computed the digests from these bytes, so the store need not. */
   readonly areVerified?: true | undefined;
-  /** A hint that no program will read these blobs in place, so those up to `packableBlobBytesMax` need no file. */
-  readonly packs?: true | undefined;
+  /**
+   * A hint that no program will read these blobs in place, so those up to `packableBlobBytesMax` need no file. For the
+   * `chunks` of a file, the limit is `packedChunkBytesMax`.
+   */
+  readonly packs?: true | 'chunks' | undefined;
   /** After an abort, blobs whose write has not started get `canceled` as their result and are not stored. */
   readonly signal?: AbortSignal | undefined;
 }

@@ -28,11 +28,6 @@ export function createCutter(chunking: Chunking): Cutter {
   return new FixedCutter(chunkBytes);
 }
 
-/** The largest file that is always a single chunk, whatever its content. */
-export function uncutBytesMax(chunking: Chunking): number {
-  return chunking.kind === 'fastcdc' ? fastCdcSizes(chunking.averageBytes).min : chunking.chunkBytes;
-}
-
 /** Fixed-size chunking. The last chunk may be shorter. */
 class FixedCutter implements Cutter {
   #length = 0;

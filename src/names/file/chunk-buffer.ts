@@ -1,44 +1,83 @@
-// Buffers one incoming chunk. It grows on demand, so that many slow uploads use little memory. Growth beyond
-// `bufferedChunkBytesMin` is charged to a shared budget.
+// The memory of one batch: complete chunks, followed by the chunk that is being received. It grows on demand, so that many
+// slow uploads use little memory. Growth beyond `freeBytes` is charged to a shared budget.
 
 import type { ByteBudget } from '../../base/async/byte-budget.js';
-import { fileLimits } from '../../base/limits/file.js';
+import { memoryLimits } from '../../base/limits/memory.js';
 import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
-import { kib } from '../../base/units.js';
+import { kib, mib } from '../../base/units.js';
+import type { Chunk } from '../../format/chunk/chunk.js';
+import type { ChunkBatch } from './chunk-sink.js';
 
 const noBytes = new Uint8Array(0);
-/** Bytes of a chunk that an upload may buffer without a grant from the memory budget. */
-const bufferedChunkBytesMin = 64 * kib;
+/** What a buffer may take without a grant from the budget. */
+const freeBytes = 64 * kib;
+/** Every content-defined chunk fits. A batch of this size still takes only one group commit of the log. */
+const chunkBufferBytesMax = 4 * mib;
 
 export class ChunkBuffer {
   #buffer: Uint8Array = noBytes;
-  #length = 0;
-  #taken = 0;
+  #chunks: Chunk[] = [];
+  /** Where the open chunk starts and ends. */
+  #start = 0;
+  #end = 0;
+  #grantedBytes = 0;
 
-  constructor(private readonly budget: ByteBudget) {}
+  /** The buffer grows beyond `expectedBytes` only if it must. */
+  constructor(
+    private readonly budget: ByteBudget,
+    private readonly expectedBytes: number,
+  ) {}
 
-  get bytes(): Uint8Array {
-    return this.#buffer.subarray(0, this.#length);
+  get batch(): ChunkBatch {
+    return { bytes: this.#buffer.subarray(0, this.#start), chunks: this.#chunks };
   }
 
-  /** Copies the bytes into the buffer. Returns false if the size limit or the budget does not allow it. */
+  get openChunk(): Uint8Array {
+    return this.#buffer.subarray(this.#start, this.#end);
+  }
+
+  /** Copies the bytes to the end of the open chunk. Returns false if the size limit or the budget does not allow it. */
   append(bytes: Uint8Array): boolean {
-    const needed = this.#length + bytes.length;
+    const needed = this.#end + bytes.length;
     if (needed > this.#buffer.length && !this.#grow(needed)) return false;
-    this.#buffer.set(bytes, this.#length);
-    this.#length = needed;
+    this.#buffer.set(bytes, this.#end);
+    this.#end = needed;
     return true;
   }
 
+  /** Adds the open chunk to the batch. */
+  endChunk(chunk: Chunk): void {
+    this.#chunks.push(chunk);
+    this.#start = this.#end;
+  }
+
+  /** Forgets the complete chunks, and keeps the open one. */
+  dropBatch(): void {
+    this.#buffer.copyWithin(0, this.#start, this.#end);
+    [this.#chunks, this.#start, this.#end] = [[], 0, this.#end - this.#start];
+  }
+
+  /** Empties the buffer, and returns its memory to the budget and the pool. */
+  release(): void {
+    this.budget.give(this.#grantedBytes);
+    [this.#chunks, this.#start, this.#end, this.#grantedBytes] = [[], 0, 0, 0];
+    this.#replaceBuffer(noBytes);
+  }
+
+  /** Only a single chunk may use the last part of the budget, since a batch can simply end sooner. */
   #grow(needed: number): boolean {
-    const { bufferedChunkBytesMax: most } = fileLimits;
-    if (needed > most) return false;
-    const size = Math.min(Math.max(needed, 2 * this.#buffer.length), most);
-    const more = Math.max(0, size - bufferedChunkBytesMin) - this.#taken;
-    if (!this.budget.take(more)) return false;
-    this.#taken += more;
+    if (needed > chunkBufferBytesMax) return false;
+    const limit = Math.min(needed <= this.expectedBytes ? this.expectedBytes : Infinity, chunkBufferBytesMax);
+    const grown = (factor: number) => Math.min(Math.max(needed, factor * this.#buffer.length), limit);
+    return this.#resize(grown(8), memoryLimits.unprovenBudgetBytes) || (this.#start === 0 && this.#resize(grown(2)));
+  }
+
+  #resize(size: number, budgetBytesMax?: number): boolean {
+    const more = Math.max(0, size - freeBytes) - this.#grantedBytes;
+    if (more > 0 && !this.budget.take(more, budgetBytesMax)) return false;
+    this.#grantedBytes += more;
     const grown = takeBuffer(size);
-    grown.set(this.bytes);
+    grown.set(this.#buffer.subarray(0, this.#end));
     this.#replaceBuffer(grown);
     return true;
   }
@@ -46,18 +85,5 @@ export class ChunkBuffer {
   #replaceBuffer(next: Uint8Array): void {
     if (this.#buffer !== noBytes) returnBuffer(this.#buffer);
     this.#buffer = next;
-  }
-
-  /** Empties the buffer, but keeps its memory for reuse. */
-  clear(): void {
-    this.#length = 0;
-  }
-
-  /** Returns the memory to the budget and the pool. Idempotent. */
-  release(): void {
-    this.budget.give(this.#taken);
-    this.#taken = 0;
-    this.#replaceBuffer(noBytes);
-    this.#length = 0;
   }
 }

@@ -1,175 +1,137 @@
-// Splits a byte stream into chunks (fixed-size or content-defined), stores them, and builds their manifest. Each chunk
-// is buffered, so that it is written only if the store lacks it. If memory is short or the chunk is too large, it is
-// spilled as it arrives. Each chunk's SHA-256 is computed in the same pass, and writes overlap with buffering.
+// The receiving half of every file upload, in any thread. It cuts a byte stream into chunks, hashes each once with BLAKE3
+// and once with SHA-256, and passes them to a sink in batches. It fills one buffer while the sink stores the other. A chunk
+// that gets no memory is spilled: the sink receives it piece by piece.
 
-import { createHash, type Hash } from 'node:crypto';
+import { createHash, type Hash, hash } from 'node:crypto';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
-import { assert } from '../../base/errors.js';
-import { fileLimits } from '../../base/limits/file.js';
-import { storeLimits } from '../../base/limits/store.js';
-import type { BlobStore } from '../../base/store/blob-store.js';
-import type { Chunk } from '../../format/chunk/chunk.js';
+import { hashOfKey } from '../../base/digest.js';
+import { mib } from '../../base/units.js';
 import { digestChunk } from '../../format/chunk/chunk.js';
 import { type Chunking, createCutter } from '../../format/chunk/chunking.js';
 import { StreamCutter } from '../../format/chunk/cutter.js';
-import { type Manifest, ManifestBuilder } from '../../format/chunk/manifest-builder.js';
 import { ChunkBuffer } from './chunk-buffer.js';
-import type { ChunkSpill } from './chunk-spill.js';
+import type { ChunkBatch, ChunkSink } from './chunk-sink.js';
 
-/** Chunk writes in flight per upload while the next chunk is received. */
-const chunkWritesInFlightCountMax = 4;
+/** A batch ends with the chunk that reaches one of these. Each batch costs a sync, and in a worker a message. */
+const batchBytes = 3 * mib;
+const batchChunksCount = 128;
 
 export interface ChunkWriterDeps {
-  readonly store: Pick<BlobStore, 'stat' | 'write'>;
+  readonly sink: ChunkSink;
   readonly chunking: Chunking;
   readonly budget: ByteBudget;
-  readonly openSpill: () => Promise<ChunkSpill>;
-  /** Holds the file's earlier chunks, when an upload is resumed. */
-  readonly builder?: ManifestBuilder | undefined;
+  /** How many bytes will follow at most, if that is known. It only saves memory. */
+  readonly expectedBytes?: number | undefined;
 }
 
-/** The chunk being received. */
-interface OpenChunk {
-  readonly sha256: Hash;
-  readonly buffer: ChunkBuffer;
-  spill: ChunkSpill | undefined;
-  size: number;
+/** The bytes after the last complete chunk. */
+export interface Tail {
+  readonly size: number;
+  readonly sha256: Uint8Array;
+  /** Its last bytes, which the sink has not received. */
+  readonly unsent: Uint8Array;
 }
 
-/** Calls must not overlap. After a failure, only `discard` may be called. */
+/** Calls must not overlap, and the last one must be `close`. After a failure, only `close` may be called. */
 export class ChunkWriter {
+  readonly #sink: ChunkSink;
   readonly #cutter: StreamCutter;
-  readonly #builder: ManifestBuilder;
-  readonly #writes: Promise<void>[] = [];
-  #open: OpenChunk | undefined;
-  /** The buffer of a stored chunk, kept for reuse to avoid an allocation. */
-  #idleBuffer: ChunkBuffer | undefined;
+  #filling: ChunkBuffer;
+  /** Belongs to the sink until `#writing` has settled. */
+  #written: ChunkBuffer;
+  #writing: Promise<void> | undefined;
+  /** Set while the open chunk is being spilled. */
+  #spilled: { readonly sha256: Hash; size: number } | undefined;
 
-  constructor(private readonly deps: ChunkWriterDeps) {
-    this.#cutter = new StreamCutter(createCutter(deps.chunking));
-    this.#builder = deps.builder ?? new ManifestBuilder(deps.store);
-  }
-
-  /** Holds all complete chunks so far. They are durable after `settle`. */
-  get builder(): ManifestBuilder {
-    return this.#builder;
-  }
-
-  /** The number of bytes after the last complete chunk. */
-  get openBytes(): number {
-    return (this.#open?.size ?? 0) + this.#cutter.rest().length;
-  }
-
-  /** SHA-256 of the bytes after the last complete chunk. */
-  openSha256(): Uint8Array {
-    const sha256 = this.#open?.sha256.copy() ?? createHash('sha256');
-    return sha256.update(this.#cutter.rest()).digest();
-  }
-
-  /** The bytes after the last complete chunk, starting at `position`, which must be past any spilled bytes. */
-  openBytesFrom(position: number): Uint8Array[] {
-    const { buffer, spill, size } = this.#open ?? { buffer: undefined, spill: undefined, size: 0 };
-    assert(spill === undefined || position >= size, 'spilled bytes are not in memory');
-    const rest = this.#cutter.rest().subarray(Math.max(0, position - size));
-    return buffer === undefined ? [rest] : [buffer.bytes.subarray(Math.min(position, buffer.bytes.length)), rest];
+  constructor({ sink, chunking, budget, expectedBytes = Infinity }: ChunkWriterDeps) {
+    this.#sink = sink;
+    this.#cutter = new StreamCutter(createCutter(chunking));
+    this.#filling = new ChunkBuffer(budget, expectedBytes);
+    this.#written = new ChunkBuffer(budget, expectedBytes);
   }
 
   /** The caller may reuse `bytes` once this resolves. */
   async take(bytes: Uint8Array): Promise<void> {
     for (const { bytes: piece, ends } of this.#cutter.push(bytes)) {
-      await this.#append(piece);
-      if (ends) await this.#endChunk();
+      if (!this.#buffer(piece)) await this.#bufferOrSpill(piece);
+      if (!ends) continue;
+      await this.#endChunk();
+      const { batch } = this.#filling;
+      if (batch.bytes.length >= batchBytes || batch.chunks.length >= batchChunksCount) await this.#startWrite();
     }
   }
 
-  /** Resolves when all complete chunks are durable. */
-  async settle(): Promise<void> {
-    await Promise.all(this.#writes);
-    this.#writes.length = 0;
+  /** Makes all complete chunks durable, and returns the rest. */
+  async flush(): Promise<Tail> {
+    await this.#writeNow();
+    const unsent = Buffer.concat([this.#filling.openChunk, this.#cutter.rest()]);
+    const sha256 = (this.#spilled?.sha256.copy() ?? createHash('sha256')).update(unsent).digest();
+    return { size: (this.#spilled?.size ?? 0) + unsent.length, sha256, unsent };
   }
 
-  /** Completes the last chunk and the manifest. Resolves when both, and all earlier chunks, are durable. */
-  async finish(): Promise<Manifest> {
-    await this.#append(this.#cutter.rest());
-    if (this.#open !== undefined) await this.#endChunk();
-    const [manifest] = await Promise.all([this.#builder.finish(), this.settle()]);
-    this.#releaseIdleBuffer();
-    return manifest;
+  /** Ends the last chunk. Returns the last batch, valid until `close`, which the caller stores with the manifest. */
+  async finish(): Promise<ChunkBatch> {
+    const rest = this.#cutter.rest();
+    if (!this.#buffer(rest)) await this.#bufferOrSpill(rest);
+    await this.#endChunk();
+    await this.#writing;
+    return this.#filling.batch;
   }
 
-  /** Drops the open chunk and waits for in-flight writes. Chunks already stored are not deleted. */
-  async discard(): Promise<void> {
-    const open = this.#open;
-    this.#open = undefined;
-    open?.buffer.release();
-    await open?.spill?.discard();
-    await Promise.allSettled(this.#writes);
-    this.#releaseIdleBuffer();
+  /** Waits for the write in flight, and frees the memory. Chunks that are stored stay. */
+  async close(): Promise<void> {
+    this.#filling.release();
+    await this.#writing?.catch(() => {});
+    this.#written.release();
   }
 
-  async #append(bytes: Uint8Array): Promise<void> {
-    if (bytes.length === 0) return;
-    this.#open ??= this.#openChunk();
-    const open = this.#open;
-    open.sha256.update(bytes);
-    open.size += bytes.length;
-    while (open.spill === undefined) {
-      if (open.buffer.append(bytes)) return;
-      if (this.#idleBuffer !== undefined) this.#releaseIdleBuffer();
-      else if (this.#writes.length > 0 && open.size <= fileLimits.bufferedChunkBytesMax) await this.#writes.shift();
-      else await this.#spill(open);
+  #buffer(piece: Uint8Array): boolean {
+    return piece.length === 0 || (this.#spilled === undefined && this.#filling.append(piece));
+  }
+
+  async #bufferOrSpill(piece: Uint8Array): Promise<void> {
+    if (this.#spilled === undefined) {
+      await this.#writeNow();
+      if (this.#buffer(piece)) return;
+      this.#written.release();
+      if (this.#buffer(piece)) return;
+      await this.#spill(this.#filling.openChunk);
+      this.#filling.release();
     }
-    await open.spill.append(bytes);
+    await this.#spill(piece);
   }
 
-  #openChunk(): OpenChunk {
-    const buffer = this.#idleBuffer ?? new ChunkBuffer(this.deps.budget);
-    this.#idleBuffer = undefined;
-    return { sha256: createHash('sha256'), buffer, spill: undefined, size: 0 };
-  }
-
-  #releaseIdleBuffer(): void {
-    this.#idleBuffer?.release();
-    this.#idleBuffer = undefined;
-  }
-
-  async #spill(open: OpenChunk): Promise<void> {
-    const spill = await this.deps.openSpill();
-    open.spill = spill;
-    await spill.append(open.buffer.bytes);
-    open.buffer.release();
+  #spill(piece: Uint8Array): Promise<void> {
+    this.#spilled ??= { sha256: createHash('sha256'), size: 0 };
+    this.#spilled.sha256.update(piece);
+    this.#spilled.size += piece.length;
+    return this.#sink.spill(piece);
   }
 
   async #endChunk(): Promise<void> {
-    const open = this.#open!;
-    const isFull = this.#writes.length >= chunkWritesInFlightCountMax;
-    if (open.spill === undefined && isFull) await this.#writes.shift();
-    // From here on `discard` must not release the buffer, since it is still being written.
-    this.#open = undefined;
-    const digest = open.spill === undefined ? digestChunk(open.buffer.bytes) : await open.spill.finish();
-    const chunk: Chunk = { digest, sha256: new Uint8Array(open.sha256.digest()) };
-    if (open.spill === undefined) this.#store(chunk, open.buffer);
-    await this.#builder.add(chunk);
+    const spilled = this.#spilled;
+    this.#spilled = undefined;
+    if (spilled !== undefined) return this.#sink.endSpill(new Uint8Array(spilled.sha256.digest()));
+    const bytes = this.#filling.openChunk;
+    if (bytes.length === 0) return;
+    // As text, because a buffer from native code costs more than the hash of a small chunk.
+    this.#filling.endChunk({ digest: digestChunk(bytes), sha256: hashOfKey(hash('sha256', bytes, 'binary')) });
   }
 
-  #store({ digest }: Chunk, buffer: ChunkBuffer): void {
-    const write = this.#write(digest, buffer);
-    // The error surfaces where the write is awaited. Until then, avoid an unhandled rejection.
-    write.catch(() => {});
-    this.#writes.push(write);
+  async #startWrite(): Promise<void> {
+    await this.#writing;
+    [this.#filling, this.#written] = [this.#written, this.#filling];
+    this.#filling.dropBatch();
+    this.#writing = this.#sink.write(this.#written.batch);
+    // The error surfaces where the write is awaited.
+    this.#writing.catch(() => {});
   }
 
-  async #write(digest: Chunk['digest'], buffer: ChunkBuffer): Promise<void> {
-    const { store } = this.deps;
-    try {
-      // Skip the lookup for a small chunk: the store deduplicates the write anyway.
-      const isSmall = digest.size <= storeLimits.packedBlobBytesMax;
-      const [held] = isSmall ? [] : await store.stat([digest.hash], { intent: 'hold', precedesWrite: true });
-      if (held === undefined) await store.write(buffer.bytes, { expect: digest, isVerified: true, collectable: true });
-    } finally {
-      buffer.clear();
-      this.#releaseIdleBuffer();
-      this.#idleBuffer = buffer;
-    }
+  async #writeNow(): Promise<void> {
+    await this.#writing;
+    const { batch } = this.#filling;
+    if (batch.chunks.length === 0) return;
+    await this.#sink.write(batch);
+    this.#filling.dropBatch();
   }
 }

@@ -44,7 +44,15 @@ import { ListCursors } from './list-cursors.js';
 import type { FoundVersion } from './open-file.js';
 import { cursorPageSize, readPage, resolvePage } from './page.js';
 import { type FoundFile, foundFile, putVersions } from './put-versions.js';
-import { type Condition, type NewVersion, nextVersion, VersionAdder, type VersionAdderDeps } from './version-adder.js';
+import { findRetried } from './retried-uploads.js';
+import {
+  type Condition,
+  type NewVersion,
+  nextVersion,
+  type PlannedVersion,
+  VersionAdder,
+  type VersionAdderDeps,
+} from './version-adder.js';
 
 export interface FileCatalogDeps extends VersionAdderDeps {
   readonly rules: WriteRules;
@@ -84,8 +92,14 @@ export class FileCatalog {
   }
 
   /** Fails early if a precondition of `add` would fail now, before the client uploads anything. */
-  checkNew(added: Pick<NewVersion, 'name' | 'ifExists' | 'when'>): Promise<void> {
+  checkNew(added: PlannedVersion): Promise<void> {
     return this.#adder.checkNew({ ...added, when: this.#condition(added.name, added.when) });
+  }
+
+  /** The version that an earlier upload with the same idempotency key has added. */
+  async findRetried(added: PlannedVersion): Promise<FileInfo | undefined> {
+    if (added.idempotencyKey === undefined) return undefined;
+    return findRetried(this.deps.kv, (await this.#read(fileKeys.byName(added.name)))?.row, added);
   }
 
   /** Adds the rule of a write-once namespace to a precondition. */

@@ -21,6 +21,9 @@ export interface VersionRow {
   readonly hash?: BlobHash | undefined;
 }
 
+/** The latest uploads that had an idempotency key, newest first. */
+export type KeyedUploads = readonly (readonly [shortenedKey: string, version: number])[];
+
 export interface FileRow {
   readonly fileId: string;
   readonly name: string;
@@ -31,6 +34,7 @@ export interface FileRow {
   /** Sums over all versions. */
   readonly chunks: number;
   readonly bytes: number;
+  readonly uploads?: KeyedUploads | undefined;
 }
 
 export const noFiles: FileCounts = { files: 0, versions: 0, chunks: 0, bytes: 0 };
@@ -99,6 +103,7 @@ interface FileJson {
   readonly versions?: number | undefined;
   readonly chunks: number;
   readonly bytes: number;
+  readonly uploads?: KeyedUploads | undefined;
 }
 
 function versionJson({ version, manifest, contentType, storedAt, writer, hash }: VersionRow): VersionJson {
@@ -136,7 +141,16 @@ export function decodeVersionRow(value: Uint8Array): VersionRow {
   return versionOf(decodeJsonRow(value) as VersionJson);
 }
 
-export function encodeFileRow({ fileId, name, createdAt, latest, versions, chunks, bytes }: FileRow): Uint8Array {
+export function encodeFileRow({
+  fileId,
+  name,
+  createdAt,
+  latest,
+  versions,
+  chunks,
+  bytes,
+  uploads,
+}: FileRow): Uint8Array {
   return encodeJsonRow({
     id: fileId,
     name,
@@ -145,13 +159,22 @@ export function encodeFileRow({ fileId, name, createdAt, latest, versions, chunk
     versions: versions === latest.version ? undefined : versions,
     chunks,
     bytes,
+    uploads,
   } satisfies FileJson);
 }
 
 export function decodeFileRow(value: Uint8Array): FileRow {
-  const { id, name, created, latest, versions = latest.version, ...sums } = decodeJsonRow(value) as FileJson;
-  const { chunks, bytes } = sums;
-  return { fileId: id, name, createdAt: created, latest: versionOf(latest), versions, chunks, bytes };
+  const {
+    id,
+    name,
+    created,
+    latest,
+    versions = latest.version,
+    chunks,
+    bytes,
+    uploads,
+  } = decodeJsonRow(value) as FileJson;
+  return { fileId: id, name, createdAt: created, latest: versionOf(latest), versions, chunks, bytes, uploads };
 }
 
 export function encodeCounts(counts: FileCounts): Uint8Array {

@@ -2,29 +2,18 @@
 // is committed only after all its blobs are durable, so readers never see an incomplete one. Deleting a file deletes
 // its rows, and GC then deletes the chunks that are no longer reachable.
 
-import { hash } from 'node:crypto';
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
-import { interruptible, throwIfCanceled } from '../../base/async/interruptible.js';
 import type { Clock } from '../../base/clock.js';
-import { type BlobHash, hashOfKey } from '../../base/digest.js';
+import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { fileLimits } from '../../base/limits/file.js';
-import { storeLimits } from '../../base/limits/store.js';
 import type { KeepRule, PruneVersionsOptions } from '../../base/names/keep-rule.js';
-import { type QuotaReservation, rowCost, type Within, type WriteRules } from '../../base/names/namespace.js';
-import type { Writer } from '../../base/names/writer.js';
+import type { Within } from '../../base/names/namespace.js';
 import type { Random } from '../../base/random.js';
-import type { BlobStore } from '../../base/store/blob-store.js';
-import { type Chunk, digestChunk } from '../../format/chunk/chunk.js';
-import { type Chunking, uncutBytesMax } from '../../format/chunk/chunking.js';
-import { type Manifest, ManifestBuilder } from '../../format/chunk/manifest-builder.js';
+import type { BlobSource } from '../../base/store/blob-store.js';
+import type { Chunking } from '../../format/chunk/chunking.js';
 import type { PlacedChunk } from '../../format/chunk/manifest-reader.js';
 import type { KvStore } from '../../meta/kv.js';
 import { ReaderHold } from '../../store/gc/reader-hold.js';
-import type { Retention } from '../../store/gc/retaining-store.js';
-import { StoreSpill } from './chunk-spill.js';
-import { ChunkWriter } from './chunk-writer.js';
 import { FileCatalog } from './file-catalog.js';
 import { FileDigests } from './file-digests.js';
 import {
@@ -39,21 +28,19 @@ import {
 } from './file-info.js';
 import type { FileMover } from './file-mover.js';
 import { checkContentType, checkFileName } from './file-name.js';
-import { builderReferrer, manifestsReferrer } from './file-roots.js';
+import { manifestsReferrer } from './file-roots.js';
 import { fileNamesWithin } from './file-rows.js';
 import { type FolderScan, folderFiles } from './folder-files.js';
-import { chunksPage, firstChunksOfNew, listChunks } from './list-chunks.js';
+import { chunksPage, listChunks } from './list-chunks.js';
 import { type FolderPage, type FolderRequest, listFolder } from './list-folder.js';
-import { MinReplicasStore } from './min-replicas-store.js';
 import { type FoundVersion, type OpenFile, openFile } from './open-file.js';
 import { cursorPageSize } from './page.js';
+import { PendingVersion, type PendingVersionDeps, type UploadOptions, type VersionSink } from './pending-version.js';
 import { storedManifest } from './stored-manifest.js';
+import { type UploadFileDeps, uploadFile } from './upload-file.js';
 import type { Condition } from './version-adder.js';
 
-export interface FileServiceDeps {
-  readonly store: BlobStore;
-  readonly retention: Retention;
-  readonly rules: WriteRules;
+export interface FileServiceDeps extends PendingVersionDeps {
   readonly kv: KvStore;
   readonly clock: Clock;
   readonly random: Random;
@@ -63,29 +50,6 @@ export interface FileServiceDeps {
   readonly budget: ByteBudget;
   /** The catalog shared by all writers in the process. Defaults to a private one. */
   readonly catalog?: FileCatalog | undefined;
-  /** Throws while a read must not save what it has computed. */
-  readonly refuseWrites: () => void;
-}
-
-export interface UploadOptions {
-  /** What to do if the name is taken: add a version (the default), or fail with `already_exists`. */
-  readonly ifExists?: 'version' | 'fail' | undefined;
-  /** A precondition on the existing file, checked before reading the source and again before the commit. */
-  readonly when?: Condition | undefined;
-  readonly contentType?: string | undefined;
-  readonly writer?: Writer | undefined;
-  /** The upload fails with `invalid_argument` if its size differs. */
-  readonly expectedSize?: number | undefined;
-  /** The minimum number of replicas of every chunk; see `WriteOptions`. */
-  readonly copiesMin?: number | undefined;
-  /** Makes a retry safe: adds no version if the latest is newer than this one and has the same content. */
-  readonly skipsIfEqualAfter?: number | undefined;
-  /** Aborts the upload with `canceled`, without creating a version. */
-  readonly signal?: AbortSignal | undefined;
-}
-
-interface ReceiveOptions extends Pick<UploadOptions, 'expectedSize' | 'signal'> {
-  readonly reservation: QuotaReservation | undefined;
 }
 
 export interface WhichVersion {
@@ -97,53 +61,26 @@ export class FileService {
   readonly mover: FileMover;
   readonly digests: FileDigests;
   readonly #catalog: FileCatalog;
-  /** The largest file that is stored as a single chunk without running the chunker. */
-  readonly #wholeBytesMax: number;
+  readonly #uploadDeps: UploadFileDeps;
 
   constructor(private readonly deps: FileServiceDeps) {
     this.#catalog = deps.catalog ?? new FileCatalog(deps);
     this.mover = this.#catalog.mover;
     this.digests = new FileDigests({ ...deps, open: (info) => this.openVersion(info) });
-    this.#wholeBytesMax = Math.min(uncutBytesMax(deps.chunking), storeLimits.packedBlobBytesMax);
+    this.#uploadDeps = { ...deps, beginVersion: (name, options) => this.beginVersion(name, options) };
   }
 
   /**
    * Stores a file, or a new version if the name exists, and resolves when it is durable. A streaming source may reuse
    * its buffer once the next piece is requested. A failed upload creates no version, and GC deletes its chunks.
    */
-  async upload(
-    name: string,
-    source: Uint8Array | AsyncIterable<Uint8Array>,
-    { ifExists = 'version', ...options }: UploadOptions = {},
-  ): Promise<StoredFile> {
-    const { when, contentType, writer, expectedSize, copiesMin, skipsIfEqualAfter, signal } = options;
-    checkFileName(name);
-    checkContentType(contentType);
-    await this.#catalog.checkNew({ name, ifExists, when });
-    const { retention, rules } = this.deps;
-    const reservation = rules.reserve(name);
-    const store = copiesMin ? new MinReplicasStore(this.deps.store, copiesMin) : this.deps.store;
-    const { deletedCount } = retention;
-    const builder = new ManifestBuilder(store);
-    const referrer = builderReferrer(store, builder);
-    const release = retention.hold(referrer);
-    try {
-      if (reservation)
-        await reservation.growTo(rowCost(source instanceof Uint8Array ? source.length : (expectedSize ?? 0)));
-      const manifest = await this.#store(store, builder, source, { expectedSize, signal, reservation });
-      // List the chunks before the commit. A failure after it would make the client retry an upload that succeeded.
-      const chunks = await firstChunksOfNew(store, manifest, builder);
-      throwIfCanceled(signal);
-      const added = { name, manifest, contentType, writer, ifExists, when, deletedCount, skipsIfEqualAfter };
-      const info = await (reservation?.commit(() => this.#catalog.addCharged(added)) ?? this.#catalog.add(added));
-      return { chunks, ...info };
-    } catch (error) {
-      retention.release(referrer);
-      throw error;
-    } finally {
-      reservation?.release();
-      release();
-    }
+  upload(name: string, source: BlobSource, options?: UploadOptions): Promise<StoredFile> {
+    return uploadFile(this.#uploadDeps, name, source, options);
+  }
+
+  /** For `uploadFile` in another thread. The caller has checked the name and the content type, and must close the result. */
+  beginVersion(name: string, options: UploadOptions): VersionSink {
+    return new PendingVersion(this.deps, this.#catalog, name, options);
   }
 
   /**
@@ -159,7 +96,7 @@ export class FileService {
       contentType,
       writer,
       signal,
-    }: Omit<UploadOptions, 'expectedSize' | 'copiesMin' | 'skipsIfEqualAfter'> = {},
+    }: Omit<UploadOptions, 'expectedSize' | 'copiesMin' | 'skipsIfEqualAfter' | 'idempotencyKey'> = {},
   ): Promise<FileInfo> {
     checkFileName(name);
     checkContentType(contentType);
@@ -176,23 +113,6 @@ export class FileService {
       deletedCount,
       skipsIfEqualAfter: 0,
     });
-  }
-
-  /** Resolves when all chunks and the manifest are durable. */
-  async #store(
-    store: BlobStore,
-    builder: ManifestBuilder,
-    source: Uint8Array | AsyncIterable<Uint8Array>,
-    options: ReceiveOptions,
-  ): Promise<Manifest> {
-    const { expectedSize } = options;
-    if (source instanceof Uint8Array && source.length <= this.#wholeBytesMax) {
-      if (expectedSize !== undefined && source.length !== expectedSize) throw wrongSize(expectedSize, source.length);
-      return storeWhole(store, builder, source);
-    }
-    const { chunking, budget } = this.deps;
-    const openSpill = async () => new StoreSpill(store);
-    return receive(new ChunkWriter({ store, chunking, budget, openSpill, builder }), source, options);
   }
 
   /** Throws `not_found` if there is no such file or version. */
@@ -268,6 +188,18 @@ export class FileService {
     return this.#catalog.delete(fileId, when);
   }
 
+  /** Like `delete`, for the file that has this name at the time of the change. */
+  async deleteByName(name: string, when?: Condition): Promise<void> {
+    const missing = () =>
+      new CairnError('not_found', `there is no file ${JSON.stringify(name)}`, { subject: { kind: 'file', id: name } });
+    const found = await this.findByName(name);
+    if (found === undefined) throw missing();
+    await this.#catalog.delete(found.fileId, (current) => {
+      if (current?.name !== name) throw missing();
+      when?.(current);
+    });
+  }
+
   /** Lists versions, newest first. Throws `not_found` if there is no such file. */
   versions(fileId: string, page: PageRequest = {}): Promise<PageOf<FileInfo>> {
     return this.#catalog.versions(fileId, page);
@@ -309,65 +241,4 @@ export class FileService {
   counts(): Promise<FileCounts> {
     return this.#catalog.counts();
   }
-}
-
-async function receive(
-  writer: ChunkWriter,
-  source: Uint8Array | AsyncIterable<Uint8Array>,
-  { expectedSize, signal, reservation }: ReceiveOptions,
-): Promise<Manifest> {
-  try {
-    let size = 0;
-    for await (const piece of interruptible(piecesOf(source), signal)) {
-      size += piece.length;
-      if (expectedSize !== undefined && size > expectedSize) throw wrongSize(expectedSize, size);
-      if (reservation) await reservation.growTo(size);
-      await writer.take(piece);
-    }
-    if (expectedSize !== undefined && size < expectedSize) throw wrongSize(expectedSize, size);
-    return await writer.finish();
-  } catch (error) {
-    await writer.discard();
-    throw error;
-  }
-}
-
-async function* piecesOf(source: Uint8Array | AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  if (!(source instanceof Uint8Array)) {
-    yield* source;
-    return;
-  }
-  // Slice a large array, so that processing it does not block the event loop.
-  for (let at = 0; at < source.length; at += fileLimits.uploadSliceBytes) {
-    if (at > 0) await nextTurn();
-    yield source.subarray(at, at + fileLimits.uploadSliceBytes);
-  }
-}
-
-function wrongSize(expected: number, size: number): CairnError {
-  const came = size > expected ? 'more' : `only ${size}`;
-  return new CairnError('invalid_argument', `expected a file of ${expected} bytes, but received ${came}`, {
-    subject: { kind: 'parameter', id: 'file_size' },
-  });
-}
-
-/**
- * The fast path for an in-memory file that is too short to split: at most one chunk, and its manifest. Resolves when
- * both are durable.
- */
-async function storeWhole(
-  store: Pick<BlobStore, 'write'>,
-  builder: ManifestBuilder,
-  bytes: Uint8Array,
-): Promise<Manifest> {
-  if (bytes.length === 0) return builder.finish();
-  // As text, because a buffer from native code costs more than the hash.
-  const sha256 = hashOfKey(hash('sha256', bytes, 'binary'));
-  const chunk: Chunk = { digest: digestChunk(bytes), sha256 };
-  await builder.add(chunk);
-  const [manifest] = await Promise.all([
-    builder.finish(),
-    store.write(bytes, { expect: chunk.digest, isVerified: true, collectable: true }),
-  ]);
-  return manifest;
 }

@@ -2,6 +2,7 @@
 
 import { fileLimits } from '../../base/limits/file.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
+import type { Chunk } from '../../format/chunk/chunk.js';
 import type { Manifest, ManifestBuilder } from '../../format/chunk/manifest-builder.js';
 import { ManifestReader, type PlacedChunk } from '../../format/chunk/manifest-reader.js';
 import type { PageRequest } from './file-info.js';
@@ -23,9 +24,13 @@ export async function firstChunksOfNew(
   manifest: Manifest,
   { soFar: { stored, open } }: Pick<ManifestBuilder, 'soFar'>,
 ): Promise<PlacedChunk[]> {
-  if (stored.length > 0) return firstChunks(store, manifest);
+  return stored.length > 0 ? firstChunks(store, manifest) : placeChunks(open);
+}
+
+/** Numbers the first chunks of a file, and adds their offsets. */
+export function placeChunks(chunks: readonly Chunk[]): PlacedChunk[] {
   let end = 0;
-  return open.map((chunk, index) => {
+  return chunks.map((chunk, index) => {
     const offset = end;
     end += chunk.digest.size;
     return { index, offset, ...chunk };

@@ -55,6 +55,9 @@ export interface DoneRow {
   readonly metadata?: UploadMetadata | undefined;
 }
 
+/** A session as clients see it. The next part starts at `offset`. */
+export type UploadInfo = Required<Omit<UploadRow, 'by' | 'chunking' | 'tail'>>;
+
 export const uploadKeys = {
   sessions: () => textKey('upload/session/'),
   session: (uploadId: string) => textKey(`upload/session/${uploadId}`),

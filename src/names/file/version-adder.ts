@@ -25,6 +25,7 @@ import type { FileInfo } from './file-info.js';
 import { countsRowOf, type FileRow, fileInfo, fileKeys, type VersionRow } from './file-rows.js';
 import { refuseMissingChunks } from './missing-chunks.js';
 import { type AddedVersion, type ExtraTxn, type FoundFile, foundFile, putVersions } from './put-versions.js';
+import { findRetried, type KeyedUpload, retriedVersion, withUpload } from './retried-uploads.js';
 
 /** Versions added per transaction, each to a different file. Each uses up to four of `kvOperationsCountMax`. */
 const versionsPerTxnCountMax = 32;
@@ -39,7 +40,7 @@ export interface VersionAdderDeps {
   readonly random: Random;
 }
 
-export interface NewVersion {
+export interface NewVersion extends KeyedUpload {
   readonly name: string;
   readonly manifest: Manifest;
   readonly contentType: string | undefined;
@@ -62,6 +63,9 @@ export interface NewVersion {
  * file changes before the commit, it is called again.
  */
 export type Condition = (current: FileInfo | undefined) => void;
+
+/** What is known of a version before its bytes arrive. */
+export type PlannedVersion = Pick<NewVersion, 'name' | 'ifExists' | 'when' | 'idempotencyKey'>;
 
 type Waiting = Queued<NewVersion, FileInfo>;
 
@@ -95,7 +99,7 @@ export class VersionAdder {
   }
 
   /** Fails early if `add` would fail now, before the client uploads anything. */
-  async checkNew(added: Pick<NewVersion, 'name' | 'ifExists' | 'when'>): Promise<void> {
+  async checkNew(added: PlannedVersion): Promise<void> {
     if (added.ifExists === 'fail' || added.when !== undefined) await this.#find(added);
   }
 
@@ -125,6 +129,8 @@ export class VersionAdder {
     const add = async (writer: RootWriter) => {
       const files = new Map<Waiting, FoundFile | undefined>();
       for (let tries = 0; tries < 2; tries++) {
+        // A retry is rare, so its whole batch takes the general path.
+        if ([...files].some(([one, file]) => retriedVersion(file?.row, one.request) !== undefined)) return;
         for (const one of open) {
           try {
             refuseTaken(one.request, files.get(one));
@@ -157,7 +163,8 @@ export class VersionAdder {
   #addAlone(added: NewVersion): Promise<FileInfo> {
     const add = (writer: RootWriter) =>
       this.change(async () => {
-        const found = await this.#find(added);
+        const { found, earlier } = await this.#find(added);
+        if (earlier !== undefined) return earlier;
         if (
           found !== undefined &&
           found.row.latest.version > (added.skipsIfEqualAfter ?? Number.POSITIVE_INFINITY) &&
@@ -195,11 +202,12 @@ export class VersionAdder {
     if (deletedCount !== retention.deletedCount) await refuseMissingChunks(store, manifest);
   }
 
-  /** Reads the existing file, and checks the preconditions against it. */
-  async #find(added: Pick<NewVersion, 'name' | 'ifExists' | 'when'>): Promise<FoundFile | undefined> {
+  /** Reads the existing file, and checks the preconditions against it, unless an `earlier` attempt has succeeded. */
+  async #find(added: PlannedVersion): Promise<{ found: FoundFile | undefined; earlier: FileInfo | undefined }> {
     const found = foundFile(await this.deps.kv.get(fileKeys.byName(added.name)));
-    refuseTaken(added, found);
-    return found;
+    const earlier = await findRetried(this.deps.kv, found?.row, added);
+    if (earlier === undefined) refuseTaken(added, found);
+    return { found, earlier };
   }
 
   /** `idStart` is the id prefix if the file is new. */
@@ -218,6 +226,7 @@ export class VersionAdder {
       versions: 1,
       chunks: manifest.chunkCount,
       bytes: manifest.bytes,
+      uploads: withUpload(undefined, added, 1),
     };
     return { before, row, extra };
   }
@@ -250,10 +259,12 @@ export function fileExists(id: string): CairnError {
 export function nextVersion(
   clock: Pick<Clock, 'now'>,
   row: FileRow,
-  { manifest, contentType, writer }: Pick<NewVersion, 'manifest' | 'contentType' | 'writer'>,
+  added: Pick<NewVersion, 'manifest' | 'contentType' | 'writer' | 'idempotencyKey'>,
 ): FileRow {
+  const { manifest, contentType, writer } = added;
   const storedAt = nextVersionTime(clock.now(), row.latest.storedAt);
   const latest: VersionRow = { version: row.latest.version + 1, manifest, contentType, writer, storedAt };
   const chunks = row.chunks + manifest.chunkCount;
-  return { ...row, latest, versions: row.versions + 1, chunks, bytes: row.bytes + manifest.bytes };
+  const uploads = withUpload(row.uploads, added, latest.version);
+  return { ...row, latest, versions: row.versions + 1, chunks, bytes: row.bytes + manifest.bytes, uploads };
 }

@@ -16,7 +16,8 @@ export function localBackend(deps: BackendDeps, store: LocalStore): Backend & { 
   const { config, logger, clock, serving, tasks } = deps;
   const freeBytes = async () => (await diskSpaceOf(config.data)).freeBytes;
   return {
-    blobs: new BatchingStore(store),
+    // Eviction frees a file's space immediately, but a record's only by compaction.
+    blobs: new BatchingStore(store, config.cache === undefined ? 'chunks' : undefined),
     nodeStore: store,
     disk: store,
     soleStore: store,

@@ -300,6 +300,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       retaining: retention.deleter,
       numbers,
       maintenance: cluster.cluster,
+      sessions: files.sessions,
       files: files.files,
       treeNames: files.treeNames,
       readHolds: retentionCalls.readHolds,

@@ -31,6 +31,7 @@ import { StagingFiles } from '../../store/cas/files/staging-files.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import type { OpenedMetadata } from '../backend/open-metadata.js';
 import { readDocument } from '../documents.js';
+import { voidNames } from '../threads/name-generations.js';
 import type { SharedNumbers } from '../threads/shared-numbers.js';
 import { version } from '../version.js';
 import { readUiDocument, readUiFile } from '../web-files.js';
@@ -49,6 +50,7 @@ export interface NamesDeps extends Foundation, Pick<ConversionDeps, 'savings' | 
 export interface NamesComposition {
   readonly cluster: ClusterComposition;
   readonly files: FileService;
+  readonly sessions: UploadSessions;
   readonly treeNames: TreeNames;
   readonly numberedFiles: NumberedFiles;
   readonly streams: LiveStreams;
@@ -56,9 +58,9 @@ export interface NamesComposition {
 }
 
 /** Voids the names that workers have cached before any change of a file or a named tree is acknowledged. */
-export function countingNameChanges(metadata: OpenedMetadata, { nameGeneration }: SharedNumbers): OpenedMetadata {
+export function countingNameChanges(metadata: OpenedMetadata, { nameGenerations }: SharedNumbers): OpenedMetadata {
   const prefixes = [fileKeys.all(), treeNameKeys.all()];
-  return { ...metadata, kv: reportingKv(metadata.kv, prefixes, () => Atomics.add(nameGeneration, 0, 1)) };
+  return { ...metadata, kv: reportingKv(metadata.kv, prefixes, (written) => voidNames(nameGenerations, written)) };
 }
 
 export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
@@ -125,6 +127,7 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
   return {
     cluster,
     files,
+    sessions: uploads,
     treeNames,
     numberedFiles: new NumberedFiles({ store, retention, kv, clock, random }),
     streams,

@@ -1,5 +1,5 @@
 // The composition root of a worker thread. A worker serves the RPC fast path and, over plain HTTP, blobs, trees, links,
-// file contents and short uploads. It reads the main thread's store directly, or calls the replicas in a cluster. The main
+// and the uploads and downloads of files. It reads the main thread's store directly, or calls the replicas in a cluster. The main
 // thread resolves the names and links that the worker has not cached, and serves all other requests.
 
 import { setMaxListeners } from 'node:events';
@@ -20,8 +20,10 @@ import { type HttpHandler, httpHandler } from '../../api/http/http-handler.js';
 import { linkRoutes } from '../../api/http/link-routes.js';
 import { namedFileRoute } from '../../api/http/named-file-route.js';
 import { routerRows } from '../../api/http/v1/api-route.js';
+import { batchUploadRoute } from '../../api/http/v1/batch-routes.js';
 import { fileContentRoute } from '../../api/http/v1/file-content-route.js';
 import { fileUploadRoute } from '../../api/http/v1/file-upload-route.js';
+import { uploadPartRoute } from '../../api/http/v1/upload-routes.js';
 import { isWorkerRoute } from '../../api/http/worker-routes.js';
 import { createCors } from '../../api/listener/cors.js';
 import {
@@ -58,10 +60,12 @@ import { admittingReplica, writeSpace } from '../backend/write-space.js';
 import { engineOf, type ListenAddress, type ServerConfig } from '../config/config.js';
 import { originChecksFor } from '../config/origin-checks.js';
 import type { Runtime } from '../config/runtime.js';
-import { cachedLookup } from '../threads/cached-lookup.js';
+import { cachedLookup, keyedBy } from '../threads/cached-lookup.js';
 import { filesProxy } from '../threads/file-proxy.js';
 import type { Forwarder } from '../threads/forwarder.js';
+import { generationOf } from '../threads/name-generations.js';
 import type { BudgetShares, SharedNumbers } from '../threads/shared-numbers.js';
+import { uploadProxy } from '../threads/upload-proxy.js';
 import type { WorkerChannel } from '../threads/worker-services.js';
 import { gatewayBlobs, openUploads } from './gateways.js';
 import { callObservers } from './observers.js';
@@ -180,17 +184,28 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   channel.expose('uploads', uploads.own);
   shutdown.signal.addEventListener('abort', () => uploads.own.close());
   // Another server acknowledges its changes of shared metadata before this one learns of them.
-  const cacheBy = (counter: Int32Array) => ({ generation: engineOf(config).isShared ? undefined : counter, clock });
-  const names = cacheBy(numbers.nameGeneration);
-  const treeNames = { find: cachedLookup(names, channel.coalesce(channel.proxy('treeNames').find)) };
+  const cacheBy = (read: (key: string) => number) => ({
+    generationOf: engineOf(config).isShared ? undefined : read,
+    clock,
+  });
+  const names = cacheBy((name) => generationOf(numbers.nameGenerations, name));
+  const treeVersions = keyedBy(names, (reference) => reference.split('@', 1)[0]!);
+  const credentials = cacheBy(() => Atomics.load(numbers.credentialGeneration, 0));
+  const fileUploads = uploadProxy(channel, { chunking: config.chunking, budget, clock });
+  const treeNames = { find: cachedLookup(treeVersions, channel.coalesce(channel.proxy('treeNames').find)) };
   const openLink = channel.coalesce(channel.proxy('links').open);
-  const links = { open: cachedLookup(cacheBy(numbers.credentialGeneration), openLink, ({ validUntil }) => validUntil) };
+  const links = { open: cachedLookup(credentials, openLink, ({ validUntil }) => validUntil) };
   const handlersOver = (store: BlobStore, gatewayMethods: readonly FastPathMethod[] = []): ClientHandlers => {
     const over = { ...fastPathDeps, store, outboards, uploads };
-    const files = filesProxy(channel, { store, budget, clock }, names);
+    const files = { ...filesProxy(channel, { store, budget, clock }, names), upload: fileUploads.upload };
     const httpDeps = { ...over, authorizer, random, treeNames, readHolds: channel.proxy('readHolds') };
     const apiRoutes = [
-      ...routerRows([fileContentRoute({ files, random }), fileUploadRoute({ files })]),
+      ...routerRows([
+        batchUploadRoute({ files, cluster: fileUploads }),
+        fileContentRoute({ files, random }),
+        fileUploadRoute({ files }),
+        uploadPartRoute({ uploads: fileUploads, cluster: fileUploads }),
+      ]),
       namedFileRoute({ files, random }),
       ...linkRoutes({ ...httpDeps, files, links }),
     ];

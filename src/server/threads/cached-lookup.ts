@@ -1,5 +1,5 @@
 // A worker's cache of what the main thread has looked up, such as the version that a name stands for. The main thread
-// increments a counter in shared memory before it acknowledges a change, which voids all entries. So a cached result is
+// increments a counter in shared memory before it acknowledges a change, which voids its entries. So a cached result is
 // never older than the last acknowledged change. Errors and absent results are not cached.
 
 import type { Clock } from '../../base/clock.js';
@@ -10,9 +10,14 @@ const cachedLookupsCountMax = 4096;
 export const cachedLookupMilliseconds = 60_000;
 
 export interface LookupCacheDeps {
-  /** The counter. Undefined if the main thread does not learn of every change in time; then nothing is cached. */
-  readonly generation: Int32Array | undefined;
+  /** Reads a key's counter. Undefined if the main thread does not learn of every change in time; then nothing is cached. */
+  readonly generationOf: ((key: string) => number) | undefined;
   readonly clock: Pick<Clock, 'now'>;
+}
+
+/** For keys that have more than the name, such as a version. */
+export function keyedBy({ generationOf, clock }: LookupCacheDeps, nameOf: (key: string) => string): LookupCacheDeps {
+  return { generationOf: generationOf && ((key) => generationOf(nameOf(key))), clock };
 }
 
 interface Entry<Result> {
@@ -23,15 +28,15 @@ interface Entry<Result> {
 
 /** `validUntil` returns when a result expires by itself, in Unix milliseconds. Callers share results, and must not change them. */
 export function cachedLookup<Result>(
-  { generation: counter, clock }: LookupCacheDeps,
+  { generationOf, clock }: LookupCacheDeps,
   lookUp: (key: string) => Promise<Result>,
   validUntil: (result: Result) => number = () => Number.POSITIVE_INFINITY,
 ): (key: string) => Promise<Result> {
-  if (counter === undefined) return lookUp;
+  if (generationOf === undefined) return lookUp;
   const entries = boundedMap<string, Entry<Result>>(cachedLookupsCountMax);
   return (key) => {
     // Read before the call, so that a change during the call voids its result.
-    const generation = Atomics.load(counter, 0);
+    const generation = generationOf(key);
     const entry = entries.get(key);
     if (entry?.generation === generation && clock.now() < entry.expiresAt) return entry.result;
     const result: Promise<Result> = lookUp(key).then((found) => {

@@ -3,6 +3,7 @@
 import { shareLfsFilter } from '../../names/cache-key/lfs-filter.js';
 import { type SharedHolds, shareHolds } from '../../store/gc/holds.js';
 import type { SharedLeases } from '../../store/gc/leases.js';
+import { nameCountersCount } from './name-generations.js';
 
 export interface SharedNumbers {
   /** Bytes taken from the memory budget of streams. */
@@ -15,8 +16,8 @@ export interface SharedNumbers {
   readonly credentialGeneration: Int32Array;
   /** Incremented whenever the key that signs tokens may have been rotated. */
   readonly keyGeneration: Int32Array;
-  /** Incremented whenever a file or a named tree may have changed through this server: see `cachedLookup`. */
-  readonly nameGeneration: Int32Array;
+  /** Incremented whenever a file or a named tree may have changed through this server: see `name-generations.ts`. */
+  readonly nameGenerations: Int32Array;
   /** 1 once the blobs have replicas on other nodes. */
   readonly isReplicated: Int32Array;
   /** The number of two-phase deletes that are prepared on this node. */
@@ -43,7 +44,7 @@ export function newSharedNumbers(leases?: SharedLeases): SharedNumbers {
     needsCredentials: number(),
     credentialGeneration: number(),
     keyGeneration: number(),
-    nameGeneration: number(),
+    nameGenerations: new Int32Array(new SharedArrayBuffer(4 * nameCountersCount)),
     isReplicated: number(),
     pendingDeletes: number(),
     leases,

@@ -33,6 +33,7 @@ import { type KvService, kvService } from './kv-proxy.js';
 import { type ReplicaService, replicaService } from './local-replica-proxy.js';
 import { type BudgetShares, newBudgetShares, type SharedNumbers } from './shared-numbers.js';
 import { type DiskService, type StoreService, storeService } from './store-proxy.js';
+import { type SharedUploads, type UploadService, uploadService } from './upload-proxy.js';
 
 export type MainThreadChannel = Channel<MainThreadServices, WorkerServices>;
 export type WorkerChannel = Channel<WorkerServices, MainThreadServices>;
@@ -43,6 +44,7 @@ interface MainThreadServices {
   /** Only one of these two exists. */
   readonly disk: DiskService;
   readonly bucket: BucketService;
+  readonly fileUploads: UploadService;
   readonly files: FilesService;
   readonly treeNames: Sharing['treeNames'];
   readonly readHolds: ReadHoldCalls;
@@ -100,7 +102,8 @@ export interface Sharing {
   /** Undefined unless the server is a cache on its own disk. */
   readonly diskEviction?: DiskEviction | undefined;
   readonly maintenance: Pick<Cluster, 'refuseWrites'>;
-  readonly files: SharedFiles;
+  readonly sessions: SharedUploads['sessions'];
+  readonly files: SharedFiles & SharedUploads['files'];
   readonly treeNames: Pick<TreeNames, 'find'>;
   readonly readHolds: ReadHoldCalls;
   readonly links: Pick<Links, 'open'>;
@@ -149,6 +152,7 @@ export function shareWithWorker(sharing: Sharing): SharedWithWorker {
     channel.expose('store', storeService({ ...store, delete: (...args) => sharing.retaining.delete(...args) }));
     if ('bucket' in share) channel.expose('bucket', bucketService(share.bucket));
     else channel.expose('disk', share.mainThread);
+    channel.expose('fileUploads', uploadService(sharing));
     channel.expose('files', filesService(sharing.files));
     channel.expose('treeNames', sharing.treeNames);
     channel.expose('readHolds', sharing.readHolds);

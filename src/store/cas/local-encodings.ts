@@ -91,8 +91,8 @@ export class LocalEncodings implements EncodableStore {
       reserve.refuseWhenFull();
       const handle = await this.openStored(hash);
       if (handle === undefined) return;
-      const isSmall = handle.digest.size <= storeLimits.packedBlobBytesMax;
-      const compressing = isSmall ? this.#compressPacked(handle, pause) : this.#compressFile(handle, pause);
+      const isPacked = handle.localPath === undefined && handle.digest.size <= storeLimits.packedChunkBytesMax;
+      const compressing = isPacked ? this.#compressPacked(handle, pause) : this.#compressFile(handle, pause);
       const shrinks = await compressing.finally(() => handle.close());
       const row = catalog.find(hash);
       if (!shrinks && isCompressible(row)) catalog.place(hash, { ...row, encoding: 'incompressible' });
@@ -108,7 +108,8 @@ export class LocalEncodings implements EncodableStore {
     await allow('encoded');
     await commits.rewrite(digest.hash, {
       appliesTo: isCompressible,
-      commit: (row) => commits.append(compressedPackedRecord(digest, frames, row!.collectable), true),
+      commit: (row) =>
+        commits.commitRecord(digest.hash, compressedPackedRecord(digest, frames, row!.collectable), true),
     });
     return true;
   }

@@ -1,10 +1,11 @@
 // cairn scrub on a healthy, a damaged and a repaired store.
 
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
+import { flipInLog } from '../../support/damage-blobs.js';
 import { seededRandom } from '../../support/random.js';
 import { suiteDirectory } from '../../support/suite-directory.js';
 
@@ -35,19 +36,14 @@ it('reports damage and what it affects, until it is repaired', async () => {
   expect(clean.stdout).toMatch(/^all blobs have been checked since 20\S+Z\nnothing is damaged\n$/);
   expect((await run(['stat', '--checked', digest])).stdout).toMatch(/ 200000 20\S+Z\n$/);
 
-  const [folder] = readdirSync(join(data, 'large'));
-  const [name] = readdirSync(join(data, 'large', folder!));
-  const path = join(data, 'large', folder!, name!);
-  const bytes = readFileSync(path);
-  bytes[70_000]! ^= 1;
-  writeFileSync(path, bytes);
+  await flipInLog(data, readFileSync(film).subarray(70_000));
   const found = await run(['scrub', '--now']);
   expect(found.code).toBe(exitCodes.unwell);
   expect(found.stdout).toContain(
     `${digest} damaged at bytes 65536-131071 of 200000; referenced by version 1 of the file "film"\n`,
   );
   expect(found.stdout).toContain('\n1 blob is damaged on this server\n');
-  expect(server.stderr()).toContain('block 1 has a wrong checksum');
+  expect(server.stderr()).toContain('block 1 of the 4 read has a wrong checksum');
   const json = JSON.parse((await run(['scrub', '--json'])).stdout);
   expect(json.damaged).toEqual([
     { digest, size: 200_000, ranges: ['65536:65536'], neededBy: 'version 1 of the file "film"' },

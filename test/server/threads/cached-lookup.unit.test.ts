@@ -7,7 +7,7 @@ function counting(validFor = Number.POSITIVE_INFINITY) {
   const [generation, clock] = [new Int32Array(1), new HeldClock()];
   let count = 0;
   const lookUp = cachedLookup(
-    { generation, clock },
+    { generationOf: () => generation[0]!, clock },
     async () => ++count,
     () => clock.now() + validFor,
   );
@@ -32,7 +32,7 @@ it.each([1000, Number.POSITIVE_INFINITY])('expires a result that is valid for %d
 
 it('keeps no error and no absent result', async () => {
   const results = [() => Promise.reject(new Error('failed')), async () => undefined, async () => 'found'];
-  const deps = { generation: new Int32Array(1), clock: new HeldClock() };
+  const deps = { generationOf: () => 0, clock: new HeldClock() };
   const lookUp = cachedLookup<string | undefined>(deps, () => results.shift()!());
   await expect(lookUp('a')).rejects.toThrow();
   expect([await lookUp('a'), await lookUp('a'), await lookUp('a')]).toEqual([undefined, 'found', 'found']);

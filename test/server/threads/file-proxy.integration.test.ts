@@ -24,12 +24,10 @@ it('holds a file for each read, until the read ends or the worker exits', async 
     filesProxy(
       channel,
       { store, budget: new ByteBudget(0), clock: systemClock },
-      { generation: undefined, clock: systemClock },
+      { generationOf: undefined, clock: systemClock },
     );
 
-  const { chunks, ...info } = await proxy().upload('name', Buffer.from('content'));
-  expect(info).toEqual(await files.info(info.fileId));
-  expect(chunks).toEqual((await files.chunks(info.fileId)).items);
+  const info = await files.upload('name', Buffer.from('content'));
   const reads = [(await proxy().open(info.fileId)).bytes(), (await proxy().open(info.fileId)).bytes()];
   for (const read of reads) await read.next();
   await reads[0]!.return(undefined);

@@ -82,7 +82,7 @@ export function routerRows(routes: readonly ApiRoute[]): Route[] {
   for (const route of routes) {
     const row = rows.get(route.path) ?? { path: route.path, methods: {} };
     rows.set(route.path, row);
-    const names = [...route.path.matchAll(/\{(\w+)\}/g)].map(([, name]) => name!);
+    const names = [...route.path.matchAll(/\{(\w+)/g)].map(([, name]) => name!);
     row.methods[route.method] = {
       need: route.need,
       isConditional: route.isConditional,
@@ -118,7 +118,7 @@ function declaredValues(shape: TSchema | undefined, values: unknown): Record<str
   return Object.fromEntries(declared.map(([name, schema]) => [name, Object(values)[name] ?? schema.default]));
 }
 
-function envelopeOf(data: unknown): object {
+export function envelopeOf(data: unknown): object {
   return { code: 0, message: 'success', ...(data !== undefined && { data }) };
 }
 

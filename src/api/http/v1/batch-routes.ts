@@ -18,6 +18,7 @@ import { type ApiRoute, apiRoute } from './api-route.js';
 import { dispositionOf } from './download-file.js';
 import type { FileRoutesDeps } from './file-routes.js';
 import { storedFile, storedFileData } from './file-shapes.js';
+import type { WriteGuard } from './file-upload-route.js';
 import { inlineManifest } from './inline-manifest.js';
 import { type FilePart, noSuchPart, readFileParts } from './multipart-body.js';
 import { count, errorBody, ifExistsQuery } from './schemas.js';
@@ -34,30 +35,41 @@ const refused = Type.Object({ file_name: Type.String(), ...errorBody.properties 
 type Result = Static<typeof uploaded> | Static<typeof refused>;
 type IfExists = 'version' | 'fail' | undefined;
 
+type Uploader = Pick<FileService, 'upload'>;
+
+export interface BatchUploadDeps {
+  readonly files: Uploader;
+  readonly cluster: WriteGuard;
+}
+
+export function batchUploadRoute({ files, cluster }: BatchUploadDeps): ApiRoute {
+  return apiRoute({
+    method: 'POST',
+    path: '/api/v1/files/batch',
+    need: 'write:name',
+    change: 'overwrite',
+    summary: 'Upload several files; the response lists one result per file, in request order',
+    query: Type.Object(ifExistsQuery),
+    takes: 'multipart/form-data',
+    data: Type.Object({
+      total: count,
+      succeeded: count,
+      failed: count,
+      results: Type.Array(Type.Union([uploaded, refused])),
+    }),
+    async handle({ exchange, query }) {
+      await cluster.refuseWrites();
+      const results = await uploadAll(files, exchange, query.if_exists);
+      if (results.length === 0) throw noSuchPart('file');
+      const succeeded = results.filter(({ code }) => code === 0).length;
+      return { total: results.length, succeeded, failed: results.length - succeeded, results };
+    },
+  });
+}
+
 export function batchRoutes({ files, cluster, random }: FileRoutesDeps): ApiRoute[] {
   return [
-    apiRoute({
-      method: 'POST',
-      path: '/api/v1/files/batch',
-      need: 'write:name',
-      change: 'overwrite',
-      summary: 'Upload several files; the response lists one result per file, in request order',
-      query: Type.Object(ifExistsQuery),
-      takes: 'multipart/form-data',
-      data: Type.Object({
-        total: count,
-        succeeded: count,
-        failed: count,
-        results: Type.Array(Type.Union([uploaded, refused])),
-      }),
-      async handle({ exchange, query }) {
-        cluster.refuseWrites();
-        const results = await uploadAll(files, exchange, query.if_exists);
-        if (results.length === 0) throw noSuchPart('file');
-        const succeeded = results.filter(({ code }) => code === 0).length;
-        return { total: results.length, succeeded, failed: results.length - succeeded, results };
-      },
-    }),
+    batchUploadRoute({ files, cluster }),
     apiRoute({
       method: 'POST',
       path: '/api/v1/files/batch/download',
@@ -79,7 +91,7 @@ export function batchRoutes({ files, cluster, random }: FileRoutesDeps): ApiRout
 }
 
 /** Stores a form's files, reading the next while earlier ones are being made durable, so that they share fsyncs. */
-async function uploadAll(files: FileService, exchange: Exchange, ifExists: IfExists): Promise<Result[]> {
+async function uploadAll(files: Uploader, exchange: Exchange, ifExists: IfExists): Promise<Result[]> {
   const results: Result[] = [];
   const inFlight: Promise<Result>[] = [];
   let chunksLeft: number = fileLimits.uploadChunksListedCountMax;
@@ -134,7 +146,7 @@ async function* untilEnd(body: AsyncIterable<Uint8Array>, callback: () => void):
 
 /** Never rejects. */
 async function uploadOne(
-  files: FileService,
+  files: Uploader,
   exchange: Exchange,
   { field, fileName, contentType }: FilePart,
   content: Uint8Array | AsyncIterable<Uint8Array>,

@@ -51,7 +51,7 @@ export async function downloadFile(
     };
   }
   const { parts, ...head } = contentResponse(exchange, random, content);
-  const range = head.status === 206 ? onlyShortRange(parts) : undefined;
+  const range = info.size > 0 ? onlyShortRange(parts) : undefined;
   if (range === undefined) return { ...head, body: piecesOf(partsOf(file, parts, exchange.signal)) };
   return { ...head, body: await readShortRange(file, range, exchange.buffers.take(shortScratchBytes(info.size))) };
 }
@@ -72,6 +72,8 @@ export function fileContent(
     // A new version can appear at any time.
     'cache-control': 'no-cache',
     'content-disposition': disposition,
+    'x-file-id': info.fileId,
+    'cairn-file-version': info.version,
     'x-content-type-options': 'nosniff',
     vary: 'accept-encoding, origin',
     ...more,

@@ -1,15 +1,13 @@
-// The single-file upload route. Worker threads also serve it for short forms.
+// The upload of one file in a form.
 
-import type { IncomingHttpHeaders } from 'node:http';
 import { Type } from '@sinclair/typebox';
-import { storeLimits } from '../../../base/limits/store.js';
 import type { Cluster } from '../../../cluster/cluster.js';
 import type { FileService } from '../../../names/file/file-service.js';
+import type { UploadOptions } from '../../../names/file/pending-version.js';
 import { authorizeName } from '../../auth/principal.js';
 import { writerOf } from '../../auth/writers.js';
-import { changeConditions } from '../conditions.js';
 import { wantedReplicas } from '../write-blob.js';
-import { type ApiRoute, apiRoute } from './api-route.js';
+import { type ApiCall, type ApiRoute, apiRoute } from './api-route.js';
 import { storedFile, storedFileData } from './file-shapes.js';
 import { readOnlyFilePart } from './multipart-body.js';
 import { ifExistsQuery } from './schemas.js';
@@ -19,6 +17,11 @@ export interface FileUploadDeps {
   readonly files: Pick<FileService, 'upload'>;
   /** Rejects a write before the body is read. If absent, `files` rejects it later. */
   readonly cluster?: Pick<Cluster, 'refuseWrites'>;
+}
+
+/** Throws during maintenance. A worker has to ask the main thread. */
+export interface WriteGuard {
+  refuseWrites(): void | Promise<void>;
 }
 
 export function fileUploadRoute({ files, cluster }: FileUploadDeps): ApiRoute {
@@ -32,17 +35,16 @@ export function fileUploadRoute({ files, cluster }: FileUploadDeps): ApiRoute {
     query: Type.Object(ifExistsQuery),
     takes: 'multipart/form-data',
     data: storedFile,
-    async handle({ exchange, query, checkTag }) {
+    async handle(call) {
+      const { exchange } = call;
       cluster?.refuseWrites();
-      const copiesMin = wantedReplicas(exchange);
+      const options = uploadOptions(call);
       const { fileName, contentType, whole, body, close } = await readOnlyFilePart(exchange, 'file');
       // Once the whole body has arrived, store the file even if the client disconnects.
       const signal = whole === undefined ? exchange.signal : undefined;
-      const writer = writerOf(exchange.principal);
-      const options = { writer, ifExists: query.if_exists, when: whenFile(checkTag), contentType, copiesMin, signal };
       try {
         authorizeName(exchange.principal, 'write', fileName);
-        return storedFileData(await files.upload(fileName, whole ?? body, options));
+        return storedFileData(await files.upload(fileName, whole ?? body, { contentType, signal, ...options }));
       } finally {
         await close();
       }
@@ -50,11 +52,17 @@ export function fileUploadRoute({ files, cluster }: FileUploadDeps): ApiRoute {
   });
 }
 
-/** Whether the request declares a short, uncompressed body and has no precondition headers. */
-export function isShortForm(headers: IncomingHttpHeaders): boolean {
-  return (
-    Number(headers['content-length']) <= storeLimits.packedBlobBytesMax &&
-    headers['content-encoding'] === undefined &&
-    changeConditions.every((name) => headers[name] === undefined)
-  );
+/** What the headers and the query of an upload ask for. */
+export function uploadOptions({
+  exchange,
+  query,
+  checkTag,
+}: ApiCall<{ if_exists?: 'version' | 'fail' }, unknown>): UploadOptions {
+  return {
+    writer: writerOf(exchange.principal),
+    ifExists: query.if_exists,
+    when: whenFile(checkTag),
+    copiesMin: wantedReplicas(exchange),
+    idempotencyKey: exchange.header('idempotency-key') || undefined,
+  };
 }

@@ -8,7 +8,8 @@ import { formatTime } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { fileLimits } from '../../../base/limits/file.js';
 import type { Writer } from '../../../base/names/writer.js';
-import type { UploadInfo, UploadSessions } from '../../../names/file/session/upload-sessions.js';
+import type { UploadSessions } from '../../../names/file/session/upload-sessions.js';
+import type { UploadInfo } from '../../../names/file/upload-rows.js';
 
 /** The metadata key that carries the minimum number of replicas. It is removed before the metadata is stored. */
 export const replicasMetadataKey = 'cairn-copies';

@@ -5,7 +5,8 @@ import { type Static, Type } from '@sinclair/typebox';
 import { formatTime } from '../../../base/clock.js';
 import type { Cluster } from '../../../cluster/cluster.js';
 import { formatChecksum } from '../../../format/chunk/chunk.js';
-import type { UploadInfo, UploadSessions } from '../../../names/file/session/upload-sessions.js';
+import type { UploadSessions } from '../../../names/file/session/upload-sessions.js';
+import type { UploadInfo } from '../../../names/file/upload-rows.js';
 import { type Condition, fileExists } from '../../../names/file/version-adder.js';
 import { authorizeUpload } from '../../auth/file-access.js';
 import { type DataOperation, namespacesOf } from '../../auth/grants.js';
@@ -18,6 +19,7 @@ import { wantedReplicas } from '../write-blob.js';
 import { type ApiRoute, apiRoute, type CheckTag, dataTag } from './api-route.js';
 import { invalidParameter } from './check-shape.js';
 import { pageOf, receivedChunk, storedFile, storedFileData } from './file-shapes.js';
+import type { WriteGuard } from './file-upload-route.js';
 import { chunksQuery, count, ifExistsQuery, oneOf, pageData, pageQuery, time } from './schemas.js';
 import { timedPart } from './timed-part.js';
 import { whenFile } from './when-file.js';
@@ -28,6 +30,11 @@ const uploadSenderCharactersMax = 64;
 export interface UploadRoutesDeps {
   readonly uploads: UploadSessions;
   readonly cluster: Pick<Cluster, 'refuseWrites'>;
+}
+
+export interface UploadPartDeps {
+  readonly uploads: Pick<UploadSessions, 'nameOf' | 'info' | 'append'>;
+  readonly cluster: WriteGuard;
 }
 
 const ifExists = oneOf(['version', 'fail']);
@@ -59,11 +66,12 @@ const uploadSession = Type.Object(
 );
 
 export function uploadRoutes(deps: UploadRoutesDeps): ApiRoute[] {
-  return [...sessionRoutes(deps), ...partRoutes(deps)].map((route) => authorized(deps, route));
+  const routes = [...sessionRoutes(deps), ...partRoutes(deps)].map((route) => authorized(deps, route));
+  return [...routes, uploadPartRoute(deps)];
 }
 
 /** Makes a route of one session check the name of its file first. */
-function authorized({ uploads }: UploadRoutesDeps, route: ApiRoute): ApiRoute {
+function authorized({ uploads }: Pick<UploadPartDeps, 'uploads'>, route: ApiRoute): ApiRoute {
   if (!route.path.includes('{upload_id}')) return route;
   const operation = operationOf(route.need) as DataOperation;
   return {
@@ -153,33 +161,6 @@ function partRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
       },
     }),
     apiRoute({
-      method: 'PUT',
-      path: '/api/v1/uploads/{upload_id}',
-      need: 'write:name',
-      isConditional: true,
-      summary: 'Append the next part to an upload',
-      query: Type.Object({
-        offset: Type.Integer({ minimum: 0, description: 'Byte offset of the part; must equal uploaded_size' }),
-        sender: Type.Optional(
-          Type.String({ ...sender, description: 'A name that the client chooses to identify itself' }),
-        ),
-        after: Type.Optional(
-          Type.String({ ...sender, description: 'Fail with a conflict unless the previous sender had this name' }),
-        ),
-      }),
-      takes: 'application/octet-stream',
-      data: uploadSession,
-      async handle({ exchange, path, query: { offset, ...senders }, checkTag }) {
-        cluster.refuseWrites();
-        return timedPart(exchange, async (part) => {
-          const session = await uploads.info(path('upload_id'));
-          refuseLongPart(exchange, session, offset);
-          const options = { ...senders, signal: exchange.signal, when: whenUpload(checkTag) };
-          return sessionData(await uploads.append(session.uploadId, offset, part(), options));
-        });
-      },
-    }),
-    apiRoute({
       method: 'POST',
       path: '/api/v1/uploads/{upload_id}/complete',
       need: 'write:name',
@@ -201,6 +182,37 @@ function partRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
 }
 
 /** Checks a request's preconditions against the ETag that GET returns for the upload. */
+export function uploadPartRoute({ uploads, cluster }: UploadPartDeps): ApiRoute {
+  const route = apiRoute({
+    method: 'PUT',
+    path: '/api/v1/uploads/{upload_id}',
+    need: 'write:name',
+    isConditional: true,
+    summary: 'Append the next part to an upload',
+    query: Type.Object({
+      offset: Type.Integer({ minimum: 0, description: 'Byte offset of the part; must equal uploaded_size' }),
+      sender: Type.Optional(
+        Type.String({ ...sender, description: 'A name that the client chooses to identify itself' }),
+      ),
+      after: Type.Optional(
+        Type.String({ ...sender, description: 'Fail with a conflict unless the previous sender had this name' }),
+      ),
+    }),
+    takes: 'application/octet-stream',
+    data: uploadSession,
+    async handle({ exchange, path, query: { offset, ...senders }, checkTag }) {
+      await cluster.refuseWrites();
+      return timedPart(exchange, async (part) => {
+        const session = await uploads.info(path('upload_id'));
+        refuseLongPart(exchange, session, offset);
+        const options = { ...senders, signal: exchange.signal, when: whenUpload(checkTag) };
+        return sessionData(await uploads.append(session.uploadId, offset, part(), options));
+      });
+    },
+  });
+  return authorized({ uploads }, route);
+}
+
 function whenUpload(checkTag: CheckTag | undefined) {
   return checkTag && ((current: UploadInfo) => checkTag(dataTag(sessionData(current))));
 }

@@ -1,50 +1,107 @@
-// Streams the body of one request into an upload session.
+// Streams the body of one request into an upload session, in any thread.
 
+import type { ByteBudget } from '../../../base/async/byte-budget.js';
 import { Interruptible } from '../../../base/async/interruptible.js';
+import type { Clock } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
+import { mib } from '../../../base/units.js';
+import type { ChunkSink } from '../chunk-sink.js';
+import { ChunkWriter, type Tail } from '../chunk-writer.js';
+import type { UploadInfo, UploadRow } from '../upload-rows.js';
 import type { UploadLease } from './upload-leases.js';
 import type { UploadWriter } from './upload-writer.js';
 
-export interface ReceivedPart {
-  readonly writer: UploadWriter;
-  readonly source: AsyncIterable<Uint8Array>;
-  readonly lease: UploadLease;
-  readonly signal: AbortSignal | undefined;
+/**
+ * An upload session that receives data continuously saves its progress once both this many bytes and this much time
+ * have passed. For a fast sender, syncing more often costs more than resending after a crash.
+ */
+export const uploadSaveBytes = 64 * mib;
+export const uploadSaveMilliseconds = 1000;
+
+type SessionSink = ChunkSink & Pick<UploadWriter, 'row' | 'readTail'>;
+
+/** A session that one request has to itself until it closes this. `row` is its state before the request. */
+export interface PartSink extends SessionSink, Omit<UploadLease, 'release'> {
+  /** Makes the bytes after the last chunk durable, and advances the session's offset. */
+  save(tail: Tail): Promise<UploadInfo>;
 }
 
-/** Resolves when the part is durable. If the source fails or is interrupted, saves what arrived, then rejects. */
-export async function receivePart({ writer, source, lease, signal }: ReceivedPart): Promise<void> {
+export interface ReceivePartDeps {
+  readonly budget: ByteBudget;
+  readonly clock: Clock;
+}
+
+/** Resolves when the part is durable. If the source fails or is interrupted, saves what arrived, then rejects. Closes the sink. */
+export async function receivePart(
+  { budget, clock }: ReceivePartDeps,
+  sink: PartSink,
+  source: AsyncIterable<Uint8Array>,
+  signal: AbortSignal | undefined,
+): Promise<UploadInfo> {
   const pieces = new Interruptible(source);
   const cancel = () => pieces.interrupt(new CairnError('canceled', 'canceled', { cause: signal?.reason }));
-  lease.onInterrupt((reason) => pieces.interrupt(reason));
+  sink.onInterrupt((reason) => pieces.interrupt(reason));
   signal?.addEventListener('abort', cancel);
   if (signal?.aborted) cancel();
   try {
-    await takeAll(writer, pieces, lease);
+    return await withResumedWriter(sink, budget, (writer) => takeAll(clock, sink, writer, pieces));
   } finally {
     signal?.removeEventListener('abort', cancel);
     pieces.abandon();
+    await sink.close();
   }
-  await writer.save();
 }
 
-async function takeAll(writer: UploadWriter, pieces: Interruptible, lease: UploadLease): Promise<void> {
-  const { partBytesMax = Number.POSITIVE_INFINITY } = writer.held.row;
-  let partBytes = 0;
+/** Calls `use` with a writer that has taken the session's tail again, and so cuts as if it had never stopped. */
+export async function withResumedWriter<T>(
+  sink: SessionSink,
+  budget: ByteBudget,
+  use: (writer: ChunkWriter) => Promise<T>,
+): Promise<T> {
+  const { chunking, size, offset, tail } = sink.row;
+  const tailBytes = tail?.size ?? 0;
+  const writer = new ChunkWriter({ sink, chunking, budget, expectedBytes: tailBytes + size - offset });
+  try {
+    for (let position = 0; position < tailBytes; ) {
+      const piece = await sink.readTail(position);
+      position += piece.length;
+      await writer.take(piece);
+    }
+    return await use(writer);
+  } finally {
+    await writer.close();
+  }
+}
+
+async function takeAll(clock: Clock, sink: PartSink, writer: ChunkWriter, pieces: Interruptible): Promise<UploadInfo> {
+  const save = async () => sink.save(await writer.flush());
+  let [partBytes, savedBytes, savedAt] = [0, 0, clock.monotonic()];
   for (;;) {
     const piece = await pieces.next().catch(async (error: unknown) => {
-      await writer.save();
+      await save();
       throw error;
     });
-    if (piece === undefined) return;
-    lease.moved();
+    if (piece === undefined) return save();
+    sink.moved();
     partBytes += piece.length;
-    if (partBytes > partBytesMax) {
-      throw new CairnError('invalid_argument', `each part of this upload must be at most ${partBytesMax} bytes`, {
-        subject: { kind: 'parameter', id: 'chunk_size' },
-      });
-    }
+    refuseLongPart(sink.row, partBytes);
     await writer.take(piece);
-    if (writer.isSaveDue) await writer.save();
+    if (partBytes - savedBytes >= uploadSaveBytes && clock.monotonic() - savedAt >= uploadSaveMilliseconds) {
+      await save();
+      [savedBytes, savedAt] = [partBytes, clock.monotonic()];
+    }
+  }
+}
+
+function refuseLongPart({ uploadId, size, offset, partBytesMax = Infinity }: UploadRow, partBytes: number): void {
+  if (partBytes > partBytesMax) {
+    throw new CairnError('invalid_argument', `each part of this upload must be at most ${partBytesMax} bytes`, {
+      subject: { kind: 'parameter', id: 'chunk_size' },
+    });
+  }
+  if (offset + partBytes > size) {
+    throw new CairnError('invalid_argument', `received more than the upload's declared size of ${size} bytes`, {
+      subject: { kind: 'upload', id: uploadId },
+    });
   }
 }

@@ -73,11 +73,12 @@ export class StagedTail {
     return checksum === this.checksum;
   }
 
+  readAt(start: number): Promise<Uint8Array> {
+    return this.staging.read({ start, end: Math.min(this.size, start + storeLimits.readBytesMax) });
+  }
+
   async *pieces(): AsyncGenerator<Uint8Array> {
-    const { size } = this;
-    for (let start = 0; start < size; start += storeLimits.readBytesMax) {
-      yield await this.staging.read({ start, end: Math.min(size, start + storeLimits.readBytesMax) });
-    }
+    for (let start = 0; start < this.size; start += storeLimits.readBytesMax) yield await this.readAt(start);
   }
 
   close(): Promise<void> {

@@ -28,12 +28,13 @@ import {
   decodeDoneRow,
   decodeUploadRow,
   encodeUploadRow,
+  type UploadInfo,
   type UploadMetadata,
   type UploadRow,
   uploadKeys,
 } from '../upload-rows.js';
 import type { Condition } from '../version-adder.js';
-import { receivePart } from './receive-part.js';
+import { type PartSink, receivePart, withResumedWriter } from './receive-part.js';
 import { type ReceivedChunk, receivedChunks } from './received-chunks.js';
 import { type UploadLease, UploadLeases } from './upload-leases.js';
 import { deletesOf, dropUpload, sweepUploads } from './upload-sweep.js';
@@ -54,9 +55,6 @@ export const uploadStartupGraceMilliseconds = 3600 * 1000;
 const uploadSweepMilliseconds = 600_000;
 
 export interface UploadSessionsDeps extends FileServiceDeps, Pick<UploadWriterDeps, 'staging' | 'isShared'> {}
-
-/** A session as clients see it. The next part starts at `offset`. */
-export type UploadInfo = Required<Omit<UploadRow, 'by' | 'chunking' | 'tail'>>;
 
 export interface CompletedUpload extends StoredFile {
   readonly metadata: UploadMetadata | undefined;
@@ -224,21 +222,34 @@ export class UploadSessions {
     uploadId: string,
     offset: number,
     source: AsyncIterable<Uint8Array>,
-    { signal, when, sender, after }: AppendOptions = {},
+    options: AppendOptions = {},
   ): Promise<UploadInfo> {
-    return this.#working(uploadId, async (lease) => {
+    return receivePart(this.deps, await this.beginPart(uploadId, offset, options), source, options.signal);
+  }
+
+  /** The first step of `append`, for `receivePart` in another thread. */
+  async beginPart(uploadId: string, offset: number, { when, sender, after }: AppendOptions): Promise<PartSink> {
+    const { release, ...lease } = await this.#takeLease(uploadId);
+    try {
       const held = await readUpload(this.deps.kv, uploadId);
       when?.(this.#info(held.row));
       if (held.row.offset !== offset) throw otherOffset(held.row);
       if (after !== undefined && held.row.sender !== after) throw changedByAnother(uploadId);
       const writer = await this.#openWriter({ ...held, row: { ...held.row, sender } });
-      try {
-        await receivePart({ writer, source, lease, signal });
-        return this.#info(writer.held.row);
-      } finally {
-        await writer.close();
-      }
-    });
+      return {
+        row: writer.row,
+        readTail: (position) => writer.readTail(position),
+        write: (batch) => writer.write(batch),
+        spill: (bytes) => writer.spill(bytes),
+        endSpill: (sha256) => writer.endSpill(sha256),
+        save: async (tail) => this.#info(await writer.save(tail)),
+        close: () => writer.close().finally(release),
+        ...lease,
+      };
+    } catch (error) {
+      release();
+      throw error;
+    }
   }
 
   /**
@@ -279,7 +290,7 @@ export class UploadSessions {
   }
 
   async #complete(held: HeldUpload, when: Condition | undefined): Promise<CompletedUpload> {
-    const { store, staging } = this.deps;
+    const { store, staging, budget } = this.deps;
     const { uploadId, size, offset, tail, name, contentType, ifExists, metadata } = held.row;
     if (offset < size) {
       const subject = { kind: 'upload', id: uploadId } as const;
@@ -289,7 +300,7 @@ export class UploadSessions {
     }
     const writer = await this.#openWriter(held);
     try {
-      const manifest = await writer.finish();
+      const manifest = await withResumedWriter(writer, budget, async (rest) => writer.finish(await rest.finish()));
       const { deletedCount } = this.deps.retention;
       await refuseMissingChunks(store, manifest).catch(async (error: unknown) => {
         // Only a new upload can replace the missing blobs. Drop the session, or clients would keep resuming it.
@@ -342,25 +353,26 @@ export class UploadSessions {
     });
   }
 
-  async #working<T>(uploadId: string, work: (lease: UploadLease) => Promise<T>): Promise<T> {
+  async #working<T>(uploadId: string, work: () => Promise<T>): Promise<T> {
+    const { release } = await this.#takeLease(uploadId);
+    return work().finally(release);
+  }
+
+  async #takeLease(uploadId: string): Promise<UploadLease> {
     if (this.#closed) throw closedError();
     const lease = await this.#leases.take(uploadId);
-    try {
-      // `close` may have been called while this request waited for the previous holder.
-      if (this.#closed) throw closedError();
-      return await work(lease);
-    } finally {
-      lease.release();
-    }
+    if (!this.#closed) return lease;
+    // `close` was called while this request waited for the previous holder.
+    lease.release();
+    throw closedError();
   }
 
   /** If staged bytes were lost, rewinds the session's offset and throws `conflict`. */
   async #openWriter(held: HeldUpload): Promise<UploadWriter> {
     const writer = await UploadWriter.open({ ...this.deps, store: this.#storeFor(held.row) }, held);
-    if (writer.offset === held.row.offset) return writer;
+    if (!writer.hasLostTail) return writer;
     try {
-      await writer.save();
-      throw otherOffset(writer.held.row);
+      throw otherOffset(await writer.save(undefined));
     } finally {
       await writer.close();
     }

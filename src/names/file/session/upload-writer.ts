@@ -7,23 +7,17 @@ import { type BlobHash, formatHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { fileLimits } from '../../../base/limits/file.js';
 import type { StagingArea } from '../../../base/store/staging.js';
-import { mib } from '../../../base/units.js';
-import { type Manifest, ManifestBuilder } from '../../../format/chunk/manifest-builder.js';
+import { ManifestBuilder } from '../../../format/chunk/manifest-builder.js';
 import type { Compare, KvStore, Operation } from '../../../meta/kv.js';
-import { ChunkWriter } from '../chunk-writer.js';
+import { StoringSink } from '../chunk-sink.js';
+import type { ChunkSpill } from '../chunk-spill.js';
+import type { Tail } from '../chunk-writer.js';
 import { builderReferrer } from '../file-roots.js';
 import type { FileServiceDeps } from '../file-service.js';
 import { decodeUploadRow, encodeUploadRow, type TailRow, type UploadRow, uploadKeys } from '../upload-rows.js';
 import { StagedTail, TailSpill } from './staged-tail.js';
 
-/**
- * An upload session that receives data continuously saves its progress once both this many bytes and this much time
- * have passed. For a fast sender, syncing more often costs more than resending after a crash.
- */
-export const uploadSaveBytes = 64 * mib;
-export const uploadSaveMilliseconds = 1000;
-
-export interface UploadWriterDeps extends Pick<FileServiceDeps, 'store' | 'retention' | 'kv' | 'clock' | 'budget'> {
+export interface UploadWriterDeps extends Pick<FileServiceDeps, 'store' | 'retention' | 'kv' | 'clock'> {
   readonly staging: StagingArea;
   /** Whether other nodes, which share the store and the metadata but not the staging area, may resume an upload. */
   readonly isShared: () => boolean;
@@ -56,10 +50,8 @@ export function uploadUnchanged({ row, revision }: HeldUpload): Compare {
 }
 
 /** Calls must not overlap, and the last one must be `close`. After a failure, only `close` may be called. */
-export class UploadWriter {
-  readonly #writer: ChunkWriter;
+export class UploadWriter extends StoringSink {
   #held: HeldUpload;
-  #savedAt: number;
   /** The offset of the unfinished chunk when the session's chunks were last saved. */
   #storedCut: number;
   #tail: { readonly cut: number; readonly staged: StagedTail } | undefined;
@@ -75,12 +67,10 @@ export class UploadWriter {
     held: HeldUpload,
     builder: ManifestBuilder,
   ) {
-    const { store, budget } = deps;
+    const { store } = deps;
+    super(store, builder);
     this.#held = held;
-    this.#savedAt = deps.clock.monotonic();
     this.#storedCut = builder.bytes;
-    const openSpill = async () => new TailSpill(store, await this.#openTail());
-    this.#writer = new ChunkWriter({ store, chunking: held.row.chunking, budget, openSpill, builder });
     const referrer = builderReferrer(store, builder);
     this.#release = deps.retention.hold({
       mark: (marks) => {
@@ -90,14 +80,14 @@ export class UploadWriter {
     });
   }
 
-  /** Resumes from the row. If the tail is missing or damaged, `offset` is less than the row's offset. */
+  /** Resumes from the row. The caller must then check `hasLostTail`. */
   static async open(deps: UploadWriterDeps, held: HeldUpload): Promise<UploadWriter> {
     const saved = await deps.kv.get(uploadKeys.chunks(held.row.uploadId));
     const { store } = deps;
     const builder = saved === undefined ? new ManifestBuilder(store) : ManifestBuilder.restore(store, saved.value);
     const writer = new UploadWriter(deps, held, builder);
     try {
-      await writer.#takeTail();
+      await writer.#findTail();
     } catch (error) {
       await writer.close();
       throw error;
@@ -105,44 +95,28 @@ export class UploadWriter {
     return writer;
   }
 
-  get held(): HeldUpload {
-    return this.#held;
+  get row(): UploadRow {
+    return this.#held.row;
   }
 
-  /** Bytes so far, including those that are not durable yet. */
-  get offset(): number {
-    return this.#writer.builder.bytes + this.#writer.openBytes;
+  /** Whether the row's tail is missing or damaged. */
+  get hasLostTail(): boolean {
+    return this.row.tail !== undefined && this.#tail === undefined;
   }
 
-  /** Whether enough bytes and enough time have accumulated to justify a checkpoint. */
-  get isSaveDue(): boolean {
-    return (
-      this.offset - this.#held.row.offset >= uploadSaveBytes &&
-      this.deps.clock.monotonic() - this.#savedAt >= uploadSaveMilliseconds
-    );
+  /** Returns the next bytes of the row's tail, with which a `ChunkWriter` resumes. */
+  readTail(position: number): Promise<Uint8Array> {
+    return this.#tail!.staged.readAt(position);
   }
 
-  /** Throws `invalid_argument` if the bytes exceed the session's declared size. */
-  async take(bytes: Uint8Array): Promise<void> {
-    const { uploadId, size } = this.#held.row;
-    if (this.offset + bytes.length > size) {
-      const subject = { kind: 'upload', id: uploadId } as const;
-      throw new CairnError('invalid_argument', `received more than the upload's declared size of ${size} bytes`, {
-        subject,
-      });
-    }
-    await this.#writer.take(bytes);
-  }
-
-  /** Makes all bytes durable and updates the row. Throws `conflict` if another process has changed the row. */
-  async save(): Promise<void> {
+  /** Makes the tail durable and updates the row. Throws `conflict` if another process has changed the row. */
+  async save(rest: Tail | undefined): Promise<UploadRow> {
     const { kv, clock, staging } = this.deps;
-    await this.#writer.settle();
-    const tail = await this.#saveTail();
-    const { builder } = this.#writer;
+    const tail = await this.#saveTail(rest);
+    const { builder } = this;
     const { uploadId } = this.#held.row;
     const expiresAt = clock.now() + fileLimits.uploadLifetimeMilliseconds;
-    const row: UploadRow = { ...this.#held.row, offset: this.offset, tail, expiresAt };
+    const row: UploadRow = { ...this.#held.row, offset: builder.bytes + (rest?.size ?? 0), tail, expiresAt };
     const puts: Operation[] = [{ kind: 'put', key: uploadKeys.session(uploadId), value: encodeUploadRow(row) }];
     if (builder.bytes !== this.#storedCut) {
       puts.push({ kind: 'put', key: uploadKeys.chunks(uploadId), value: builder.save() });
@@ -150,23 +124,22 @@ export class UploadWriter {
     const { succeeded, revision } = await kv.txn({ compares: [uploadUnchanged(this.#held)], success: puts });
     if (!succeeded) throw changedByAnother(uploadId);
     this.#held = { row, revision };
-    this.#savedAt = clock.monotonic();
     this.#storedCut = builder.bytes;
     for (const name of this.#obsolete.splice(0)) await staging.remove(name);
+    return row;
   }
 
-  /** Completes the last chunk and the manifest, and resolves when they are durable. Does not update the row. */
-  finish(): Promise<Manifest> {
-    return this.#writer.finish();
-  }
-
-  async close(): Promise<void> {
-    await this.#writer.discard();
+  override async close(): Promise<void> {
+    await super.close();
     this.#release();
     await this.#tail?.staged.close();
   }
 
-  async #takeTail(): Promise<void> {
+  protected override async openSpill(): Promise<ChunkSpill> {
+    return new TailSpill(this.store, await this.#openTail());
+  }
+
+  async #findTail(): Promise<void> {
     const { tail } = this.#held.row;
     if (tail === undefined) return;
     const { staging, store } = this.deps;
@@ -180,12 +153,11 @@ export class UploadWriter {
       return;
     }
     this.#tail = { cut: this.#storedCut, staged };
-    for await (const piece of staged.pieces()) await this.#writer.take(piece);
   }
 
   /** Opens the tail of the unfinished chunk, first dropping that of an earlier chunk. */
   async #openTail(): Promise<StagedTail> {
-    const cut = this.#writer.builder.bytes;
+    const cut = this.builder.bytes;
     if (this.#tail?.cut !== cut) {
       await this.#dropTail();
       const name = `${this.#held.row.uploadId}.${cut}`;
@@ -201,15 +173,14 @@ export class UploadWriter {
     if (tail !== undefined) this.#obsolete.push(tail.staged.name);
   }
 
-  async #saveTail(): Promise<TailRow | undefined> {
-    const size = this.#writer.openBytes;
-    if (size === 0) {
+  async #saveTail(rest: Tail | undefined): Promise<TailRow | undefined> {
+    if (!rest?.size) {
       await this.#dropTail();
       return undefined;
     }
     const staged = await this.#openTail();
-    for (const bytes of this.#writer.openBytesFrom(staged.size)) await staged.append(bytes);
-    const sha256 = Buffer.from(this.#writer.openSha256()).toString('hex');
+    await staged.append(rest.unsent.subarray(staged.size - (rest.size - rest.unsent.length)));
+    const sha256 = Buffer.from(rest.sha256).toString('hex');
     const row = { ...(await staged.sync()), sha256 };
     if (!this.deps.isShared()) return row;
     const { digest } = await this.deps.store.write(staged.pieces(), { collectable: true });

@@ -7,7 +7,7 @@ import type { Digest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import type { TurnBudget } from '../../../base/node/turn-budget.js';
 import type { BlobResult } from '../../../base/store/blob-result.js';
-import type { Collectable, Durability, WriteResult } from '../../../base/store/blob-store.js';
+import type { Collectable, Durability, WriteManyOptions, WriteResult } from '../../../base/store/blob-store.js';
 import type { Quota } from '../../../base/store/quota.js';
 import type { DiskReserve } from '../../../lib/log/disk-reserve.js';
 import type { AppendObserver, Log } from '../../../lib/log/log.js';
@@ -53,9 +53,9 @@ export class BatchCommit implements AppendObserver {
   }
 
   /** Called once. Resolves when every blob has a result. */
-  async run(signal: AbortSignal | undefined): Promise<BlobResult[]> {
+  async run({ packs, signal }: Pick<WriteManyOptions, 'packs' | 'signal'>): Promise<BlobResult[]> {
     for (let index = 0; index < this.blobs.length; ) {
-      const { end, cost } = nextSlice(this.blobs, index);
+      const { end, cost } = nextSlice(this.blobs, index, packs);
       await this.deps.turns.take(cost);
       await this.deps.log.waitForSpace();
       for (; index < end; index++) {

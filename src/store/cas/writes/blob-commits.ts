@@ -94,7 +94,10 @@ export class BlobCommits {
   }
 
   /** See `Committer.commit`. */
-  async commit(blobs: readonly Spooled[], { collectable, keyRecord, signal }: CommitOptions): Promise<BlobResult[]> {
+  async commit(
+    blobs: readonly Spooled[],
+    { collectable, keyRecord, packs, signal }: CommitOptions,
+  ): Promise<BlobResult[]> {
     const [first] = blobs;
     if (first?.kind === 'large') {
       return [
@@ -104,7 +107,7 @@ export class BlobCommits {
     const packed = blobs.filter((blob) => blob.kind === 'packed');
     if (collectable) await this.deps.allow(recordsFor(collectable));
     if (packed.some(({ digest, bytes }) => bytes.length < digest.size)) await this.deps.allow('encoded');
-    return new BatchCommit(this.#batchDeps, packed, collectable).run(signal);
+    return new BatchCommit(this.#batchDeps, packed, collectable).run({ packs, signal });
   }
 
   async #commitWithKeyRecord(spooled: Spooled, collectable: Collectable | undefined, keyRecord: KeyRecord) {
@@ -220,9 +223,13 @@ export class BlobCommits {
     }
   }
 
-  #commitPacked(blob: PackedBlob, collectable: Collectable | undefined): Promise<void> {
+  async #commitPacked(blob: PackedBlob, collectable: Collectable | undefined): Promise<void> {
+    const { hash } = blob.digest;
+    // The copy that this one replaces may have a file.
+    const replaced = this.deps.catalog.find(hash)?.large ? await this.#replacedFile(hash) : undefined;
     const record = packedRecordOf(blob, collectable);
-    return this.deps.log.append(record, (place) => this.#appear(blob.digest, place, packedKindOf(blob, collectable)));
+    await this.deps.log.append(record, (place) => this.#appear(blob.digest, place, packedKindOf(blob, collectable)));
+    await this.#retire(hash, replaced);
   }
 
   /** Runs in log order, when the blob's record is durable. */

@@ -1,14 +1,18 @@
 // Divides a batch of blobs into the slices that one turn of the event loop works on.
 
 import { storeLimits } from '../../../base/limits/store.js';
+import type { WriteManyOptions } from '../../../base/store/blob-store.js';
 
 /** The end of the slice that starts here, and its cost in a budget of `writeSliceCountMax` for each turn. */
 export function nextSlice(
   blobs: readonly { readonly bytes: Uint8Array }[],
   start: number,
+  packs: WriteManyOptions['packs'],
 ): { readonly end: number; readonly cost: number } {
   const { writeSliceCountMax, writeSliceBytesMax } = storeLimits;
   const endMax = Math.min(blobs.length, start + writeSliceCountMax);
+  // Chunks need no hashing here, and each further slice would cost a sync.
+  if (packs === 'chunks') return { end: endMax, cost: endMax - start };
   let end = start;
   let bytes = 0;
   for (; end < endMax && bytes < writeSliceBytesMax; end++) bytes += blobs[end]!.bytes.length;

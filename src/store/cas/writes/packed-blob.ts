@@ -2,7 +2,7 @@
 
 import { storeLimits } from '../../../base/limits/store.js';
 import type { BufferScope } from '../../../base/node/buffer-scope.js';
-import type { Collectable, NamedBlob } from '../../../base/store/blob-store.js';
+import type { Collectable, NamedBlob, WriteManyOptions } from '../../../base/store/blob-store.js';
 import type { NewRecord } from '../../../lib/log/record.js';
 import { isCompressibleSize, uploadFrameOf, uploadFramesBytesMax, uploadShrinks } from '../encoding/compress-blob.js';
 import { framesRecord, packedBlobRecord } from '../rows/blob-records.js';
@@ -18,7 +18,8 @@ export interface PackedBlob extends NamedBlob {
   readonly form?: 'incompressible' | readonly number[] | undefined;
 }
 
-export function isPackable({ digest, bytes, form }: PackedBlob, packs: true | undefined): boolean {
+export function isPackable({ digest, bytes, form }: PackedBlob, packs: WriteManyOptions['packs']): boolean {
+  if (packs === 'chunks') return digest.size <= storeLimits.packedChunkBytesMax;
   return (
     (form ? digest.size : bytes.length) <= (packs ? storeLimits.packableBlobBytesMax : storeLimits.packedBlobBytesMax)
   );

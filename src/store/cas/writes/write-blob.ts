@@ -176,7 +176,7 @@ export function writeBlobs(
     };
     try {
       for (let index = 0; index < blobs.length; ) {
-        const { end, cost } = nextSlice(blobs, index);
+        const { end, cost } = nextSlice(blobs, index, packs);
         await turns.take(cost);
         const [indexes, packed]: [number[], Spooled[]] = [[], []];
         for (; index < end; index++) {

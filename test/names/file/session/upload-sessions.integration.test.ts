@@ -13,12 +13,12 @@ import type { Chunking } from '../../../../src/format/chunk/chunking.js';
 import { nodeFileSystem } from '../../../../src/lib/log/node-file-system.js';
 import { LevelKv } from '../../../../src/meta/level-kv.js';
 import { FileService } from '../../../../src/names/file/file-service.js';
+import { uploadSaveBytes, uploadSaveMilliseconds } from '../../../../src/names/file/session/receive-part.js';
 import {
   UploadSessions,
   type UploadSessionsDeps,
   uploadStartupGraceMilliseconds,
 } from '../../../../src/names/file/session/upload-sessions.js';
-import { uploadSaveBytes, uploadSaveMilliseconds } from '../../../../src/names/file/session/upload-writer.js';
 import { StagingFiles } from '../../../../src/store/cas/files/staging-files.js';
 import { bytesOf, streamOf } from '../../../support/file-service.js';
 import { itRandom } from '../../../support/it-random.js';

@@ -1,0 +1,84 @@
+// PUT and DELETE under /files. They do what the form and the deletion by id do, and respond in the same format.
+
+import { Type } from '@sinclair/typebox';
+import type { BlobSource } from '../../base/store/blob-store.js';
+import { checkFileName } from '../../names/file/file-name.js';
+import type { FileService } from '../../names/file/file-service.js';
+import { authorizeName } from '../auth/principal.js';
+import { blobTag } from './conditions.js';
+import { isEncoded } from './decoded-body.js';
+import type { Exchange } from './exchange.js';
+import { declaredBytes, takeBufferedBody } from './request-body.js';
+import { jsonResponse } from './response.js';
+import type { Route } from './router.js';
+import { apiRoute, envelopeOf, routerRows } from './v1/api-route.js';
+import { invalidParameter } from './v1/check-shape.js';
+import { storedFileData } from './v1/file-shapes.js';
+import { uploadOptions } from './v1/file-upload-route.js';
+import { ifExistsQuery } from './v1/schemas.js';
+import { timedPart } from './v1/timed-part.js';
+import { whenFile } from './v1/when-file.js';
+
+export type NamedFileWriter = Pick<FileService, 'upload' | 'deleteByName'>;
+
+export function namedFileWrites(files: NamedFileWriter): Route['methods'] {
+  const put = apiRoute({
+    method: 'PUT',
+    path: '/files/{name...}',
+    need: 'write:name',
+    isConditional: true,
+    change: 'putFile',
+    summary: 'Store the body as a file, or as a new version if the name exists',
+    query: Type.Object(ifExistsQuery),
+    takes: 'application/octet-stream',
+    gives: 'application/json',
+    async handle(call) {
+      const { exchange } = call;
+      const name = authorizedName(exchange, 'write', call.path('name'));
+      const contentType = exchange.header('content-type') || undefined;
+      refuseOtherThanContent(exchange, contentType);
+      const expectedSize = isEncoded(exchange) ? undefined : declaredBytes(exchange);
+      const options = { contentType, expectedSize, ...uploadOptions(call) };
+      const upload = (source: BlobSource) => files.upload(name, source, options);
+      // Node's parser delivers a body that has arrived with its head only after the handler has begun.
+      await Promise.resolve();
+      const whole = takeBufferedBody(exchange, expectedSize);
+      const file = await (whole ? upload(whole) : timedPart(exchange, (body) => upload(body())));
+      const headers = { 'cache-control': 'no-store', etag: blobTag(file.manifest) };
+      return jsonResponse(file.version === 1 ? 201 : 200, envelopeOf(storedFileData(file)), headers);
+    },
+  });
+  const remove = apiRoute({
+    method: 'DELETE',
+    path: '/files/{name...}',
+    need: 'delete:name',
+    isConditional: true,
+    change: 'deleteFile',
+    summary: 'Delete a file and all its versions',
+    async handle({ exchange, path, checkTag }) {
+      exchange.subjectName = path('name');
+      await files.deleteByName(authorizedName(exchange, 'delete', path('name')), whenFile(checkTag));
+    },
+  });
+  return routerRows([put, remove])[0]!.methods;
+}
+
+function authorizedName({ path, principal }: Exchange, operation: 'write' | 'delete', name: string): string {
+  if (path.endsWith('/')) throw invalidParameter('file_name', 'is missing: this URL is that of a folder');
+  checkFileName(name);
+  authorizeName(principal, operation, name);
+  return name;
+}
+
+/** Such a body would replace the file with something that the client did not mean to store. */
+function refuseOtherThanContent(exchange: Exchange, contentType = ''): void {
+  if (exchange.header('content-range') !== undefined) {
+    throw invalidParameter('content-range', 'is not supported: send the whole file, or use an upload session');
+  }
+  if (/^multipart\/form-data\b/i.test(contentType)) {
+    throw invalidParameter(
+      'content-type',
+      'is that of a form: send the file itself, or POST the form to /api/v1/files',
+    );
+  }
+}

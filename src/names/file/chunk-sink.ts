@@ -1,0 +1,87 @@
+// The storing half of every file upload, on the main thread. It lists the chunks in a manifest, and stores those that the
+// store lacks. It lists a chunk before it looks it up, so a GC hold on the manifest's builder covers every chunk in time.
+
+import { allDone } from '../../base/async/all-done.js';
+import { storeLimits } from '../../base/limits/store.js';
+import type { BlobStore, NamedBlob } from '../../base/store/blob-store.js';
+import type { Chunk } from '../../format/chunk/chunk.js';
+import type { Manifest, ManifestBuilder } from '../../format/chunk/manifest-builder.js';
+import type { ChunkSpill } from './chunk-spill.js';
+
+/** Consecutive chunks of a file, and their bytes. */
+export interface ChunkBatch {
+  readonly chunks: readonly Chunk[];
+  readonly bytes: Uint8Array;
+}
+
+/** Takes a file's chunks in order. Calls must not overlap, and the caller may reuse its bytes when a call has settled. */
+export interface ChunkSink {
+  /** Resolves when the chunks are durable. */
+  write(batch: ChunkBatch): Promise<void>;
+  /** Takes the next bytes of a chunk that does not fit in memory. */
+  spill(bytes: Uint8Array): Promise<void>;
+  /** Ends that chunk, and resolves when it is durable. */
+  endSpill(sha256: Uint8Array): Promise<void>;
+  /** The last call, also after a failure. Chunks that no version or session references are left to GC. */
+  close(): Promise<void>;
+}
+
+export abstract class StoringSink implements ChunkSink {
+  #spill: ChunkSpill | undefined;
+
+  constructor(
+    protected readonly store: BlobStore,
+    protected readonly builder: ManifestBuilder,
+  ) {}
+
+  protected abstract openSpill(): Promise<ChunkSpill>;
+
+  async write(batch: ChunkBatch): Promise<void> {
+    await allDone(this.#startWrites(await this.#listAndFindMissing(batch)));
+  }
+
+  async spill(bytes: Uint8Array): Promise<void> {
+    this.#spill ??= await this.openSpill();
+    await this.#spill.append(bytes);
+  }
+
+  async endSpill(sha256: Uint8Array): Promise<void> {
+    const spill = this.#spill!;
+    this.#spill = undefined;
+    await this.builder.add({ digest: await spill.finish(), sha256 });
+  }
+
+  /** Stores the last chunks together with the manifest, and resolves when both are durable. */
+  async finish(last: ChunkBatch): Promise<Manifest> {
+    const writes = this.#startWrites(await this.#listAndFindMissing(last));
+    const manifest = this.builder.finish();
+    await allDone([...writes, manifest]);
+    return manifest;
+  }
+
+  async close(): Promise<void> {
+    await this.#spill?.discard();
+  }
+
+  async #listAndFindMissing({ chunks, bytes }: ChunkBatch): Promise<NamedBlob[]> {
+    const blobs: NamedBlob[] = [];
+    let at = 0;
+    for (const chunk of chunks) {
+      await this.builder.add(chunk);
+      blobs.push({ digest: chunk.digest, bytes: bytes.subarray(at, at + chunk.digest.size) });
+      at += chunk.digest.size;
+    }
+    // The store deduplicates writes anyway, and a small one costs no more than its lookup.
+    if (chunks.every(({ digest }) => digest.size <= storeLimits.packedBlobBytesMax)) return blobs;
+    const hashes = chunks.map(({ digest }) => digest.hash);
+    const found = await this.store.stat(hashes, { intent: 'hold', precedesWrite: true });
+    return blobs.filter((_, index) => found[index] === undefined);
+  }
+
+  /** The writes start in one turn of the event loop, so that a `BatchingStore` commits them together. */
+  #startWrites(blobs: readonly NamedBlob[]): Promise<unknown>[] {
+    return blobs.map(({ digest, bytes }) =>
+      this.store.write(bytes, { expect: digest, isVerified: true, collectable: true }),
+    );
+  }
+}

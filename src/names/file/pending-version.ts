@@ -1,0 +1,135 @@
+// A file version whose bytes are still arriving. Until it is closed, it holds its chunks against GC, and its bytes count
+// in the name's quotas.
+
+import { throwIfCanceled } from '../../base/async/interruptible.js';
+import { type QuotaReservation, rowCost, type WriteRules } from '../../base/names/namespace.js';
+import type { Writer } from '../../base/names/writer.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
+import { ManifestBuilder } from '../../format/chunk/manifest-builder.js';
+import type { Retention } from '../../store/gc/retaining-store.js';
+import type { Referrer } from '../../store/gc/root.js';
+import { type ChunkBatch, type ChunkSink, StoringSink } from './chunk-sink.js';
+import { type ChunkSpill, StoreSpill } from './chunk-spill.js';
+import type { FileCatalog } from './file-catalog.js';
+import type { FileInfo, StoredFile } from './file-info.js';
+import { builderReferrer } from './file-roots.js';
+import { firstChunksOfNew } from './list-chunks.js';
+import { MinReplicasStore } from './min-replicas-store.js';
+import type { Condition, NewVersion } from './version-adder.js';
+
+export interface UploadOptions {
+  /** What to do if the name is taken: add a version (the default), or fail with `already_exists`. */
+  readonly ifExists?: 'version' | 'fail' | undefined;
+  /** A precondition on the existing file, checked before reading the source and again before the commit. */
+  readonly when?: Condition | undefined;
+  readonly contentType?: string | undefined;
+  readonly writer?: Writer | undefined;
+  /** The upload fails with `invalid_argument` if its size differs. */
+  readonly expectedSize?: number | undefined;
+  /** The minimum number of replicas of every chunk; see `WriteOptions`. */
+  readonly copiesMin?: number | undefined;
+  /** Makes a retry safe: adds no version if the latest is newer than this one and has the same content. */
+  readonly skipsIfEqualAfter?: number | undefined;
+  /** Makes a retry safe: the result is the version that an earlier upload with this key has added. */
+  readonly idempotencyKey?: string | undefined;
+  /** Aborts the upload with `canceled`, without creating a version. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface VersionSink extends ChunkSink {
+  /** Throws if maintenance, a precondition or a quota refuses the version now. The first write includes this check. */
+  check(): Promise<void>;
+  /** Stores the last chunks and the manifest, and then adds the version. */
+  commit(last: ChunkBatch): Promise<StoredFile>;
+}
+
+export interface PendingVersionDeps {
+  readonly store: BlobStore;
+  readonly retention: Retention;
+  readonly rules: WriteRules;
+  /** Throws during maintenance. */
+  readonly refuseWrites: () => void;
+}
+
+export class PendingVersion extends StoringSink implements VersionSink {
+  readonly #added: Omit<NewVersion, 'manifest'>;
+  readonly #referrer: Referrer;
+  readonly #endHold: () => void;
+  #reservation: QuotaReservation | undefined;
+  #receivedBytes = 0;
+  #isChecked = false;
+  #isRetry = false;
+  #isCommitted = false;
+
+  constructor(
+    private readonly deps: PendingVersionDeps,
+    private readonly catalog: FileCatalog,
+    name: string,
+    private readonly options: UploadOptions,
+  ) {
+    const { ifExists = 'version', when, contentType, writer, copiesMin, skipsIfEqualAfter, idempotencyKey } = options;
+    const store = copiesMin ? new MinReplicasStore(deps.store, copiesMin) : deps.store;
+    super(store, new ManifestBuilder(store));
+    const { deletedCount } = deps.retention;
+    this.#added = { name, contentType, writer, ifExists, when, deletedCount, skipsIfEqualAfter, idempotencyKey };
+    this.#referrer = builderReferrer(store, this.builder);
+    this.#endHold = deps.retention.hold(this.#referrer);
+  }
+
+  async check(): Promise<void> {
+    this.deps.refuseWrites();
+    this.deps.rules.checkSize?.(this.options.expectedSize ?? 0);
+    await this.catalog.checkNew(this.#added);
+    this.#reservation = this.deps.rules.reserve(this.#added.name);
+    // The quota already counts the version that a retry repeats, and may have no space for it twice.
+    const earlier = this.#reservation && (await this.catalog.findRetried(this.#added));
+    this.#isRetry = earlier !== undefined && earlier.size === this.options.expectedSize;
+    if (this.#isRetry) this.#reservation = undefined;
+    await this.#reservation?.growTo(rowCost(this.options.expectedSize ?? 0));
+    this.#isChecked = true;
+  }
+
+  override async write(batch: ChunkBatch): Promise<void> {
+    await this.#admit(batch.bytes);
+    await super.write(batch);
+  }
+
+  override async spill(bytes: Uint8Array): Promise<void> {
+    await this.#admit(bytes);
+    await super.spill(bytes);
+  }
+
+  async commit(last: ChunkBatch): Promise<StoredFile> {
+    await this.#admit(last.bytes);
+    const manifest = await this.finish(last);
+    // List the chunks before the commit. A failure after it would make the client retry an upload that succeeded.
+    const chunks = await firstChunksOfNew(this.store, manifest, this.builder);
+    throwIfCanceled(this.options.signal);
+    const info = await this.#add({ manifest, ...this.#added });
+    this.#isCommitted = true;
+    return { chunks, ...info };
+  }
+
+  override async close(): Promise<void> {
+    await super.close();
+    if (!this.#isCommitted && this.#receivedBytes > 0) this.deps.retention.release(this.#referrer);
+    this.#reservation?.release();
+    this.#endHold();
+  }
+
+  protected override async openSpill(): Promise<ChunkSpill> {
+    return new StoreSpill(this.store);
+  }
+
+  async #admit({ length }: Uint8Array): Promise<void> {
+    if (!this.#isChecked) await this.check();
+    this.#receivedBytes += length;
+    if (this.#reservation) await this.#reservation.growTo(this.#receivedBytes);
+  }
+
+  async #add(added: NewVersion): Promise<FileInfo> {
+    const { catalog } = this;
+    const earlier = this.#isRetry ? await catalog.findRetried(added) : undefined;
+    return earlier ?? this.#reservation?.commit(() => catalog.addCharged(added)) ?? catalog.add(added);
+  }
+}

@@ -1,0 +1,71 @@
+// The upload of a whole file, for every protocol and in any thread: check, cut and hash, store in batches, commit once.
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { interruptible, throwIfCanceled } from '../../base/async/interruptible.js';
+import { CairnError } from '../../base/errors.js';
+import { fileLimits } from '../../base/limits/file.js';
+import type { BlobSource } from '../../base/store/blob-store.js';
+import { ChunkWriter, type ChunkWriterDeps } from './chunk-writer.js';
+import type { StoredFile } from './file-info.js';
+import { checkContentType, checkFileName } from './file-name.js';
+import type { UploadOptions, VersionSink } from './pending-version.js';
+
+export interface UploadFileDeps extends Pick<ChunkWriterDeps, 'chunking' | 'budget'> {
+  beginVersion(name: string, options: UploadOptions): VersionSink;
+}
+
+/** See `FileService.upload`. */
+export async function uploadFile(
+  { chunking, budget, beginVersion }: UploadFileDeps,
+  name: string,
+  source: BlobSource,
+  options: UploadOptions = {},
+): Promise<StoredFile> {
+  const { expectedSize, signal } = options;
+  checkFileName(name);
+  checkContentType(options.contentType);
+  const isInMemory = source instanceof Uint8Array;
+  const sink = beginVersion(name, options);
+  const writer = new ChunkWriter({ sink, chunking, budget, expectedBytes: isInMemory ? source.length : expectedSize });
+  try {
+    // A refusal should come before the client sends the bytes. If they are here already, the first write checks.
+    if (!isInMemory) await sink.check();
+    let size = 0;
+    for await (const piece of piecesOf(source, signal)) {
+      size += piece.length;
+      if (expectedSize !== undefined && size > expectedSize) throw wrongSize(expectedSize, size);
+      await writer.take(piece);
+    }
+    if (expectedSize !== undefined && size < expectedSize) throw wrongSize(expectedSize, size);
+    const last = await writer.finish();
+    throwIfCanceled(signal);
+    return await sink.commit(last);
+  } finally {
+    await writer.close();
+    await sink.close();
+  }
+}
+
+function piecesOf(
+  source: BlobSource,
+  signal: AbortSignal | undefined,
+): Iterable<Uint8Array> | AsyncIterable<Uint8Array> {
+  if (source instanceof Uint8Array && source.length <= fileLimits.uploadSliceBytes) return [source];
+  const pieces = source instanceof Uint8Array ? slicesOf(source) : source;
+  return signal === undefined ? pieces : interruptible(pieces, signal);
+}
+
+/** Hashing a large array in one step would block the event loop. */
+async function* slicesOf(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
+  for (let at = 0; at < bytes.length; at += fileLimits.uploadSliceBytes) {
+    if (at > 0) await nextTurn();
+    yield bytes.subarray(at, at + fileLimits.uploadSliceBytes);
+  }
+}
+
+function wrongSize(expected: number, size: number): CairnError {
+  const came = size > expected ? 'more' : `only ${size}`;
+  return new CairnError('invalid_argument', `expected a file of ${expected} bytes, but received ${came}`, {
+    subject: { kind: 'parameter', id: 'file_size' },
+  });
+}

@@ -1,0 +1,38 @@
+// Counters in shared memory that void the names that workers have cached. File names, file ids and tree names share the
+// counters by their hashes, so a change voids its own name, and rarely another. The first counter voids all.
+
+import { compareKeys, prefixRange, textKey } from '../../meta/keys.js';
+import type { KeyRange } from '../../meta/kv.js';
+
+export const nameCountersCount = 65_537;
+
+/** Changes whenever a row of this name or id may have changed. */
+export function generationOf(counters: Int32Array, name: string): number {
+  return Atomics.load(counters, 0) + Atomics.load(counters, counterOf(name));
+}
+
+/** Call this after rows of files or trees were written, whether by their services or by a direct edit of the metadata. */
+export function voidNames(counters: Int32Array, written: KeyRange): void {
+  const key = Buffer.from(written.start).toString();
+  if (written.end === undefined && key.startsWith('file/count/')) return;
+  const name = nameOf(key, written.end);
+  Atomics.add(counters, name === undefined ? 0 : counterOf(name), 1);
+}
+
+/** Undefined unless all keys from `start` to `end` belong to one name. */
+function nameOf(start: string, end: Uint8Array | undefined): string | undefined {
+  const versions = /^(?:file|tree)\/version\/([^/]+)\//.exec(start);
+  if (versions === null)
+    return end === undefined ? /^(?:file\/(?:name|id)|tree\/name)\/(.*)/s.exec(start)?.[1] : undefined;
+  const last = prefixRange(textKey(versions[0])).end!;
+  const isWithin = end === undefined || (compareKeys(end, last) <= 0 && compareKeys(end, textKey(start)) > 0);
+  // In these keys, a tree's name has `@` for each slash.
+  return isWithin ? versions[1]!.replaceAll('@', '/') : undefined;
+}
+
+/** FNV-1a. A collision only costs a lookup. */
+function counterOf(name: string): number {
+  let hash = 0x811c9dc5;
+  for (let at = 0; at < name.length; at++) hash = Math.imul(hash ^ name.charCodeAt(at), 0x01000193);
+  return 1 + (((hash ^ (hash >>> 16)) >>> 0) % (nameCountersCount - 1));
+}

@@ -1,0 +1,216 @@
+// File uploads across the thread channel. The worker receives, cuts and hashes the bytes. Its sink, a pending version or a
+// session, is on the main thread, which stores the batches and commits. A small file takes one message in each direction.
+
+import { once } from 'node:events';
+import { type Deferred, deferred } from '../../base/async/deferred.js';
+import { hashKey, hashOfKey, toDigest, toHash } from '../../base/digest.js';
+import { assert } from '../../base/errors.js';
+import { TransientMap } from '../../base/memory/transient-map.js';
+import { freeBuffer } from '../../base/node/buffers.js';
+import type { Chunk } from '../../format/chunk/chunk.js';
+import type { ChunkBatch, ChunkSink } from '../../names/file/chunk-sink.js';
+import type { Tail } from '../../names/file/chunk-writer.js';
+import type { FileService } from '../../names/file/file-service.js';
+import { placeChunks } from '../../names/file/list-chunks.js';
+import type { UploadOptions, VersionSink } from '../../names/file/pending-version.js';
+import { type PartSink, type ReceivePartDeps, receivePart } from '../../names/file/session/receive-part.js';
+import type { AppendOptions, UploadSessions } from '../../names/file/session/upload-sessions.js';
+import { type UploadFileDeps, uploadFile } from '../../names/file/upload-file.js';
+import type { UploadInfo, UploadRow } from '../../names/file/upload-rows.js';
+import type { Channel } from './channel.js';
+import { receivedInfo, type SentInfo, sentInfo } from './file-proxy.js';
+
+/** How often a worker reports that a session's bytes still arrive. */
+const progressMilliseconds = 250;
+
+type SentChunk = readonly [size: number, hash: string, sha256: string];
+type Sent<Options> = Omit<Options, 'when' | 'signal'>;
+type SessionLookups = Pick<UploadSessions, 'info' | 'nameOf'>;
+
+export interface SharedUploads {
+  readonly files: Pick<FileService, 'beginVersion'>;
+  readonly sessions: SessionLookups & Pick<UploadSessions, 'beginPart'>;
+  readonly maintenance: { refuseWrites(): void };
+}
+
+/** The methods of `VersionSink` and `PartSink`, with the id that the worker has given the sink. */
+export interface UploadService extends SessionLookups {
+  refuseWrites(): void;
+  /** Closes all sinks when the signal aborts, as it does when the worker exits. */
+  closeAllOn(signal: AbortSignal): Promise<void>;
+  beginVersion(id: number, name: string, options: Sent<UploadOptions>): void;
+  beginPart(id: number, uploadId: string, offset: number, options: Sent<AppendOptions>): Promise<UploadRow>;
+  write(id: number, bytes: ArrayBuffer, chunks: readonly SentChunk[]): Promise<void>;
+  spill(id: number, bytes: ArrayBuffer): Promise<void>;
+  endSpill(id: number, sha256: Uint8Array): Promise<void>;
+  close(id: number): Promise<void>;
+  check(id: number): Promise<void>;
+  /** Also closes the sink. */
+  commit(id: number, bytes: ArrayBuffer, chunks: readonly SentChunk[]): Promise<readonly [SentInfo, SentChunk[]]>;
+  readTail(id: number, position: number): Promise<Uint8Array>;
+  save(id: number, tail: Tail): Promise<UploadInfo>;
+  moved(id: number): void;
+  /** Rejects with the reason if the part is interrupted, and resolves when its sink is closed. */
+  watch(id: number): Promise<void>;
+}
+
+interface OpenSink {
+  readonly sink: ChunkSink;
+  /** The call in flight, which must end before the sink is closed. */
+  call?: Promise<unknown>;
+  watch?: Deferred<void>;
+}
+
+/** Serves one worker. */
+export function uploadService({ files, sessions, maintenance }: SharedUploads): UploadService {
+  const sinks = new TransientMap<OpenSink>();
+  let hasExited = false;
+  const call = <Sink extends ChunkSink, T>(id: number, method: (sink: Sink) => Promise<T>): Promise<T> => {
+    const open = sinks.get(id)!;
+    const result = method(open.sink as Sink);
+    open.call = result;
+    return result;
+  };
+  const close = async (id: number) => {
+    const open = sinks.get(id);
+    sinks.delete(id);
+    open?.watch?.resolve();
+    await open?.call?.catch(() => {});
+    await open?.sink.close();
+  };
+  return {
+    close,
+    refuseWrites: () => maintenance.refuseWrites(),
+    info: (uploadId) => sessions.info(uploadId),
+    nameOf: (uploadId) => sessions.nameOf(uploadId),
+    async closeAllOn(signal) {
+      await once(signal, 'abort');
+      hasExited = true;
+      await Promise.all([...sinks.ids()].map(close));
+    },
+    beginVersion: (id, name, options) => sinks.set(id, { sink: files.beginVersion(name, options) }),
+    async beginPart(id, uploadId, offset, options) {
+      const sink = await sessions.beginPart(uploadId, offset, options);
+      sinks.set(id, { sink });
+      if (hasExited) await close(id);
+      return sink.row;
+    },
+    write: (id, bytes, chunks) => call(id, (sink) => withBatch(bytes, chunks, (batch) => sink.write(batch))),
+    spill: (id, bytes) => call(id, (sink) => withBatch(bytes, [], (piece) => sink.spill(piece.bytes))),
+    endSpill: (id, sha256) => call(id, (sink) => sink.endSpill(sha256)),
+    check: (id) => call(id, (sink: VersionSink) => sink.check()),
+    async commit(id, bytes, last) {
+      const committing = call(id, (sink: VersionSink) => withBatch(bytes, last, (batch) => sink.commit(batch)));
+      await close(id);
+      const { chunks, ...info } = await committing;
+      return [sentInfo(info), chunks.map(sentChunk)];
+    },
+    readTail: (id, position) => call(id, (sink: PartSink) => sink.readTail(position)),
+    save: (id, tail) => call(id, (sink: PartSink) => sink.save(tail)),
+    moved: (id) => (sinks.get(id)?.sink as PartSink | undefined)?.moved(),
+    watch(id) {
+      const open = sinks.get(id)!;
+      open.watch = deferred();
+      (open.sink as PartSink).onInterrupt(open.watch.reject);
+      return open.watch.promise;
+    },
+  };
+}
+
+async function withBatch<T>(
+  memory: ArrayBuffer,
+  chunks: readonly SentChunk[],
+  use: (batch: ChunkBatch) => Promise<T>,
+): Promise<T> {
+  const bytes = new Uint8Array(memory);
+  const result = await use({ bytes, chunks: chunks.map(receivedChunk) });
+  freeBuffer(bytes);
+  return result;
+}
+
+export interface UploadProxy extends Pick<FileService, 'upload'>, SessionLookups, Pick<UploadSessions, 'append'> {
+  refuseWrites(): Promise<void>;
+}
+
+/** A thread has one. It takes no preconditions, because they are functions: the worker forwards such requests. */
+export function uploadProxy(
+  channel: Pick<Channel<unknown, { fileUploads: UploadService }>, 'proxy' | 'notifier'>,
+  deps: ReceivePartDeps & Pick<UploadFileDeps, 'chunking'>,
+): UploadProxy {
+  const [remote, notifier] = [channel.proxy('fileUploads'), channel.notifier('fileUploads')];
+  let lastId = 0;
+  const nextId = () => {
+    // This call fails only when the server stops.
+    if (lastId === 0) remote.closeAllOn(new AbortController().signal).catch(() => {});
+    return ++lastId;
+  };
+  const sinkOf = (id: number): Omit<ChunkSink, 'close'> => ({
+    write: ({ bytes, chunks }) => remote.write(id, copyOf(bytes), chunks.map(sentChunk)),
+    spill: (bytes) => remote.spill(id, copyOf(bytes)),
+    endSpill: (sha256) => remote.endSpill(id, sha256),
+  });
+
+  const beginVersion = (name: string, options: UploadOptions): VersionSink => {
+    const id = nextId();
+    let isClosed = false;
+    notifier.beginVersion(id, name, sent(options));
+    return {
+      check: () => remote.check(id),
+      async commit(last) {
+        isClosed = true;
+        const [info, chunks] = await remote.commit(id, copyOf(last.bytes), last.chunks.map(sentChunk));
+        return { chunks: placeChunks(chunks.map(receivedChunk)), ...receivedInfo(info) };
+      },
+      close: async () => (isClosed ? undefined : remote.close(id)),
+      ...sinkOf(id),
+    };
+  };
+
+  const beginPart = async (uploadId: string, offset: number, options: AppendOptions): Promise<PartSink> => {
+    const id = nextId();
+    let reportedAt = deps.clock.monotonic();
+    return {
+      row: await remote.beginPart(id, uploadId, offset, sent(options)),
+      readTail: (position) => remote.readTail(id, position),
+      save: (tail) => remote.save(id, tail),
+      onInterrupt: (interrupt) => void remote.watch(id).catch(interrupt),
+      moved() {
+        if (deps.clock.monotonic() - reportedAt < progressMilliseconds) return;
+        reportedAt = deps.clock.monotonic();
+        notifier.moved(id);
+      },
+      close: () => remote.close(id),
+      ...sinkOf(id),
+    };
+  };
+
+  const uploadDeps = { ...deps, beginVersion };
+  return {
+    upload: (name, source, options) => uploadFile(uploadDeps, name, source, options),
+    append: async (uploadId, offset, source, options = {}) =>
+      receivePart(deps, await beginPart(uploadId, offset, options), source, options.signal),
+    info: remote.info,
+    nameOf: remote.nameOf,
+    refuseWrites: remote.refuseWrites,
+  };
+}
+
+function sent<Options extends UploadOptions | AppendOptions>({ when, signal: _, ...options }: Options): Sent<Options> {
+  assert(when === undefined, 'only the main thread checks preconditions');
+  return options;
+}
+
+/** Memory that the channel can transfer. */
+function copyOf(bytes: Uint8Array): ArrayBuffer {
+  const copy = Buffer.allocUnsafeSlow(bytes.length);
+  copy.set(bytes);
+  return copy.buffer;
+}
+
+function sentChunk({ digest, sha256 }: Chunk): SentChunk {
+  return [digest.size, hashKey(digest.hash), hashKey(toHash(sha256))];
+}
+
+function receivedChunk([size, hash, sha256]: SentChunk): Chunk {
+  return { digest: toDigest(hashOfKey(hash), size), sha256: hashOfKey(sha256) };
+}

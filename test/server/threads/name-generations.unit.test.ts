@@ -1,0 +1,28 @@
+import { expect, it } from 'vitest';
+import { everyKey, prefixRange } from '../../../src/meta/keys.js';
+import { fileKeys } from '../../../src/names/file/file-rows.js';
+import { treeNameKeys } from '../../../src/names/tree/tree-name-rows.js';
+import { generationOf, nameCountersCount, voidNames } from '../../../src/server/threads/name-generations.js';
+
+const all = ['a/é\n', 'a/b', 'f_01', 'f_02'];
+
+it.each([
+  { name: "a file's name", written: { start: fileKeys.byName('a/é\n') }, want: ['a/é\n'] },
+  { name: "a file's id", written: { start: fileKeys.byId('f_01') }, want: ['f_01'] },
+  { name: "a file's version", written: { start: fileKeys.version('f_01', 3) }, want: ['f_01'] },
+  { name: "all of a file's versions", written: prefixRange(fileKeys.versions('f_02')), want: ['f_02'] },
+  { name: 'a counter', written: { start: fileKeys.countsOf('f_01') }, want: [] },
+  { name: "a tree's name", written: { start: treeNameKeys.name('a/b') }, want: ['a/b'] },
+  { name: "a tree's version", written: { start: treeNameKeys.version('a/b', 1) }, want: ['a/b'] },
+  { name: 'a range of names', written: prefixRange(fileKeys.byName('a/b')), want: all },
+  {
+    name: "two files' versions",
+    written: { start: fileKeys.versions('f_01'), end: fileKeys.versions('f_03') },
+    want: all,
+  },
+  { name: 'all keys from a version on', written: { ...everyKey, start: fileKeys.versions('f_01') }, want: all },
+])('voids the right names after a write to $name', ({ written, want }) => {
+  const counters = new Int32Array(nameCountersCount);
+  voidNames(counters, written);
+  expect(all.filter((name) => generationOf(counters, name) > 0)).toEqual(want);
+});

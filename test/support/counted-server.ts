@@ -1,0 +1,46 @@
+// A server process whose syncs and hashed bytes are counted, over all its threads. It needs Linux.
+
+import { readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type CairnServerProcess, startCairnServer } from './cairn-process.js';
+import { projectRoot } from './project-root.js';
+
+export interface ServerWork {
+  /** Of files, directories and the metadata. The periodic flush of the index and its progress files are left out. */
+  readonly syncs: number;
+  /** The input of BLAKE3, which includes manifests and the ETags of JSON responses. */
+  readonly hashedBytes: number;
+}
+
+export interface CountedServer extends CairnServerProcess {
+  /** What the server does while `work` runs. */
+  count(work: () => Promise<unknown>): Promise<ServerWork>;
+}
+
+/** Keeps its data and its counts in `directory`. The server has one worker, unless the flags say otherwise. */
+export async function startCountedServer(directory: string, flags: readonly string[] = []): Promise<CountedServer> {
+  const journal = join(directory, 'work');
+  const env = {
+    CAIRN_WORK_JOURNAL: journal,
+    NODE_OPTIONS: `--require "${join(projectRoot, 'test/support/count-work.cjs')}"`,
+  };
+  const server = await startCairnServer(['--data', join(directory, 'data'), '--workers', '1', ...flags], {
+    ownProcess: true,
+    env,
+  });
+  // The first file also creates a log segment, and sets the store's feature bits.
+  await fetch(`${server.url}/files/first`, { method: 'PUT', body: 'first' });
+  return {
+    ...server,
+    async count(work) {
+      await writeFile(journal, '');
+      await work();
+      const lines = (await readFile(journal, 'utf8')).split('\n');
+      const syncs = lines.filter((line) =>
+        /^sync (metadata|.*\/data\/(log(\/[^.].*)?$|large|temp|staging))/.test(line),
+      );
+      const hashed = lines.map((line) => Number(/^hash (\d+)/.exec(line)?.[1] ?? 0));
+      return { syncs: syncs.length, hashedBytes: hashed.reduce((sum, bytes) => sum + bytes) };
+    },
+  };
+}
