@@ -183,3 +183,7 @@ export async function processorSeconds({ pid }: Measured): Promise<number> {
   }
   return seconds;
 }
+
+export async function counterOf({ pid }: Measured, file: string, name: string): Promise<number> {
+  return Number(new RegExp(`^${name}:\\s+(\\d+)`, 'm').exec(await readFile(`/proc/${pid}/${file}`, 'utf8'))![1]);
+}

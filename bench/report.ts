@@ -65,6 +65,11 @@ export function formatBudget(value: number, least: number): string {
   return `≥ ${formatNumber(least)}${value < least ? ' **missed**' : ''}`;
 }
 
+/** Formats a maximum, flagged if `value` exceeds it. */
+export function formatLimit(value: number, most: number): string {
+  return `≤ ${formatNumber(most)}${value > most ? ' **missed**' : ''}`;
+}
+
 const headerFor = (results: string) => `# Measured
 
 ${summarize(results)}

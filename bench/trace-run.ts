@@ -1,12 +1,12 @@
 // Runs a part of a trace against a cache, and measures what the server spends on it.
 
-import { readdir, readFile, stat } from 'node:fs/promises';
+import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { TracedAction } from './build-trace.js';
 import { GrpcConnection } from './grpc-load.js';
 import { concurrently } from './harness.js';
-import { processorSeconds, type ServerProcess } from './processes.js';
+import { counterOf, processorSeconds, type ServerProcess } from './processes.js';
 import { TraceClient } from './trace-client.js';
 
 const mib = 2 ** 20;
@@ -63,11 +63,7 @@ export async function runTrace(
   };
 }
 
-async function counterOf({ pid }: ServerProcess, file: string, name: string): Promise<number> {
-  return Number(new RegExp(`^${name}:\\s+(\\d+)`, 'm').exec(await readFile(`/proc/${pid}/${file}`, 'utf8'))![1]);
-}
-
-async function allocatedBytes(directory: string): Promise<number> {
+export async function allocatedBytes(directory: string): Promise<number> {
   const paths = await readdir(directory, { recursive: true });
   // The server may remove a file meanwhile.
   const files = await Promise.all(paths.map((path) => stat(join(directory, path)).catch(() => undefined)));

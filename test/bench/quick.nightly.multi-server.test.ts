@@ -51,6 +51,8 @@ it('runs every scenario to its end', { timeout: 30 * 60_000 }, async () => {
     'Restore',
     ...Array(4).fill('Less'),
     ...Array(3).fill('Stored'),
+    'File',
+    'File',
     'Files',
     'Files',
     ...Array(5).fill('Command'),

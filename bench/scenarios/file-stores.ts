@@ -1,0 +1,137 @@
+// Named files on one server, beside MinIO and SeaweedFS: the server's CPU time for each call.
+
+import { randomInt } from 'node:crypto';
+import { join } from 'node:path';
+import { kib, mib } from '../../src/base/units.js';
+import { FileClient } from '../../src/client/client.js';
+import { type FileCall, FileLoad } from '../file-load.js';
+import { type Effort, type Measurement, measure } from '../harness.js';
+import { cairnFiles, type FileStore, startMinioFiles, startSeaweedFiles } from '../peers/file-stores.js';
+import { counterOf } from '../processes.js';
+import { describeMissing, missingPrograms } from '../programs.js';
+import { formatLimit, formatNumber } from '../report.js';
+import { type SecuredCairn, spawnSecuredCairn, withToken } from '../secured-cairn.js';
+
+/** `callOf` returns undefined for a store without that call. */
+type Row = readonly [title: string, size: number, lanes: number, callOf: (load: FileLoad) => FileCall | undefined];
+
+const rows: readonly Row[] = [
+  ['put 4 KiB', 4 * kib, 16, ({ put }) => put],
+  ['put 4 KiB, one at a time', 4 * kib, 1, ({ put }) => put],
+  ['get 4 KiB', 4 * kib, 16, ({ get }) => get],
+  ['get 4 KiB, one at a time', 4 * kib, 1, ({ get }) => get],
+  ['overwrite 4 KiB', 4 * kib, 16, ({ overwrite }) => overwrite],
+  ['list 100 of 4 KiB', 4 * kib, 4, ({ store: { list }, prefix }) => list && (() => list(prefix))],
+  ['put 300 KiB', 300 * kib, 16, ({ put }) => put],
+  ['get 300 KiB', 300 * kib, 16, ({ get }) => get],
+  ['mixed 300 KiB, a tenth puts', 300 * kib, 16, (load) => (lane) => load[randomInt(10) ? 'get' : 'put'](lane)],
+  ['put 4 MiB', 4 * mib, 8, ({ put }) => put],
+  ['get 4 MiB', 4 * mib, 8, ({ get }) => get],
+  ['put 64 MiB', 64 * mib, 1, ({ put }) => put],
+  ['get 64 MiB', 64 * mib, 1, ({ get }) => get],
+  ['range of 64 KiB in 64 MiB', 64 * mib, 16, (load) => () => load.getRange(64 * kib)],
+  ['delete 4 KiB', 4 * kib, 16, ({ store: { remove }, names }) => remove && (() => remove(names.pop()!))],
+];
+
+const library = 'through the library';
+const libraryRows = /^(put|get) (4|300) KiB$|^put 64 MiB$/;
+
+interface MeasuredRow {
+  readonly title: string;
+  readonly measurements: readonly Measurement[];
+}
+
+/** `seconds` is the length of one run. */
+export async function fileStores(directory: string, seconds: number, effort: Effort): Promise<string> {
+  const cairn = await spawnSecuredCairn(join(directory, 'cairn'), [], 'read,write,delete');
+  const stores = [cairnFiles(cairn), libraryFiles(cairn)];
+  try {
+    for (const start of [startMinioFiles, startSeaweedFiles]) {
+      const peer = await start(join(directory, 'peer'));
+      if (peer !== undefined) stores.push(peer);
+    }
+    const sizes = new Set(rows.map(([, size]) => size));
+    const loads = [...sizes].flatMap((size) => stores.map((store) => new FileLoad(store, size)));
+    const measured: MeasuredRow[] = [];
+    for (const [title, size, lanes, callOf] of rows) {
+      // The first row also gives V8 time to compile the server.
+      const warmUps = effort.warmUps * (measured.length === 0 ? 3 : 1);
+      const subjects = loads.flatMap((load) => {
+        const call = load.size === size && (load.store.name !== library || libraryRows.test(title)) && callOf(load);
+        const callsMax = title.startsWith('delete')
+          ? Math.floor(load.names.length / (warmUps + effort.runs))
+          : Infinity;
+        return call ? load.subject(call, lanes, seconds, callsMax) : [];
+      });
+      measured.push({ title, measurements: await measure({ subjects }, { ...effort, warmUps }) });
+    }
+    return await report(stores, measured, seconds);
+  } finally {
+    await Promise.all(stores.map((store) => store.close()));
+  }
+}
+
+function libraryFiles(server: SecuredCairn): FileStore {
+  const client = new FileClient({ addresses: [server.url], token: server.token });
+  return {
+    name: library,
+    server,
+    put: (name, bytes) => client.upload(name, bytes),
+    get: async (name) => (await client.download(name)).length,
+    close: async () => client.close(),
+  };
+}
+
+async function report(
+  stores: readonly FileStore[],
+  measured: readonly MeasuredRow[],
+  seconds: number,
+): Promise<string> {
+  const names = stores.map(({ name }) => name);
+  const find = ({ measurements }: MeasuredRow, name: string) =>
+    measurements.find(({ subject }) => subject.name === name);
+  const cost = (row: MeasuredRow, name: string) => find(row, name)?.microseconds ?? Infinity;
+  const besidePeers = (row: MeasuredRow) => cost(row, 'Cairn') / Math.min(cost(row, 'MinIO'), cost(row, 'SeaweedFS'));
+  const meanOf = (titles: RegExp, ratioOf: (row: MeasuredRow) => number) => {
+    const ratios = measured
+      .filter(({ title }) => titles.test(title))
+      .map(ratioOf)
+      .filter((ratio) => ratio > 0);
+    return ratios.reduce((product, ratio) => product * ratio, 1) ** (1 / ratios.length);
+  };
+  const cell = (each: Measurement | undefined) =>
+    each ? `${formatNumber(each.microseconds)} (${formatNumber(each.median)})` : '';
+  const line = (...cells: string[]) => `| ${cells.join(' | ')} |`;
+  const budget = (title: string, value: number, most: number) =>
+    line(title, formatNumber(value), formatLimit(value, most));
+  const peaks = await Promise.all(stores.map(async ({ server }) => (await counterOf(server, 'status', 'VmHWM')) / kib));
+  return [
+    '## File stores: named files on one server',
+    '',
+    `The client is this process, over HTTP/1.1, and each run takes ${seconds} s. Cairn runs ${withToken}, and the TypeScript library calls the same server. MinIO checks a signature. SeaweedFS has no authentication, and syncs content but not names, so its deletes are left out. The files are random, and share no chunk. Up to 16 calls are in flight: 8 for 4 MiB, 4 for lists, and one for all of 64 MiB.`,
+    '',
+    line('µs of CPU time (calls per second)', ...names, 'Cairn ÷ the cheaper peer'),
+    `|---|${'---:|'.repeat(names.length + 1)}`,
+    ...measured.map((row) =>
+      line(
+        row.title,
+        ...names.map((name) => cell(find(row, name))),
+        besidePeers(row) > 0 ? besidePeers(row).toFixed(2) : '',
+      ),
+    ),
+    line('peak memory, MiB', ...peaks.map((peak, at) => (names[at] === library ? '' : formatNumber(peak))), ''),
+    '',
+    '| geometric means of CPU time, and memory | measured | budget |',
+    '|---|---:|---|',
+    budget('the five puts, beside the cheaper peer', meanOf(/^put/, besidePeers), 0.9),
+    budget('all rows, beside the cheaper peer', meanOf(/./, besidePeers), 0.85),
+    budget(
+      'puts and gets of 4 and 300 KiB through the library, beside plain HTTP',
+      meanOf(/^(put|get) \d+ KiB$/, (row) => cost(row, library) / cost(row, 'Cairn')),
+      1.1,
+    ),
+    budget("Cairn's peak memory, MiB", peaks[0]!, 400),
+    '',
+    ...missingPrograms(['minio', 'weed']).map((name) => `${describeMissing(name)}\n`),
+  ].join('\n');
+}
