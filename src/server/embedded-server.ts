@@ -11,7 +11,7 @@ import { CairnError } from '../base/errors.js';
 import { gcLimits } from '../base/limits/gc.js';
 import { defaultKeepSeconds, type ServerConfig, serverConfig } from './config/config.js';
 import { parseGateways, parseOrigin } from './config/parse-settings.js';
-import { startServer as startConfiguredServer } from './server.js';
+import { type RunningServer, startServer as startConfiguredServer } from './server.js';
 
 export interface ServerOptions {
   /** The data directory, which outlives the server. Default: a temporary directory, which `close` deletes. */
@@ -56,13 +56,13 @@ export async function startServer(options: ServerOptions = {}): Promise<Server> 
     if (isTemporary) await rm(data, { recursive: true, force: true });
   };
   try {
-    const server = await startConfiguredServer({ ...config, data });
-    const close = async () => {
-      try {
-        await server.close();
-      } finally {
-        await removeTemporary();
-      }
+    let server: RunningServer | undefined = await startConfiguredServer({ ...config, data });
+    let closing: Promise<void> | undefined;
+    const close = () => {
+      closing ??= server!.close().finally(removeTemporary);
+      // A test runner may keep the result for its whole run, which must not keep the store in memory.
+      server = undefined;
+      return closing;
     };
     return { url: server.listeners[0]!.url, close };
   } catch (error) {

@@ -13,6 +13,7 @@ import { commandName } from '../base/node/command-name.js';
 import { listenFailure } from '../base/node/listen-failure.js';
 import { systemRandom } from '../base/random.js';
 import { type OpenStorage, openStorage } from './backend/open-storage.js';
+import { type ClosableClock, closableClock } from './closable-clock.js';
 import { type Composition, compose } from './compose/main-thread.js';
 import { openTracing, type Tracing, tracedListeners } from './compose/observers.js';
 import type { ListenAddress, Protocol, ServerConfig } from './config/config.js';
@@ -31,7 +32,7 @@ export interface RunningServer extends Pick<Composition, 'followIssuers'> {
   readonly listeners: readonly { readonly protocol: Protocol; readonly url: string }[];
   /**
    * Shuts down gracefully: reports not serving, stops accepting requests, waits up to the drain timeout for calls in
-   * flight, aborts the rest, and closes the store. See `ShutdownDeadline`. Idempotent.
+   * flight, aborts the rest, closes the store, and cancels all timers. See `ShutdownDeadline`. Idempotent.
    */
   close(): Promise<void>;
   /** Reloads the TLS certificates, if there are any. Never rejects: failures are logged. */
@@ -44,7 +45,7 @@ export interface RunningServer extends Pick<Composition, 'followIssuers'> {
 interface Started {
   readonly composition: Composition;
   readonly listeners: readonly ProtocolListener[];
-  readonly clock: Clock;
+  readonly clock: ClosableClock;
   readonly deadline: ShutdownDeadline;
   readonly tracing: Tracing | undefined;
   workers?: RequestWorkers;
@@ -60,9 +61,10 @@ interface Started {
 export async function startServer(
   config: ServerConfig,
   open: OpenStorage = openStorage,
-  clock: Clock = systemClock,
+  baseClock: Clock = systemClock,
 ): Promise<RunningServer> {
   refuseExposedPeers(config);
+  const clock = closableClock(baseClock);
   const logger = createLogger(config.logLevel);
   const listeners: ProtocolListener[] = [];
   // Workers count the connections of clients. With workers, the main thread has only forwarded connections.
@@ -91,6 +93,7 @@ export async function startServer(
     },
   }).catch(async (error: unknown) => {
     await starting.close();
+    clock.close();
     throw error;
   });
   const started: Started = { composition, listeners, clock, deadline, tracing, acceptors: [] };
@@ -214,7 +217,7 @@ function urlOf({ tls }: Pick<ServerConfig, 'tls'>, host: string, port: number): 
 
 function stop(started: Started, milliseconds: number): Promise<void> {
   started.deadline.start(milliseconds);
-  return drainAndClose(started, milliseconds).finally(() => started.deadline.cancel());
+  return drainAndClose(started, milliseconds).finally(() => started.clock.close());
 }
 
 async function drainAndClose(

@@ -9,7 +9,6 @@ export const shutdownMillisecondsMax = 4000;
 
 export class ShutdownDeadline {
   readonly #expired = new AbortController();
-  readonly #timers: (() => void)[] = [];
 
   constructor(private readonly clock: Pick<Clock, 'after'>) {}
 
@@ -20,10 +19,6 @@ export class ShutdownDeadline {
 
   /** The closing steps begin in at most `delayMilliseconds`. The earliest deadline counts. */
   start(delayMilliseconds: number): void {
-    this.#timers.push(this.clock.after(delayMilliseconds + shutdownMillisecondsMax, () => this.#expired.abort()));
-  }
-
-  cancel(): void {
-    for (const cancel of this.#timers.splice(0)) cancel();
+    this.clock.after(delayMilliseconds + shutdownMillisecondsMax, () => this.#expired.abort());
   }
 }

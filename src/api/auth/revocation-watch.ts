@@ -45,14 +45,10 @@ export class RevocationWatch {
   #schedule(): void {
     if (this.#isScheduled || this.#calls.size === 0) return;
     this.#isScheduled = true;
-    // The timer must not keep a closed server in memory.
-    const reference = new WeakRef(this);
     this.clock.after(credentialsRecheckMilliseconds, () => {
-      const watch = reference.deref();
-      if (watch === undefined) return;
-      watch.#isScheduled = false;
-      watch.#checkAll();
-      watch.#schedule();
+      this.#isScheduled = false;
+      this.#checkAll();
+      this.#schedule();
     });
   }
 

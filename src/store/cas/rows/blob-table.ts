@@ -51,6 +51,11 @@ const loadMax = 0.85;
 const growthFactor = 1.125;
 /** Address space reserved for a shard, as a multiple of its initial size. Memory is committed as it grows. */
 const reservationFactor = 16;
+/**
+ * A shard up to this size grows within an ordinary buffer. A reservation takes two memory mappings, of which Linux allows a
+ * process 65,530: the tables of 32 stores.
+ */
+const smallShardBytes = 4096;
 const loadMin = 0.4;
 const loadAfterShrink = 0.8;
 /** Steps of the golden ratio spread evenly: any 2n of them in a row visit each of n slots. */
@@ -378,7 +383,7 @@ export class BlobTable {
       source = this.#scratch;
       source.set(old);
       old.fill(0);
-      old.buffer.grow(byteLength);
+      if (old.buffer.growable) old.buffer.grow(byteLength);
       words = new Uint32Array(old.buffer, 0, capacity * wordsPerSlot);
     } else {
       words = newShard(capacity);
@@ -442,11 +447,11 @@ export class BlobTable {
 
 function newShard(capacity: number): ShardWords {
   const byteLength = capacity * slotBytes;
-  return new Uint32Array(
-    new SharedArrayBuffer(byteLength, { maxByteLength: byteLength * reservationFactor }),
-    0,
-    capacity * wordsPerSlot,
-  );
+  const buffer =
+    byteLength <= smallShardBytes
+      ? new SharedArrayBuffer(smallShardBytes)
+      : new SharedArrayBuffer(byteLength, { maxByteLength: byteLength * reservationFactor });
+  return new Uint32Array(buffer, 0, capacity * wordsPerSlot);
 }
 
 /** Shards start at eight different sizes, so that they do not all grow at the same time. */
