@@ -1,19 +1,90 @@
 // The memory of one request, charged to the budget that all requests share.
+//
+// A request waits while it holds memory, so this avoids deadlocks as the banker's algorithm does. Bodies that are charged piece by
+// piece may fill only a part of the budget. Beyond that, a body is charged with its whole rest at once, and needs no further grant
+// to arrive. Each later stage may fill more of the budget, so that the requests in it can finish.
 
 import type { ByteBudget } from '../../base/async/byte-budget.js';
+import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
+
+/** How far each stage may fill the budget. The step to `body` is more than the largest message, even in the smallest budget. */
+const shares = { piece: 1 / 4, body: 5 / 8, processing: 7 / 8 };
+/** Half of Bazel's default timeout. */
+export const budgetWaitMillisecondsMax = 30_000;
+/** Other threads refund without notice. */
+const pollMilliseconds = 25;
+/** In each thread. */
+const waitersCountMax = 1024;
+
+export type RequestStage = 'body' | 'processing';
 
 export class HeldBytes {
   #bytes = 0;
   #isReleased = false;
+  #isCanceled = false;
+  #hasWaitedInVain = false;
 
-  constructor(private readonly budget: ByteBudget) {}
+  /** A request of another node may fill the whole budget, because a client's request on that node waits for it. */
+  constructor(
+    private readonly budget: ByteBudget,
+    private readonly clock: Clock,
+    private readonly isFromNode = false,
+  ) {}
+
+  /**
+   * Charges `bytes`, and if memory is scarce also the `restBytesMax` that may follow them. Returns the amount, as a promise if it
+   * must wait. Beyond the limits of waiting, it does what `take` does.
+   */
+  reserve(stage: RequestStage, bytes: number, restBytesMax = 0): number | Promise<number> {
+    const { bytesMax, waitersCount } = this.budget;
+    if (bytes === 0 || this.#tryTake(bytes, shares.piece * bytesMax)) return bytes;
+    if (this.#bytes + bytes <= bytesMax) {
+      // A larger charge might never fit beside the requests of the stage before.
+      const step = stage === 'body' ? shares.body - shares.piece : shares.processing - shares.body;
+      const wanted = Math.max(bytes, Math.min(bytes + restBytesMax, Math.floor(step * bytesMax)));
+      const totalBytesMax = this.isFromNode ? bytesMax : Math.max(shares[stage] * bytesMax, this.#bytes + wanted);
+      if (this.#tryTake(wanted, totalBytesMax)) return wanted;
+      if (!this.#hasWaitedInVain && waitersCount < waitersCountMax) return this.#wait(bytes, wanted, totalBytesMax);
+    }
+    this.take(bytes);
+    return bytes;
+  }
+
+  async #wait(bytes: number, wanted: number, totalBytesMax: number): Promise<number> {
+    const { budget, clock } = this;
+    budget.waitersCount++;
+    try {
+      for (const end = clock.monotonic() + budgetWaitMillisecondsMax; clock.monotonic() < end; ) {
+        await sleep(clock, pollMilliseconds);
+        if (this.#isCanceled || this.#isReleased) throw new CairnError('canceled', 'the request was canceled');
+        if (this.#tryTake(wanted, totalBytesMax)) return wanted;
+      }
+    } finally {
+      budget.waitersCount--;
+    }
+    this.#hasWaitedInVain = true;
+    this.take(bytes);
+    return bytes;
+  }
+
+  /** Makes a wait fail with `canceled`, as `release` does. */
+  cancel(): void {
+    this.#isCanceled = true;
+  }
 
   /** Throws `overloaded` if the budget is exhausted. Does nothing after `release`. */
   take(bytes: number): void {
-    if (this.#isReleased) return;
-    if (!this.budget.take(bytes)) throw new CairnError('overloaded', 'too many bytes in flight; try again');
+    if (!this.#tryTake(bytes, this.budget.bytesMax))
+      throw new CairnError('overloaded', 'too many bytes in flight; try again');
+  }
+
+  #tryTake(bytes: number, totalBytesMax: number): boolean {
+    if (this.#isReleased) return true;
+    // A refused attempt counts for a moment, and could make that of another thread fail.
+    if (this.budget.takenBytes + bytes > totalBytesMax || !this.budget.take(bytes, totalBytesMax)) return false;
     this.#bytes += bytes;
+    return true;
   }
 
   /** Refunds up to the amount that is charged. */

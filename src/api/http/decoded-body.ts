@@ -50,7 +50,7 @@ export function encodingOf(exchange: Exchange): string {
 }
 
 function decompressed(exchange: Exchange, recycles: boolean): AsyncGenerator<Uint8Array> {
-  const memory = new HeldBytes(exchange.memory.messageBudget);
+  const memory = new HeldBytes(exchange.memory.messageBudget, exchange.clock);
   void exchange.whenClosed.then(() => memory.release());
   const bytesMax = protocolLimits.blobBytesMax;
   const tooLong = () => new CairnError('too_large', `a blob must not exceed ${bytesMax} bytes`);

@@ -144,7 +144,7 @@ export class LmofConnection {
   /** Resolves when the next request may be read. */
   async #serve(incoming: Incoming): Promise<void> {
     const { codec, header, action, body } = incoming;
-    const held = new HeldBytes(this.deps.budget);
+    const held = new HeldBytes(this.deps.budget, this.deps.clock);
     const leave = this.deps.session.isAnonymous() ? this.deps.enterAnonymous(() => this.#stream.destroy()) : undefined;
     // A malformed request gets a normal error response, and the rest of its body is discarded.
     const request = await settled(async () => {

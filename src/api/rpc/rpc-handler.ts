@@ -15,6 +15,7 @@ import { markAnonymous } from '../auth/anonymous-requests.js';
 import { authorizationOf, challengeFor } from '../auth/challenge.js';
 import { clientOf } from '../auth/connection.js';
 import { permissionOfMethod } from '../auth/method-permissions.js';
+import { nodeTokenHeader } from '../auth/node-tokens.js';
 import { anonymousPrincipal, forRequest, type Principal } from '../auth/principal.js';
 import type { CallRecord } from '../common/call-log.js';
 import { failResponse } from '../common/contain-errors.js';
@@ -80,7 +81,7 @@ async function serve(
   request: NodeRequest,
   response: NodeResponse,
 ): Promise<void> {
-  const held = new HeldBytes(deps.messageBudget);
+  const held = new HeldBytes(deps.messageBudget, deps.clock, request.headers[nodeTokenHeader] !== undefined);
   const call: CallState = {
     id: deps.nextCallId(),
     method: handler.requestPath.slice(1),

@@ -1,11 +1,13 @@
 // A process-wide memory budget for growing buffers and flow-control windows. Each user has a minimum that needs no
 // grant, and takes anything above it from the budget. If refused, it continues with what it has and tries again on its
-// next piece. No user waits for a grant, so none can block another.
+// next piece. The budget has no queue, so no user can block another by its place in one.
 
 import { assert } from '../errors.js';
 
 export class ByteBudget {
-  readonly #bytesMax: number;
+  readonly bytesMax: number;
+  /** The users in this thread that cannot continue without a grant, and poll for it. */
+  waitersCount = 0;
   readonly #taken: Int32Array;
   readonly #share: Int32Array;
 
@@ -14,7 +16,7 @@ export class ByteBudget {
    * counts this thread's bytes, for `reclaimShare`.
    */
   constructor(bytesMax: number, taken: Int32Array = new Int32Array(1), share: Int32Array = new Int32Array(1)) {
-    this.#bytesMax = bytesMax;
+    this.bytesMax = bytesMax;
     this.#taken = taken;
     this.#share = share;
   }
@@ -24,9 +26,9 @@ export class ByteBudget {
   }
 
   /** Takes all the bytes or none, and returns whether they were granted. The total may not exceed `totalBytesMax`. */
-  take(bytes: number, totalBytesMax: number = this.#bytesMax): boolean {
+  take(bytes: number, totalBytesMax: number = this.bytesMax): boolean {
     const before = Atomics.add(this.#taken, 0, bytes);
-    const isGranted = before + bytes <= Math.min(totalBytesMax, this.#bytesMax);
+    const isGranted = before + bytes <= Math.min(totalBytesMax, this.bytesMax);
     if (isGranted) this.#share[0]! += bytes;
     else Atomics.sub(this.#taken, 0, bytes);
     return isGranted;

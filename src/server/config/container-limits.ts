@@ -15,7 +15,7 @@ const defaultWorkersCountMax = 4;
 /** Within a container's memory limit: the memory for each default worker, and the shares of the index, messages and streams. */
 const memoryPerDefaultWorkerBytes = 512 * mib;
 const indexMemoryDivisor = 4;
-const messageBudgetMemoryDivisor = 8;
+const messageBudgetMemoryDivisor = 4;
 const messageBudgetBytesMin = 64 * mib;
 const streamBudgetMemoryDivisor = 8;
 /** Above `largeWindowsBudgetBytes`, so that a few streams cannot take it all. */

@@ -1,10 +1,11 @@
 import { expect, it } from 'vitest';
-import { HeldBytes } from '../../../src/api/flow/held-bytes.js';
+import { budgetWaitMillisecondsMax, HeldBytes } from '../../../src/api/flow/held-bytes.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
+import { ManualClock } from '../../support/manual-clock.js';
 
 it('refunds nothing twice, and charges nothing after release', () => {
   const budget = new ByteBudget(100);
-  const held = new HeldBytes(budget);
+  const held = new HeldBytes(budget, new ManualClock());
   held.take(60);
   expect(() => held.take(50)).toThrow(expect.objectContaining({ code: 'overloaded' }));
   held.give(10);
@@ -16,4 +17,49 @@ it('refunds nothing twice, and charges nothing after release', () => {
   held.take(101);
   held.release();
   expect(budget.takenBytes).toBe(0);
+});
+
+function budgetWith(takenBytes: number) {
+  const [budget, clock] = [new ByteBudget(800), new ManualClock()];
+  budget.take(takenBytes);
+  return { budget, clock, request: (isFromNode = false) => new HeldBytes(budget, clock, isFromNode) };
+}
+
+it('charges the rest of a body in advance only if memory is scarce', () => {
+  const held = budgetWith(190).request();
+  expect([held.reserve('body', 10, 90), held.reserve('body', 10, 80)]).toEqual([10, 90]);
+});
+
+it('leaves memory for the later stages, and for other nodes', () => {
+  const { request } = budgetWith(500);
+  expect(request().reserve('body', 1)).toBeInstanceOf(Promise);
+  expect(request().reserve('processing', 200)).toBe(200);
+  expect(request().reserve('processing', 1)).toBeInstanceOf(Promise);
+  expect(request(true).reserve('body', 100)).toBe(100);
+});
+
+it('takes what is left after the longest wait, and does not wait again', async () => {
+  const { clock, request } = budgetWith(700);
+  const held = request();
+  const waiting = held.reserve('body', 60, 60);
+  clock.advance(budgetWaitMillisecondsMax);
+  expect(await waiting).toBe(60);
+  expect(() => held.reserve('body', 60)).toThrow(expect.objectContaining({ code: 'overloaded' }));
+});
+
+it.each(['cancel', 'release'] as const)('ends a wait at %s, and charges nothing', async (end) => {
+  const { budget, clock, request } = budgetWith(800);
+  const held = request();
+  const waiting = held.reserve('body', 10);
+  held[end]();
+  budget.give(800);
+  clock.advance(1000);
+  await expect(waiting).rejects.toMatchObject({ code: 'canceled' });
+  expect([budget.takenBytes, budget.waitersCount]).toEqual([0, 0]);
+});
+
+it('limits the number of waiting requests', () => {
+  const { request } = budgetWith(800);
+  const flood = () => Array.from({ length: 2000 }, () => request().reserve('body', 1));
+  expect(flood).toThrow(expect.objectContaining({ code: 'overloaded' }));
 });

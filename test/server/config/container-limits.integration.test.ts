@@ -70,7 +70,8 @@ it.each([
   { processors: 2, memory: undefined, workers: 2, index: 1024, messages: 256, streams: 64 },
   { processors: 64, memory: undefined, workers: 4, index: 1024, messages: 256, streams: 64 },
   { processors: 64, memory: 256, workers: 0, index: 64, messages: 64, streams: 32 },
-  { processors: 64, memory: 1024, workers: 2, index: 256, messages: 128, streams: 64 },
+  { processors: 64, memory: 512, workers: 1, index: 128, messages: 128, streams: 64 },
+  { processors: 64, memory: 1024, workers: 2, index: 256, messages: 256, streams: 64 },
   { processors: 3, memory: 8192, workers: 3, index: 1024, messages: 256, streams: 64 },
 ])(
   'has defaults for $processors processors and $memory MiB',

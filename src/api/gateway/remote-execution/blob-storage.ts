@@ -78,7 +78,10 @@ export async function batchUpdateBlobs(
     compressor === Compressor_Value.IDENTITY ? data.length : Math.max(data.length, Number(digest?.sizeBytes ?? 0)),
   );
   refuseLargeBatch(sizes, callLimits.batchWriteAcceptedBytesMax);
-  held?.take(sizes.reduce((sum, size, index) => sum + size - requests[index]!.data.length, 0));
+  await held?.reserve(
+    'processing',
+    sizes.reduce((sum, size, index) => sum + size - requests[index]!.data.length, 0),
+  );
   const outcomes: (boolean | CairnError)[] = [];
   for (let start = 0; start < requests.length; start += protocolLimits.batchItemsCountMax) {
     const batch = requests.slice(start, start + protocolLimits.batchItemsCountMax);
@@ -142,7 +145,10 @@ export async function batchReadBlobs(
   });
   const sizes = requested.map((item) => (item instanceof CairnError ? 0 : item.size));
   refuseLargeBatch(sizes, callLimits.responseBytesMax);
-  call.held?.take(sizes.reduce((sum, size) => sum + size, 0));
+  await call.held?.reserve(
+    'processing',
+    sizes.reduce((sum, size) => sum + size, 0),
+  );
   const outcomes: (Uint8Array | ItemStatus)[] = [];
   for (let start = 0; start < requested.length; start += protocolLimits.batchItemsCountMax) {
     const plan = await findBlobs(reading, requested.slice(start, start + protocolLimits.batchItemsCountMax));

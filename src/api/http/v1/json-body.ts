@@ -26,25 +26,29 @@ export async function readJson<Shape extends TSchema>(
   if (type.split(';', 1)[0]!.trim().toLowerCase() !== wanted) {
     throw new CairnError('invalid_argument', `content-type must be ${wanted}, got ${type || 'none'}`);
   }
-  const held = new HeldBytes(exchange.memory.messageBudget);
+  const held = new HeldBytes(exchange.memory.messageBudget, exchange.clock);
   void exchange.whenClosed.then(() => held.release());
   const pieces = new RunList();
   let length = 0;
+  // As with RPCs, a request's first bytes are not charged to the memory budget.
+  let covered: number = callLimits.fastPathHeldBytesMax;
   for await (const piece of decodedBody(exchange)) {
     length += piece.length;
     if (length > jsonBodyBytesMax) {
       throw new CairnError('too_large', `a JSON body must be at most ${jsonBodyBytesMax} bytes`);
     }
-    // As with RPCs, a request's first bytes are not charged to the memory budget.
-    if (length > callLimits.fastPathHeldBytesMax) held.take(piece.length);
     pieces.push(new Uint8Array(piece));
+    if (length > covered) covered += await held.reserve('body', length - covered, jsonBodyBytesMax - length);
   }
   const bytes = concatBytes(pieces.runs);
   const fieldsCount = countJsonFields(bytes, jsonBodyFieldsCountMax);
   if (fieldsCount > jsonBodyFieldsCountMax) {
     throw new CairnError('invalid_argument', `a JSON body must have at most ${jsonBodyFieldsCountMax} values`);
   }
-  held.take(Math.max(0, fieldsCount * callLimits.decodedFieldBytes - callLimits.fastPathHeldBytesMax));
+  await held.reserve(
+    'processing',
+    Math.max(0, fieldsCount * callLimits.decodedFieldBytes - callLimits.fastPathHeldBytesMax),
+  );
   return checkShape(parseJson(bytes), shape);
 }
 

@@ -27,12 +27,15 @@ export async function timedPart<T>(
 }
 
 async function receiveWhole(exchange: Exchange): Promise<AsyncIterable<Uint8Array>> {
-  const held = new HeldBytes(exchange.memory.messageBudget);
+  const held = new HeldBytes(exchange.memory.messageBudget, exchange.clock);
   void exchange.whenClosed.then(() => held.release());
   const pieces = new RunList();
+  let [length, covered] = [0, 0];
   for await (const piece of decodedBody(exchange)) {
-    held.take(piece.length);
     pieces.push(piece);
+    length += piece.length;
+    if (length > covered)
+      covered += await held.reserve('body', length - covered, transferLimits.linkProbePartBytes - length);
   }
   return {
     async *[Symbol.asyncIterator]() {

@@ -13,7 +13,7 @@ export interface BatchCall {
   /** Whether the response is JSON, which encodes bytes as base64. */
   readonly json: boolean;
   /** If set, reserves the response's bytes from the memory budget. */
-  readonly held: Pick<HeldBytes, 'take' | 'give'> | undefined;
+  readonly held: Pick<HeldBytes, 'reserve' | 'take' | 'give'> | undefined;
 }
 
 export function batchCall({ logger }: Pick<RpcDeps, 'logger'>, context: HandlerContext): BatchCall {

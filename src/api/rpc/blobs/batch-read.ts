@@ -76,7 +76,10 @@ export async function planBatch(
   { json, held }: BatchCall,
 ): Promise<Planned[]> {
   const plan = fitIntoResponse(await findBlobs(deps, requested), json);
-  held?.take(plan.reduce((sum, item) => (item instanceof CairnError ? sum : sum + item.size), 0));
+  await held?.reserve(
+    'processing',
+    plan.reduce((sum, item) => (item instanceof CairnError ? sum : sum + item.size), 0),
+  );
   return plan;
 }
 

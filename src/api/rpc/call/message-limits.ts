@@ -26,7 +26,7 @@ import { Transport } from '../../../gen/zako/v1/transport/transport_pb.js';
 import { decompressStream } from '../../../lib/zstd/decompress-stream.js';
 import { isPublicMethod } from '../../auth/method-permissions.js';
 import { asConnectError } from '../../common/error-map.js';
-import type { HeldBytes } from '../../flow/held-bytes.js';
+import type { HeldBytes, RequestStage } from '../../flow/held-bytes.js';
 import { countBinaryFields, countJsonFields } from '../../flow/message-cost.js';
 import type { MessageEncoding } from './message-compression.js';
 
@@ -93,19 +93,49 @@ export function refuseLongBody(ofMethod: MessageLimits, declaredBytes: number, r
 /** Tracks the cost of a call's current message. All methods throw ConnectErrors. */
 export class MessageCost {
   readonly limits: MessageLimits;
-  readonly #held: Pick<HeldBytes, 'take' | 'give'>;
+  readonly #held: Pick<HeldBytes, 'reserve' | 'take' | 'give'>;
   #bytes = 0;
   #chargedBytes = 0;
 
-  constructor(ofMethod: MessageLimits, held: Pick<HeldBytes, 'take' | 'give'>) {
+  constructor(ofMethod: MessageLimits, held: Pick<HeldBytes, 'reserve' | 'take' | 'give'>) {
     this.limits = ofMethod;
     this.#held = held;
   }
 
-  /** Adds to the message's memory. The budget is charged only once that exceeds `fastPathHeldBytesMax`. */
-  add(bytes: number): void {
+  /** Adds a piece to the message's memory. If it returns a promise, the caller must await that before it takes more. */
+  addPiece(bytes: number, restBytesMax: number, stage: RequestStage = 'body'): Promise<void> | undefined {
     this.#bytes += bytes;
-    if (this.#bytes <= callLimits.fastPathHeldBytesMax) return;
+    if (this.#isCovered) return undefined;
+    try {
+      const charged = this.#held.reserve(stage, this.#bytes - this.#chargedBytes, restBytesMax);
+      if (typeof charged !== 'number') return this.#awaitCharge(charged);
+      this.#chargedBytes += charged;
+      return undefined;
+    } catch (error) {
+      throw asConnectError(error);
+    }
+  }
+
+  async #awaitCharge(charging: Promise<number>): Promise<void> {
+    const charged = await charging.catch((error: unknown) => Promise.reject(asConnectError(error)));
+    this.#chargedBytes += charged;
+  }
+
+  /** After the last piece of a message whose length was unknown: refunds what was charged for further ones. */
+  endPieces(): void {
+    if (this.#chargedBytes <= this.#bytes) return;
+    this.#held.give(this.#chargedBytes - this.#bytes);
+    this.#chargedBytes = this.#bytes;
+  }
+
+  /** A short message is not charged. */
+  get #isCovered(): boolean {
+    return this.#bytes <= Math.max(this.#chargedBytes, callLimits.fastPathHeldBytesMax);
+  }
+
+  #addNow(bytes: number): void {
+    this.#bytes += bytes;
+    if (this.#isCovered) return;
     try {
       this.#held.take(this.#bytes - this.#chargedBytes);
     } catch (error) {
@@ -121,7 +151,7 @@ export class MessageCost {
     this.#chargedBytes = 0;
   }
 
-  /** Stops as soon as the output is too long or the budget is exhausted. */
+  /** Stops as soon as the output is too long. */
   async decompress(compressed: Uint8Array, encoding: MessageEncoding): Promise<Uint8Array> {
     if (compressed.length === 0) return compressed;
     const pieces: Uint8Array[] = [];
@@ -136,7 +166,7 @@ export class MessageCost {
       for await (const piece of output) {
         bytes += piece.length;
         if (bytes > bytesMax) throw tooLong();
-        this.add(piece.length);
+        await this.addPiece(piece.length, bytesMax - bytes, 'processing');
         pieces.push(piece);
       }
     } catch (error) {
@@ -145,6 +175,7 @@ export class MessageCost {
         ? error
         : new ConnectError(`the message is not valid ${encoding}`, Code.InvalidArgument);
     }
+    this.endPieces();
     return concatBytes(pieces);
   }
 
@@ -160,7 +191,7 @@ export class MessageCost {
     if (count > fieldsCountMax) {
       throw new ConnectError(`a message of this method must not exceed ${fieldsCountMax} fields`, code);
     }
-    this.add(count * callLimits.decodedFieldBytes);
+    this.#addNow(count * callLimits.decodedFieldBytes);
   }
 }
 

@@ -64,9 +64,10 @@ async function* bareMessage(
   for await (const piece of pieces) {
     bytes += piece.length;
     refuseLongBody(cost.limits, declaredBytes, bytes);
-    cost.add(piece.length);
+    await cost.addPiece(piece.length, Math.max(0, (declaredBytes || cost.limits.bytesMax) - bytes));
     runs.push(piece);
   }
+  cost.endPieces();
   const sent = joinAndFree(runs);
   const message = encoding === undefined ? sent : await cost.decompress(sent, encoding);
   cost.addFields(message, schema);
@@ -87,8 +88,8 @@ async function* envelopes(
     while (runs !== undefined || reader.readHead()) {
       runs ??= withHead(reader);
       for (let run = take(reader); run !== undefined; run = take(reader)) {
-        cost.add(run.length);
         runs.push(run);
+        await cost.addPiece(run.length, reader.remaining);
       }
       if (reader.remaining > 0) break;
       const envelope = joinAndFree(runs);

@@ -44,7 +44,7 @@ export async function promote(
   const wanted = (await missingDigests(deps, request.digests, signal, call)).map(fromDigestMessage);
   const isSmall = ({ size }: Digest) => size <= storeLimits.packedBlobBytesMax;
   const missing: Digest[] = [];
-  held?.take(promotedBatchBytesMax);
+  await held?.reserve('processing', promotedBatchBytesMax);
   for (const batch of inBatches(wanted.filter(isSmall))) missing.push(...(await promoteSmall(deps.store, batch, call)));
   for (const digest of wanted) {
     if (!isSmall(digest) && (await unlessLost(promoteLarge(deps, digest, call))) === undefined) missing.push(digest);

@@ -10,6 +10,7 @@ import type { ResponseCompression } from '../../../base/network/envelope.js';
 import { BufferScope } from '../../../base/node/buffer-scope.js';
 import type { Protection } from '../../../base/store/blob-store.js';
 import { protectionFor } from '../../auth/blob-protection.js';
+import { nodeTokenHeader } from '../../auth/node-tokens.js';
 import { anonymousPrincipal, forRequest, type Principal } from '../../auth/principal.js';
 import type { AuditMark } from '../../common/call-log.js';
 import type { ErrorContext } from '../../common/error-map.js';
@@ -81,7 +82,7 @@ export class FastPathCall implements CallSignal {
     this.json = protocol.format === 'json' ? json : undefined;
     this.#response = new ResponseWriter(exchange, protocol, this.compression !== undefined, this.json?.output);
     this.#state = { id: deps.nextCallId(), method, account: '', code: undefined };
-    this.held = new HeldBytes(deps.messageBudget);
+    this.held = new HeldBytes(deps.messageBudget, deps.clock, exchange.headers[nodeTokenHeader] !== undefined);
     this.messageCost = new MessageCost(messageLimitsOf(method, messageLimits), this.held);
     const text = protocol.format === 'base64' ? new WebTextDecoder() : undefined;
     this.envelopes = new RequestEnvelopes(exchange, this.messageCost.limits, text);
@@ -153,6 +154,7 @@ export class FastPathCall implements CallSignal {
     if (this.aborted || this.#hasEnded) return;
     this.aborted = true;
     this.reason = reason;
+    this.held.cancel();
     this.envelopes.fail(callEnded(reason));
     this.#controller?.abort(reason);
     this.#awaken();

@@ -19,7 +19,7 @@ export async function serveReadFrames(
 ): Promise<readonly Uint8Array[]> {
   // The hashes are views of the message, and the store may keep them.
   const request = await messages.only('unary', (bytes, cost) => readRequest(new Uint8Array(bytes), cost));
-  const pieces = requestedPieces(request, call.held);
+  const pieces = await requestedPieces(request, call.held);
   return withBuffers(async (buffers) => [encodeResponse(await forms.readFrames(pieces, buffers), call)]);
 }
 

@@ -31,6 +31,11 @@ export class RequestEnvelopes {
     this.#onChange = onChange;
   }
 
+  /** Calls the watcher, which has waited for something other than bytes. */
+  wake(): void {
+    this.#onChange?.();
+  }
+
   /** Whether more bytes are expected and the sender is not paused. */
   get awaitsSender(): boolean {
     return !this.hasEnded && !this.#isPaused;

@@ -36,6 +36,7 @@ export class RequestMessages {
   readonly #cost: MessageCost;
   /** Whether a message's head has been read, but not all its bytes. */
   #isInside = false;
+  #awaitsBudget = false;
   readonly #message = new GrowingBuffer();
 
   constructor(
@@ -103,11 +104,14 @@ export class RequestMessages {
     for (;;) {
       const run = this.envelopes.nextUnframedRun(this.#cost.limits);
       if (run !== undefined) {
-        this.#cost.add(run.length);
-        this.#message.append(run, this.envelopes.unframedBytesMax(this.#cost.limits));
+        const bytesMax = this.envelopes.unframedBytesMax(this.#cost.limits);
+        this.#message.append(run, bytesMax);
+        const charging = this.#cost.addPiece(run.length, Math.max(0, bytesMax - this.#message.length));
+        if (charging !== undefined) await charging;
       } else if (this.envelopes.hasEnded) break;
       else await this.#change();
     }
+    this.#cost.endPieces();
     const bytes = this.#message.bytes;
     return this.#encoding === undefined ? bytes : this.#cost.decompress(bytes, this.#encoding);
   }
@@ -142,13 +146,27 @@ export class RequestMessages {
   /** Collects the available bytes of the current message. Returns whether it is complete. */
   collect(): boolean {
     const { envelopes } = this;
-    while (envelopes.reader.remaining > 0) {
+    if (this.#awaitsBudget) envelopes.throwIfFailed();
+    while (envelopes.reader.remaining > 0 && !this.#awaitsBudget) {
       const run = envelopes.nextRun(envelopes.reader.remaining);
       if (run === undefined) return false;
-      this.#cost.add(run.length);
       this.#message.append(run, envelopes.reader.length);
+      const charging = this.#cost.addPiece(run.length, envelopes.reader.remaining);
+      if (charging !== undefined) this.#pauseUntil(charging);
     }
-    return true;
+    return !this.#awaitsBudget;
+  }
+
+  /** Meanwhile the bytes stay in the envelopes, which pause the sender. */
+  #pauseUntil(charging: Promise<void>): void {
+    this.#awaitsBudget = true;
+    charging.then(
+      () => {
+        this.#awaitsBudget = false;
+        this.envelopes.wake();
+      },
+      (error: unknown) => this.envelopes.fail(error),
+    );
   }
 
   /** Parses the collected message; undefined for an end-of-stream envelope. */

@@ -50,7 +50,7 @@ export function copyService(deps: CopyServiceDeps): ServiceImpl<typeof CopyServi
     },
 
     async readFrames(request, { values }) {
-      const found = await forms.readFrames(requestedPieces(request, values.get(callStateKey)?.held));
+      const found = await forms.readFrames(await requestedPieces(request, values.get(callStateKey)?.held));
       return {
         pieces: found.map((read = []) => (read instanceof CairnError ? { isUnreadable: true } : { frames: [...read] })),
       };
@@ -102,7 +102,10 @@ export function copyService(deps: CopyServiceDeps): ServiceImpl<typeof CopyServi
 }
 
 /** Charges the call with their bytes. */
-export function requestedPieces(request: ReadFramesRequest, held: Pick<HeldBytes, 'take'> | undefined): BlobPiece[] {
+export async function requestedPieces(
+  request: ReadFramesRequest,
+  held: Pick<HeldBytes, 'reserve'> | undefined,
+): Promise<BlobPiece[]> {
   const pieces = request.pieces.map(({ digest, start }) => ({
     digest: fromDigestMessage(digest),
     start: Number(start),
@@ -114,7 +117,7 @@ export function requestedPieces(request: ReadFramesRequest, held: Pick<HeldBytes
     );
   }
   const bytes = checkedTotal(pieces.map((piece) => pieceEnd(piece) - piece.start));
-  held?.take(bytes);
+  await held?.reserve('processing', bytes);
   return pieces;
 }
 

@@ -18,8 +18,12 @@ async function read(pieces: Iterable<Uint8Array>, headers: Record<string, string
   const take = (bytes: number) => {
     charged.now += bytes;
     charged.most = Math.max(charged.most, charged.now);
+    return bytes;
   };
-  const cost = new MessageCost({ bytesMax, fieldsCountMax: 10 }, { take, give: (bytes) => take(-bytes) });
+  const cost = new MessageCost(
+    { bytesMax, fieldsCountMax: 10 },
+    { take, reserve: (_stage, bytes) => take(bytes), give: (bytes) => take(-bytes) },
+  );
   async function* each() {
     yield* pieces;
   }

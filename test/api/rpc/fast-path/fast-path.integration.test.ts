@@ -2,9 +2,11 @@
 
 import { once } from 'node:events';
 import { type ClientHttp2Stream, connect } from 'node:http2';
+import { gzipSync } from 'node:zlib';
 import { create, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
 import { Code } from '@connectrpc/connect';
 import { afterEach, describe, expect, it } from 'vitest';
+import { budgetWaitMillisecondsMax } from '../../../../src/api/flow/held-bytes.js';
 import { messageHead } from '../../../../src/api/rpc/fast-path/download.js';
 import { ByteBudget } from '../../../../src/base/async/byte-budget.js';
 import { systemClock } from '../../../../src/base/clock.js';
@@ -276,12 +278,24 @@ describe.each([
   async function start() {
     const store = new MemoryStore();
     const messageBudget = new ByteBudget(budgetBytes);
-    const server = await startRpcServer({ store, messageBudget, withFastPath });
+    let skippedMilliseconds = 0;
+    const clock = { ...systemClock, monotonic: () => systemClock.monotonic() + skippedMilliseconds };
+    const afterWait = async <T>(outcome: Promise<T>) => {
+      await expect.poll(() => messageBudget.waitersCount).toBe(1);
+      skippedMilliseconds += budgetWaitMillisecondsMax;
+      return outcome;
+    };
+    const server = await startRpcServer({ store, clock, messageBudget, withFastPath });
     const session = connect(server.baseUrl);
     cleanUps.push(() => server.stop());
     cleanUps.push(() => session.destroy());
-    const open = (path: string) => {
-      const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc' });
+    const open = (path: string, headers = {}) => {
+      const stream = session.request({
+        ':method': 'POST',
+        ':path': path,
+        'content-type': 'application/grpc',
+        ...headers,
+      });
       stream.on('error', () => {});
       return stream;
     };
@@ -294,25 +308,50 @@ describe.each([
       const { message, bytes: data } = freshBlob(bytes);
       return call('BatchWrite', encodeWrite({ items: [{ digest: message, data }] }));
     };
-    return { store, messageBudget, open, call, write };
+    return { store, messageBudget, open, call, write, afterWait, url: server.baseUrl };
   }
 
   const encodeWrite = (items: MessageInitShape<typeof BatchWriteRequestSchema>) =>
     toBinary(BatchWriteRequestSchema, create(BatchWriteRequestSchema, items));
 
-  it('are refused when the budget is exhausted, and refunded when they end', async () => {
-    const { messageBudget, write } = await start();
+  it.each(['gRPC', 'Connect', 'a compressed upload'])('wait for the budget, and all complete, in %s', async (kind) => {
+    const { store, messageBudget, open, write, url } = await start();
+    const [count, bytes] = [9, 120_000];
+    const isStored = async () => {
+      if (kind === 'gRPC') return (await write(bytes)) === 0;
+      const blob = freshBlob(bytes);
+      if (kind === 'Connect') {
+        const body = encodeWrite({ items: [{ digest: blob.message, data: blob.bytes }] });
+        const headers = { 'content-type': 'application/proto' };
+        return (await fetch(`${url}/cairn.v1.BlobService/BatchWrite`, { method: 'POST', headers, body })).ok;
+      }
+      const stream = open('/zako.v1.transport.Transport/Upload', { 'grpc-encoding': 'gzip' });
+      for (const message of [metadataMessage(blob.message), chunkMessage(blob.bytes)])
+        stream.write(envelopeOf(gzipSync(toBinary(UploadRequestSchema, create(UploadRequestSchema, message))), 1));
+      return (await status(stream.end())) === 0;
+    };
+    messageBudget.take(budgetBytes);
+    const storing = Promise.all(Array.from({ length: count }, isStored));
+    await expect.poll(() => messageBudget.waitersCount).toBe(count);
+    messageBudget.give(budgetBytes);
+    expect(await storing).not.toContain(false);
+    expect(await store.list({ limit: 100 })).toHaveLength(count);
+    await expect.poll(() => messageBudget.takenBytes).toBe(0);
+  });
+
+  it('are refused when the budget stays exhausted, and refunded when they end', async () => {
+    const { messageBudget, write, afterWait } = await start();
     expect(await write(budgetBytes / 2)).toBe(0);
     await expect.poll(() => messageBudget.takenBytes).toBe(0);
     messageBudget.take(budgetBytes - 1);
-    expect(await write(budgetBytes / 2)).toBe(Code.ResourceExhausted);
+    expect(await afterWait(write(budgetBytes / 2))).toBe(Code.ResourceExhausted);
     // Small messages are not charged.
     expect(await write(1000)).toBe(0);
     await expect.poll(() => messageBudget.takenBytes).toBe(budgetBytes - 1);
   });
 
   it('are charged in streams too, each until its response', async () => {
-    const { messageBudget, open } = await start();
+    const { messageBudget, open, afterWait } = await start();
     const digests = Array.from({ length: 1500 }, () => freshBlob(16).message);
     const request = envelopeOf(
       toBinary(NegotiateBlobsRequestSchema, create(NegotiateBlobsRequestSchema, { blobDigests: digests })),
@@ -331,19 +370,19 @@ describe.each([
     }
     messageBudget.take(budgetBytes - 1);
     stream.write(request);
-    expect(await status(stream)).toBe(Code.ResourceExhausted);
+    expect(await afterWait(status(stream))).toBe(Code.ResourceExhausted);
     await expect.poll(() => messageBudget.takenBytes).toBe(budgetBytes - 1);
   });
 
   it('are charged as responses too', async () => {
-    const { store, messageBudget, call } = await start();
+    const { store, messageBudget, call, afterWait } = await start();
     const blob = freshBlob(1000);
     await store.write(blob.bytes);
     const request = toBinary(BatchReadRequestSchema, create(BatchReadRequestSchema, { digests: [blob.message] }));
     messageBudget.take(budgetBytes - 999);
-    expect(await call('BatchRead', request)).toBe(Code.ResourceExhausted);
+    expect(await afterWait(call('BatchRead', request))).toBe(Code.ResourceExhausted);
     messageBudget.give(1);
-    expect(await call('BatchRead', request)).toBe(0);
+    expect(await afterWait(call('BatchRead', request))).toBe(0);
     await expect.poll(() => messageBudget.takenBytes).toBe(budgetBytes - 1000);
   });
 });
