@@ -37,7 +37,7 @@ export interface RunningServer extends Pick<Composition, 'followIssuers'> {
   close(): Promise<void>;
   /** Reloads the TLS certificates, if there are any. Never rejects: failures are logged. */
   reloadCertificates(): Promise<void>;
-  /** Resolves when the server needs a restart: no worker starts any more, or its database has lost commits. */
+  /** Resolves when the server needs a restart: no worker starts any more, its database has lost commits, or a cache its files. */
   readonly failed: Promise<Error>;
 }
 
@@ -98,7 +98,7 @@ export async function startServer(
   });
   const started: Started = { composition, listeners, clock, deadline, tracing, acceptors: [] };
   const { promise: failed, resolve: fail } = deferred<Error>();
-  void composition.failed?.then((error) => {
+  void composition.failed.then((error) => {
     logger.fatal({ err: error }, 'the server must be started again');
     fail(error);
   });

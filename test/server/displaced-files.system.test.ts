@@ -1,10 +1,13 @@
 // A running server whose files are deleted, moved or replaced: it must stop acknowledging writes, and keep what it has.
 
+import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { cp, mkdir, readdir, rename, rm } from 'node:fs/promises';
+import { cp, mkdir, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
+import { fileWatchMilliseconds } from '../../src/base/monitoring/file-watch.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { blobOf, unreadable, upload } from '../fault/uploads.js';
 import { runCairn, startCairnServer } from '../support/cairn-process.js';
@@ -68,7 +71,12 @@ const harms: { name: string; flags?: readonly string[]; advice?: string; harm(da
   { name: 'a copy replaces the log', harm: (data) => putCopyInPlace(join(data, 'log')) },
   { name: "the metadata's log is deleted", harm: (data) => removeBelow(data, /^meta\/.*\.log$/) },
   { name: 'a copy replaces the metadata', harm: (data) => putCopyInPlace(join(data, 'meta')) },
-  { name: 'the lock is deleted', harm: (data) => removeBelow(data, /^LOCK$/) },
+  {
+    name: "the metadata's lock is deleted",
+    advice: 'restart the server',
+    harm: (data) => removeBelow(data, /^meta\/LOCK$/),
+  },
+  { name: 'the lock is deleted', advice: 'restart the server', harm: (data) => removeBelow(data, /^LOCK$/) },
   { name: 'large/ is emptied', advice: 'copy the files back', harm: (data) => removeBelow(data, /^large\/..$/) },
   { name: 'a copy replaces the directory of a cache', flags: ['--max-size', '1GiB'], harm: putCopyInPlace },
   { name: 'the Raft log is deleted', flags: raft, harm: (data) => removeBelow(data, /^raft\/log\/.*\.log$/) },
@@ -107,6 +115,63 @@ it('a server notices an emptied large/ also if an upload comes first', async () 
   await removeBelow(data, /^large\/..$/);
   await upload(server.url, [blobOf(seededRandom(2).bytes(70_000))]);
   await expect.poll(server.health).toMatchObject(displaced);
+});
+
+it('the advice to restart gives way to that of a backup when data is lost too', async () => {
+  const data = await testDirectory();
+  const server = await start(data);
+  await server.write();
+  await removeBelow(data, /^LOCK$/);
+  await expect.poll(server.health).toMatchObject(displaced);
+  await removeBelow(data, /\.log$/);
+  const status = async () => (await runCairn(['status'], { server: server.url })).stdout;
+  await expect.poll(status, { interval: 500 }).toMatch(/cairn backup.*no tokens/s);
+  expect(await status()).not.toContain('restart the server');
+});
+
+it('a server continues after a clean-up of its empty directories', async () => {
+  const data = await testDirectory();
+  const server = await start(data, ['--workers', '1']);
+  const emptyLarge = async () => {
+    expect(await upload(server.url, [blobOf(large)])).toHaveLength(1);
+    expect((await fetch(server.url + pathOf(large), { method: 'DELETE' })).ok).toBe(true);
+    const cleanUp = () => execFileSync('find', [data, '-type', 'd', '-empty', '-delete']) && readdir(data);
+    await expect.poll(cleanUp).not.toContain('large');
+  };
+  await emptyLarge();
+  await sleep(fileWatchMilliseconds + 500);
+  await emptyLarge();
+  const file = join(await testDirectory(), 'video');
+  await writeFile(file, Buffer.alloc(20_000_000));
+  expect(await runCairn(['file', 'put', file], { server: server.url })).toMatchObject({ code: 0 });
+  expect(await server.stop()).toBe(0);
+});
+
+describe('a cache without names', () => {
+  const flags = ['--max-size', '1GiB'];
+  const uploads = [blobOf(small), blobOf(large)];
+
+  it('forgets the blobs of an emptied large/, and continues', async () => {
+    const data = await testDirectory();
+    const { url } = await start(data, flags);
+    await upload(url, uploads);
+    await removeBelow(data, /^large\/..$/);
+    const missing = async () => (await runCairn(['missing'], { server: url, input: pathOf(large).slice(7) })).stdout;
+    await expect.poll(missing, { interval: 500 }).toContain(pathOf(large).slice(7));
+    expect(await upload(url, uploads)).toHaveLength(2);
+    expect(await unreadable(url, uploads)).toEqual([]);
+  });
+
+  it.each([/\.log$/, /^[^/]+$/])('exits when it loses %s, and works after a restart', async (pattern) => {
+    const data = await testDirectory();
+    const first = await start(data, flags);
+    await upload(first.url, uploads);
+    await removeBelow(data, pattern);
+    await expect.poll(() => first.child.exitCode).toBe(1);
+    const { url } = await start(data, flags);
+    expect(await upload(url, uploads)).toHaveLength(2);
+    expect(await unreadable(url, uploads)).toEqual([]);
+  });
 });
 
 it('a server makes temp/ again', async () => {

@@ -1,6 +1,7 @@
 // Finds a file of an open LevelDB that is no longer in its directory. LevelDB would keep writing to a deleted log, and the next
 // open would silently lack those writes.
 
+import { existsSync } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { systemCode } from '../../base/node/system-error.js';
@@ -19,7 +20,8 @@ export async function lockIdentity(directory: string): Promise<string | undefine
 
 /** `lock` is the `lockIdentity` from the time of the open. The result is reliable only while no write is in flight. */
 export async function findDisplacedFile(db: LevelRows, directory: string, lock: string | undefined) {
-  if ((await lockIdentity(directory)) !== lock) return join(directory, 'LOCK');
+  const currentLock = await lockIdentity(directory);
+  if (currentLock === undefined ? !existsSync(directory) : currentLock !== lock) return directory;
   const before = liveTables(db);
   const names = await readdir(directory);
   // A compaction may have replaced tables meanwhile.
@@ -29,7 +31,8 @@ export async function findDisplacedFile(db: LevelRows, directory: string, lock: 
   if (table !== undefined) return join(directory, `${String(table).padStart(6, '0')}.ldb`);
   if (!names.includes('CURRENT')) return join(directory, 'CURRENT');
   if (!names.some((name) => name.startsWith('MANIFEST-'))) return join(directory, 'MANIFEST-*');
-  return names.some((name) => name.endsWith('.log')) ? undefined : join(directory, '*.log');
+  if (!names.some((name) => name.endsWith('.log'))) return join(directory, '*.log');
+  return currentLock === lock ? undefined : join(directory, 'LOCK');
 }
 
 function liveTables(db: LevelRows): number[] {

@@ -14,6 +14,7 @@ import type { Durability } from '../../base/store/blob-store.js';
 import { type AppendObserver, BatchEncoder, PendingAppend } from './append-batch.js';
 import type { FileSystem } from './file-system.js';
 import { checkNewRecord, type LogPosition, type NewRecord, type RecordPlace } from './record.js';
+import { remakingDirectory } from './remaking-directory.js';
 import { Segment, segmentFileName } from './segment.js';
 import { encodeSegmentHeader, type SegmentHeader, saltBytes, segmentHeaderAreaBytes } from './segment-header.js';
 
@@ -307,7 +308,7 @@ export class Appender {
       created: clock.now(),
     };
     const path = join(directory, segmentFileName(id));
-    const file = await fs.create(path);
+    const file = await remakingDirectory(fs, directory, () => fs.create(path));
     try {
       await file.write([encodeSegmentHeader(header)], 0);
       await this.#mustSucceed(file.sync());

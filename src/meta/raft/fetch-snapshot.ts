@@ -5,6 +5,7 @@ import { hashesEqual, hashHex, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { createHasher } from '../../lib/blake3/hasher.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
+import { remakingDirectory } from '../../lib/log/remaking-directory.js';
 import type { PeerClient } from './peer-calls.js';
 import type { SnapshotFile } from './snapshot-file.js';
 
@@ -16,7 +17,7 @@ export async function fetchSnapshot(
 ): Promise<SnapshotFile> {
   const temporary = join(directory, `fetching-${index}.tmp`);
   await fs.remove(temporary);
-  const file = await fs.create(temporary);
+  const file = await remakingDirectory(fs, directory, () => fs.create(temporary));
   const hasher = createHasher();
   let hash = new Uint8Array(0);
   let expectedBytes = 0;

@@ -9,6 +9,7 @@ import { storeLimits } from '../../base/limits/store.js';
 import { mib } from '../../base/units.js';
 import { createHasher } from '../../lib/blake3/hasher.js';
 import type { FileSystem, OpenFile } from '../../lib/log/file-system.js';
+import { remakingDirectory } from '../../lib/log/remaking-directory.js';
 import type { RowChange, RowDb, RowReader } from '../row-db.js';
 
 const magic = Buffer.from('CAIRNRS1');
@@ -35,7 +36,7 @@ export async function writeSnapshot(
 ): Promise<SnapshotFile> {
   const temporary = join(directory, `making-${index}.tmp`);
   await fs.remove(temporary);
-  const file = await fs.create(temporary);
+  const file = await remakingDirectory(fs, directory, () => fs.create(temporary));
   const hasher = createHasher();
   let bytes = 0;
   const write = async (pieces: readonly Uint8Array[]) => {

@@ -1,6 +1,8 @@
 // Lets a cache that has never had names accept a loss in its log or its metadata by itself. Builds can make
 // its contents again, whereas waiting for an operator would stop eviction, and then all uploads.
 
+import { CairnError } from '../../base/errors.js';
+import type { FileWatch } from '../../base/monitoring/file-watch.js';
 import { UnclassifiedBlobs } from '../../names/cache-key/unclassified-blobs.js';
 import type { NamesMark } from '../../store/trust/names-mark.js';
 import type { StoreTrust } from '../../store/trust/store-trust.js';
@@ -38,4 +40,24 @@ export async function settleCacheLosses(deps: CacheLossesDeps, onAccepting: () =
   await trust.acceptLoss();
   monitor.add(acceptedLossCheck({ loss, metadataDoubt }, clock));
   logger.warn({ loss, metadataDoubt }, 'accepted a loss, because this cache has never had names');
+}
+
+/** Resolves when a running cache has lost a file, and its next start would accept that loss. */
+export function whenCacheMustRestart(
+  { config, namesMark }: Pick<CacheLossesDeps, 'config' | 'namesMark'>,
+  watch: FileWatch,
+  hasAccounts: () => boolean,
+): Promise<Error> {
+  return new Promise((resolve) => {
+    if (config.cache === undefined || engineOf(config).isShared) return;
+    watch.found.add((path) => {
+      if (!namesMark?.isNameless || hasAccounts()) return;
+      resolve(
+        new CairnError(
+          'storage',
+          `${path} was deleted, moved or replaced: start the cache again, which continues without it`,
+        ),
+      );
+    });
+  });
 }

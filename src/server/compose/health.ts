@@ -97,13 +97,14 @@ export function watchFiles({
   monitor,
 }: Pick<Foundation, 'config' | 'clock' | 'logger' | 'monitor'>): FileWatch {
   const watch = new FileWatch(clock);
+  const report = monitor.reporter('disk');
   watch.found.add((path) => {
     const finding = displacedFile(
       relative(config.data, path),
       engineOf(config).isShared && config.bucket === undefined,
     );
     logger.error({ path, advice: finding.advice }, finding.message);
-    monitor.reporter('disk')([finding]);
+    report([finding]);
   });
   return watch;
 }

@@ -33,6 +33,7 @@ import type { Sharing } from '../threads/worker-services.js';
 import { openTier } from '../tier/open-tier.js';
 import { composeAccounts } from './accounts.js';
 import { type CacheKeysComposition, composeCacheKeys, keyScanner } from './cache-keys.js';
+import { whenCacheMustRestart } from './cache-losses.js';
 import { takesFrames } from './copies.js';
 import { composeGateways, composeTierCalls, keepsKeyValues } from './gateways.js';
 import { composeHandlers, type Handlers } from './handlers.js';
@@ -72,8 +73,8 @@ export interface Composition extends Pick<Handlers, 'http' | 'shutdown' | 'liste
   /** Joins the cluster. Call it once the node is reachable at `url`. */
   join(url: string): Promise<void>;
   readonly serving: ServingState;
-  /** Resolves when only a restart can help. Undefined if that never happens. */
-  readonly failed: Promise<Error> | undefined;
+  /** Resolves when only a restart can help. */
+  readonly failed: Promise<Error>;
   /** Closes the store and everything that is built on it. */
   close(): Promise<void>;
 }
@@ -102,6 +103,8 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   // The blobs and the metadata.
   const voter = new DeleteVoter();
   const engines = new EngineTallies();
+  // A tier has only copies.
+  const watch = tier === undefined ? watchFiles({ ...common, monitor }) : undefined;
   const storage = await deps.openStorage({
     ...common,
     monitor,
@@ -112,8 +115,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     upstream: tier?.upstream,
     onEngineRequest: (request) => engines.observe(request),
     setReadOnly: diskReporter(monitor),
-    // A tier has only copies.
-    watch: tier === undefined ? watchFiles({ ...common, monitor }) : undefined,
+    watch,
     onWaiting(peers) {
       serving.awaited = peers;
       deps.onWaiting(peers);
@@ -288,10 +290,14 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   leaveWhenDraining();
   scrub.scrubber.start();
 
+  const failures = [
+    metadata.rolledBack?.then(({ error }) => error),
+    watch && whenCacheMustRestart({ config, namesMark: storage.namesMark }, watch, () => ownAccounts.exist()),
+  ];
   return {
     accounts,
     serving,
-    failed: metadata.rolledBack?.then(({ error }) => error),
+    failed: Promise.race(failures.filter((failure) => failure !== undefined)),
     http,
     shutdown,
     listenersFor,

@@ -4,6 +4,7 @@ import type { ServingState } from '../../api/common/serving-state.js';
 import type { Clock } from '../../base/clock.js';
 import type { ErrorCode } from '../../base/errors.js';
 import { taskLimits } from '../../base/limits/task.js';
+import { isLockFile } from '../../base/monitoring/file-watch.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
 import { count, formatBytes } from '../../base/text/quantities.js';
@@ -38,13 +39,15 @@ export function diskFailure(code: ErrorCode): Finding {
 /** `file` is relative to the data directory. */
 export function displacedFile(file: string, mayHaveReplicas: boolean): Finding {
   const message = `${file} in the data directory was deleted, moved or replaced: writes are refused`;
+  const finding = { code: 'file_displaced', state: 'failing', refusesWrites: true, message } as const;
+  if (isLockFile(file)) return { ...finding, advice: 'restart the server: the file has no data, so nothing is lost' };
   // The server keeps few files of `large/` open, so a backup would lack the others.
   const save =
     file === 'large'
       ? 'stop the server, copy the files back into large/ beside any new ones, start it, and run `cairn scrub --now`. If they are lost, run `cairn restore REPOSITORY --missing` with an earlier backup'
-      : 'do not stop the server yet, because it may hold the only copy of some data: run `cairn backup REPOSITORY`. Then stop it, and restore that backup into an empty directory';
+      : 'do not stop the server yet, because it may hold the only copy of some data: run `cairn backup REPOSITORY`. Then stop it, and restore that backup into an empty directory. A backup has no tokens or logins, so all clients then need new ones';
   const advice = mayHaveReplicas ? `${save}. If other nodes have replicas, replace this node instead` : save;
-  return { code: 'file_displaced', state: 'failing', refusesWrites: true, message, advice };
+  return { ...finding, advice };
 }
 
 export function serverCheck(deps: {

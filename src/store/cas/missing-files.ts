@@ -9,7 +9,7 @@ import type { FileSystem } from '../../lib/log/file-system.js';
 import type { ChunkSource } from './encoding/encodable-store.js';
 import type { LargeFiles } from './files/large-files.js';
 import { fileOf } from './files/old-files.js';
-import { recordAt } from './files/open-blob.js';
+import { isSameRow, recordAt } from './files/open-blob.js';
 import { type QuarantineDeps, quarantine } from './quarantine.js';
 import type { BlobRow } from './rows/blob-table.js';
 import { usesFiles } from './rows/table-slot.js';
@@ -38,10 +38,18 @@ export async function quarantineWithoutFile(deps: MissingFilesDeps): Promise<voi
 
 /** Checks a few large blobs, and all of them if one lacks its file, as after a copy without `large/`. */
 export async function sampleFiles(deps: MissingFilesDeps): Promise<void> {
+  if (await lacksSampledFile(deps)) await quarantineWithoutFile(deps);
+}
+
+/** Whether one of a few large blobs lacks its file. */
+export async function lacksSampledFile(deps: MissingFilesDeps): Promise<boolean> {
   for (const { hash, row } of deps.catalog.table.sampleLarge(startFileSampleCount)) {
     // A disk that cannot read one blob must not prevent a start.
-    if ((await hasFile(deps, hash, row).catch(() => true)) === false) return quarantineWithoutFile(deps);
+    const isMissing = (await hasFile(deps, hash, row).catch(() => true)) === false;
+    // The store itself may have deleted or replaced the file meanwhile.
+    if (isMissing && isSameRow(deps.catalog.find(hash), row)) return true;
   }
+  return false;
 }
 
 /** Resolves once the chunks of a chunked blob are protected, or the blob is quarantined. */

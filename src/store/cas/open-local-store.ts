@@ -24,6 +24,7 @@ import { LocalStore } from './local-store.js';
 import { LogLoss } from './log-loss.js';
 import type { LogProgress } from './log-progress.js';
 import type { SharedChange } from './main-thread-store.js';
+import { lacksSampledFile } from './missing-files.js';
 import { type Recovered, recover } from './recovery.js';
 import type { IndexHome } from './rows/index-db.js';
 import { saveTable } from './rows/table-file.js';
@@ -113,7 +114,7 @@ export async function openLocalStore(options: LocalStoreOptions): Promise<LocalS
     };
     const loss = await LogLoss.open(fs, directory);
     const recovered = await recover({ ...options, files, log, syncFailure, reserve, loss, reached: progress?.read() });
-    const stopWatching = options.watch?.add(async () => (await storeFile.findDisplacedLock()) ?? files.findDisplaced());
+    const stopWatching = options.watch?.add(storeFile.findDisplacedLock);
     const release = async () => {
       stopWatching?.();
       progress?.close();
@@ -160,6 +161,7 @@ function assemble(options: LocalStoreOptions, assembly: Assembly): LocalStore {
   const { index, log, catalog, lagging, damagedSegments } = recovered;
   const { directory, fs, durability, clock, quota, report } = options;
   const stop = async () => {
+    stopWatching?.();
     await upkeep.stop();
     let isIndexed = false;
     try {
@@ -242,6 +244,15 @@ function assemble(options: LocalStoreOptions, assembly: Assembly): LocalStore {
     tasks: options.tasks ?? new TaskRunner({ clock, report }),
     intervalMilliseconds: options.maintenanceIntervalMilliseconds,
     report,
+  });
+  const stopWatching = options.watch?.add(async () => {
+    if (!(await files.hasLostDirectories())) return undefined;
+    if (quota === undefined)
+      return (await lacksSampledFile({ fs, files, log, catalog, report })) ? join(directory, 'large') : undefined;
+    // A cache continues without the blobs. The search may be long, and must not delay the other checks.
+    if (!syncFailure.isSet)
+      store.findMissingFiles().catch((err: unknown) => report('warn', 'the search for missing files failed', { err }));
+    return undefined;
   });
   options.watch?.found.add(() => {
     syncFailure.refuseWith(filesAreDisplaced());

@@ -2,6 +2,7 @@
 // successful retry proves nothing, since the kernel may have dropped the dirty pages. The same holds once its files are displaced.
 
 import { CairnError, errorCode } from '../../base/errors.js';
+import { isAbsent } from '../../lib/log/remaking-directory.js';
 
 export class SyncFailure {
   #error: CairnError | undefined;
@@ -29,13 +30,13 @@ export class SyncFailure {
     if (this.#error !== undefined) throw this.#error;
   }
 
-  /** Runs `sync`. Any failure but `overloaded`, which means that no sync was tried, makes the store refuse writes. */
+  /** Runs `sync`. A failure makes the store refuse writes, unless no sync was tried for lack of a descriptor or of the path. */
   async guard(sync: () => Promise<void>): Promise<void> {
     this.refuseWrites();
     try {
       await sync();
     } catch (cause) {
-      if (errorCode(cause) === 'overloaded') throw cause;
+      if (errorCode(cause) === 'overloaded' || isAbsent(cause)) throw cause;
       this.set(cause);
       this.refuseWrites();
     }

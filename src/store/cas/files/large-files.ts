@@ -9,6 +9,7 @@ import { CairnError } from '../../../base/errors.js';
 import { storeLimits } from '../../../base/limits/store.js';
 import type { Random } from '../../../base/random.js';
 import type { FileSystem, OpenFile } from '../../../lib/log/file-system.js';
+import { isAbsent, remakingDirectory } from '../../../lib/log/remaking-directory.js';
 import { TemporaryFiles } from './temporary-files.js';
 
 const directoryName = /^[0-9a-f]{2}$/;
@@ -67,9 +68,9 @@ export class LargeFiles {
   /** Paths to unlink when their last reader closes. */
   readonly #obsolete = new Set<string>();
   readonly #madeDirectories = new Set<string>();
-  /** Whether `large/` has had an entry since the store was opened. Only others remove its subdirectories. */
+  /** Whether `large/` had an entry when it was last seen. Only others remove its subdirectories. */
   #wasUsed = false;
-  #wasEmptied = false;
+  #hasLostDirectories = false;
   #hasOrphans = false;
   /** Directories with removals that a power failure may still undo. */
   readonly #removedFrom = new Set<string>();
@@ -94,10 +95,18 @@ export class LargeFiles {
     return files;
   }
 
-  /** The path of `large/` if it was removed or emptied. */
-  async findDisplaced(): Promise<string | undefined> {
-    if (this.#wasUsed && (await this.#fs.list(this.#root)).length === 0) this.#wasEmptied = true;
-    return this.#wasEmptied ? this.#root : undefined;
+  /** Whether directories of `large/` have disappeared since the last call. They may have been empty. */
+  async hasLostDirectories(): Promise<boolean> {
+    await this.#checkEmptied();
+    const hasLost = this.#hasLostDirectories;
+    this.#hasLostDirectories = false;
+    return hasLost;
+  }
+
+  async #checkEmptied(): Promise<void> {
+    if (!this.#wasUsed || (await this.#fs.list(this.#root)).length > 0) return;
+    this.#wasUsed = false;
+    this.#hasLostDirectories = true;
   }
 
   pathOf(name: LargeFileName): string {
@@ -114,12 +123,17 @@ export class LargeFiles {
     const directory = this.#directoryOf(hashHex(hash));
     if (!this.#madeDirectories.has(directory)) {
       // The new directory would hide that the others are gone.
-      await this.findDisplaced();
+      await this.#checkEmptied();
       await this.#fs.makeDirectory(directory);
       this.#madeDirectories.add(directory);
-      this.#wasUsed = true;
     }
-    await this.#fs.rename(temporary.path, this.pathOf(name));
+    const rename = () =>
+      this.#fs.rename(temporary.path, this.pathOf(name)).catch((error: unknown) => {
+        this.#hasLostDirectories ||= isAbsent(error);
+        throw error;
+      });
+    await remakingDirectory(this.#fs, directory, rename, dirname(this.#root));
+    this.#wasUsed = true;
     return name;
   }
 
@@ -136,7 +150,7 @@ export class LargeFiles {
     } finally {
       await file.close();
     }
-    await this.syncDirectory(name.hash);
+    await this.syncDirectory(name.hash).catch(unlessAbsent);
   }
 
   /** Opens a file for reading; it is not unlinked before `release`. `corrupt` when it is gone or has another size. */
@@ -192,7 +206,7 @@ export class LargeFiles {
 
   async syncRemovals(): Promise<void> {
     for (const directory of [...this.#removedFrom]) {
-      await this.#fs.syncDirectory(directory);
+      await this.#fs.syncDirectory(directory).catch(unlessAbsent);
       this.#removedFrom.delete(directory);
     }
   }
@@ -222,6 +236,11 @@ export class LargeFiles {
     }
     return names;
   }
+}
+
+/** A directory that is gone has nothing to sync. */
+function unlessAbsent(error: unknown): void {
+  if (!isAbsent(error)) throw error;
 }
 
 function groupByHash(names: readonly LargeFileName[]): Map<string, LargeFileName[]> {

@@ -5,6 +5,7 @@ import { assert, CairnError } from '../../../base/errors.js';
 import type { ByteRange } from '../../../base/range.js';
 import type { Staging, StagingArea } from '../../../base/store/staging.js';
 import type { FileSystem, OpenFile } from '../../../lib/log/file-system.js';
+import { remakingDirectory } from '../../../lib/log/remaking-directory.js';
 
 export class StagingFiles implements StagingArea {
   private constructor(
@@ -21,7 +22,10 @@ export class StagingFiles implements StagingArea {
   async open(name: string, size: number): Promise<Staging | undefined> {
     const path = this.#path(name);
     const found = await this.fs.open(path, 'write');
-    if (found === undefined) return size === 0 ? this.#staged(await this.fs.create(path), 0) : undefined;
+    if (found === undefined) {
+      if (size > 0) return undefined;
+      return this.#staged(await remakingDirectory(this.fs, this.directory, () => this.fs.create(path)), 0);
+    }
     try {
       const length = await found.size();
       if (length > size) await found.truncate(size);

@@ -2,9 +2,9 @@
 // names with a prefix, so that the main thread can remove its files if it dies.
 
 import { dirname, join } from 'node:path';
-import { systemCode } from '../../../base/node/system-error.js';
 import { type Random, uniqueName } from '../../../base/random.js';
 import type { FileSystem, OpenFile } from '../../../lib/log/file-system.js';
+import { remakingDirectory } from '../../../lib/log/remaking-directory.js';
 
 export class TemporaryFiles {
   readonly storeDirectory: string;
@@ -43,14 +43,9 @@ export class TemporaryFiles {
     }
   }
 
-  /** Makes the directory again if a cleaner has removed it, but not the whole store's. */
   create(): Promise<OpenFile> {
     const path = join(this.#directory, this.#prefix + uniqueName(this.#random));
-    return this.#fs.create(path).catch(async (error: Error) => {
-      if (systemCode(error.cause) !== 'ENOENT' || (await this.#fs.list(this.storeDirectory)).length === 0) throw error;
-      await this.#fs.makeDirectory(this.#directory);
-      return this.#fs.create(path);
-    });
+    return remakingDirectory(this.#fs, this.#directory, () => this.#fs.create(path));
   }
 
   /** Closes the file and renames it, without a sync. */
