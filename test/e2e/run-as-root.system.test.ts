@@ -1,5 +1,6 @@
 // Commands that root runs on the directories of a service user.
 
+import { execFileSync } from 'node:child_process';
 import { chownSync, lstatSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -42,9 +43,15 @@ async function asService<T>(work: () => Promise<T>): Promise<T> {
 describeWith('root', 'root', process.getuid?.() === 0 || undefined, () => {
   it('leaves only files of the owner, also when its server is killed', async () => {
     const [data, repository, restored] = ['data', 'backups/daily', 'restored'].map((name) => join(directory, name));
+    const handOver = () => execFileSync('chown', ['-R', `${service}:${service}`, directory]);
+    for (const path of [data!, restored!]) mkdirSync(path);
+    handOver();
     const flags = ['--data', data!, '--workers', '1', '--audit-log', join(directory, 'audit.log')];
     const server = await startCairnServer(flags, { ownProcess: true });
     onTestFinished(async () => void (await server.stop('SIGKILL')));
+    expect(ofOthers(directory)).toEqual([]);
+    await runCairn(['backup', repository!], { server: server.url });
+    handOver();
     const body = Buffer.from(seededRandom(1).bytes(300_000));
     expect((await fetch(`${server.url}/blobs`, { method: 'POST', body })).ok).toBe(true);
     await run(['backup', repository!], server.url);
@@ -54,6 +61,22 @@ describeWith('root', 'root', process.getuid?.() === 0 || undefined, () => {
     await run(['rebuild', '--data', data!]);
     await run(['fsck', '--repair', '--data', data!]);
     await run(['restore', repository!, '--data', restored!]);
+  });
+
+  it('gives no new store, repository or audit log to the owner of the directory around it', async () => {
+    const at = (name: string) => join(directory, name);
+    mkdirSync(at('disk/lost+found'), { recursive: true });
+    chownSync(at('disk'), service, service);
+    const server = await startCairnServer(['--data', at('new/data'), '--audit-log', at('audit.log')]);
+    onTestFinished(async () => void (await server.stop()));
+    for (const name of ['backups/daily', 'disk', 'disk'])
+      expect(await runCairn(['backup', at(name)], { server: server.url })).toMatchObject({ code: 0 });
+    await server.stop();
+    expect(await runCairn(['restore', at('disk'), '--data', at('restored')])).toMatchObject({ code: 0 });
+    const addUser = ['user', 'add', 'ann', '--role', 'admin', '--data', at('first')];
+    expect(await runCairn(addUser, { input: 'correct horse battery\n' })).toMatchObject({ code: 0 });
+    const names = readdirSync(directory, { recursive: true, encoding: 'utf8' });
+    expect(names.filter((name) => lstatSync(at(name)).uid !== 0)).toEqual(['disk']);
   });
 
   it('leaves only files of the owner on a Raft node', async () => {

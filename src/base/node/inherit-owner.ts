@@ -1,8 +1,8 @@
-// Gives what root creates to the owner of the directory that contains it, so that a command run with sudo leaves a service's
+// Gives what root creates within a store to the owner of the store's directory, so that a command run with sudo leaves a service's
 // data usable. The process stays root, because it may need that for its keys, its port or its own code.
 
 import { lchownSync, lstatSync, statSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { dirname, join } from 'node:path';
 
 interface Owner {
   readonly uid: number;
@@ -14,7 +14,9 @@ export function foreignOwnerOf(directory: string): Owner | undefined {
   if (process.geteuid?.() !== 0) return undefined;
   try {
     const { uid, gid } = statSync(directory);
-    return uid === 0 ? undefined : { uid, gid };
+    // A store of root's stays that, also in another user's directory.
+    const isRoots = uid === 0 || lstatSync(join(directory, 'CAIRN'), { throwIfNoEntry: false })?.uid === 0;
+    return isRoots ? undefined : { uid, gid };
   } catch {
     return undefined;
   }

@@ -44,8 +44,11 @@ export interface FileSystem {
   remove(path: string): Promise<void>;
   /** Removes a directory recursively. Succeeds if there is none. */
   removeDirectory(path: string): Promise<void>;
-  /** Durably creates the directory and its parents. Succeeds if it exists. */
-  makeDirectory(path: string): Promise<void>;
+  /**
+   * Durably creates the directory and its parents. Succeeds if it exists. With `isStore`, they stay this user's: the owner of the
+   * directory around a store has nothing to do with it.
+   */
+  makeDirectory(path: string, options?: { readonly isStore: boolean }): Promise<void>;
   /** Names in a directory, in no order; empty when there is no such directory. */
   list(directory: string): Promise<string[]>;
   /** Makes creations, renames and removals in a directory durable. */

@@ -1,5 +1,5 @@
 // The `FileSystem` of the operating system. It uses `node:fs` callbacks: with 16 concurrent readers, a positioned read
-// costs half as much as through promise file handles. What root creates gets the owner of its directory.
+// costs half as much as through promise file handles. What root creates within a store gets the owner of its directory.
 
 import fs from 'node:fs';
 import { dirname, resolve } from 'node:path';
@@ -161,9 +161,9 @@ function openDescriptor(path: string, flags: string, mode?: number): Promise<num
   return call<number>('opening', path, (done) => fs.open(path, flags, mode, done));
 }
 
-async function createFile(path: string, flags: string, mode: number): Promise<NodeFile> {
+async function createFile(path: string, flags: string, mode: number, keepsOwner: boolean): Promise<NodeFile> {
   const file = new NodeFile(path, await openDescriptor(path, flags, mode));
-  inheritOwner(path);
+  if (!keepsOwner) inheritOwner(path);
   return file;
 }
 
@@ -176,7 +176,7 @@ async function syncDirectory(path: string): Promise<void> {
   }
 }
 
-async function makeDirectory(given: string, mode: number): Promise<void> {
+async function makeDirectory(given: string, mode: number, keepsOwner: boolean): Promise<void> {
   const path = resolve(given);
   const topMade = await call<string | undefined>('creating', path, (done) =>
     fs.mkdir(path, { recursive: true, mode }, done),
@@ -191,7 +191,7 @@ async function makeDirectory(given: string, mode: number): Promise<void> {
   }
   const made = [path];
   while (made[0] !== topMade && made[0] !== dirname(made[0]!)) made.unshift(dirname(made[0]!));
-  for (const each of made) inheritOwner(each);
+  if (!keepsOwner) for (const each of made) inheritOwner(each);
   for (const each of made.reverse()) await syncDirectory(dirname(each));
 }
 
@@ -205,8 +205,11 @@ async function unlessAbsent<T>(result: Promise<T>): Promise<T | undefined> {
 }
 
 /** `modes` are those of new files and directories, before the umask is applied. */
-const fileSystemWith = (modes: { readonly file: number; readonly directory: number }): FileSystem => ({
-  create: (path) => createFile(path, 'wx+', modes.file),
+const fileSystemWith = (
+  modes: { readonly file: number; readonly directory: number },
+  keepsOwner = false,
+): FileSystem => ({
+  create: (path) => createFile(path, 'wx+', modes.file, keepsOwner),
 
   async open(path, mode, hint) {
     const small = mode === 'read' && hint?.isSmall ? SmallFile.openNow(path) : undefined;
@@ -224,7 +227,7 @@ const fileSystemWith = (modes: { readonly file: number; readonly directory: numb
   removeDirectory: (path) =>
     call<void>('removing', path, (done) => fs.rm(path, { recursive: true, force: true }, done)),
 
-  makeDirectory: (path) => makeDirectory(path, modes.directory),
+  makeDirectory: (path, options) => makeDirectory(path, modes.directory, keepsOwner || options?.isStore === true),
 
   async list(directory) {
     const names = await unlessAbsent(call<string[]>('listing', directory, (done) => fs.readdir(directory, done)));
@@ -234,10 +237,13 @@ const fileSystemWith = (modes: { readonly file: number; readonly directory: numb
   syncDirectory,
   space: diskSpaceOf,
 
-  lock: (path, ownerText) => lockFile(path, ownerText, () => createFile(path, 'a+', modes.file)),
+  lock: (path, ownerText) => lockFile(path, ownerText, () => createFile(path, 'a+', modes.file, keepsOwner)),
 });
 
 export const nodeFileSystem: FileSystem = fileSystemWith({ file: 0o644, directory: 0o777 });
 
 /** For secrets: only the owner can access new files and directories, regardless of the umask. */
 export const privateFileSystem: FileSystem = fileSystemWith({ file: 0o600, directory: 0o700 });
+
+/** Like `privateFileSystem`, but what root creates stays root's. */
+export const ownFileSystem: FileSystem = fileSystemWith({ file: 0o600, directory: 0o700 }, true);

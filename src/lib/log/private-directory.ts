@@ -5,12 +5,12 @@ import { chmod, stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import type { Logger } from '../../base/monitoring/logger.js';
 import { shellWord } from '../../base/text/shell-word.js';
-import { nodeFileSystem, privateFileSystem } from './node-file-system.js';
+import { nodeFileSystem, ownFileSystem } from './node-file-system.js';
 
 /** Creates a private directory, or makes an existing one private if permitted. Its parents get the default mode. */
 export async function makePrivateDirectory(directory: string): Promise<void> {
-  await nodeFileSystem.makeDirectory(dirname(resolve(directory)));
-  await privateFileSystem.makeDirectory(directory);
+  await nodeFileSystem.makeDirectory(dirname(resolve(directory)), { isStore: true });
+  await ownFileSystem.makeDirectory(directory);
   // The caller's `warnIfOpen` reports a directory that stays open.
   await chmod(directory, 0o700).catch(() => {});
 }

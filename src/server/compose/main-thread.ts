@@ -89,7 +89,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   closers.add(() => tier?.upstream.close());
   deps.shutdownDeadline?.addEventListener('abort', () => tier?.upstream.close());
   const config = tier?.config ?? deps.config;
-  const auditLog = config.auditLog === undefined ? undefined : await openAuditLog(config.auditLog, deps);
+  const auditLog = config.auditLog === undefined ? undefined : await openAuditLog(config.auditLog, config.data, deps);
   closers.add(() => auditLog?.close());
   const audit = auditLog?.record.bind(auditLog);
   const serving = new ServingState();

@@ -3,6 +3,7 @@
 
 import { appendFile } from 'node:fs/promises';
 import type { IncomingHttpHeaders } from 'node:http';
+import { dirname } from 'node:path';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { auditObserver, type RecordAudit } from '../../api/audit/audit-entry.js';
 import { AuditLog } from '../../api/audit/audit-log.js';
@@ -12,7 +13,7 @@ import { isForNodes } from '../../api/listener/dispatcher.js';
 import type { Metrics } from '../../api/metrics/metrics.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { inheritOwner } from '../../base/node/inherit-owner.js';
+import { foreignOwnerOf, inheritOwner } from '../../base/node/inherit-owner.js';
 import type { Random } from '../../base/random.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import type { TraceSettings } from '../../lib/trace/trace-settings.js';
@@ -125,8 +126,12 @@ function isRoutine(headers: IncomingHttpHeaders, path: string | undefined): bool
 }
 
 /** Throws `failed_precondition` if the file cannot be written, so that a server never runs unaudited from its start. */
-export async function openAuditLog(path: string, { clock, logger }: Runtime): Promise<AuditLog> {
-  const append = (text: string) => appendFile(path, text, { mode: 0o600 }).then(() => inheritOwner(path));
+export async function openAuditLog(path: string, data: string, { clock, logger }: Runtime): Promise<AuditLog> {
+  const append = async (text: string) => {
+    await appendFile(path, text, { mode: 0o600 });
+    const owner = foreignOwnerOf(dirname(path));
+    if (owner !== undefined && owner.uid === foreignOwnerOf(data)?.uid) inheritOwner(path, owner);
+  };
   await append('').catch((cause: Error) => {
     throw new CairnError('failed_precondition', `the audit log cannot be written: ${cause.message}`, { cause });
   });

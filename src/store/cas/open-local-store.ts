@@ -79,7 +79,6 @@ export interface LocalStoreOptions {
 /** `failed_precondition` when another process has the directory open, or a newer program wrote it. */
 export async function openLocalStore(options: LocalStoreOptions): Promise<LocalStore> {
   const { directory, fs, random, progress, report } = options;
-  await fs.makeDirectory(directory);
   const storeFile = await openStoreFile({ fs, directory, random });
   try {
     const watchers = new Listeners<[SharedChange]>();

@@ -58,7 +58,7 @@ export function recordsFor(collectable: Collectable): NewerRecords {
  */
 export async function openStoreFile(deps: StoreFileDeps): Promise<StoreFile> {
   const { fs, directory } = deps;
-  await fs.makeDirectory(directory);
+  await fs.makeDirectory(directory, { isStore: true });
   if ((await readStoreId(deps)) === undefined) await refuseForeign(deps);
   const lock = await lockStore(deps);
   try {

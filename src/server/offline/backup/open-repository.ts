@@ -12,7 +12,7 @@ import type { KeyRecordStore } from '../../../base/store/key-record-store.js';
 import { ensureClusterId } from '../../../cluster/cluster-id.js';
 import { copyLevelFiles } from '../../../lib/leveldb/level-files.js';
 import type { FileSystem } from '../../../lib/log/file-system.js';
-import { nodeFileSystem, privateFileSystem } from '../../../lib/log/node-file-system.js';
+import { nodeFileSystem, ownFileSystem, privateFileSystem } from '../../../lib/log/node-file-system.js';
 import { makePrivateDirectory, warnIfOpen } from '../../../lib/log/private-directory.js';
 import { currentRevision } from '../../../meta/current-revision.js';
 import { prefixRange } from '../../../meta/keys.js';
@@ -23,6 +23,7 @@ import { openLevelRowDb } from '../../../meta/level-row-db.js';
 import { OfflineSavings } from '../../../savings/offline-savings.js';
 import { openReadOnlyStore } from '../../../store/cas/fsck/read-only-store.js';
 import { outboardsDirectory } from '../../../store/cas/outboards/outboard-paths.js';
+import { openStoreFile } from '../../../store/cas/store-file.js';
 import { localForms } from '../../../store/copy/local-forms.js';
 import { accountsMarkFile } from '../../../store/trust/accounts-mark.js';
 import { knownMetadataFile } from '../../../store/trust/known-metadata.js';
@@ -58,6 +59,9 @@ async function openDirectory(data: string, isWritable: boolean): Promise<Reposit
   if (!isWritable && (await isReadOnly(data))) return openReadOnly(data);
   // The blobs of a backup include password hashes.
   if (names.length === 0) await makePrivateDirectory(data);
+  // An empty directory of another user, such as a mounted disk, does not make a new repository that user's.
+  if (!names.includes('CAIRN'))
+    await (await openStoreFile({ fs: ownFileSystem, directory: data, random: systemRandom })).release();
   const repository = await openStopped(data, privateFileSystem);
   await warnIfOpen(createLogger('warn'), data);
   return repository;
