@@ -325,7 +325,10 @@ export function ensureSchema(schema: string): string {
   begin
     if current_setting('server_version_num')::integer < 130000 then ${refuse('Cairn needs version 13 or later')}; end if;
     if pg_is_in_recovery() then ${refuse('this is a standby, and Cairn needs the primary')}; end if;
-    if current_setting('fsync') = 'off' then ${refuse('fsync is off, so a power failure could destroy the metadata')}; end if;
+    -- Neon turns fsync off, because its storage service makes commits durable.
+    if current_setting('fsync') = 'off' and coalesce(current_setting('neon.timeline_id', true), '') = '' then
+      ${refuse('fsync is off, so a power failure could destroy the metadata')};
+    end if;
     perform pg_advisory_xact_lock(hashtext('cairn ${schema}'));
     set local search_path = "${schema}", pg_temp;
     if exists (select from pg_proc join pg_namespace n on n.oid = pronamespace

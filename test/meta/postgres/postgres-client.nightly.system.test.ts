@@ -63,14 +63,17 @@ describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) 
     expect(await putOne(kv, textKey('key'))).toBe(2);
   });
 
-  it('refuses a standby, and a server without fsync', async () => {
+  it('refuses a standby, and a server without fsync unless it is Neon', async () => {
     const signal = await place('standby.signal', '');
     await restart('');
     expect(await outcome('')).toMatch(/needs the primary/);
     await rm(signal);
     await restart('fsync = off');
     expect(await outcome('')).toMatch(/fsync is off/);
+    await restart("fsync = off\nneon.timeline_id = '0123456789abcdef0123456789abcdef'");
+    const asNeon = await outcome('');
     await restart('');
+    expect(asNeon).toBe(await outcome(''));
   });
 
   describeWith('behind PgBouncer', 'pgbouncer', findProgram('pgbouncer'), (program) => {
