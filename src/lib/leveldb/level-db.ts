@@ -16,6 +16,7 @@ import type { FileWatch } from '../../base/monitoring/file-watch.js';
 import { inheritOwner } from '../../base/node/inherit-owner.js';
 import { systemCode } from '../../base/node/system-error.js';
 import { findDisplacedFile, lockIdentity } from './displaced-files.js';
+import { type DriveCache, openDriveCache } from './drive-cache.js';
 import { isPermissionError, levelError } from './level-error.js';
 import { damagedChanges, inheritLevelOwner } from './level-files.js';
 import { type LevelChange, type LevelRows, RefusedRows, requireSpaceToOpen } from './level-recovery.js';
@@ -94,6 +95,9 @@ export class LevelDb implements LevelReader {
   #readers = 0;
   #onQuiet = () => {};
   #stopWatching: (() => void) | undefined;
+  #driveCache: DriveCache | undefined;
+  /** Final: the write is already visible, and a later flush proves nothing about it. */
+  #flushFailure: CairnError | undefined;
   #isClosed = false;
 
   private constructor(directory: string, name: string, options: LevelDbOptions, db: LevelRows) {
@@ -118,6 +122,10 @@ export class LevelDb implements LevelReader {
       return open();
     });
     const opened = new LevelDb(directory, name, options, db);
+    opened.#driveCache = await openDriveCache(directory).catch(async (error: unknown) => {
+      await db.close();
+      throw levelError(error, name);
+    });
     if (options.watch !== undefined) {
       const lock = await lockIdentity(directory).catch(() => undefined);
       opened.#stopWatching = options.watch.add(() => opened.#findDisplaced(lock));
@@ -226,6 +234,7 @@ export class LevelDb implements LevelReader {
   /** Applies the changes atomically. */
   write(fill: FillBatch): Promise<void> {
     return this.#inTurn(async () => {
+      if (this.#flushFailure !== undefined) throw this.#flushFailure;
       if (this.#trouble === undefined && (await this.#attempt(fill))) return;
       await this.#recover();
       if (await this.#attempt(fill)) return;
@@ -238,7 +247,7 @@ export class LevelDb implements LevelReader {
     this.#stopWatching?.();
     await this.#inTurn(async () => {
       this.#isClosed = true;
-      await this.#db.close();
+      await this.#db.close().finally(() => this.#driveCache?.close());
       await inheritLevelOwner(this.#directory);
     });
   }
@@ -271,6 +280,14 @@ export class LevelDb implements LevelReader {
       this.#begin(levelError(error, this.#name), changes);
       return false;
     }
+    await this.#driveCache?.sync().catch((cause: unknown) => {
+      this.#flushFailure = new CairnError('storage', `${this.#name}: flushing the drive's cache failed`, {
+        cause,
+        reason: 'disk_failed',
+      });
+      this.#options.onTrouble?.(this.#flushFailure);
+      throw this.#flushFailure;
+    });
     this.#lastChange = changes.at(-1) ?? this.#lastChange;
     return true;
   }

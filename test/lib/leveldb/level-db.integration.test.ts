@@ -1,7 +1,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
+import { type FileHandle, open as openFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { errorCode } from '../../../src/base/errors.js';
 import { storeLimits } from '../../../src/base/limits/store.js';
 import { LevelDb, type LevelDbOptions } from '../../../src/lib/leveldb/level-db.js';
@@ -170,4 +171,18 @@ itRandom('holds exactly the acknowledged writes, whatever fails', 2, async (rand
   expect(await contents(db)).toBe(expected());
   await db.close();
   rmSync(directory, { recursive: true });
+});
+
+it("flushes the drive's cache after each write on macOS, and refuses writes once that has failed", async () => {
+  onTestFinished(() => void vi.restoreAllMocks());
+  const handle = await openFile(tmpdir());
+  await handle.close();
+  const sync = vi.spyOn(Object.getPrototypeOf(handle) as FileHandle, 'sync');
+  vi.spyOn(process, 'platform', 'get').mockReturnValue('darwin');
+  const db = await open();
+  await put(db, 'a', '1');
+  expect(sync).toHaveBeenCalledTimes(1);
+  sync.mockRejectedValueOnce(new Error('I/O error'));
+  expect([await codeOf(put(db, 'b', '2')), await codeOf(put(db, 'c', '3'))]).toEqual(['storage', 'storage']);
+  expect(await restarted(db)).toBe('a=1 b=2');
 });
