@@ -41,5 +41,5 @@ itRandom(
 
 it('finds a planted bug: the read watermark is ignored', async () => {
   const live = async (random: SeededRandom) => void (await convert(random, true, 'objects are deleted immediately'));
-  expect(await findPlantedBug(45, live)).toBeDefined();
+  expect(await findPlantedBug(51, live)).toBeDefined();
 });

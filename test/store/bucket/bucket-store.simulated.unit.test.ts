@@ -27,9 +27,9 @@ describe('a planted bug is found', () => {
     { bug: 'the head of the commit log is never read', seed: 78 },
     { bug: 'a node never sees its session expire', seed: 47 },
     { bug: 'changes are made twice', seed: 135 },
-    { bug: 'deletes do not wait for votes', seed: 26 },
+    { bug: 'deletes do not wait for votes', seed: 30 },
     { bug: 'objects are deleted immediately', seed: 267 },
-    { bug: 'all deletions are forgotten', seed: 12 },
+    { bug: 'all deletions are forgotten', seed: 13 },
   ])('$bug', async ({ bug, seed }) => {
     expect(await findPlantedBug(seed, (random) => live(random, bug))).toBeDefined();
   });

@@ -3,7 +3,9 @@
 // generation that its own metadata does not know, while restored, wiped or copied metadata finds generations that it
 // never recorded.
 
+import type { Clock } from '../../../base/clock.js';
 import { hashHex } from '../../../base/digest.js';
+import { errorCode } from '../../../base/errors.js';
 import { type Random, uniqueName } from '../../../base/random.js';
 import { hashBytes } from '../../../lib/blake3/hasher.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
@@ -18,6 +20,10 @@ const content = [textKey('\n')];
 /** Recent generations that the metadata remembers. */
 const bucketGenerationsCountMax = 16;
 
+/** A narrow listing reaches this many generations ahead, and must end within this time after the start of the listing before. */
+const lookaheadCount = 100;
+const narrowListingMillisecondsMax = 30_000;
+
 const numberOf = (name: string) => Number.parseInt(name.slice(folder.length), 10);
 
 export interface GenerationsDeps {
@@ -25,6 +31,7 @@ export interface GenerationsDeps {
   readonly objects: Pick<ObjectStore, 'get' | 'list' | 'put' | 'delete'>;
   /** Where the metadata is. A request for recovery applies only to the metadata in the same place. */
   readonly metadataLocation?: string | undefined;
+  readonly clock: Clock;
   readonly random: Random;
   readonly signal: AbortSignal;
 }
@@ -42,12 +49,46 @@ export interface Comparison {
 }
 
 export class Generations {
+  /** The last comparison, unless it found a foreign generation. */
+  #agreed: { readonly prefix: string; readonly at: number } | undefined;
+  #listsOnlyFolders = false;
+
   constructor(private readonly deps: GenerationsDeps) {}
 
   async compare(): Promise<Comparison> {
+    const at = this.deps.clock.monotonic();
+    const found = (await this.#compareNearby()) ?? (await this.#compareBelow(folder));
+    this.#agreed = found.foreign.length === 0 ? { prefix: prefixAround(found), at } : undefined;
+    return found;
+  }
+
+  /**
+   * In a versioned bucket, each old generation leaves a delete marker that slows listings. This lists only the numbers near the
+   * recorded ones, and returns undefined if that proves nothing. Other metadata continues from the highest number, and deletes
+   * the older generations first. So it cannot be far ahead while two of the recorded ones exist; one might be a delayed write.
+   */
+  async #compareNearby(): Promise<Comparison | undefined> {
+    if (this.#agreed === undefined || this.#listsOnlyFolders) return undefined;
+    const { prefix, at } = this.#agreed;
+    const isRecent = () => this.deps.clock.monotonic() - at <= narrowListingMillisecondsMax;
+    if (prefix === folder || !isRecent()) return undefined;
+    try {
+      const found = await this.#compareBelow(prefix);
+      const isIntact =
+        found.foreign.length === 0 && found.recorded.filter((name) => found.listed.includes(name)).length >= 2;
+      return isIntact && isRecent() && prefixAround(found).startsWith(prefix) ? found : undefined;
+    } catch (error) {
+      if (errorCode(error) === 'unavailable' || errorCode(error) === 'overloaded') throw error;
+      // Amazon's directory buckets refuse a prefix that does not end in a slash.
+      this.#listsOnlyFolders = true;
+      return undefined;
+    }
+  }
+
+  async #compareBelow(prefix: string): Promise<Comparison> {
     const { kv, objects } = this.deps;
     const listed: string[] = [];
-    for await (const { name } of objects.list(folder)) listed.push(name);
+    for await (const { name } of objects.list(prefix)) listed.push(name);
     // Read after the listing, so that it has every generation that another server of this deployment has stored.
     const row = await kv.get(generationKey);
     const recorded = row === undefined ? [] : keyText(row.value).split('\n');
@@ -113,6 +154,15 @@ export class Generations {
     const { objects, signal } = this.deps;
     return objects.put(name, content, { signal });
   }
+}
+
+/** What the names of the recorded generations and of the next ones begin with. Names do not sort by number, so no range would do. */
+function prefixAround({ recorded }: Comparison): string {
+  if (recorded.length === 0) return folder;
+  const [low, high] = [`${numberOf(recorded[0]!)}`, `${numberOf(recorded.at(-1)!) + lookaheadCount}`];
+  if (low.length !== high.length) return folder;
+  const sharedCount = [...low].findIndex((digit, index) => digit !== high[index]);
+  return folder + low.slice(0, sharedCount);
 }
 
 export function isProbed({ recorded, listed }: Comparison): boolean {

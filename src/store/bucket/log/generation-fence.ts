@@ -6,7 +6,7 @@
 //     If a server has seen its database lose commits, the metadata is not a copy, and the session runs that rebuild.
 
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
-import { type Clock, sleep } from '../../../base/clock.js';
+import { sleep } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { bucketLimits } from '../../../base/limits/bucket.js';
 import type { KvStore } from '../../../meta/kv.js';
@@ -24,7 +24,6 @@ export interface GenerationFenceDeps extends GenerationsDeps {
   readonly commitLog: Pick<CommitLog, 'sessions' | 'isLive' | 'difference'>;
   readonly heartbeat: Pick<Heartbeat, 'hears'>;
   readonly session: string;
-  readonly clock: Clock;
   readonly report: StoreReport;
   /** How many commits this session has begun. */
   readonly commitsCount: () => number;
