@@ -10,7 +10,7 @@ import { FileClient } from '../../src/client/files/file-client.js';
 import { dataKinds } from '../../src/server/data-kinds.js';
 import type { DataKind } from '../../src/store/gc/data-kind.js';
 import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { flipCompressedInLog } from '../support/damage-blobs.js';
+import { flipCompressedInLog, flipInLog } from '../support/damage-blobs.js';
 import { seededRandom } from '../support/random.js';
 import { suiteDirectory } from '../support/suite-directory.js';
 import { textBytes } from '../support/text-bytes.js';
@@ -301,7 +301,8 @@ it('fsck and scrub name every damaged kind, a backup keeps its copy, a move fail
     const file = await open(join(entry.parentPath, entry.name), 'r+');
     await file.write('damage', 1000).finally(() => file.close());
   }
-  await flipCompressedInLog(data, Buffer.from(contentOf('file')));
+  await flipInLog(data, seededRandom(99).bytes(uploadBytes).subarray(1000, 2000));
+  for (const kind of ['file', 'lfs', 'key', 'alias']) await flipCompressedInLog(data, Buffer.from(contentOf(kind)));
   const expectAllNamed = (report: string) => {
     for (const [kind, { blobs }] of stored) {
       const line = report.split('\n').find((each) => blobs.some((blob) => each.startsWith(blob)));
