@@ -11,6 +11,8 @@ it.each(['map.tif', 'other.tif', 'abc123'])('gives GDAL only the image of a link
 });
 
 it.each([
+  { own: 'map.tif', name: 'other.xml', want: true },
+  { own: 'abc123', name: 'map.IMD', want: true },
   { own: 'map.tif', name: 'map.aux', want: true },
   { own: 'map.tif.ovr', name: 'map.tif.ovr.ovr', want: true },
   { own: 'reads.bam', name: 'reads.bam.bai', want: true },
