@@ -49,6 +49,9 @@ export class DiskReserve {
   #releasesCount = 0;
   /** Whether only the part for deletions is left. */
   #holdsRest = false;
+  /** What the reserve should hold beyond its usual size, for compaction. */
+  #extraBytes = 0;
+  #isCompacting = false;
   #working: Promise<void> = Promise.resolve();
 
   private constructor(private readonly deps: DiskReserveDeps) {
@@ -110,6 +113,17 @@ export class DiskReserve {
     return this.#inTurn(() => this.#release(0));
   }
 
+  /** Releases the reserve for a compaction. It stays released until that ends, so new data cannot take its space. */
+  async lendFor<T>(compact: () => Promise<T>): Promise<T> {
+    this.#isCompacting = true;
+    try {
+      await this.lend();
+      return await compact();
+    } finally {
+      this.#isCompacting = false;
+    }
+  }
+
   /** Releases all but a part for deletions. That follows only if the released space is still free, and was too little. */
   lendToDatabase(): Promise<void> {
     return this.#inTurn(async () => {
@@ -134,16 +148,24 @@ export class DiskReserve {
     this.#setFull(true);
   }
 
-  /** Restores the reserve if it fits with a margin. On a disk that is filling up, it then grows by `extraBytes`, if those fit too. */
-  refill(extraBytes = 0): Promise<void> {
+  /**
+   * Restores the reserve if it fits with a margin. On a disk that is filling up, it includes `extraBytes`, by default
+   * those of the last call. A full disk stays full until all of it fits, or the next compaction would lack its space.
+   */
+  refill(extraBytes = this.#extraBytes): Promise<void> {
+    this.#extraBytes = extraBytes;
     return this.#inTurn(async () => {
+      if (this.#isCompacting) return;
       const { usualBytes, freeBytes } = await this.#space();
       const isAmple = freeBytes > ampleSpaceFactor * (usualBytes + extraBytes);
-      const wantedBytes = this.#heldBytes < usualBytes || isAmple ? usualBytes : usualBytes + extraBytes;
-      const missingBytes = wantedBytes - this.#heldBytes;
-      if (missingBytes > 0 && missingBytes <= holdable(freeBytes)) await this.#resize(wantedBytes);
+      const wantedBytes = isAmple || usualBytes === 0 ? usualBytes : usualBytes + extraBytes;
+      const neededBytes = this.#isFull ? wantedBytes : usualBytes;
+      const spareBytes = Math.max(holdable(freeBytes), freeBytes - Math.ceil(usualBytes / reserveMarginDivisor));
+      const fittingBytes = this.#heldBytes + spareBytes;
+      const bytes = wantedBytes <= fittingBytes ? wantedBytes : neededBytes;
+      if (bytes > this.#heldBytes && bytes <= fittingBytes) await this.#resize(bytes);
       const isExhausted = freeBytes < usualBytes / fullDiskReserveDivisor;
-      if (isExhausted || this.#heldBytes >= usualBytes) this.#setFull(isExhausted);
+      if (isExhausted || this.#heldBytes >= neededBytes) this.#setFull(isExhausted);
     });
   }
 

@@ -25,10 +25,10 @@ export class ScanWindow {
   }
 
   /** Moves the window so that it begins at a position. */
-  async moveTo(position: number): Promise<void> {
+  async moveTo(position: number, bytesMax = Infinity): Promise<void> {
     this.#start = position;
     this.#end = position;
-    const wanted = Math.min(this.#buffer.length, this.#limit - position);
+    const wanted = Math.min(bytesMax, this.#buffer.length, this.#limit - position);
     if (wanted <= 0) return;
     const got = await this.#file.read(this.#buffer.subarray(0, wanted), position);
     this.#end = position + got;

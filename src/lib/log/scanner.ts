@@ -52,6 +52,7 @@ export async function scanSealed(
   let damagedBytes = 0;
   let damagedStretches = 0;
   let damagedFrom: number | undefined;
+  let isAmongLongRecords = false;
   const endDamage = (end: number) => {
     if (damagedFrom === undefined) return;
     damagedBytes += end - damagedFrom;
@@ -60,8 +61,11 @@ export async function scanSealed(
     damagedFrom = undefined;
   };
   while (offset < scanEnd) {
-    if (!window.covers(offset, recordHeadBytesMax)) await window.moveTo(offset);
+    if (!window.covers(offset, recordHeadBytesMax))
+      await window.moveTo(offset, isAmongLongRecords ? 2 * recordHeadBytesMax : undefined);
     const record = recordAt(window, segment, offset);
+    // After a long record, such as a file's chunk, a whole window would read mostly payload.
+    isAmongLongRecords = record !== undefined && record.payloadBytes > storeLimits.packableBlobBytesMax;
     if (record === undefined) {
       damagedFrom ??= offset;
       offset = nextCandidate(window, offset + recordAlignment, segment);

@@ -131,9 +131,10 @@ export class Compactor {
     const segment = this.#choose(isScarce, isThorough, copiedFractionMax * allBytes);
     if (segment === undefined || this.#stopped) return undefined;
     if (!segment.sealed) await log.seal();
-    if (catalog.usage.liveBytes(segment.id) > copiedFractionMax * freeBytes) await reserve.lend();
-    const isSealed = log.segments().some(({ id, sealed }) => id === segment.id && sealed);
-    return isSealed && (await this.compact(segment.id)) ? segment.id : undefined;
+    const needsReserve = reserve.isFull || catalog.usage.liveBytes(segment.id) > copiedFractionMax * freeBytes;
+    const compact = async () =>
+      log.segments().some(({ id, sealed }) => id === segment.id && sealed) && this.compact(segment.id);
+    return (await (needsReserve ? reserve.lendFor(compact) : compact())) ? segment.id : undefined;
   }
 
   #choose(isDiskScarce: boolean, isThorough: boolean, liveBytesMax: number): SegmentInfo | undefined {

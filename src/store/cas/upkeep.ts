@@ -64,6 +64,8 @@ export class Upkeep {
         segment = await compactor.compactOne(isThorough);
         this.#task.progress();
         if (segment !== undefined) report('info', 'compacted a log segment', { segment });
+        // The disk may have enough space by now, and then only the usual segments are worth their copies.
+        if (reserve.isFull) await reserve.refill(compactor.copiedBytes);
         // Keep compacting while space is scarce, since writes may be refused until there is more.
       } while (segment !== undefined && (isThorough || compactor.hasEmptySegment || (await compactor.isSpaceScarce())));
     } catch (error) {

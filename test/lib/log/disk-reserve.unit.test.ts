@@ -100,6 +100,19 @@ describe('DiskReserve', () => {
     expect(fs.freeBytes).toBe(capacity);
   });
 
+  it('keeps the disk full during a compaction, and until the space for the next one is back', async () => {
+    const reserve = await open();
+    await reserve.refill(200_000);
+    await reserve.lendFor(() => reserve.refill());
+    expect([reserve.isFull, fs.freeBytes]).toEqual([true, capacity]);
+    await fill(usual + 190_000);
+    await reserve.refill();
+    expect(reserve.isFull).toBe(true);
+    await fill(2 * usual + 200_000);
+    await reserve.refill();
+    expect([reserve.isFull, fs.freeBytes]).toEqual([false, usual]);
+  });
+
   it('shows the next process that the disk is full, and keeps the free space for it', async () => {
     const reserve = await open();
     await fill(0);
