@@ -2,8 +2,7 @@
 // slow uploads use little memory. Growth beyond `freeBytes` is charged to a shared budget.
 
 import type { ByteBudget } from '../../base/async/byte-budget.js';
-import { memoryLimits } from '../../base/limits/memory.js';
-import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
+import { abandonBuffer, returnBuffer, takeBuffer } from '../../base/node/buffers.js';
 import { kib, mib } from '../../base/units.js';
 import type { Chunk } from '../../format/chunk/chunk.js';
 import type { ChunkBatch } from './chunk-sink.js';
@@ -13,6 +12,8 @@ const noBytes = new Uint8Array(0);
 const freeBytes = 64 * kib;
 /** Every content-defined chunk fits. A batch of this size still takes only one group commit of the log. */
 const chunkBufferBytesMax = 4 * mib;
+/** Batches grow only while less of the budget is in use, which leaves the rest to single chunks and other transfers. */
+const batchesBudgetBytes = 24 * mib;
 
 export class ChunkBuffer {
   #buffer: Uint8Array = noBytes;
@@ -22,14 +23,20 @@ export class ChunkBuffer {
   #end = 0;
   #grantedBytes = 0;
 
-  /** The buffer grows beyond `expectedBytes` only if it must. */
+  /** The buffer grows beyond `expectedBytes` only if it must. After a full batch, it `startsLarge`. */
   constructor(
     private readonly budget: ByteBudget,
     private readonly expectedBytes: number,
+    private readonly startsLarge = false,
   ) {}
 
   get batch(): ChunkBatch {
     return { bytes: this.#buffer.subarray(0, this.#start), chunks: this.#chunks };
+  }
+
+  /** Like `batch`, if nothing but `release` follows. */
+  get finalBatch(): ChunkBatch {
+    return this.#start <= freeBytes ? this.batch : { takeMemory: () => this.#giveAway(), ...this.batch };
   }
 
   get openChunk(): Uint8Array {
@@ -69,7 +76,10 @@ export class ChunkBuffer {
     if (needed > chunkBufferBytesMax) return false;
     const limit = Math.min(needed <= this.expectedBytes ? this.expectedBytes : Infinity, chunkBufferBytesMax);
     const grown = (factor: number) => Math.min(Math.max(needed, factor * this.#buffer.length), limit);
-    return this.#resize(grown(8), memoryLimits.unprovenBudgetBytes) || (this.#start === 0 && this.#resize(grown(2)));
+    return (
+      this.#resize(this.startsLarge ? limit : grown(8), batchesBudgetBytes) ||
+      (this.#start === 0 && this.#resize(grown(2)))
+    );
   }
 
   #resize(size: number, budgetBytesMax?: number): boolean {
@@ -80,6 +90,13 @@ export class ChunkBuffer {
     grown.set(this.#buffer.subarray(0, this.#end));
     this.#replaceBuffer(grown);
     return true;
+  }
+
+  #giveAway(): ArrayBuffer {
+    const given = this.#buffer;
+    abandonBuffer(given);
+    this.#buffer = noBytes;
+    return given.buffer as ArrayBuffer;
   }
 
   #replaceBuffer(next: Uint8Array): void {

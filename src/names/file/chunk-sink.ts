@@ -12,6 +12,8 @@ import type { ChunkSpill } from './chunk-spill.js';
 export interface ChunkBatch {
   readonly chunks: readonly Chunk[];
   readonly bytes: Uint8Array;
+  /** If present, the sink may take over the memory that begins with `bytes`, to move it to another thread. */
+  readonly takeMemory?: () => ArrayBuffer;
 }
 
 /** Takes a file's chunks in order. Calls must not overlap, and the caller may reuse its bytes when a call has settled. */

@@ -1,5 +1,5 @@
 // The receiving half of every file upload, in any thread. It cuts a byte stream into chunks, hashes each once with BLAKE3
-// and once with SHA-256, and passes them to a sink in batches. It fills one buffer while the sink stores the other. A chunk
+// and once with SHA-256, and passes them to a sink in batches. It fills one buffer while the sink stores the last. A chunk
 // that gets no memory is spilled: the sink receives it piece by piece.
 
 import { createHash, type Hash, hash } from 'node:crypto';
@@ -36,9 +36,10 @@ export interface Tail {
 export class ChunkWriter {
   readonly #sink: ChunkSink;
   readonly #cutter: StreamCutter;
+  readonly #budget: ByteBudget;
+  /** The expected bytes that no earlier buffer has taken. */
+  #expectedBytes: number;
   #filling: ChunkBuffer;
-  /** Belongs to the sink until `#writing` has settled. */
-  #written: ChunkBuffer;
   #writing: Promise<void> | undefined;
   /** Set while the open chunk is being spilled. */
   #spilled: { readonly sha256: Hash; size: number } | undefined;
@@ -47,7 +48,8 @@ export class ChunkWriter {
     this.#sink = sink;
     this.#cutter = new StreamCutter(createCutter(chunking));
     this.#filling = new ChunkBuffer(budget, expectedBytes);
-    this.#written = new ChunkBuffer(budget, expectedBytes);
+    this.#budget = budget;
+    this.#expectedBytes = expectedBytes;
   }
 
   /** The caller may reuse `bytes` once this resolves. */
@@ -75,14 +77,13 @@ export class ChunkWriter {
     if (!this.#buffer(rest)) await this.#bufferOrSpill(rest);
     await this.#endChunk();
     await this.#writing;
-    return this.#filling.batch;
+    return this.#filling.finalBatch;
   }
 
   /** Waits for the write in flight, and frees the memory. Chunks that are stored stay. */
   async close(): Promise<void> {
     this.#filling.release();
     await this.#writing?.catch(() => {});
-    this.#written.release();
   }
 
   #buffer(piece: Uint8Array): boolean {
@@ -92,8 +93,6 @@ export class ChunkWriter {
   async #bufferOrSpill(piece: Uint8Array): Promise<void> {
     if (this.#spilled === undefined) {
       await this.#writeNow();
-      if (this.#buffer(piece)) return;
-      this.#written.release();
       if (this.#buffer(piece)) return;
       await this.#spill(this.#filling.openChunk);
       this.#filling.release();
@@ -120,9 +119,11 @@ export class ChunkWriter {
 
   async #startWrite(): Promise<void> {
     await this.#writing;
-    [this.#filling, this.#written] = [this.#written, this.#filling];
-    this.#filling.dropBatch();
-    this.#writing = this.#sink.write(this.#written.batch);
+    const full = this.#filling;
+    const batch = full.finalBatch;
+    this.#expectedBytes -= batch.bytes.length;
+    this.#filling = new ChunkBuffer(this.#budget, this.#expectedBytes, batch.bytes.length >= batchBytes);
+    this.#writing = this.#sink.write(batch).finally(() => full.release());
     // The error surfaces where the write is awaited.
     this.#writing.catch(() => {});
   }

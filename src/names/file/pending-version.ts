@@ -58,7 +58,8 @@ export class PendingVersion extends StoringSink implements VersionSink {
   #reservation: QuotaReservation | undefined;
   #receivedBytes = 0;
   #isChecked = false;
-  #isRetry = false;
+  /** The size of the version that this upload repeats, if the name has a quota. */
+  #retriedBytes: number | undefined;
   #isCommitted = false;
 
   constructor(
@@ -82,10 +83,8 @@ export class PendingVersion extends StoringSink implements VersionSink {
     await this.catalog.checkNew(this.#added);
     this.#reservation = this.deps.rules.reserve(this.#added.name);
     // The quota already counts the version that a retry repeats, and may have no space for it twice.
-    const earlier = this.#reservation && (await this.catalog.findRetried(this.#added));
-    this.#isRetry = earlier !== undefined && earlier.size === this.options.expectedSize;
-    if (this.#isRetry) this.#reservation = undefined;
-    await this.#reservation?.growTo(rowCost(this.options.expectedSize ?? 0));
+    this.#retriedBytes = this.#reservation && (await this.catalog.findRetried(this.#added))?.size;
+    await this.#reserve(this.options.expectedSize ?? 0);
     this.#isChecked = true;
   }
 
@@ -124,12 +123,16 @@ export class PendingVersion extends StoringSink implements VersionSink {
   async #admit({ length }: Uint8Array): Promise<void> {
     if (!this.#isChecked) await this.check();
     this.#receivedBytes += length;
-    if (this.#reservation) await this.#reservation.growTo(this.#receivedBytes);
+    await this.#reserve(this.#receivedBytes);
+  }
+
+  #reserve(bytes: number): Promise<void> | undefined {
+    return bytes > (this.#retriedBytes ?? -1) ? this.#reservation?.growTo(rowCost(bytes)) : undefined;
   }
 
   async #add(added: NewVersion): Promise<FileInfo> {
     const { catalog } = this;
-    const earlier = this.#isRetry ? await catalog.findRetried(added) : undefined;
-    return earlier ?? this.#reservation?.commit(() => catalog.addCharged(added)) ?? catalog.add(added);
+    if (this.#retriedBytes !== undefined) return (await catalog.findRetried(added)) ?? catalog.add(added);
+    return this.#reservation?.commit(() => catalog.addCharged(added)) ?? catalog.add(added);
   }
 }

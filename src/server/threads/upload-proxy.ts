@@ -96,7 +96,7 @@ export function uploadService({ files, sessions, maintenance }: SharedUploads): 
       return sink.row;
     },
     write: (id, bytes, chunks) => call(id, (sink) => withBatch(bytes, chunks, (batch) => sink.write(batch))),
-    spill: (id, bytes) => call(id, (sink) => withBatch(bytes, [], (piece) => sink.spill(piece.bytes))),
+    spill: (id, bytes) => call(id, (sink) => withBytes(bytes, (piece) => sink.spill(piece))),
     endSpill: (id, sha256) => call(id, (sink) => sink.endSpill(sha256)),
     check: (id) => call(id, (sink: VersionSink) => sink.check()),
     async commit(id, bytes, last) {
@@ -117,13 +117,19 @@ export function uploadService({ files, sessions, maintenance }: SharedUploads): 
   };
 }
 
-async function withBatch<T>(
+function withBatch<T>(
   memory: ArrayBuffer,
   chunks: readonly SentChunk[],
   use: (batch: ChunkBatch) => Promise<T>,
 ): Promise<T> {
+  const length = chunks.reduce((sum, [size]) => sum + size, 0);
+  return withBytes(memory, (bytes) => use({ bytes: bytes.subarray(0, length), chunks: chunks.map(receivedChunk) }));
+}
+
+/** Frees the transferred memory afterwards. */
+async function withBytes<T>(memory: ArrayBuffer, use: (bytes: Uint8Array) => Promise<T>): Promise<T> {
   const bytes = new Uint8Array(memory);
-  const result = await use({ bytes, chunks: chunks.map(receivedChunk) });
+  const result = await use(bytes);
   freeBuffer(bytes);
   return result;
 }
@@ -145,7 +151,7 @@ export function uploadProxy(
     return ++lastId;
   };
   const sinkOf = (id: number): Omit<ChunkSink, 'close'> => ({
-    write: ({ bytes, chunks }) => remote.write(id, copyOf(bytes), chunks.map(sentChunk)),
+    write: (batch) => remote.write(id, memoryOf(batch), batch.chunks.map(sentChunk)),
     spill: (bytes) => remote.spill(id, copyOf(bytes)),
     endSpill: (sha256) => remote.endSpill(id, sha256),
   });
@@ -158,7 +164,7 @@ export function uploadProxy(
       check: () => remote.check(id),
       async commit(last) {
         isClosed = true;
-        const [info, chunks] = await remote.commit(id, copyOf(last.bytes), last.chunks.map(sentChunk));
+        const [info, chunks] = await remote.commit(id, memoryOf(last), last.chunks.map(sentChunk));
         return { chunks: placeChunks(chunks.map(receivedChunk)), ...receivedInfo(info) };
       },
       close: async () => (isClosed ? undefined : remote.close(id)),
@@ -198,6 +204,10 @@ export function uploadProxy(
 function sent<Options extends UploadOptions | AppendOptions>({ when, signal: _, ...options }: Options): Sent<Options> {
   assert(when === undefined, 'only the main thread checks preconditions');
   return options;
+}
+
+function memoryOf({ bytes, takeMemory }: ChunkBatch): ArrayBuffer {
+  return takeMemory?.() ?? copyOf(bytes);
 }
 
 /** Memory that the channel can transfer. */

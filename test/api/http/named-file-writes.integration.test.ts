@@ -116,7 +116,8 @@ describe.each([0, 1])('PUT and DELETE under /files with %d workers', (workers) =
   });
 
   it('repeats the response for a file that the quota cannot take twice', async () => {
-    const attempt = () => put('small/c', new Uint8Array(80_000), { 'idempotency-key': 'a', 'content-length': '80000' });
-    expect([(await attempt()).status, (await attempt()).status]).toEqual([201, 201]);
+    for (const headers of [{}, { 'content-length': '80000' }, { 'transfer-encoding': 'chunked' }]) {
+      expect((await put('small/c', new Uint8Array(80_000), { 'idempotency-key': 'a', ...headers })).status).toBe(201);
+    }
   });
 });

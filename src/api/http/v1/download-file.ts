@@ -17,6 +17,9 @@ import { onlyShortRange, readShortRange, shortScratchBytes } from '../short-rang
 import { throughZlib } from '../through-zlib.js';
 import { inlineManifest } from './inline-manifest.js';
 
+/** A GC hold costs more than a short read from a disk, so only a slow read takes one. */
+const unheldReadMillisecondsMax = 20;
+
 /** The response is an attachment, so that a browser renders no `contentType` on the server's origin. */
 export async function downloadFile(
   exchange: Exchange,
@@ -53,7 +56,16 @@ export async function downloadFile(
   const { parts, ...head } = contentResponse(exchange, random, content);
   const range = info.size > 0 ? onlyShortRange(parts) : undefined;
   if (range === undefined) return { ...head, body: piecesOf(partsOf(file, parts, exchange.signal)) };
-  return { ...head, body: await readShortRange(file, range, exchange.buffers.take(shortScratchBytes(info.size))) };
+  let release = () => {};
+  const cancelHold = exchange.clock.after(unheldReadMillisecondsMax, () => {
+    release = file.hold();
+  });
+  try {
+    return { ...head, body: await readShortRange(file, range, exchange.buffers.take(shortScratchBytes(info.size))) };
+  } finally {
+    cancelHold();
+    release();
+  }
 }
 
 /** `more` adds or replaces headers. */
