@@ -26,6 +26,9 @@ import {
   type WorkerServices,
 } from './threads/worker-services.js';
 
+/** Each half of a worker's young generation, as in Node 20. Later versions let it grow fourfold. */
+const semiSpaceMebibytes = 16;
+
 /** Consecutive failed worker starts after which a server without workers gives up, and their backoff. */
 export const workerStartsCountMax = 5;
 const workerStartPauseMilliseconds = { first: 100, most: 30_000 } as const;
@@ -125,9 +128,8 @@ export class RequestWorkers {
       numbers: sharing.numbers,
     };
     // V8 counts two semi-spaces, and a third for large objects.
-    const resourceLimits = workerData.config.cache
-      ? { maxYoungGenerationSizeMb: 3 * memoryLimits.cacheSemiSpaceMebibytes }
-      : {};
+    const semiSpace = workerData.config.cache ? memoryLimits.cacheSemiSpaceMebibytes : semiSpaceMebibytes;
+    const resourceLimits = { maxYoungGenerationSizeMb: 3 * semiSpace };
     const thread = new Worker(script, { workerData, resourceLimits, name: `request worker ${index + 1}` });
     const channel: MainThreadChannel = new Channel(thread);
     shared.serve(channel);
