@@ -59,7 +59,8 @@ export async function collectAndSave(
     storedBytes: sum(({ storedBytes }) => storedBytes),
     savedBytes: Math.max(
       0,
-      sum((result, node) => savedBytes(result) - savedBytes(before.get(node) ?? result)),
+      // Collected blobs count as stored until compaction, which is no saving.
+      sum((result, node) => savedBytes(result) - Math.max(0, savedBytes(before.get(node) ?? result))),
     ),
     keptPathBytes: sum(({ keptPathBytes }, node) => Math.max(keptPathBytes, shared.get(node)?.keptPathBytes ?? 0)),
     obstacles: [...steps.obstacles],
