@@ -5,7 +5,7 @@
 import { CairnError } from './errors.js';
 
 const always = () => true;
-const isOn = (value: unknown) => !/^(false|0)$/i.test(String(value));
+const isOn = (value: unknown) => !/^(false|0|no|off)$/i.test(String(value));
 
 /** For each restriction, its names, and whether a value under that name narrows anything. */
 const restrictions = {
@@ -14,8 +14,14 @@ const restrictions = {
   noneMatch: { if_none_match: always },
   unmodified: { if_unmodified_since: always },
   expectedVersion: { expected_version: always, if_version: always },
-  absent: { if_exists: (value) => value !== 'version', fail_if_exists: isOn, overwrite: (value) => !isOn(value) },
+  absent: {
+    if_exists: (value) => value !== 'version',
+    fail_if_exists: isOn,
+    if_not_exists: isOn,
+    overwrite: (value) => !isOn(value),
+  },
   version: { version: always, versions: always, file_version: always, version_id: always, history_version: always },
+  part: { offset: isOn, append: isOn },
   before: { before: always },
   last: { keep_last: isOn, last: isOn },
   daily: { keep_daily: isOn, daily: isOn },
@@ -32,9 +38,17 @@ const restrictions = {
   range: { range: always, start: isOn, length: always },
   account: { account: always, username: always, user: always },
   namespace: { grants: always, namespace: always, namespaces: always },
-  operations: { operations: always, allow: always },
+  operations: { operations: always, allow: always, scopes: always, read_only: isOn },
   role: { roles: always, role: always },
-  lifetime: { seconds: isOn, expires: isOn, expires_in: isOn, expires_at: isOn, expires_at_ms: isOn, lifetime: isOn },
+  lifetime: {
+    seconds: isOn,
+    expires: isOn,
+    expires_in: isOn,
+    expires_at: isOn,
+    expires_at_ms: isOn,
+    lifetime: isOn,
+    ttl: isOn,
+  },
   writeOnce: { is_write_once: isOn, write_once: isOn },
   private: { is_public: (value) => !isOn(value), public: (value) => !isOn(value) },
   quota: { quota_bytes: isOn, quota: isOn },
@@ -51,7 +65,7 @@ const rights = ['dryRun', 'namespace', 'prefix', 'operations', 'role', 'lifetime
 const restrictionsOf = {
   any: conditions,
   overwrite: [...conditions, 'absent'],
-  putFile: [...conditions, 'absent', 'version'],
+  putFile: [...conditions, 'absent', 'version', 'part'],
   moveFolder: [...conditions, 'paths', 'prefix'],
   convertFolder: [...conditions, 'absent', 'paths', 'version'],
   deleteFile: [...conditions, ...versions, 'name'],
@@ -99,7 +113,7 @@ export function refuseRestrictions(kind: ChangeKind, given: unknown, obeyed: obj
     if (own !== undefined && narrows(...own) && !areDifferentNumbers(value, own[1])) continue;
     const problem =
       own?.[0] === name
-        ? 'is in the wrong place for this call'
+        ? "is in the wrong place: see this call's reference"
         : `is not supported by this call${own ? `: use ${own[0]}` : ''}`;
     throw new CairnError('invalid_argument', `${name} ${problem}`, { subject: { kind: 'parameter', id: name } });
   }

@@ -46,7 +46,10 @@ async function refusePath(check: ExcludesCheck, pattern: string): Promise<void> 
   const slash = pattern.endsWith('/') ? '/' : '';
   const fromTop = relative(directory, join(directory, pattern));
   const fromShell = relative(directory, withRealParents(resolve(pattern)));
-  const inside = [fromTop, fromShell].filter((path) => !/^(\.\.(\/|$)|$)/.test(path));
+  const listed = pattern.includes(',')
+    ? pattern.split(',').map((each) => relative(directory, join(directory, each)))
+    : [];
+  const inside = [fromTop, fromShell, ...listed].filter((path) => !/^(\.\.(\/|$)|$)/.test(path));
   // An existing name may look like a pattern, and a shell completes a link to a directory with a slash.
   const literals = inside.filter((path) => existsSync(join(directory, path) + slash));
   const isShifted = fromShell !== fromTop && inside.includes(fromShell) && pattern.includes('/');

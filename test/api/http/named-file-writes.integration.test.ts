@@ -67,6 +67,8 @@ describe.each([0, 1])('PUT and DELETE under /files with %d workers', (workers) =
     { why: 'a part of a file', name: 'taken', lines: ['content-range: bytes 5-200004/200005'], want: 400 },
     { why: 'a form', name: 'taken', lines: ['content-type: multipart/form-data; boundary=a'], want: 400 },
     { why: 'a version', name: 'taken?version=1', want: 400 },
+    { why: 'an append', name: 'taken?append=true', want: 400 },
+    { why: 'a restriction of another call', name: 'taken?overwrite=no', want: 400 },
     { why: 'a taken name', name: 'taken?if_exists=fail', want: 409 },
     { why: 'a failed condition', name: 'taken', lines: ['if-none-match: *'], want: 412 },
     { why: 'more than the quota', name: 'small/a', want: 507 },
@@ -99,6 +101,10 @@ describe.each([0, 1])('PUT and DELETE under /files with %d workers', (workers) =
     expect(await put('edited', 'three', stale)).toMatchObject({ status: 412, code: 1001 });
     expect((await send('DELETE', 'edited', stale)).status).toBe(412);
     expect((await send('DELETE', 'edited?version=1')).status).toBe(400);
+    for (const body of ['dry_run=true', '{"dry_run":true}']) {
+      const headers = { 'content-type': 'application/x-www-form-urlencoded', 'content-length': `${body.length}` };
+      expect((await send('DELETE', 'edited', headers, body)).status).toBe(400);
+    }
     expect(String((await get('edited')).body)).toBe('two');
     expect((await send('DELETE', 'edited', current)).status).toBe(200);
     expect((await get('edited')).status).toBe(404);

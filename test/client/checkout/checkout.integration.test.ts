@@ -106,6 +106,7 @@ it.each(cases.checkouts)('$name', async (each) => {
 it.each([
   { flags: '--delete --exclude work/out/', code: exitCodes.usage, says: 'write "/out"' },
   { flags: '--delete --dry-run --exclude ./work/o*', code: exitCodes.usage, says: 'write "/o*"' },
+  { flags: '--delete --exclude out,logs', code: exitCodes.usage, says: 'write "/out"' },
   { flags: '--exclude work/out/', code: exitCodes.ok, says: 'nothing matches "work/out/";' },
   { flags: '--delete --exclude work/out/ --exclude out', code: exitCodes.ok, says: 'nothing matches "work/out/";' },
   { flags: '--delete --exclude b --exclude a --exclude work/c', code: exitCodes.ok, says: 'nothing matches "work/c";' },

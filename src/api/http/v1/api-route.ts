@@ -12,7 +12,7 @@ import type { Exchange } from '../exchange.js';
 import { type HttpResponse, jsonResponse } from '../response.js';
 import type { Route } from '../router.js';
 import { checkShape, invalidParameter } from './check-shape.js';
-import { readJson, readUnexpectedJson } from './json-body.js';
+import { readJson, readUnexpectedFields } from './json-body.js';
 import { keepAlive } from './keep-alive.js';
 
 export interface ApiCall<Query, Body> {
@@ -100,7 +100,7 @@ async function serveRoute(route: ApiRoute, exchange: Exchange, path: (name: stri
     if (route.isConditional) for (const name of changeConditions) obeyed[name] = exchange.header(name);
     refuseRestrictions(route.change, exchange.query, obeyed);
     if (route.takes === undefined)
-      refuseRestrictions(route.change, body ?? (await readUnexpectedJson(exchange)), obeyed);
+      refuseRestrictions(route.change, body ?? (await readUnexpectedFields(exchange)), obeyed);
   }
   const checkTag: CheckTag = (tag, modifiedAt) => requireConditions(exchange, tag, modifiedAt);
   const hasConditions = conditionOf(exchange) !== undefined;

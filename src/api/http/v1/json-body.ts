@@ -1,6 +1,6 @@
 // Reads a JSON request body, bounds its size before parsing, and validates it against a schema.
 
-import { type Static, type TSchema, Type } from '@sinclair/typebox';
+import type { Static, TSchema } from '@sinclair/typebox';
 import { concatBytes } from '../../../base/bytes.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { callLimits } from '../../../base/limits/call.js';
@@ -26,6 +26,10 @@ export async function readJson<Shape extends TSchema>(
   if (type.split(';', 1)[0]!.trim().toLowerCase() !== wanted) {
     throw new CairnError('invalid_argument', `content-type must be ${wanted}, got ${type || 'none'}`);
   }
+  return checkShape(parseJson(await readBounded(exchange)), shape);
+}
+
+async function readBounded(exchange: Exchange): Promise<Uint8Array> {
   const held = new HeldBytes(exchange.memory.messageBudget, exchange.clock);
   void exchange.whenClosed.then(() => held.release());
   const pieces = new RunList();
@@ -49,15 +53,20 @@ export async function readJson<Shape extends TSchema>(
     'processing',
     Math.max(0, fieldsCount * callLimits.decodedFieldBytes - callLimits.fastPathHeldBytesMax),
   );
-  return checkShape(parseJson(bytes), shape);
+  return bytes;
 }
 
-/** For a route that takes no body. Undefined unless the client has sent valid JSON anyway. */
-export async function readUnexpectedJson(exchange: Exchange): Promise<unknown> {
+/** For a route that takes no body: the fields that the client has sent anyway, as JSON or as `curl -d` does. */
+export async function readUnexpectedFields(exchange: Exchange): Promise<unknown> {
   if (exchange.header('content-type') === undefined) return undefined;
-  return readJson(exchange, Type.Unknown()).catch((error: unknown) => {
+  try {
+    const bytes = await readBounded(exchange);
+    const text = new TextDecoder().decode(bytes);
+    return /^\s*\{/.test(text) ? parseJson(bytes) : new URLSearchParams(text);
+  } catch (error) {
     if (errorCode(error) !== 'invalid_argument') throw error;
-  });
+    return undefined;
+  }
 }
 
 function parseJson(bytes: Uint8Array): unknown {
