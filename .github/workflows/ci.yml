@@ -1,4 +1,4 @@
-# The gate for each pull request and each push to main, and `.ci/run --all` each night and on request.
+# The gate for each pull request and each push to main, and `.ci/run --all` each night and on request. Each stage is a job.
 name: CI
 
 on:
@@ -18,12 +18,19 @@ concurrency:
 
 jobs:
   test:
+    name: ${{ matrix.stage }}
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [checks, plain, system, multi-server]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     # `.ci/run` needs Debian, and root with the right to create namespaces and mount small disks.
     container:
       image: node:20-bookworm
       options: --privileged --init
+    env:
+      RUN: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '--all' || '' }}
     steps:
       - uses: actions/checkout@v4
         with:
@@ -41,9 +48,12 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - name: The gate
-        if: github.event_name == 'pull_request' || github.event_name == 'push'
-        run: .ci/run
-      - name: All tests
-        if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
-        run: .ci/run --all
+      - uses: actions/cache@v4
+        with:
+          path: |
+            /var/cache/cairn-ci
+            ~/.cache
+            ~/.npm
+            ~/go/pkg/mod
+          key: tools-${{ matrix.stage }}${{ env.RUN }}-${{ hashFiles('.ci/install', 'package-lock.json', '**/go.sum') }}
+      - run: .ci/run ${{ env.RUN }} ${{ matrix.stage }}

@@ -1,7 +1,7 @@
 // The last steps of `.ci/run`. Runs in the project's root, and reads a directory with the files NAME.exit and NAME.json of each stage.
 //
-//   report.js retriable DIRECTORY   prints the test files that the stage `retry` may run once more
-//   report.js gate|all DIRECTORY    prints the verdict on that run, and exits with 1 unless it has passed
+//   report.js retriable DIRECTORY           prints the test files that the stage `retry` may run once more
+//   report.js gate|all DIRECTORY STAGE...   prints the verdict on those stages, and exits with 1 unless it has passed
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -9,7 +9,7 @@ import { parseTestList } from './test-lists.js';
 import { formatVerdict, judge, retriableFiles, type Stage } from './verdict.js';
 import { readReport } from './vitest-report.js';
 
-const [command, directory] = process.argv.slice(2) as [string, string];
+const [command, directory, ...selected] = process.argv.slice(2) as [string, string, ...string[]];
 
 function readStage(name: string): Stage {
   const exitCode = Number(readFileSync(join(directory, `${name}.exit`), 'utf8'));
@@ -26,6 +26,7 @@ if (command === 'retriable') {
 } else {
   const verdict = judge({
     isAll: command === 'all',
+    selected,
     stages,
     retry: all.find(({ name }) => name === 'retry'),
     filesOnDisk: readdirSync('test', { encoding: 'utf8', recursive: true })

@@ -16,6 +16,8 @@ export interface Stage {
 export interface Run {
   /** False for the gate. */
   readonly isAll: boolean;
+  /** The names of the stages that were to run. Default: all. */
+  readonly selected?: readonly string[];
   readonly stages: readonly Stage[];
   /** The second run of the `retriableFiles`. */
   readonly retry?: Stage | undefined;
@@ -95,8 +97,10 @@ function filesOf(stages: readonly Stage[]): FileResult[] {
   return stages.flatMap(({ report }) => report?.files ?? []);
 }
 
-function belongsTo({ isAll }: Run, file: string): boolean {
-  return isAll || !isNightly(file);
+function belongsTo({ isAll, selected }: Run, file: string): boolean {
+  const tier = tierOf(file);
+  const stage = tier === 'system' || tier === 'multi-server' ? tier : 'plain';
+  return (isAll || !isNightly(file)) && selected?.includes(stage) !== false;
 }
 
 function fileFailures({ file, hasFailed, message, tests }: FileResult): string[] {

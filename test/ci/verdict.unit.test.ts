@@ -42,6 +42,11 @@ describe('a run passes', () => {
       want: '3 passed, 0 failed, 0 skipped',
     },
     {
+      name: 'if the only selected stage passes',
+      run: run(undefined, { stages: [stage([file(b)])], selected: ['multi-server'] }),
+      want: '1 passed, 0 failed, 0 skipped',
+    },
+    {
       name: 'with an allowed skip',
       run: run(withStatus('skipped'), { allowedSkips }),
       want: '1 passed, 0 failed, 1 skipped',
@@ -119,6 +124,11 @@ describe('a run fails', () => {
       name: 'if a nightly file did not run in `--all`',
       run: run(undefined, { isAll: true }),
       want: [/did not run \(1\): test\/c/],
+    },
+    {
+      name: 'if a selected stage did not run',
+      run: run(undefined, { stages: [], selected: ['plain'] }),
+      want: [/did not run \(1\): test\/a/],
     },
     { name: 'if a file ran twice', run: run(stage([file(a), file(b)])), want: [/more than once \(1\): test\/a/] },
     {
