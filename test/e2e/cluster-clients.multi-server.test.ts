@@ -1,4 +1,4 @@
-// The gateways for build tools work through any of three replicated servers, even after one is lost.
+// Resumed uploads, deltas and the gateways of build tools on three replicated servers, which these tests share.
 
 import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
@@ -6,6 +6,8 @@ import { hashHex } from '../../src/base/digest.js';
 import { connect } from '../../src/client/connect.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { runCairn } from '../support/cairn-process.js';
+import { few, transferEdits } from '../support/delta-edits.js';
+import { expectResumed } from '../support/expect-resumed.js';
 import { useCluster } from '../support/shared-cluster.js';
 
 const key = '/cache/team/ac/key';
@@ -35,6 +37,13 @@ it('keeps the value of a key that was written after the last garbage collection'
   await put(server, '/cache/team/third', 'third');
   const blob = `/blobs/${hashHex(digestBlob(Buffer.from('third')).hash)}`;
   expect((await fetch(server + blob, { method: 'DELETE' })).status).toBe(409);
+});
+
+it('resumes an upload', () => expectResumed(cluster().group.urls[0]!, 'put d/f'));
+
+it('moves only the changes, to all replicas', async () => {
+  const { edits, promotion } = await transferEdits(cluster().group.urls[0]!, { copiesMin: 3 });
+  expect(Math.max(...edits, promotion)).toBeLessThan(few);
 });
 
 it('serves through every server what was stored through one', async () => {

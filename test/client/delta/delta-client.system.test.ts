@@ -6,20 +6,13 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';
-import { connect, digestBlob, FileClient } from '../../../src/client/client.js';
-import { startCuttingProxy } from '../../support/cutting-proxy.js';
+import { digestBlob } from '../../../src/client/client.js';
+import { clientsOf, few, first, firstDigest, second, secondDigest, transferEdits } from '../../support/delta-edits.js';
 import { randomEdit, spliced } from '../../support/edits.js';
 import { itRandom, roundsFor } from '../../support/it-random.js';
 import { MemoryObjectStore } from '../../support/memory-object-store.js';
-import { RaftProcesses } from '../../support/raft-processes.js';
 import { seededRandom } from '../../support/random.js';
 import { serve, WatchedStore } from '../../support/served.js';
-
-const first = Buffer.from(seededRandom(1).bytes(3_000_000));
-const second = spliced(first, 1_000_000, 'edited');
-const [firstDigest, secondDigest] = [digestBlob(first), digestBlob(second)];
-/** An edit costs a few chunks and the list. */
-const few = 100_000;
 
 let directory: string;
 let local: string;
@@ -48,48 +41,6 @@ async function start(...settings: Parameters<typeof serve>): Promise<string> {
   return url;
 }
 
-/** Clients whose traffic is counted. */
-async function clientsOf(url: string, options: { readonly delta?: boolean } = {}) {
-  const proxy = await startCuttingProxy(url);
-  const client = connect(proxy.url, options);
-  const files = new FileClient({ addresses: [proxy.url], ...options });
-  onTestFinished(async () => {
-    client.close();
-    files.close();
-    await proxy.close();
-  });
-  /** The bytes that travel in both directions during the work. */
-  async function traffic(work: () => Promise<unknown>): Promise<number> {
-    const before = proxy.bytesToServer + proxy.bytesToClient;
-    await work();
-    return proxy.bytesToServer + proxy.bytesToClient - before;
-  }
-  return { proxy, client, files, traffic };
-}
-
-/** Uploads and downloads an edited blob and an edited file, and promotes a blob. Returns the traffic of each. */
-async function transferEdits(url: string, options: { readonly delta?: boolean; readonly copiesMin?: number } = {}) {
-  const { client, files, traffic } = await clientsOf(url, options);
-  const { copiesMin } = options;
-  const release = await (await client.retention()).holdParts();
-  await client.put(first, { asPart: true, copiesMin });
-  const { file_id: id } = await files.upload('a', first);
-  const measured = {
-    put: await traffic(() => client.put(second, { like: firstDigest, copiesMin })),
-    get: await traffic(async () => expect(await buffer(client.get(secondDigest, { like: local }))).toEqual(second)),
-    upload: await traffic(() => files.upload('a', second, { copiesMin })),
-    download: await traffic(async () =>
-      expect(await buffer(files.downloadAll(await files.info(id), { like: local }))).toEqual(second),
-    ),
-  };
-  const promotion = await traffic(() => client.put(first, { copiesMin }));
-  release();
-  expect(await client.missing([firstDigest, secondDigest], { copiesMin })).toEqual([]);
-  expect(await buffer(client.get(firstDigest))).toEqual(first);
-  expect(await files.download(id)).toEqual(second);
-  return { edits: Object.values(measured), promotion };
-}
-
 /** A proxy that speaks only HTTP/1.1, and responds with 404 to the paths that `hides` matches. */
 async function startHttp1Proxy(url: string, hides?: RegExp): Promise<string> {
   const proxy = createServer((request, response) => {
@@ -116,14 +67,6 @@ describe('moves only the changes', () => {
     { name: 'through an HTTP/1.1 proxy', open: async () => startHttp1Proxy(await start(new WatchedStore())) },
   ])('$name', async ({ open }) => {
     const { edits, promotion } = await transferEdits(await open());
-    expect(Math.max(...edits, promotion)).toBeLessThan(few);
-  });
-
-  it('in a cluster, to all replicas', async () => {
-    const group = await RaftProcesses.start(directory, 3);
-    onTestFinished(() => group.stop());
-    const server = group.urls[0]!;
-    const { edits, promotion } = await transferEdits(server, { copiesMin: 3 });
     expect(Math.max(...edits, promotion)).toBeLessThan(few);
   });
 });
