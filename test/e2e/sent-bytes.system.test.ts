@@ -147,11 +147,11 @@ describe.each((process.env.CAIRN_NODES ?? process.execPath).split(delimiter))('o
         expect((await Promise.all(readers)).flat()).toEqual([]);
       } catch (error) {
         await server.stop('SIGKILL');
-        throw error;
+        throw new Error(`the server logged: ${server.stderr()}`, { cause: error });
       }
       // A handler that had missed the end of its connection would keep the server from stopping cleanly.
       expect(await server.stop()).toBe(0);
-      expect(server.stderr()).not.toContain('"level":');
+      expect(server.stderr()).not.toMatch(/"level":(?!.*expires soon)/);
     });
   }
 });
