@@ -5,6 +5,7 @@ import { posix } from 'node:path';
 import { type Command, Option } from 'commander';
 import { hashHex, parseHash } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
+import { clientLimits } from '../base/limits/client.js';
 import { fileLimits } from '../base/limits/file.js';
 import { commandName } from '../base/node/command-name.js';
 import { ordinaryFile } from '../base/node/ordinary-file.js';
@@ -12,6 +13,7 @@ import { resolveRange } from '../base/range.js';
 import { orFallBack } from '../client/delta/fall-back.js';
 import type { FileClient } from '../client/files/file-client.js';
 import type { FileDetails, FileEntry } from '../client/files/file-shapes.js';
+import { isFileId } from '../client/files/http-call.js';
 import { canBeBase, rememberBase, rememberedBase } from '../client/local/remembered-bases.js';
 import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
 import { addCommand, type CommandHelp } from './command/help.js';
@@ -52,7 +54,7 @@ export function addFileCommand(program: Command): void {
       add('put', {
         summary: 'upload files, or new versions of them',
         details: [
-          'Sends only the chunks that the latest version lacks, if they are similar. Otherwise it resumes an interrupted upload of the same content. Prints "id<tab>name" for each file.',
+          'Above 1 MiB, sends only the chunks that the latest version lacks, if they are similar. Otherwise it resumes an interrupted upload of the same content. Prints "id<tab>name" for each file.',
           'With -r, stores each directory as a folder of its name. Unchanged files get no new version. Symbolic links, special files and empty directories are reported and skipped; "cairn sync" stores links, empty directories and modes too.',
         ],
         examples: [
@@ -76,7 +78,7 @@ export function addFileCommand(program: Command): void {
     add('get', {
       summary: 'download a file or a folder',
       details: [
-        'Resumes after a broken connection. If -o replaces a similar file, fetches only the chunks that it lacks.',
+        'Resumes after a broken connection. If -o replaces a similar file above 1 MiB, fetches only the chunks that it lacks.',
         'With -r, writes the files of a folder into the directory that -o names, by default one named after the folder, and prints their paths. It deletes nothing, and follows no symbolic link inside the directory.',
       ],
       examples: ['cairn file get report.pdf --file-version 2 -o old.pdf', 'cairn file get -r trips/2026 -o photos'],
@@ -256,18 +258,23 @@ async function get(client: FileClient, context: CommandContext, id: string, flag
   const { output: path } = flags;
   if (flags.overwrite) throw new CairnError('invalid_argument', '--overwrite requires -r');
   if (flags.range !== undefined) return getRange(client, context, id, flags);
-  const info = await infoOf(client, id, flags);
-  const { file_name: name, file_size: size } = info;
+  // Only the JSON output and the label of an id need a lookup.
+  const info = context.json || isFileId(id) ? await infoOf(client, id, flags) : undefined;
+  const label = formatPath(info?.file_name ?? id);
   const meter = new TransferMeter(client, 'received');
-  const isFile = await writePieces(context, {
-    path,
-    label: formatPath(name),
-    bytes: size,
-    pieces: client.downloadAll(info, { like: path, onReused: meter.onReused, signal: context.signal }),
-    givesBuffers: true,
+  const written = await client.download(info ?? id, {
+    version: versionOf(flags),
+    like: path,
+    onReused: meter.onReused,
+    signal: context.signal,
+    async to(pieces, { size = 0, manifest }) {
+      const isFile = await writePieces(context, { path, label, bytes: size, pieces, givesBuffers: true });
+      return isFile ? { size, manifest } : undefined;
+    },
   });
-  if (!isFile) return;
-  remember(path!, info);
+  if (written === undefined) return;
+  const { size, manifest } = written;
+  remember(path!, manifest, size);
   if (context.json) {
     context.output.line(JSON.stringify({ ...info, transfer: meter.counts() }));
   } else if (meter.hasSaved(size)) {
@@ -335,7 +342,7 @@ async function put(client: FileClient, context: CommandContext, paths: string[],
   }
   await putFiles(client, context, paths, flags, async (path, { file_id, version }) => {
     const info = await orFallBack(client.info(file_id, { version }), context.signal);
-    if (info !== undefined) remember(path, info);
+    if (info !== undefined) remember(path, info.manifest, info.file_size);
   });
 }
 
@@ -363,6 +370,7 @@ async function putFiles(
       );
     }
     const { size, mtimeMs } = await ordinaryFile(path);
+    const isLarge = size > clientLimits.smallFileBytesMax;
     const progress = context.startProgress(formatPath(name));
     progress.expect(size);
     let before = 0;
@@ -371,7 +379,7 @@ async function putFiles(
       const stored = await client.uploadFile(name, path, {
         ifExists,
         copiesMin,
-        like: manifest === undefined ? rememberedBase(path) : { manifest },
+        like: manifest !== undefined ? { manifest } : isLarge ? rememberedBase(path) : undefined,
         signal: context.signal,
         onReused: meter.onReused,
         onProgress(bytes) {
@@ -385,23 +393,25 @@ async function putFiles(
       }
       const after = await stat(path).catch(() => undefined);
       if (after !== undefined && (after.size !== size || after.mtimeMs !== mtimeMs)) warnChanged(context, path);
-      if (canBeBase(size)) await onLarge?.(path, stored);
+      if (isLarge) await onLarge?.(path, stored);
     } finally {
       progress.stop();
     }
   }
 }
 
-function remember(path: string, { manifest, file_size: size }: FileDetails): void {
+function remember(path: string, manifest: string | undefined, size: number): void {
   if (manifest !== undefined && canBeBase(size)) rememberBase(path, { kind: 'manifest', hash: parseHash(manifest) });
 }
 
-async function infoOf(client: FileClient, file: string, { fileVersion }: FileFlags): Promise<FileDetails> {
-  const version = fileVersion === undefined ? undefined : parseCount(fileVersion, 'version');
-  return isFileId(file) ? client.info(file, { version }) : client.infoByName(file, { version });
+function versionOf({ fileVersion }: FileFlags): number | undefined {
+  return fileVersion === undefined ? undefined : parseCount(fileVersion, 'version');
 }
 
-const isFileId = (text: string) => /^f_[0-9a-f]{12,}$/.test(text);
+async function infoOf(client: FileClient, file: string, flags: FileFlags): Promise<FileDetails> {
+  const version = versionOf(flags);
+  return isFileId(file) ? client.info(file, { version }) : client.infoByName(file, { version });
+}
 
 async function idOf(client: FileClient, file: string): Promise<string> {
   if (isFileId(file)) return file;

@@ -11,7 +11,7 @@ import { mib } from '../../base/units.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import { hashFile } from '../../client/local/hash-file.js';
 import { writeDownload } from '../../client/local/write-download.js';
-import { type FileWork, writeWhole } from '../terminal/write-whole.js';
+import { type FileWork, writeWhole } from '../../client/local/write-whole.js';
 import { missingRanges } from './missing-ranges.js';
 
 /** Smallest blob whose interrupted download leaves a file for the next run. */

@@ -3,8 +3,8 @@
 import type { FileHandle } from 'node:fs/promises';
 import { freedAfterUse } from '../../client/local/freed-after-use.js';
 import { writeDownload } from '../../client/local/write-download.js';
+import { writeWhole } from '../../client/local/write-whole.js';
 import type { CommandContext } from '../command/command-context.js';
-import { writeWhole } from '../terminal/write-whole.js';
 
 export interface WrittenPieces {
   /** Undefined for standard output. */

@@ -1,19 +1,19 @@
 // The file client for browsers.
 
+import { interruptible } from '../../base/async/interruptible.js';
 import { type Bytes, concatBytes } from '../../base/bytes.js';
 import { systemClock } from '../../base/clock.js';
-import { parseHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import { clientLimits } from '../../base/limits/client.js';
 import { systemRandom } from '../../base/random.js';
-import { browserEngine } from '../../lib/blake3/browser-engine.js';
-import { checkRangeOptions } from '../arguments.js';
-import { BasicFileClient, type DownloadFileOptions } from '../files/basic-file-client.js';
-import { type CheckDeps, manifestNamedBy, openFileCheck, refuseForeignContent } from '../files/checked-download.js';
-import type { FileDetails } from '../files/file-shapes.js';
-import { filePath, query } from '../files/http-call.js';
-import { dataOf } from '../files/read-body.js';
-import { classifyResponse, extractRange, rangeHeader } from '../files/requested-range.js';
+import { wrongType } from '../arguments.js';
+import { type ContentInput, sourceArgument } from '../content-argument.js';
+import { BasicFileClient, type DownloadFileOptions, type UploadFileOptions } from '../files/basic-file-client.js';
+import { allPieces, consume, type DownloadConsumer } from '../files/download.js';
+import type { UploadedFile } from '../files/file-shapes.js';
 import { UploadSession } from '../files/upload-session.js';
-import { type BrowserOptions, FetchCaller, type FetchResponse } from './fetch-caller.js';
+import { BrowserDownloads } from './browser-downloads.js';
+import { type BrowserOptions, FetchCaller } from './fetch-caller.js';
 
 export interface FileClientOptions extends BrowserOptions {
   /** Server URLs. The client fails over to the next one if a server does not respond. */
@@ -22,6 +22,7 @@ export interface FileClientOptions extends BrowserOptions {
 
 export class FileClient extends BasicFileClient {
   readonly #caller: FetchCaller;
+  readonly #downloads: BrowserDownloads;
 
   /** Throws `invalid_argument` for an invalid address. */
   constructor({ addresses, ...options }: FileClientOptions) {
@@ -32,70 +33,74 @@ export class FileClient extends BasicFileClient {
       openSession: (state, sender) => new UploadSession({ calls: caller, sender }, state),
     });
     this.#caller = caller;
-  }
-
-  /** Throws `not_found` if the file or version does not exist, `out_of_range` if `start` is past its end. */
-  async download(file: string, options?: DownloadFileOptions): Promise<Bytes> {
-    const pieces: Uint8Array[] = [];
-    for await (const piece of this.downloadStream(file, options)) pieces.push(piece);
-    return concatBytes(pieces) as Bytes;
+    this.#downloads = new BrowserDownloads({ caller, idOf: this.idOf.bind(this) });
   }
 
   /**
-   * Streams the content from a single response, and throws `unavailable` if that is interrupted. A whole file is
-   * verified against its manifest (`corrupt` on a mismatch). A range is not verified.
+   * Stores bytes, a string (as UTF-8), a `Blob`, or a stream of up to 64 MiB. Up to 1 MiB takes one request. Larger content
+   * resumes if the connection breaks.
    */
+  async upload(name: string, content: ContentInput, given: UploadFileOptions = {}): Promise<UploadedFile> {
+    this.checkUpload(given);
+    const isBlob = content instanceof Blob;
+    const options = isBlob ? { contentType: content.type || undefined, ...given } : given;
+    if (isBlob && content.size > clientLimits.smallFileBytesMax)
+      return this.uploadStream(name, content.size, content, options);
+    const source = sourceArgument(content, 'content');
+    const bytes =
+      source instanceof Uint8Array
+        ? source
+        : await this.#caller.pending.run(options.signal, (signal) => gather(interruptible(source, signal)));
+    const inSession = () => this.uploadStream(name, bytes.length, bytes, options);
+    // `fetch` refuses a view of shared or resizable memory, so it gets a copy.
+    return bytes.length > clientLimits.smallFileBytesMax
+      ? inSession()
+      : this.uploadSmall(name, new Uint8Array(bytes), options, inSession);
+  }
+
+  /** Passes the pieces to `to` as they arrive, and resolves to its result. */
+  download<T>(file: string, options: DownloadFileOptions & { readonly to: DownloadConsumer<T> }): Promise<T>;
+  /**
+   * Returns a file or a range, and resumes if the connection breaks. A whole file is verified against its manifest (`corrupt`
+   * on a mismatch). Throws `not_found` if the file or version does not exist, `out_of_range` if `start` is past its end.
+   */
+  download(file: string, options?: DownloadFileOptions): Promise<Bytes>;
+  async download(
+    file: string,
+    options: DownloadFileOptions & { readonly to?: DownloadConsumer<unknown> } = {},
+  ): Promise<unknown> {
+    const to = options?.to;
+    if (to !== undefined && typeof to !== 'function') throw wrongType('to', 'a function', to);
+    const download = await this.#downloads.begin(file, options);
+    return to ? consume(download, to) : concatBytes(await consume(download, allPieces));
+  }
+
+  /** `download` as a generator. Leaving the loop closes the connection. */
   async *downloadStream(file: string, options: DownloadFileOptions = {}): AsyncGenerator<Uint8Array> {
-    checkRangeOptions(options);
-    const { version, start = 0, length, signal } = options;
-    if (length === 0) return;
-    const fileId = await this.idOf(file, signal);
-    if (start === 0 && length === undefined) return yield* this.#downloadWhole(fileId, version, signal);
-    const part = { start, length };
-    const response = await this.#get(`${filePath(fileId)}${query({ version })}`, signal, rangeHeader(part));
+    const { pieces, destroy } = await this.#downloads.begin(file, options);
     try {
-      refuseForeignContent((name) => response.headers.get(name));
-      const range = response.headers.get('content-range') ?? undefined;
-      yield* classifyResponse(response.status, range, part) === 'part'
-        ? response.body
-        : extractRange(response.body, part);
+      yield* pieces;
     } finally {
-      response.giveUp();
+      destroy();
     }
-  }
-
-  /** Reads the manifest first, because downloads could occupy all of the browser's few connections to the server. */
-  async *#downloadWhole(
-    fileId: string,
-    version: number | undefined,
-    signal: AbortSignal | undefined,
-  ): AsyncGenerator<Uint8Array> {
-    const deps: CheckDeps = { engine: browserEngine, signal, call: (call) => this.#caller.call(call) };
-    const info = await dataOf<FileDetails>(await this.#get(`${filePath(fileId)}/info${query({ version })}`, signal));
-    const known =
-      info.manifest === undefined ? undefined : await openFileCheck({ root: parseHash(info.manifest) }, deps);
-    const response = await this.#get(`${filePath(fileId)}${query({ version: info.version })}`, signal);
-    try {
-      const header = (name: string) => response.headers.get(name);
-      refuseForeignContent(header);
-      // Servers of version 0.1.0 name the manifest only in the entity tag.
-      const check = known ?? (await openFileCheck(manifestNamedBy(header), deps));
-      yield* check(response.body);
-    } finally {
-      response.giveUp();
-    }
-  }
-
-  #get(
-    path: string,
-    signal: AbortSignal | undefined,
-    headers: Readonly<Record<string, string>> = {},
-  ): Promise<FetchResponse> {
-    return this.#caller.call({ method: 'GET', path, headers, isIdempotent: true, signal });
   }
 
   /** Cancels all calls in flight. */
   close(): void {
     this.#caller.close();
   }
+}
+
+async function gather(source: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
+  const bytesMax = clientLimits.unnamedSourceBytesMax;
+  const pieces: Uint8Array[] = [];
+  let size = 0;
+  for await (const piece of source) {
+    size += piece.length;
+    if (size > bytesMax)
+      throw new CairnError('too_large', `the stream exceeds ${bytesMax} bytes: pass a Blob, or use uploadStream`);
+    // The source may reuse its buffer.
+    pieces.push(new Uint8Array(piece));
+  }
+  return concatBytes(pieces);
 }

@@ -72,7 +72,7 @@ export class FetchCaller implements FileCalls {
   }
 
   async data<T>(call: HttpCall<Body>): Promise<T> {
-    return dataOf<T>(await this.call(call));
+    return dataOf<T>(await this.call(call), call.signal);
   }
 
   pause(...after: Parameters<FileCalls['pause']>): Promise<void> {

@@ -11,16 +11,12 @@ import { decompressStream } from '../../lib/zstd/decompress-stream.js';
 import { unaccounted } from '../../lib/zstd/stream-input.js';
 import { isWorthRestarting, type Link } from '../transport/link.js';
 import type { LinkMeter } from '../transport/link-meter.js';
+import type { DownloadBody } from './resumed-download.js';
 
 /** A download counts as limited by the link if its reader has had to wait within this many bytes. */
 const linkStarvedBytesMax = 256 * kib;
 /** The most that a slow link delivers to a waiting reader in one piece. */
 const slowLinkBurstBytesMax = 64 * kib;
-
-/** A response body. The caller must consume or destroy it. */
-export interface DownloadBody extends AsyncIterable<Uint8Array> {
-  destroy(): void;
-}
 
 export interface WholeResponse {
   readonly body: DownloadBody;
@@ -128,7 +124,7 @@ export function decompressedBody(response: Readable, meter: LinkMeter): Readable
 /** Destroying the stream destroys `body` first, because the generator cannot return while it awaits `body`. */
 export function streamOf(
   pieces: AsyncGenerator<Uint8Array>,
-  body: DownloadBody,
+  body: Pick<DownloadBody, 'destroy'>,
   translate = (error: Error) => error,
 ): Readable {
   return new Readable({

@@ -1,6 +1,5 @@
-// The base of the Node and browser file clients. Uploads use sessions in which every step can be retried, so they
-// survive lost connections and server restarts. Sessions also allow any character in a name. A parameter `file` is an id, or
-// a name at the cost of one lookup.
+// The base of the Node and browser file clients. Every step of an upload can be retried, so it survives lost connections
+// and server restarts. A parameter `file` is an id or a name.
 
 import { unlessCanceled } from '../../base/async/interruptible.js';
 import { formatHash } from '../../base/digest.js';
@@ -12,14 +11,10 @@ import { type Random, uniqueName } from '../../base/random.js';
 import { refuseRestrictions } from '../../base/restrictions.js';
 import { comparePaths } from '../../format/tree/tree-item.js';
 import { type HashInput, hashArgument, stringArgument, wrongArgument, wrongType } from '../arguments.js';
-import {
-  type BytesInput,
-  bytesArgument,
-  type ContentInput,
-  isBytesInput,
-  piecesArgument,
-} from '../content-argument.js';
+import { type ContentInput, piecesArgument } from '../content-argument.js';
 import type { BaseInput, ReuseOptions } from '../transport/delta-calls.js';
+import { DirectRoute } from './direct-route.js';
+import { directUpload } from './direct-upload.js';
 import type {
   CursorQuery,
   FileDetails,
@@ -33,11 +28,11 @@ import type {
   SessionState,
   UploadedFile,
 } from './file-shapes.js';
-import { type FileCalls, filePath, getCall, jsonBody, query } from './http-call.js';
+import { type FileCalls, filePath, getCall, isFileId, jsonBody, query } from './http-call.js';
 import { cannotMatch, type MatchOptions, matchHeader } from './if-match.js';
 import { explainUnknownRoute, longCall } from './long-call.js';
 import { PartBuffer } from './part-buffer.js';
-import type { UploadSession } from './upload-session.js';
+import type { UploadSession, UploadSessionDeps } from './upload-session.js';
 
 export interface UploadFileOptions extends ReuseOptions, MatchOptions {
   /** In Node: stored content that resembles this one, as a base for a delta in addition to the latest version. */
@@ -67,7 +62,7 @@ export interface DownloadFileOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface BasicFileClientDeps<Session> {
+export interface BasicFileClientDeps<Session> extends Pick<UploadSessionDeps, 'prepare'> {
   readonly calls: FileCalls;
   readonly random: Random;
   /** `sender` identifies the session object in its requests. */
@@ -82,33 +77,48 @@ interface Cancelable {
   readonly signal?: AbortSignal | undefined;
 }
 
-const idPattern = /^f_[0-9a-f]{12,}$/;
-
 function post(path: string, request: object, ifMatch?: MatchOptions['ifMatch']) {
   const { body, headers } = jsonBody(request);
   return { method: 'POST', path, body, headers: { ...headers, ...matchHeader(ifMatch) } } as const;
 }
 
-export class BasicFileClient<Session extends UploadSession = UploadSession> {
+export abstract class BasicFileClient<Session extends UploadSession = UploadSession> {
   readonly #deps: BasicFileClientDeps<Session>;
+  readonly #uploadRoute = new DirectRoute();
 
   constructor(deps: BasicFileClientDeps<Session>) {
     this.#deps = deps;
   }
 
-  /** Stores bytes, a string (as UTF-8) or a `Blob` under a name. */
-  async upload(name: string, content: BytesInput | Blob, options?: UploadFileOptions): Promise<UploadedFile> {
-    if (content instanceof Blob) {
-      const contentType = content.type === '' ? undefined : content.type;
-      return this.uploadStream(name, content.size, content, { contentType, ...options });
-    }
-    if (!isBytesInput(content))
-      throw wrongType('content', 'bytes, a string or a Blob (streams go to uploadStream)', content);
-    const bytes = bytesArgument(content, 'content');
-    return this.uploadStream(name, bytes.length, bytes, options);
+  abstract download(file: string, options?: DownloadFileOptions): Promise<Uint8Array>;
+
+  /** Stores up to `smallFileBytesMax` in one request, or else with `fallBack`. */
+  protected uploadSmall(
+    name: string,
+    bytes: Uint8Array,
+    options: UploadFileOptions,
+    fallBack: () => Promise<UploadedFile>,
+  ): Promise<UploadedFile> {
+    const { calls, random, prepare, onChange } = this.#deps;
+    const isStored = () => this.#isLatest(name, bytes, options.signal);
+    const direct = async (path: string) => {
+      const stored = await directUpload({ calls, key: uniqueName(random), prepare, isStored }, path, bytes, options);
+      if (stored === undefined) return undefined;
+      onChange?.(stored.file_id);
+      if (bytes.length > 0) options.onProgress?.(bytes.length);
+      return stored;
+    };
+    return this.#uploadRoute.use(stringArgument(name, 'name'), direct, fallBack);
   }
 
-  /** Stores a stream under a name. `size` is its length in bytes. */
+  async #isLatest(name: string, bytes: Uint8Array, signal: AbortSignal | undefined): Promise<boolean> {
+    const found = await unlessCanceled(this.find(name), signal);
+    if (found?.file_size !== bytes.length) return false;
+    const latest = await this.download(found.file_id, { version: found.version, signal });
+    return latest.every((byte, at) => byte === bytes[at]);
+  }
+
+  /** Sends a stream through a session while it reads it. `size` is its length in bytes. */
   async uploadStream(
     name: string,
     size: number,
@@ -307,9 +317,8 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     return this.info(await this.#idOfName(stringArgument(name, 'name')), options);
   }
 
-  /** Text of the form of an id is always an id, as in the Go and Python clients. */
   protected async idOf(file: string, signal?: AbortSignal): Promise<string> {
-    return idPattern.test(stringArgument(file, 'fileId')) ? file : unlessCanceled(this.#idOfName(file), signal);
+    return isFileId(file) ? file : unlessCanceled(this.#idOfName(file), signal);
   }
 
   async #idOfName(name: string): Promise<string> {

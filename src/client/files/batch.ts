@@ -119,7 +119,7 @@ async function itemOf(fileId: string, { headers, body }: Part, deps: CheckDeps):
   const manifest = manifestNamedBy((name) => headers.get(name));
   if (manifest === undefined) return undefined;
   async function* checked(): AsyncGenerator<Uint8Array> {
-    yield* (await openFileCheck(manifest, deps))(body);
+    yield* (await openFileCheck(manifest, deps)).check(body);
   }
   const fileName = parse(headers.get('content-disposition') ?? 'attachment').parameters.filename ?? '';
   return { fileId, fileName, fileSize: Number(headers.get('content-length')), content: checked() };

@@ -31,6 +31,11 @@ export interface CheckDeps {
   call(call: HttpCall): Promise<{ readonly body: AsyncIterable<Uint8Array> }>;
 }
 
+export interface FileCheck {
+  readonly content: { readonly size: number; readonly manifest: string };
+  check(pieces: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array>;
+}
+
 type Header = (name: string) => string | null | undefined;
 
 const proxyHint = 'any proxy must forward /blobs';
@@ -58,10 +63,7 @@ export function foreignContent(contentType: string): CairnError {
  * Reads the manifest root and returns a transform that yields only verified bytes, and throws `corrupt` at the first
  * mismatching chunk. For a chunk above `unverifiedChunkBytesMax`, only the tail is withheld until the check.
  */
-export async function openFileCheck(
-  manifest: NamedManifest | undefined,
-  deps: CheckDeps,
-): Promise<(pieces: AsyncIterable<Uint8Array>) => AsyncGenerator<Uint8Array>> {
+export async function openFileCheck(manifest: NamedManifest | undefined, deps: CheckDeps): Promise<FileCheck> {
   if (manifest === undefined) {
     throw new CairnError('corrupt', 'the download cannot be verified: does a proxy remove its ETag header?');
   }
@@ -79,8 +81,11 @@ export async function openFileCheck(
     return { digest: toDigest(hash, node.length), localPath: undefined, read: async () => node, close: async () => {} };
   };
   const { bytes, chunkCount } = decodeManifestNode(rootNode);
-  return (pieces) =>
-    checked(pieces, new ManifestReader({ open }, { root, bytes, chunkCount }).chunksFrom(0), deps.engine);
+  return {
+    content: { size: bytes, manifest: formatHash(root) },
+    check: (pieces) =>
+      checked(pieces, new ManifestReader({ open }, { root, bytes, chunkCount }).chunksFrom(0), deps.engine),
+  };
 }
 
 async function* checked(

@@ -3,6 +3,7 @@
 
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
+import { concatBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { callLimits } from '../../base/limits/call.js';
 import { clientLimits } from '../../base/limits/client.js';
@@ -44,7 +45,7 @@ export async function sendPart<Call extends HttpCall<StreamedBody>, Response ext
   send: (call: Call) => Promise<Response>,
 ): Promise<Response> {
   const { body, headers: { 'content-length': _, ...headers } = {} } = call;
-  const isProbe = probesParts(link) && partBytes === transferLimits.linkProbePartBytes;
+  const isProbe = !call.isWholeFile && probesParts(link) && partBytes === transferLimits.linkProbePartBytes;
   const compresses = !isProbe && link.compressesRequests && partBytes >= clientLimits.fileCompressBytesMin;
   let sentBytes = partBytes;
   async function* frames(): AsyncGenerator<Uint8Array> {
@@ -54,15 +55,19 @@ export async function sendPart<Call extends HttpCall<StreamedBody>, Response ext
       yield frame;
     }
   }
+  const encoded = { ...headers, 'content-encoding': 'zstd' };
+  let sent = isProbe ? { ...call, headers: { ...call.headers, [probeHeader]: '1' } } : call;
+  if (compresses && call.isWholeFile) {
+    // A body with a length costs the server less, and a plain one least.
+    const whole = await joined(frames());
+    if (whole.length < partBytes) sent = { ...call, headers: encoded, body: whole };
+  } else if (compresses) sent = { ...call, headers: encoded, body: frames };
   const begun = idleMilliseconds();
   try {
-    const plain = isProbe ? { ...call, headers: { ...call.headers, [probeHeader]: '1' } } : call;
-    const response = await send(
-      compresses ? { ...call, headers: { ...headers, 'content-encoding': 'zstd' }, body: frames } : plain,
-    );
+    const response = await send(sent);
     const work = /\bwork;dur=([\d.]+)/.exec(String(response.headers['server-timing']))?.[1];
     // Without the server's time there is nothing to probe for. The time of a short part is mostly latency.
-    if (work === undefined && link.mode === 'auto') link.hasZstd = false;
+    if (work === undefined && !call.isWholeFile && link.mode === 'auto') link.hasZstd = false;
     if (work !== undefined && partBytes >= transferLimits.linkPieceBytes) {
       link.up.transferred(sentBytes, Math.max(0, idleMilliseconds() - begun - Number(work)));
     }
@@ -78,6 +83,12 @@ export async function sendPart<Call extends HttpCall<StreamedBody>, Response ext
 /** Servers before 0.3.0 refuse zstd before they read the body. */
 function refusesEncoding(error: unknown): boolean {
   return error instanceof CairnError && error.code === 'invalid_argument' && error.reason === 'old_server';
+}
+
+async function joined(frames: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
+  const copies: Uint8Array[] = [];
+  for await (const frame of frames) copies.push(new Uint8Array(frame));
+  return concatBytes(copies);
 }
 
 /** Each frame is valid only until the next one is requested. */

@@ -7,31 +7,27 @@ import { type Clock, sleep, systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { callLimits } from '../../base/limits/call.js';
 import { clientLimits } from '../../base/limits/client.js';
-import { fileLimits } from '../../base/limits/file.js';
 import { type BoundedMap, boundedMap } from '../../base/memory/bounded-map.js';
-import { ordinaryFile } from '../../base/node/ordinary-file.js';
 import { type Random, systemRandom } from '../../base/random.js';
 import { refuseRestrictions } from '../../base/restrictions.js';
-import { kib } from '../../base/units.js';
 import { formatChunkId } from '../../format/chunk/chunk.js';
 import { arrayArgument, type HashInput, hashArgument, stringArgument, wrongType } from '../arguments.js';
-import { bytesArgument, type ContentInput, isBytesInput, sourceArgument } from '../content-argument.js';
-import { fileChunks } from '../local/file-chunks.js';
-import { withSpooled } from '../local/spool.js';
+import type { ContentInput } from '../content-argument.js';
 import type { CompressionMode, Credentials, Timeouts, Traffic } from '../transport/connect-options.js';
 import { totalTraffic } from '../transport/link.js';
 import { BasicFileClient, type DownloadFileOptions, type UploadFileOptions } from './basic-file-client.js';
 import { type BatchCall, type BatchDownloaded, type BatchUploaded, uploadForm } from './batch.js';
 import { gzipped, nextPartBytes } from './compressed-body.js';
+import type { DownloadConsumer, DownloadedContent } from './download.js';
 import { FileDeltas } from './file-deltas.js';
-import { type DownloadAllOptions, FileDownloads, type KnownFile } from './file-downloads.js';
+import { type DownloadAllOptions, type DownloadOptions, FileDownloads, type KnownFile } from './file-downloads.js';
 import type { FileDetails, RebalanceStatus, UploadedFile } from './file-shapes.js';
+import { FileUploads } from './file-uploads.js';
 import { formOf, type NamedContent } from './form-body.js';
 import { filePath, getCall, jsonBody, query } from './http-call.js';
 import { HttpCaller } from './http-caller.js';
-import { dataOf, piecesOf } from './read-body.js';
+import { dataOf } from './read-body.js';
 import { type ReadFrom, ResumableSession } from './resumable-session.js';
-import { resumableUpload } from './resumable-upload.js';
 
 /** Defaults: retries, initial backoff, and cached files. */
 const fileRetriesCount = 3;
@@ -39,8 +35,6 @@ const fileRetryMilliseconds = 1000;
 const fileCacheCountDefault = 1000;
 /** How often a client polls the progress of its recovery task. */
 const recoveryPollMilliseconds = 300;
-/** Smallest file for which a resumable upload looks for an earlier version. */
-const deltaFileBytesMin = 4 * kib;
 
 export interface FileClientOptions extends Credentials, Timeouts {
   /** `HOST:PORT` or URLs. The client fails over to the next one if a server does not respond. */
@@ -75,9 +69,9 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   readonly #random: Random;
   /** By file id. Each use of an entry revalidates it with the server. */
   readonly #cache: BoundedMap<string, { readonly etag: string; readonly info: FileDetails }> | undefined;
-  readonly #usesGzip: boolean;
   /** Undefined if delta transfers are off. */
   readonly #deltas: FileDeltas | undefined;
+  readonly #uploads: FileUploads;
   readonly #downloads: FileDownloads;
 
   /** Throws `invalid_argument` for an invalid address. */
@@ -100,8 +94,11 @@ export class FileClient extends BasicFileClient<ResumableSession> {
       clock,
       random,
     );
+    const prepare = usesGzip ? gzipped : undefined;
+    const onChange = (fileId: string) => this.#cache?.delete(fileId);
     super({
       calls: caller,
+      prepare,
       random,
       openSession: (state, sender) =>
         new ResumableSession(
@@ -109,66 +106,49 @@ export class FileClient extends BasicFileClient<ResumableSession> {
             calls: caller,
             clock,
             sender,
-            prepare: usesGzip ? gzipped : undefined,
+            prepare,
             nextPartBytes: (readyBytes) => nextPartBytes(caller.link, readyBytes),
           },
           state,
         ),
-      onChange: (fileId) => this.#cache?.delete(fileId),
+      onChange,
     });
     this.#caller = caller;
     this.#clock = clock;
     this.#random = random;
-    this.#usesGzip = usesGzip;
     const { addresses } = options;
     const cachedCountMax = Math.min(Math.floor(cacheSize), Number.MAX_SAFE_INTEGER);
     this.#cache = enableCache && cachedCountMax > 0 ? boundedMap(cachedCountMax) : undefined;
     this.#deltas = delta ? new FileDeltas({ addresses, options, calls: caller, files: this }) : undefined;
+    const uploadSmall = this.uploadSmall.bind(this);
+    this.#uploads = new FileUploads({
+      pending: caller.pending,
+      usesGzip,
+      deltas: this.#deltas,
+      files: this,
+      uploadSmall,
+      onChange,
+    });
     const idOf = this.idOf.bind(this);
     this.#downloads = new FileDownloads({ caller, usesGzip, deltas: this.#deltas, files: this, idOf });
   }
 
-  /** Stores bytes, a string (as UTF-8), a `Blob` or a stream under a name. Sends only what the latest version lacks. */
-  override async upload(name: string, content: ContentInput, options: UploadFileOptions = {}): Promise<UploadedFile> {
-    this.checkUpload(options);
-    if (!isBytesInput(content) && !(content instanceof Blob)) return this.#uploadSpooled(name, content, options);
-    const source = isBytesInput(content) ? bytesArgument(content, 'content') : content;
-    const [size, type] = source instanceof Blob ? [source.size, source.type || undefined] : [source?.byteLength];
-    const isLarge = size > clientLimits.batchedBlobBytesMax;
-    const stored = isLarge
-      ? await this.#uploadDelta(name, size, () => source, { contentType: type, ...options })
-      : undefined;
-    return stored ?? super.upload(name, source, options);
-  }
-
-  #uploadSpooled(name: string, content: ContentInput, options: UploadFileOptions): Promise<UploadedFile> {
-    stringArgument(name, 'name');
-    return this.#caller.pending.run(options.signal, (signal) =>
-      withSpooled(sourceArgument(content, 'content'), signal, (whole) =>
-        whole instanceof Uint8Array
-          ? this.upload(name, whole, { ...options, signal })
-          : this.uploadResumable(name, whole.size, whole.read, { ...options, signal }),
-      ),
-    );
-  }
-
-  /** Resolves to undefined if the whole content must be uploaded. */
-  async #uploadDelta(
-    ...[name, size, open, options]: Parameters<FileDeltas['upload']>
-  ): Promise<UploadedFile | undefined> {
-    // A delta carries no other condition than `fail`.
-    if (options.ifMatch !== undefined || !['version', 'fail'].includes(options.ifExists ?? 'version')) return undefined;
-    const stored = await this.#deltas?.upload(stringArgument(name, 'name'), size, open, options);
-    if (stored === undefined) return undefined;
-    this.#cache?.delete(stored.file_id);
-    options.onProgress?.(size);
-    return stored;
-  }
-
   /**
-   * Stores content that can be reread from any offset. Sends only what the latest version lacks, if they are similar.
-   * Otherwise it resumes an interrupted upload if the checksums of its stored chunks match the start of this content.
+   * Stores bytes, a string (as UTF-8), a `Blob`, a stream, or the local file at a `file:` URL. Up to 1 MiB takes one request.
+   * Of larger content, it sends only what the latest version or an interrupted upload lacks.
    */
+  async upload(name: string, content: ContentInput | URL, options: UploadFileOptions = {}): Promise<UploadedFile> {
+    this.checkUpload(options);
+    return this.#uploads.upload(stringArgument(name, 'name'), content, options);
+  }
+
+  /** `upload` for the path of a regular file. Throws `invalid_argument` if it is unreadable. */
+  async uploadFile(name: string, path: string, options: UploadFileOptions = {}): Promise<UploadedFile> {
+    this.checkUpload(options);
+    return this.#uploads.uploadPath(stringArgument(name, 'name'), path, options);
+  }
+
+  /** `upload` for content that can be reread from any offset. Sends a delta or uses a session, whatever the size. */
   async uploadResumable(
     name: string,
     size: number,
@@ -177,35 +157,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   ): Promise<UploadedFile> {
     if (typeof read !== 'function') throw wrongType('read', 'a function', read);
     this.checkUpload(options);
-    const list = () => this.listUploadSessions({ pageSize: fileLimits.filesPageCountMax });
-    // Started early, so that looking for an earlier version adds no round trip to a first upload.
-    const listed = [list()];
-    listed[0]!.catch(() => {});
-    const isLarge = size >= deltaFileBytesMin;
-    const stored = isLarge ? await this.#uploadDelta(name, size, () => read(0), options) : undefined;
-    if (stored !== undefined) return stored;
-    return resumableUpload({
-      name,
-      size,
-      ifExists: options.ifExists ?? 'version',
-      copiesMin: options.copiesMin,
-      read,
-      list: () => listed.pop() ?? list(),
-      create: () => this.createUploadSession(name, size, { ...options, ifMatch: undefined }),
-      send: async (session) => {
-        options.onProgress?.(session.uploadedSize);
-        // Gzip needs each part in memory.
-        if (this.#usesGzip) return this.resume(session, read(session.uploadedSize), options);
-        await session.uploadRest(read, options);
-        return this.resume(session, [], options);
-      },
-    });
-  }
-
-  /** Stores a regular local file, resuming like `uploadResumable`. Throws `invalid_argument` if it is unreadable. */
-  async uploadFile(name: string, path: string, options?: UploadFileOptions): Promise<UploadedFile> {
-    const { size } = await ordinaryFile(path);
-    return this.uploadResumable(name, size, (start) => fileChunks(path, size, start), options);
+    return this.#uploads.resumable(stringArgument(name, 'name'), { size, read }, options);
   }
 
   /**
@@ -264,26 +216,25 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     return this.#caller.data(getCall('/api/v1/rebalance/status', signal));
   }
 
+  /** Passes the pieces to `to` as they arrive, and resolves to its result. */
+  download<T>(file: string | KnownFile, options: DownloadOptions & { readonly to: DownloadConsumer<T> }): Promise<T>;
+  /** Replaces the local file at the `file:` URL `to` once the download is complete. Fetches only what a large one lacks. */
+  download(file: string | KnownFile, options: DownloadOptions & { readonly to: URL }): Promise<DownloadedContent>;
   /**
-   * Streams a file or a range. A whole file is verified against its manifest, and the stream fails with `corrupt` on a
-   * mismatch. A range is not verified. The caller must consume or destroy the stream.
+   * Returns a file or a range, and resumes if the connection breaks. `file` is a name, an id, or a result of `info` or `list`.
+   * A whole file is verified against its manifest (`corrupt` on a mismatch). A range is not verified.
    */
+  download(file: string | KnownFile, options?: DownloadOptions): Promise<Buffer & Bytes>;
+  download(file: string | KnownFile, options: DownloadOptions = {}): Promise<unknown> {
+    return this.#downloads.download(file, options);
+  }
+
+  /** `download` as a stream, which the caller must consume or destroy. */
   downloadStream(file: string, options: DownloadFileOptions = {}): Promise<Readable> {
     return this.#downloads.stream(file, options);
   }
 
-  /** Like `downloadStream`, but returns the content in one buffer. */
-  async download(file: string, options?: DownloadFileOptions): Promise<Buffer & Bytes> {
-    const pieces: Uint8Array[] = [];
-    const body = await this.downloadStream(file, options);
-    for await (const piece of piecesOf(body, options?.signal)) pieces.push(piece);
-    return Buffer.concat(pieces);
-  }
-
-  /**
-   * Streams a file's latest version, or the one that `info` or `list` returned, verified against its manifest (`corrupt` on a mismatch).
-   * Resumes if the connection breaks. Leaving the loop closes the connection.
-   */
+  /** `download` of a whole file, as a generator. Leaving the loop closes the connection. */
   downloadAll(given: string | KnownFile, options: DownloadAllOptions = {}): AsyncGenerator<Uint8Array> {
     return this.#downloads.all(given, options);
   }

@@ -1,13 +1,16 @@
 // The downloads of the file client for Node: verified, resumed, compressed on a slow link, and as deltas.
 
+import { stat } from 'node:fs/promises';
 import { posix } from 'node:path';
-import { Readable } from 'node:stream';
+import type { Readable } from 'node:stream';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { type LocalBase, type LocalFile, openLocalBase } from '../../base/node/local-base.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { type LocalFile, openLocalBase } from '../../base/node/local-base.js';
 import { hashEngine } from '../../lib/blake3/hasher.js';
 import { checkRangeOptions, hashArgument, wrongType } from '../arguments.js';
+import { pathArgument } from '../local/path-argument.js';
 import type { ReuseOptions } from '../transport/delta-calls.js';
 import { AdaptiveBody, streamOf, type WholeResponse } from './adaptive-body.js';
 import type { DownloadFileOptions } from './basic-file-client.js';
@@ -20,20 +23,33 @@ import {
   refuseForeignContent,
   wantsManifest,
 } from './checked-download.js';
+import { DirectRoute, leaveToFallback } from './direct-route.js';
+import {
+  allPieces,
+  checkTag,
+  consume,
+  type Download,
+  type DownloadConsumer,
+  emptyDownload,
+  type FileVersion,
+  pathOf,
+  versionNamedBy,
+} from './download.js';
 import type { FileDeltas } from './file-deltas.js';
 import type { FileDetails, FileEntry } from './file-shapes.js';
-import { filePath, getCall, query } from './http-call.js';
+import { filePath, getCall, isFileId, query } from './http-call.js';
 import type { HttpCaller } from './http-caller.js';
-import { piecesOf } from './read-body.js';
-import { rangeHeader } from './requested-range.js';
+import { isWhole, rangeHeader } from './requested-range.js';
 import { rangeOfResponse } from './response-range.js';
-import { type OpenedDownload, resumedDownload } from './resumed-download.js';
+import { type OpenedDownload, resumedDownload, resumedFrom, resumedRange } from './resumed-download.js';
 
 export interface DownloadAllOptions extends ReuseOptions {
   /** A local file that resembles this one, such as an earlier version. Only the chunks that it lacks are fetched. */
   readonly like?: LocalFile | undefined;
   readonly signal?: AbortSignal | undefined;
 }
+
+export interface DownloadOptions extends DownloadFileOptions, DownloadAllOptions {}
 
 /** A version as `info` or `list` has returned it. */
 export type KnownFile = FileEntry & Pick<FileDetails, 'manifest'>;
@@ -45,17 +61,15 @@ export interface FileDownloadsDeps {
   readonly deltas: FileDeltas | undefined;
   readonly files: {
     info(file: string, options?: { readonly version?: number | undefined }): Promise<FileDetails>;
-    downloadAll(file: KnownFile, options: DownloadAllOptions): AsyncGenerator<Uint8Array>;
   };
   idOf(file: string, signal: AbortSignal | undefined): Promise<string> | string;
 }
 
-interface OpenedFile extends OpenedDownload {
+interface FileResponse extends OpenedDownload, WholeResponse {
+  /** The path under which the rest can be requested. It names the version, if that is known. */
+  readonly path: string;
+  readonly version: FileVersion | undefined;
   readonly manifest: NamedManifest | undefined;
-}
-
-interface FileResponse extends OpenedFile, WholeResponse {
-  readonly body: Readable;
   /** The length of the content in the body, if the response declares it. */
   readonly size: number | undefined;
 }
@@ -65,137 +79,187 @@ const prefers = (coding: 'gzip' | 'zstd') => ({ 'accept-encoding': `${coding}, i
 
 /** `FileClient` documents the public methods. */
 export class FileDownloads {
+  readonly #route = new DirectRoute();
+
   constructor(private readonly deps: FileDownloadsDeps) {}
+
+  async download(
+    file: string | KnownFile,
+    given: DownloadOptions & { readonly to?: URL | DownloadConsumer<unknown> },
+  ): Promise<unknown> {
+    checkRangeOptions(given);
+    const { to, like, ...options } = given;
+    if (to !== undefined && typeof to !== 'function' && !(to instanceof URL))
+      throw wrongType('to', 'a function or a file: URL', to);
+    const target = to instanceof URL ? pathArgument(to, 'to') : to;
+    const base = like ?? (typeof target === 'string' ? target : undefined);
+    const consumer =
+      typeof target === 'string' ? await (await import('../local/file-writer.js')).fileWriter(target) : target;
+    const usedBase = base !== undefined && (await isLarge(base)) ? base : undefined;
+    const download = await this.#begin(file, { like: usedBase, ...options }, to !== undefined);
+    return consumer ? consume(download, consumer) : Buffer.concat(await consume(download, allPieces));
+  }
 
   async stream(file: string, options: DownloadFileOptions): Promise<Readable> {
     checkRangeOptions(options);
-    const { version, start = 0, length, signal } = options;
-    if (length === 0) return Readable.from([]);
-    const fileId = await this.deps.idOf(file, signal);
-    if (start !== 0 || length !== undefined) return (await this.#request(fileId, options, undefined)).body;
-    const { body, manifest } = await this.#open(fileId, options, undefined);
-    if (manifest === undefined) {
-      // A proxy dropped the ETag, so the response does not identify its version.
-      body.destroy();
-      return Readable.from(this.deps.files.downloadAll(await this.deps.files.info(fileId, { version }), { signal }), {
-        objectMode: false,
-      });
-    }
+    const download = await this.#begin(file, options, false);
+    return streamOf(download.pieces, download);
+  }
+
+  async *all(file: string | KnownFile, { like, onReused, signal }: DownloadAllOptions): AsyncGenerator<Uint8Array> {
+    const { pieces, destroy } = await this.#begin(file, { like, onReused, signal }, true);
     try {
-      const check = await openFileCheck(manifest, this.#checkDeps(signal));
-      return streamOf(check(piecesOf(body, signal)), body);
+      yield* pieces;
+    } finally {
+      destroy();
+    }
+  }
+
+  /** With `isLong`, a lookup ensures that the download can resume on the same version, even with an older server. */
+  async #begin(file: string | KnownFile, options: DownloadOptions, isLong: boolean): Promise<Download> {
+    const { version, length, like, signal } = options;
+    if (length === 0) return emptyDownload();
+    if (typeof file !== 'string') {
+      if (typeof file?.file_size !== 'number') throw wrongType('file', 'a name, an id or the result of info()', file);
+      const isSame = (version ?? file.version) === file.version;
+      return isSame ? this.#beginKnown(file, options) : this.#begin(file.file_id, options, isLong);
+    }
+    const byInfo = async (id: string) => this.#beginKnown(await this.deps.files.info(id, { version }), options);
+    if (like !== undefined) return byInfo(file);
+    const byId = async () => {
+      const id = await this.deps.idOf(file, signal);
+      if (isLong) return byInfo(id);
+      const first = await this.#request(filePath(id) + query({ version }), options);
+      if (first.manifest !== undefined || !isWhole(options)) return this.#read(first, options);
+      // A proxy dropped the ETag, so the response does not identify its content.
+      first.body.destroy();
+      return byInfo(id);
+    };
+    const byName = async (path: string) => {
+      const first = await this.#request(path + query({ version }), options, undefined, false).catch(leaveToFallback);
+      if (first?.version !== undefined && first.manifest !== undefined) return this.#read(first, options);
+      first?.body.destroy();
+      return undefined;
+    };
+    return isFileId(file) ? byId() : this.#route.use(file, byName, byId);
+  }
+
+  async #beginKnown(file: KnownFile, options: DownloadOptions): Promise<Download> {
+    const content = { size: file.file_size, manifest: file.manifest };
+    if (isWhole(options) && file.file_size === 0) return emptyDownload(content);
+    if (isWhole(options) && options.like !== undefined && this.deps.deltas !== undefined)
+      return { content, pieces: this.#downloadDelta(file, options.like, options), destroy() {} };
+    return this.#read(await this.#request(pathOf(file), options), options, file);
+  }
+
+  /** Continues from the first response, and closes that on a failure. */
+  async #read(
+    first: FileResponse,
+    { start = 0, length, signal }: DownloadFileOptions,
+    file?: KnownFile,
+  ): Promise<Download> {
+    const { path } = first;
+    if (!isWhole({ start, length }))
+      return resumedRange(first, { start, length }, signal, (rest, tag) =>
+        this.#request(path, { signal, ...rest }, tag),
+      );
+    try {
+      const root = file?.manifest ?? first.manifest?.root ?? (file && (await this.#manifestOf(path, signal)));
+      const manifest =
+        root === undefined ? undefined : { root: hashArgument(root, 'file.manifest'), inline: first.manifest?.inline };
+      const { content, check } = await openFileCheck(manifest, this.#checkDeps(signal));
+      const size = file?.file_size ?? first.size ?? content.size;
+      const { pieces, destroy } = resumedFrom(this.#adaptive(first, size, signal), {
+        size,
+        signal,
+        open: (start, tag) => this.#request(path, { start, signal }, tag),
+      });
+      return { content, pieces: check(pieces), destroy };
     } catch (error) {
-      body.destroy();
+      first.body.destroy();
       throw error;
     }
   }
 
-  /** Like `#request`, but a whole file follows the link's decision to compress. Pass its `size` if that is known. */
-  async #open(
-    fileId: string,
-    options: DownloadFileOptions,
-    tag: string | undefined,
-    size?: number,
-  ): Promise<OpenedFile> {
-    const first = await this.#request(fileId, options, tag);
+  /** Makes the response for a whole file follow the link's decision to compress. */
+  #adaptive(first: FileResponse, size: number, signal: AbortSignal | undefined): OpenedDownload {
     const { link } = this.deps.caller;
+    const { path, tag } = first;
     // Without an ETag, a second request could get another version.
-    if (link.mode !== 'auto' || options.start || first.tag === undefined) return first;
-    const open = (start: number) => this.#request(fileId, { ...options, start }, first.tag);
+    if (link.mode !== 'auto' || tag === undefined) return first;
+    const open = (start: number) => this.#request(path, { start, signal }, tag);
     const canReopen = () =>
-      this.#manifestOf({ file_id: fileId, version: options.version }, options.signal).then(
-        (manifest) => first.tag!.includes(manifest ?? ''),
+      this.#manifestOf(path, signal).then(
+        (manifest) => tag.includes(manifest ?? ''),
         () => false,
       );
-    return {
-      ...first,
-      body: new AdaptiveBody(first, { link, size: size ?? first.size, open, canReopen, clock: systemClock }),
-    };
+    return { tag, body: new AdaptiveBody(first, { link, size, open, canReopen, clock: systemClock }) };
   }
 
   /** Throws `conflict` if the content's ETag differs from `tag`. */
   async #request(
-    fileId: string,
-    { version, start = 0, length, signal }: DownloadFileOptions,
-    tag: string | undefined,
+    path: string,
+    { start = 0, length, signal }: DownloadFileOptions,
+    tag?: string,
+    retries = true,
   ): Promise<FileResponse> {
     const part = { start, length };
-    const isWhole = start === 0 && length === undefined;
     // Only whole files are compressed, because ranges refer to uncompressed offsets.
-    const askedForZstd = isWhole && this.deps.caller.link.compressesResponses;
+    const askedForZstd = isWhole(part) && this.deps.caller.link.compressesResponses;
     const headers = {
-      ...(askedForZstd ? prefers('zstd') : isWhole && this.deps.usesGzip && prefers('gzip')),
-      ...(isWhole && wantsManifest),
+      ...(askedForZstd ? prefers('zstd') : isWhole(part) && this.deps.usesGzip && prefers('gzip')),
+      ...(isWhole(part) && wantsManifest),
       ...(tag !== undefined && { 'if-range': tag }),
       ...rangeHeader(part),
     };
-    const path = `${filePath(fileId)}${query({ version })}`;
-    const response = await this.deps.caller.call({ ...getCall(path, signal), headers });
-    // A weak ETag means the same content, compressed in transit.
-    const found = response.headers.etag?.replace(/^W\//, '');
+    const response = await this.deps.caller.call({ method: 'GET', path, headers, isIdempotent: retries, signal });
     const header = (name: string) => response.headers[name] as string | undefined;
+    const [encoding, bodyBytes] = [header('content-encoding'), header('content-length')];
+    const version = versionNamedBy(header);
     try {
       refuseForeignContent(header);
-      if (tag !== undefined && found !== tag) throw new CairnError('conflict', 'the file changed during the download');
+      return {
+        tag: checkTag(header('etag'), tag),
+        body: rangeOfResponse(response, part),
+        path: version === undefined ? path : pathOf(version),
+        version,
+        manifest: manifestNamedBy(header),
+        size: encoding === undefined && bodyBytes !== undefined ? Number(bodyBytes) : undefined,
+        askedForZstd,
+        isZstd: encoding === 'zstd',
+      };
     } catch (error) {
       response.body.destroy();
       throw error;
     }
-    const [encoding, bodyBytes] = [header('content-encoding'), header('content-length')];
-    return {
-      body: rangeOfResponse(response, part),
-      tag: found,
-      manifest: manifestNamedBy(header),
-      size: encoding === undefined && bodyBytes !== undefined ? Number(bodyBytes) : undefined,
-      askedForZstd,
-      isZstd: encoding === 'zstd',
-    };
   }
 
   #checkDeps(signal: AbortSignal | undefined): CheckDeps {
     return { engine: hashEngine, signal, call: (call) => this.deps.caller.call({ ...call, servesDownload: true }) };
   }
 
-  async *all(given: string | KnownFile, { like, ...options }: DownloadAllOptions): AsyncGenerator<Uint8Array> {
-    const file = typeof given === 'string' ? await this.deps.files.info(given) : given;
-    if (typeof file?.file_size !== 'number') throw wrongType('file', 'a name, an id or the result of info()', file);
-    const { file_id: fileId, version, file_size: size } = file;
-    if (size === 0) return;
-    const base = like === undefined || this.deps.deltas === undefined ? undefined : await openLocalBase(like, size);
-    if (base !== undefined) return yield* this.#downloadDelta(file, base, options);
-    const { signal } = options;
-    const open = (start: number, tag: string | undefined) => this.#open(fileId, { version, start, signal }, tag, size);
-    const first = await open(0, undefined);
-    try {
-      const root = file.manifest ?? first.manifest?.root ?? (await this.#manifestOf(file, signal));
-      const manifest =
-        root === undefined ? undefined : { root: hashArgument(root, 'file.manifest'), inline: first.manifest?.inline };
-      const check = await openFileCheck(manifest, this.#checkDeps(signal));
-      const unread = [first];
-      yield* check(resumedDownload({ size, signal, open: async (start, tag) => unread.pop() ?? open(start, tag) }));
-    } finally {
-      first.body.destroy();
-    }
-  }
-
-  /** Closes `base`. */
   async *#downloadDelta(
     file: KnownFile,
-    base: LocalBase,
+    like: LocalFile,
     { onReused, signal: callerSignal }: DownloadAllOptions,
   ): AsyncGenerator<Uint8Array> {
-    const { file_id: fileId, version, file_size: size } = file;
+    const size = file.file_size;
+    const base = await openLocalBase(like, size);
+    if (base === undefined) return yield* this.all(file, { signal: callerSignal });
     const { signal, release } = this.deps.caller.pending.link(callerSignal);
     try {
-      const manifest = file.manifest ?? (await this.#manifestOf(file, signal));
-      if (manifest === undefined) return yield* this.deps.files.downloadAll(file, { signal });
+      const manifest = file.manifest ?? (await this.#manifestOf(pathOf(file), signal));
+      if (manifest === undefined) return yield* this.all(file, { signal });
       const hash = hashArgument(manifest, 'file.manifest');
-      const check = await openFileCheck({ root: hash }, this.#checkDeps(signal));
+      const { check } = await openFileCheck({ root: hash }, this.#checkDeps(signal));
       const rest = (from: number) =>
         resumedDownload({
           size: size - from,
           signal,
-          open: (start, tag) => this.#open(fileId, { version, start: from + start, signal }, tag),
+          open: async (start, tag) => {
+            const response = await this.#request(pathOf(file), { start: from + start, signal }, tag);
+            return from + start === 0 ? this.#adaptive(response, size, signal) : response;
+          },
         });
       const client = await this.deps.deltas!.client();
       const pieces = client.download({ content: { kind: 'manifest', hash }, size, base, rest, onReused, signal });
@@ -206,11 +270,8 @@ export class FileDownloads {
     }
   }
 
-  async #manifestOf(
-    { file_id, version }: Pick<FileEntry, 'file_id'> & Pick<DownloadFileOptions, 'version'>,
-    signal: AbortSignal | undefined,
-  ): Promise<string | undefined> {
-    const path = `${filePath(file_id)}/info${query({ version })}`;
+  async #manifestOf(contentPath: string, signal: AbortSignal | undefined): Promise<string | undefined> {
+    const path = contentPath.replace(/\?|$/, '/info$&');
     return (await this.deps.caller.data<FileDetails>({ ...getCall(path, signal), servesDownload: true })).manifest;
   }
 
@@ -227,11 +288,17 @@ export class FileDownloads {
       throw error;
     });
     if (info instanceof CairnError) return yield { fileId, error: info };
-    const content = this.deps.files.downloadAll(info, { signal });
+    const content = this.all(info, { signal });
     try {
       yield { fileId, fileName: posix.basename(info.file_name), fileSize: info.file_size, content };
     } finally {
       await content.return(undefined);
     }
   }
+}
+
+/** A delta from a smaller file saves less than its requests cost. */
+async function isLarge(file: LocalFile): Promise<boolean> {
+  const stats = await (typeof file === 'string' ? stat(file) : file.stat()).catch(() => undefined);
+  return stats !== undefined && stats.size > clientLimits.smallFileBytesMax;
 }

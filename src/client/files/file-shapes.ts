@@ -72,6 +72,8 @@ export interface SessionState {
   readonly expires_at: string;
   /** Undefined from servers that do not support `sender`. */
   readonly if_exists?: 'version' | 'fail';
+  /** Undefined from servers before 0.6.0. */
+  readonly content_type?: string | null;
   /** The id of the last sender, or null if it supplied none. */
   readonly sender?: string | null;
   /** The minimum number of replicas, or null if the client did not set one. */

@@ -21,6 +21,8 @@ export interface HttpCall<Body = Uint8Array> {
    * reuse its buffer: each piece is sent before the next one is requested.
    */
   readonly partBytes?: number | undefined;
+  /** The part is all of a small file, and is in memory. */
+  readonly isWholeFile?: boolean | undefined;
   /** True if the call is safe to retry. */
   readonly isIdempotent: boolean;
   readonly signal?: AbortSignal | undefined;
@@ -47,6 +49,11 @@ export type SentBody = { readonly body: Uint8Array } & Pick<HttpCall, 'headers'>
 
 export function jsonBody(value: unknown): SentBody {
   return { body: new TextEncoder().encode(JSON.stringify(value)), headers: { 'content-type': 'application/json' } };
+}
+
+/** Text of the form of an id is always an id, as in the Go and Python clients. */
+export function isFileId(file: string): boolean {
+  return /^f_[0-9a-f]{12,}$/.test(stringArgument(file, 'fileId'));
 }
 
 export function filePath(fileId: string): string {

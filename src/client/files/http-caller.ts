@@ -97,7 +97,7 @@ export class HttpCaller implements FileCalls {
 
   /** Returns the `data` field of a JSON response. */
   async data<T>(call: Call): Promise<T> {
-    return dataOf<T>(await this.call(call));
+    return dataOf<T>(await this.call(call), call.signal);
   }
 
   pause(...after: Parameters<FileCalls['pause']>): Promise<void> {

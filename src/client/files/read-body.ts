@@ -27,8 +27,8 @@ interface JsonResponse {
 }
 
 /** Returns the `data` field of a JSON response. Throws `unavailable` if the response is not from Cairn. */
-export async function dataOf<T>({ status, address, body }: JsonResponse): Promise<T> {
-  const text = await textOf(body);
+export async function dataOf<T>({ status, address, body }: JsonResponse, signal?: AbortSignal): Promise<T> {
+  const text = await textOf(piecesOf(body, signal));
   try {
     return (JSON.parse(text) as { data: T }).data;
   } catch (cause) {

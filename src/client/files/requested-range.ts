@@ -9,9 +9,19 @@ export interface RequestedRange {
   readonly length: number | undefined;
 }
 
+export function isWhole({
+  start = 0,
+  length,
+}: {
+  readonly start?: number | undefined;
+  readonly length?: number | undefined;
+}): boolean {
+  return start === 0 && length === undefined;
+}
+
 /** Returns the Range header, or no header for a whole file. */
 export function rangeHeader({ start, length }: RequestedRange): { readonly range?: string } {
-  if (start === 0 && length === undefined) return {};
+  if (isWhole({ start, length })) return {};
   return { range: `bytes=${start}-${length === undefined ? '' : start + length - 1}` };
 }
 
@@ -21,12 +31,11 @@ export function classifyResponse(
   contentRange: string | undefined,
   requested: RequestedRange,
 ): 'part' | 'whole' {
-  const isWhole = rangeHeader(requested).range === undefined;
-  if (status === 200) return isWhole ? 'part' : 'whole';
+  if (status === 200) return isWhole(requested) ? 'part' : 'whole';
   const [, first, last, size] = /^bytes (\d+)-(\d+)\/(\d+|\*)$/.exec(contentRange ?? '') ?? [];
   const { start, length = Number.POSITIVE_INFINITY } = requested;
   const end = Math.min(start + length, size === '*' ? Number(last) + 1 : Number(size));
-  if (status === 206 && !isWhole && Number(first) === start && Number(last) + 1 === end) return 'part';
+  if (status === 206 && !isWhole(requested) && Number(first) === start && Number(last) + 1 === end) return 'part';
   const came = `status ${status}, content-range ${contentRange ?? 'missing'}`;
   throw new CairnError('corrupt', `the response is not the requested range from byte ${start}: ${came}`);
 }

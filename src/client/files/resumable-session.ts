@@ -119,7 +119,7 @@ export class ResumableSession extends UploadSession {
 }
 
 /** Yields the first `count` bytes. Throws `invalid_argument` if the content is shorter. */
-async function* firstBytes(
+export async function* firstBytes(
   content: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
   count: number,
 ): AsyncGenerator<Uint8Array> {

@@ -14,6 +14,7 @@ export interface ResumableUpload {
   readonly ifExists: 'version' | 'fail';
   readonly copiesMin: number | undefined;
   readonly read: ReadFrom;
+  acceptsType(contentType: ResumableSession['contentType']): boolean;
   list(): Promise<ResumableSession[]>;
   create(): Promise<ResumableSession>;
   /** Sends all bytes that the session does not have yet. */
@@ -40,6 +41,7 @@ async function findResumable(upload: ResumableUpload): Promise<ResumableSession 
       session.fileSize === size &&
       session.ifExists === ifExists &&
       session.copiesMin === copiesMin &&
+      upload.acceptsType(session.contentType) &&
       session.uploadedSize > 0,
   );
   for (const session of alike.sort((a, b) => b.uploadedSize - a.uploadedSize)) {

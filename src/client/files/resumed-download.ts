@@ -2,8 +2,14 @@
 
 import { CairnError } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
-import type { DownloadBody } from './adaptive-body.js';
+import type { Download } from './download.js';
 import { bodyFailure } from './read-body.js';
+import type { RequestedRange } from './requested-range.js';
+
+/** A response body. The caller must consume or destroy it. */
+export interface DownloadBody extends AsyncIterable<Uint8Array> {
+  destroy(): void;
+}
 
 export interface OpenedDownload {
   readonly body: DownloadBody;
@@ -12,16 +18,24 @@ export interface OpenedDownload {
 
 export interface ResumedDownload {
   readonly size: number;
+  /** `size` is only an upper bound, as for a range. The download then ends with the first complete response. */
+  readonly mayBeShorter?: boolean;
   readonly signal: AbortSignal | undefined;
   /** Opens the content from `start`. With `tag`, the ETag must match. Retries until it gets a response. */
   open(start: number, tag: string | undefined): Promise<OpenedDownload>;
 }
 
 /** Fails like `open`, with `unavailable` after repeated responses without data, and with `corrupt` on excess bytes. */
-export async function* resumedDownload({ size, signal, open }: ResumedDownload): AsyncGenerator<Uint8Array> {
+export async function* resumedDownload({
+  size,
+  mayBeShorter,
+  signal,
+  open,
+}: ResumedDownload): AsyncGenerator<Uint8Array> {
   let tag: string | undefined;
   let stalls = 0;
-  for (let at = 0; at < size; ) {
+  let at = 0;
+  do {
     const begun = at;
     const opened = await open(at, tag);
     tag ??= opened.tag;
@@ -31,6 +45,7 @@ export async function* resumedDownload({ size, signal, open }: ResumedDownload):
         if (at > size) throw new CairnError('corrupt', `the file has ${size} bytes, and the server sent more`);
         yield piece;
       }
+      if (mayBeShorter || at === size) return;
       if (at === begun) throw new CairnError('unavailable', `the response has no data at offset ${at}`);
     } catch (cause) {
       const error = bodyFailure(cause, signal);
@@ -39,5 +54,48 @@ export async function* resumedDownload({ size, signal, open }: ResumedDownload):
     } finally {
       opened.body.destroy();
     }
-  }
+  } while (at < size);
+}
+
+/** Like `resumedDownload`, from a response that is already open. `destroy` closes whichever response is current. */
+export function resumedFrom(
+  first: OpenedDownload,
+  { open, ...download }: ResumedDownload,
+): { readonly pieces: AsyncGenerator<Uint8Array>; destroy(): void } {
+  const unread = [first];
+  let [current, isDestroyed] = [first, false];
+  return {
+    pieces: resumedDownload({
+      async open(start, tag) {
+        if (!isDestroyed) current = unread.pop() ?? (await open(start, tag));
+        if (!isDestroyed) return current;
+        current.body.destroy();
+        throw new CairnError('canceled', 'the download was closed');
+      },
+      ...download,
+    }),
+    destroy() {
+      isDestroyed = true;
+      current.body.destroy();
+    },
+  };
+}
+
+/** Resumes a range. Without an ETag it cannot, because the next response might belong to other content. */
+export function resumedRange(
+  first: OpenedDownload,
+  { start, length }: RequestedRange,
+  signal: AbortSignal | undefined,
+  open: (rest: RequestedRange, tag: string) => Promise<OpenedDownload>,
+): Download {
+  const resumed = resumedFrom(first, {
+    size: length ?? Number.POSITIVE_INFINITY,
+    mayBeShorter: true,
+    signal,
+    open(at, tag) {
+      if (tag === undefined) throw new CairnError('unavailable', 'the response was interrupted, and has no ETag');
+      return open({ start: start + at, length: length && length - at }, tag);
+    },
+  });
+  return { content: {}, ...resumed };
 }

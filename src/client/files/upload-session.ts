@@ -66,6 +66,11 @@ export class UploadSession {
     return this.#state.if_exists;
   }
 
+  /** Null if the file gets none. Undefined if the server does not report it. */
+  get contentType(): string | null | undefined {
+    return this.#state.content_type;
+  }
+
   /** The minimum number of replicas, or undefined if none was requested. */
   get copiesMin(): number | undefined {
     return this.#state.copies ?? undefined;

@@ -55,6 +55,7 @@ const uploadSession = Type.Object(
     created_at: time,
     expires_at: time,
     if_exists: ifExists,
+    content_type: Type.Union([Type.String(), Type.Null()]),
     sender: Type.Union([sender, Type.Null()], {
       description: 'Name given by the last client that created or appended to the upload; null if it gave none',
     }),
@@ -235,6 +236,7 @@ function sessionData(info: UploadInfo): Static<typeof uploadSession> {
     created_at: formatTime(info.createdAt),
     expires_at: formatTime(info.expiresAt),
     if_exists: info.ifExists,
+    content_type: info.contentType ?? null,
     sender: info.sender ?? null,
     copies: info.copiesMin ?? null,
   };

@@ -5,7 +5,7 @@ import type { FileHandle } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { writeWhole } from '../../../src/cli/terminal/write-whole.js';
+import { writeWhole } from '../../../src/client/local/write-whole.js';
 import { describeWith } from '../../support/shared.js';
 
 let directory: string;

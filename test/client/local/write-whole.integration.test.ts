@@ -19,7 +19,7 @@ import type { FileHandle } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { writeWhole } from '../../../src/cli/terminal/write-whole.js';
+import { writeWhole } from '../../../src/client/local/write-whole.js';
 
 let directory: string;
 const path = (name: string) => join(directory, name);

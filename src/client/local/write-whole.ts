@@ -8,8 +8,8 @@ import { dirname, isAbsolute } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
 import { commandLimits } from '../../base/limits/command.js';
-import { unwritable } from '../../client/local/unwritable.js';
 import { TemporaryFile } from './temporary-file.js';
+import { unwritable } from './unwritable.js';
 
 /** Writes and closes `file`. It is at `path` until the work calls `stopResuming`, which keeps later runs from continuing it. */
 export type FileWork = (file: FileHandle, path: string, stopResuming: () => Promise<void>) => Promise<void>;

@@ -1,0 +1,130 @@
+// The downloads of the file client for browsers: verified and resumed. No download waits for its manifest's root with a
+// response open, because downloads could occupy all of the browser's few connections to the server.
+
+import { parseHash } from '../../base/digest.js';
+import { browserEngine } from '../../lib/blake3/browser-engine.js';
+import { checkRangeOptions } from '../arguments.js';
+import type { DownloadFileOptions } from '../files/basic-file-client.js';
+import {
+  type FileCheck,
+  manifestNamedBy,
+  type NamedManifest,
+  openFileCheck,
+  refuseForeignContent,
+  wantsManifest,
+} from '../files/checked-download.js';
+import { DirectRoute, leaveToFallback } from '../files/direct-route.js';
+import { checkTag, type Download, emptyDownload, type FileVersion, pathOf, versionNamedBy } from '../files/download.js';
+import type { FileDetails } from '../files/file-shapes.js';
+import { filePath, getCall, isFileId, query } from '../files/http-call.js';
+import { classifyResponse, extractRange, isWhole, rangeHeader } from '../files/requested-range.js';
+import { type OpenedDownload, resumedFrom, resumedRange } from '../files/resumed-download.js';
+import type { FetchCaller } from './fetch-caller.js';
+
+export interface BrowserDownloadsDeps {
+  readonly caller: FetchCaller;
+  idOf(file: string, signal: AbortSignal | undefined): Promise<string>;
+}
+
+interface FileResponse extends OpenedDownload {
+  /** The path under which the rest can be requested. It names the version, if that is known. */
+  readonly path: string;
+  readonly version: FileVersion | undefined;
+  readonly manifest: NamedManifest | undefined;
+}
+
+export class BrowserDownloads {
+  readonly #route = new DirectRoute();
+
+  constructor(private readonly deps: BrowserDownloadsDeps) {}
+
+  async begin(file: string, options: DownloadFileOptions): Promise<Download> {
+    checkRangeOptions(options);
+    if (options.length === 0) return emptyDownload();
+    const byId = async () => this.#byId(await this.deps.idOf(file, options.signal), options);
+    return isFileId(file) ? byId() : this.#route.use(file, (path) => this.#byName(path, options), byId);
+  }
+
+  async #byName(path: string, options: DownloadFileOptions): Promise<Download | undefined> {
+    const { version, signal } = options;
+    const first = await this.#request(path + query({ version }), options, undefined, true).catch(leaveToFallback);
+    if (first?.version === undefined || first.manifest === undefined) return void first?.body.destroy();
+    if (!isWhole(options)) return this.#readRange(first, options);
+    if (first.manifest.inline !== undefined) return this.#readWhole(first, undefined, signal);
+    first.body.destroy();
+    const check = await this.#openCheck(first.manifest, signal);
+    return this.#readWhole(await this.#request(first.path, options), check, signal);
+  }
+
+  async #byId(fileId: string, options: DownloadFileOptions): Promise<Download> {
+    const { version, signal } = options;
+    const path = filePath(fileId);
+    if (!isWhole(options)) return this.#readRange(await this.#request(path + query({ version }), options), options);
+    const info = await this.deps.caller.data<FileDetails>(getCall(`${path}/info${query({ version })}`, signal));
+    // Servers of version 0.1.0 name the manifest only in the entity tag.
+    const check =
+      info.manifest === undefined ? undefined : await this.#openCheck({ root: parseHash(info.manifest) }, signal);
+    return this.#readWhole(await this.#request(pathOf(info), options), check, signal);
+  }
+
+  #readRange(first: FileResponse, { start = 0, length, signal }: DownloadFileOptions): Download {
+    return resumedRange(first, { start, length }, signal, (rest, tag) =>
+      this.#request(first.path, { signal, ...rest }, tag),
+    );
+  }
+
+  async #readWhole(
+    first: FileResponse,
+    known: FileCheck | undefined,
+    signal: AbortSignal | undefined,
+  ): Promise<Download> {
+    try {
+      const { content, check } = known ?? (await this.#openCheck(first.manifest, signal));
+      const { pieces, destroy } = resumedFrom(first, {
+        size: content.size,
+        // The check reports a complete response that is too short.
+        mayBeShorter: true,
+        signal,
+        open: (start, tag) => this.#request(first.path, { start, signal }, tag),
+      });
+      return { content, pieces: check(pieces), destroy };
+    } catch (error) {
+      first.body.destroy();
+      throw error;
+    }
+  }
+
+  #openCheck(manifest: NamedManifest | undefined, signal: AbortSignal | undefined): Promise<FileCheck> {
+    return openFileCheck(manifest, { engine: browserEngine, signal, call: (call) => this.deps.caller.call(call) });
+  }
+
+  /** Throws `conflict` if the content's ETag differs from `tag`. */
+  async #request(
+    path: string,
+    { start = 0, length, signal }: DownloadFileOptions,
+    tag?: string,
+    isDirect = false,
+  ): Promise<FileResponse> {
+    const part = { start, length };
+    const headers = isDirect && isWhole(part) ? wantsManifest : rangeHeader(part);
+    const response = await this.deps.caller.call({ method: 'GET', path, headers, isIdempotent: !isDirect, signal });
+    const header = (name: string) => response.headers.get(name) ?? undefined;
+    const version = versionNamedBy(header);
+    try {
+      refuseForeignContent(header);
+      const found = checkTag(header('etag'), tag);
+      const isPart = classifyResponse(response.status, header('content-range'), part) === 'part';
+      const pieces = isPart ? response.body : extractRange(response.body, part);
+      return {
+        tag: found,
+        body: { [Symbol.asyncIterator]: () => pieces[Symbol.asyncIterator](), destroy: response.giveUp },
+        path: version === undefined ? path : pathOf(version),
+        version,
+        manifest: manifestNamedBy(header),
+      };
+    } catch (error) {
+      response.giveUp();
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,38 @@
+// Decides when a file travels through `/files/{name}`, which needs neither a lookup nor a session. Older servers lack
+// the route, and a proxy may block it, so every use has a fallback under `/api/v1`.
+
+import { CairnError } from '../../base/errors.js';
+import { failedToConnect } from '../../base/network/failed-to-connect.js';
+
+/** Calls that go straight to the fallback once it was needed. The next one tries again, since servers get upgraded. */
+export const skippedCallsCount = 100;
+/** Longer names are invalid, which the fallback reports. */
+const nameLengthMax = 1024;
+/** Proxies and `fetch` remove empty and dot segments, and some proxies decode or refuse these characters. */
+const fragileName = /(^|\/)\.{0,2}(\/|$)|[\\%?#\p{Cc}\p{Cs}]/u;
+
+/** Uploads and downloads have one each, because a server or proxy may support only one of them. */
+export class DirectRoute {
+  #skipsLeft = 0;
+
+  /** Calls `fallBack` if the route cannot be used for this name, or if `direct` resolves to undefined. */
+  async use<T>(name: string, direct: (path: string) => Promise<T | undefined>, fallBack: () => Promise<T>): Promise<T> {
+    if (name.length > nameLengthMax || fragileName.test(name)) return fallBack();
+    if (this.#skipsLeft > 0) {
+      this.#skipsLeft--;
+      return fallBack();
+    }
+    const result = await direct(`/files/${name.split('/').map(encodeURIComponent).join('/')}`);
+    if (result !== undefined) return result;
+    const other = await fallBack();
+    // Only this success shows that the route was at fault, and not the request.
+    this.#skipsLeft = skippedCallsCount;
+    return other;
+  }
+}
+
+/** Handles the failure of a direct download. The fallback has the retries, and the errors of the file API. */
+export function leaveToFallback(error: unknown): undefined {
+  if (!(error instanceof CairnError) || error.code === 'canceled' || failedToConnect(error)) throw error;
+  return undefined;
+}

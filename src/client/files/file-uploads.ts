@@ -1,0 +1,158 @@
+// The uploads of the file client for Node. The size selects the route: one request, or else a delta or a session.
+
+import { unlessCanceled } from '../../base/async/interruptible.js';
+import { errorCode } from '../../base/errors.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { fileLimits } from '../../base/limits/file.js';
+import { ordinaryFile } from '../../base/node/ordinary-file.js';
+import { kib } from '../../base/units.js';
+import { type ContentInput, piecesArgument, sourceArgument } from '../content-argument.js';
+import { fileChunks } from '../local/file-chunks.js';
+import { pathArgument } from '../local/path-argument.js';
+import { withSpooled } from '../local/spool.js';
+import type { PendingCalls } from '../pending-calls.js';
+import type { BasicFileClient, UploadFileOptions } from './basic-file-client.js';
+import type { FileDeltas } from './file-deltas.js';
+import type { UploadedFile } from './file-shapes.js';
+import { firstBytes, type ReadFrom, type ResumableSession } from './resumable-session.js';
+import { resumableUpload } from './resumable-upload.js';
+
+/** Smallest file that is sent as a delta, if the caller asks for one. */
+const deltaFileBytesMin = 4 * kib;
+
+export interface FileUploadsDeps {
+  readonly pending: PendingCalls;
+  readonly usesGzip: boolean;
+  /** Undefined if delta transfers are off. */
+  readonly deltas: FileDeltas | undefined;
+  readonly files: Pick<
+    BasicFileClient<ResumableSession>,
+    'createUploadSession' | 'listUploadSessions' | 'resume' | 'uploadStream'
+  >;
+  uploadSmall(
+    name: string,
+    bytes: Uint8Array,
+    options: UploadFileOptions,
+    fallBack: () => Promise<UploadedFile>,
+  ): Promise<UploadedFile>;
+  onChange(fileId: string): void;
+}
+
+interface Rereadable {
+  readonly size: number;
+  readonly read: ReadFrom;
+  readonly isInMemory?: boolean;
+}
+
+/** `FileClient` documents the public methods, and checks the name and the options. */
+export class FileUploads {
+  constructor(private readonly deps: FileUploadsDeps) {}
+
+  async upload(name: string, content: ContentInput | URL, options: UploadFileOptions): Promise<UploadedFile> {
+    if (content instanceof URL) return this.uploadPath(name, pathArgument(content, 'content'), options);
+    if (content instanceof Blob) {
+      const source = { size: content.size, read: (start: number) => content.slice(start), isInMemory: true };
+      return this.#uploadSized(name, source, { contentType: content.type || undefined, ...options });
+    }
+    const source = sourceArgument(content, 'content');
+    if (source instanceof Uint8Array) return this.#uploadSized(name, inMemory(source), options);
+    return this.deps.pending.run(options.signal, (signal) =>
+      withSpooled(source, signal, (whole) =>
+        this.#uploadSized(name, whole instanceof Uint8Array ? inMemory(whole) : whole, { ...options, signal }),
+      ),
+    );
+  }
+
+  async uploadPath(name: string, path: string, options: UploadFileOptions): Promise<UploadedFile> {
+    const { size } = await ordinaryFile(path);
+    return this.#uploadSized(name, { size, read: (start) => fileChunks(path, size, start) }, options);
+  }
+
+  async #uploadSized(name: string, source: Rereadable, options: UploadFileOptions): Promise<UploadedFile> {
+    const { size } = source;
+    const wantsDelta = options.like !== undefined && size >= deltaFileBytesMin;
+    if (size > clientLimits.smallFileBytesMax || wantsDelta) return this.resumable(name, source, options);
+    const content = source.read(0);
+    const bytes =
+      content instanceof Uint8Array
+        ? content
+        : await this.deps.pending.run(options.signal, () => gather(content, size));
+    return this.deps.uploadSmall(name, bytes, options, () =>
+      size > clientLimits.batchedBlobBytesMax
+        ? this.resumable(name, source, options)
+        : this.deps.files.uploadStream(name, size, bytes, options),
+    );
+  }
+
+  resumable(name: string, source: Rereadable, options: UploadFileOptions): Promise<UploadedFile> {
+    // Neither the content nor the search for a session observes the signal.
+    return this.deps.pending.run(options.signal, (signal) =>
+      unlessCanceled(this.#deltaOrSession(name, source, { ...options, signal }), signal),
+    );
+  }
+
+  async #deltaOrSession(name: string, source: Rereadable, options: UploadFileOptions): Promise<UploadedFile> {
+    const { files, usesGzip } = this.deps;
+    const { size, read, isInMemory = false } = source;
+    // Started early, so that looking for an earlier version adds no round trip to a first upload.
+    const listed = [this.#listSessions()];
+    listed[0]!.catch(() => {});
+    const stored = size >= deltaFileBytesMin ? await this.#uploadDelta(name, source, options) : undefined;
+    if (stored !== undefined) return stored;
+    return resumableUpload({
+      name,
+      size,
+      ifExists: options.ifExists ?? 'version',
+      copiesMin: options.copiesMin,
+      // Older servers do not report a session's type. Only a file is worth the risk of keeping an earlier one.
+      acceptsType: (type) => (type === undefined ? !isInMemory : type === (options.contentType ?? null)),
+      read,
+      list: () => listed.pop() ?? this.#listSessions(),
+      create: () => files.createUploadSession(name, size, { ...options, ifMatch: undefined }),
+      send: async (session) => {
+        if (!isInMemory || session.uploadedSize > 0) options.onProgress?.(session.uploadedSize);
+        // Gzip needs each part in memory.
+        if (usesGzip) return files.resume(session, read(session.uploadedSize), options);
+        await session.uploadRest(read, options);
+        return files.resume(session, [], options);
+      },
+    });
+  }
+
+  #listSessions(): Promise<ResumableSession[]> {
+    return this.deps.files.listUploadSessions({ pageSize: fileLimits.filesPageCountMax }).catch((error: unknown) => {
+      if (errorCode(error) === 'permission_denied') return [];
+      throw error;
+    });
+  }
+
+  /** Resolves to undefined if the whole content must be uploaded. */
+  async #uploadDelta(
+    name: string,
+    { size, read }: Rereadable,
+    options: UploadFileOptions,
+  ): Promise<UploadedFile | undefined> {
+    // A delta carries no other condition than `fail`.
+    if (options.ifMatch !== undefined || !['version', 'fail'].includes(options.ifExists ?? 'version')) return undefined;
+    const stored = await this.deps.deltas?.upload(name, size, () => read(0), options);
+    if (stored === undefined) return undefined;
+    this.deps.onChange(stored.file_id);
+    options.onProgress?.(size);
+    return stored;
+  }
+}
+
+function inMemory(bytes: Uint8Array): Rereadable {
+  return { size: bytes.length, read: (start) => bytes.subarray(start), isInMemory: true };
+}
+
+async function gather(content: ContentInput, size: number): Promise<Uint8Array> {
+  const bytes = new Uint8Array(size);
+  if (size === 0) return bytes;
+  let at = 0;
+  for await (const piece of firstBytes(piecesArgument(content, 'content'), size)) {
+    bytes.set(piece, at);
+    at += piece.length;
+  }
+  return bytes;
+}
