@@ -1,20 +1,60 @@
 package cairn
 
 import (
+	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"io"
-	"net/http"
-	"net/url"
 
 	"github.com/lumeofs/lumeofs-go-sdk/cairn/files"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 )
 
-// UploadFile is like files.Client.UploadFrom, but sends only the chunks that the file's latest version lacks. It
-// stores all of the content, and returns the file's id.
+// Upload is UploadFrom for bytes.
+func (c Client) Upload(ctx context.Context, fileName string, content []byte) (string, error) {
+	return c.UploadFrom(ctx, fileName, bytes.NewReader(content), UploadOptions{})
+}
+
+// UploadFrom stores a stream, or a file from its current position, and returns the file's id. An existing name gets a
+// new version. Up to 1 MiB takes one request. Of a larger file, it sends only what the latest version or an interrupted
+// upload lacks.
+func (c Client) UploadFrom(
+	ctx context.Context, fileName string, content io.Reader, options UploadOptions,
+) (string, error) {
+	if file, isFile := content.(seekableFile); isFile {
+		rest, err := restOf(file)
+		if err != nil {
+			return "", err
+		}
+		if size := rest.Size(); size > bridge.SmallFileBytesMax && cmp.Or(options.Size, size) == size {
+			sum := func() (Digest, error) { return sumAll(ctx, rest) }
+			if fileID, isStored := c.uploadChanges(ctx, fileName, rest, sum, options); isStored {
+				_, err := file.Seek(size, io.SeekCurrent)
+				return fileID, err
+			}
+		}
+	}
+	return c.Client.UploadFrom(ctx, fileName, content, options)
+}
+
+type seekableFile interface {
+	io.ReaderAt
+	io.Seeker
+}
+
+// restOf returns the bytes from the file's position, which it keeps. The result is empty for a pipe.
+func restOf(file seekableFile) (*io.SectionReader, error) {
+	if begin, err := file.Seek(0, io.SeekCurrent); err == nil {
+		if end, err := file.Seek(0, io.SeekEnd); err == nil {
+			_, err = file.Seek(begin, io.SeekStart)
+			return io.NewSectionReader(file, begin, max(0, end-begin)), err
+		}
+	}
+	return io.NewSectionReader(file, 0, 0), nil
+}
+
+// UploadFile is like Client.UploadFrom, but stores the content from its start, and tries a delta above 64 KiB.
 func (s *Store) UploadFile(
 	ctx context.Context, fileName string, content io.ReaderAt, options files.UploadOptions,
 ) (string, error) {
@@ -25,36 +65,41 @@ func (s *Store) UploadFile(
 	if options.Size != 0 && options.Size != digest.Size {
 		return "", invalid("Size is %d, but the content has %d bytes", options.Size, digest.Size)
 	}
-	// A delta carries no condition.
-	if digest.isLarge() && options.IfMatch == "" && cmp.Or(options.IfExists, files.IfExistsVersion) == files.IfExistsVersion {
-		if latest, err := s.latestVersion(ctx, fileName); err == nil {
-			file := wire.Message{}.Text(1, fileName).Text(2, options.ContentType).Int(4, latest.Version)
-			base, target := wire.Message{}.Bytes(2, latest.Manifest[:]), wire.Message{}.Bytes(5, file)
-			if result, isStored := s.tryDelta(ctx, content, digest, base, target); isStored {
-				return result.Text(3), nil
-			}
+	whole := io.NewSectionReader(content, 0, digest.Size)
+	if digest.isLarge() {
+		sum := func() (Digest, error) { return digest, nil }
+		if fileID, isStored := s.uploadChanges(ctx, fileName, whole, sum, options); isStored {
+			return fileID, nil
 		}
 	}
-	return s.files.UploadFrom(ctx, fileName, io.NewSectionReader(content, 0, digest.Size), options)
+	return s.files.UploadFrom(ctx, fileName, whole, options)
 }
 
-type fileVersion struct {
-	Version  int64
-	Manifest Hash
-}
-
-func (s *Store) latestVersion(ctx context.Context, fileName string) (fileVersion, error) {
-	file, err := s.files.FindFile(ctx, fileName)
-	if err != nil {
-		return fileVersion{}, err
+// uploadChanges sends the chunks that the latest version lacks. Like tryDelta, it drops errors.
+func (s *Store) uploadChanges(
+	ctx context.Context, fileName string, content *io.SectionReader, sum func() (Digest, error), options UploadOptions,
+) (fileID string, isStored bool) {
+	// A delta carries no condition.
+	if options.NoDelta || options.IfMatch != "" || cmp.Or(options.IfExists, IfExistsVersion) != IfExistsVersion {
+		return "", false
 	}
-	var info struct{ Data fileVersion }
-	err = s.caller.Do(ctx, bridge.Call{
-		Method: http.MethodGet,
-		Path:   "/api/v1/files/" + url.PathEscape(file.FileID) + "/info",
-		Read: func(response *http.Response) error {
-			return json.NewDecoder(io.LimitReader(response.Body, messageBytesMax)).Decode(&info)
-		},
-	})
-	return info.Data, err
+	found, err := s.files.FindFile(ctx, fileName)
+	if err != nil {
+		return "", false
+	}
+	latest, err := s.files.GetFileInfo(ctx, found.FileID)
+	if err != nil {
+		return "", false
+	}
+	manifest, err := ParseHash(latest.Manifest)
+	if err != nil {
+		return "", false
+	}
+	digest, err := sum()
+	if err != nil || digest.Size != content.Size() {
+		return "", false
+	}
+	file := wire.Message{}.Text(1, fileName).Text(2, options.ContentType).Int(4, int64(latest.Version))
+	result, isStored := s.tryDelta(ctx, content, digest, wire.Message{}.Bytes(2, manifest[:]), wire.Message{}.Bytes(5, file))
+	return result.Text(3), isStored
 }

@@ -79,6 +79,8 @@ type call struct {
 	open func() (io.Reader, error)
 	// size is the body's length, or -1 for a stream, which can be sent only once.
 	size int64
+	// isInMemory marks a body that nothing changes, so the transport may read it after the call.
+	isInMemory bool
 	// isOnce marks a non-idempotent call, which is not retried if a server may have received it.
 	isOnce bool
 	// servesDownload marks a call that a download depends on. Downloads can exhaust the first pool.
@@ -221,6 +223,9 @@ func (c *calls) attempt(ctx context.Context, address string, call call) (*http.R
 		request.Body, request.ContentLength = sent, call.size
 		if call.size == 0 {
 			request.Body = http.NoBody
+		} else if call.isInMemory && call.size <= shortBodyBytesMax {
+			// The transport flushes the header first, unless it recognizes the body's type.
+			request.Body = io.NopCloser(content)
 		}
 	}
 	pool := c.http
@@ -309,6 +314,6 @@ func (c call) withJSON(value any) call {
 
 func (c call) withBytes(body []byte) call {
 	c.open = func() (io.Reader, error) { return bytes.NewReader(body), nil }
-	c.size = int64(len(body))
+	c.size, c.isInMemory = int64(len(body)), true
 	return c
 }

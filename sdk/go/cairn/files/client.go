@@ -47,6 +47,8 @@ type Client struct {
 	calls       *calls
 	cache       *infoCache
 	compression bool
+	// A server or proxy may support only one of these.
+	uploadRoute, downloadRoute *directRoute
 }
 
 // NewClient validates the addresses and credentials and returns a client. It does not connect yet.
@@ -62,6 +64,7 @@ func NewClient(config Config) (*Client, error) {
 		return nil, err
 	}
 	client := &Client{calls: calls, compression: config.Compression}
+	client.uploadRoute, client.downloadRoute = new(directRoute), new(directRoute)
 	if config.EnableCache {
 		client.cache = newInfoCache(config.CacheSize)
 	}

@@ -29,7 +29,10 @@ func (c *Client) Download(ctx context.Context, fileID string) ([]byte, error) {
 		return nil, err
 	}
 	defer content.Close()
-	return io.ReadAll(content)
+	whole := content.(checkedDownload)
+	buffer := bytes.NewBuffer(make([]byte, 0, min(whole.announcedBytes, reservedBytesMax)))
+	_, err = whole.WriteTo(buffer)
+	return buffer.Bytes(), err
 }
 
 // DownloadTo writes a file or a range of it to target, and returns the number of bytes written.
@@ -41,27 +44,34 @@ func (c *Client) DownloadTo(
 		return 0, err
 	}
 	defer content.Close()
+	if whole, isWhole := content.(checkedDownload); isWhole {
+		return whole.WriteTo(target)
+	}
 	// Hide ReadFrom, with which a file would use its own smaller buffer.
 	plain := struct{ io.Writer }{target}
 	return io.CopyBuffer(plain, struct{ io.Reader }{content}, make([]byte, readBytes))
 }
 
-// Open returns a reader for a file or a range of it. The caller must close it. The download resumes if the connection
-// breaks; if the file has changed by then and options has no Version, reading fails with ErrNetwork. A whole file is
-// verified against its checksums, and reading fails with ErrStorage on a mismatch.
+// Open returns a reader for a file or a range of it. The caller must close it. If the connection breaks, the download
+// resumes on the same version; with a server before 0.6.0, reading fails with ErrNetwork if the file has changed. A whole
+// file is verified against its checksums, and reading fails with ErrStorage on a mismatch.
 func (c *Client) Open(ctx context.Context, fileID string, options DownloadOptions) (io.ReadCloser, error) {
+	return c.open(ctx, fileID, c.isName(fileID), options)
+}
+
+func (c *Client) open(ctx context.Context, file string, isName bool, options DownloadOptions) (io.ReadCloser, error) {
 	if options.Start < 0 || options.Length < 0 {
 		return nil, ErrInvalidParameter.withMessage("the start and length of a range must not be negative")
 	}
-	fileID, err := c.idOf(ctx, fileID)
-	if err != nil {
-		return nil, err
-	}
-	d := &download{client: c, ctx: ctx, fileID: fileID, version: options.Version, at: options.Start, end: -1}
+	d := &download{client: c, ctx: ctx, version: options.Version, at: options.Start, end: -1}
 	if options.Length > 0 {
 		d.end = options.Start + options.Length
 	}
-	if err := d.open(); err != nil {
+	begin := d.openByID
+	if isName {
+		begin = d.openByName
+	}
+	if err := begin(file); err != nil {
 		return nil, err
 	}
 	if options.Start > 0 || options.Length > 0 {
@@ -73,10 +83,13 @@ func (c *Client) Open(ctx context.Context, fileID string, options DownloadOption
 			return nil, err
 		}
 	}
-	return struct {
-		io.Reader
-		io.Closer
-	}{c.checked(ctx, d.manifest, d), d}, nil
+	return checkedDownload{c.checked(ctx, d.manifest, d), d, d.announcedBytes}, nil
+}
+
+type checkedDownload struct {
+	*checkedReader
+	io.Closer
+	announcedBytes int64
 }
 
 // download reads a file, resuming on a new connection after each interruption. All responses must have the same ETag.
@@ -94,6 +107,8 @@ type download struct {
 	body     io.Closer
 	// begun is the offset at which the current response started.
 	begun int64
+	// announcedBytes is the length of the current response, or 0 if that is unknown.
+	announcedBytes int64
 }
 
 func (d *download) Read(buffer []byte) (int, error) {
@@ -136,7 +151,43 @@ func (d *download) query() url.Values {
 	return url.Values{"version": {strconv.Itoa(d.version)}}
 }
 
-func (d *download) open() error {
+func (d *download) openByID(fileID string) error {
+	d.fileID = fileID
+	return d.open()
+}
+
+func (d *download) openByName(fileName string) error {
+	return d.client.downloadRoute.use(fileName, d.openDirect, func() error {
+		found, err := d.client.FindFile(d.ctx, fileName)
+		if err != nil {
+			return err
+		}
+		return d.openByID(found.FileID)
+	})
+}
+
+// openDirect leaves the retries, and the errors of the file API, to the fallback.
+func (d *download) openDirect(path string) error {
+	if d.version != 0 {
+		path += "?" + d.query().Encode()
+	}
+	opened := *d
+	err := opened.request(call{path: path, isOnce: true})
+	switch {
+	case err == nil && opened.fileID != "" && opened.manifest.root != "":
+		*d = opened
+		return nil
+	case err == nil:
+		_ = opened.Close()
+	case errors.Is(err, ErrConnectionRefused) || d.ctx.Err() != nil:
+		return err
+	}
+	return errUseFallback
+}
+
+func (d *download) open() error { return d.request(call{path: pathOf(d.query(), "files", d.fileID)}) }
+
+func (d *download) request(request call) error {
 	header := http.Header{}
 	if d.at == 0 && d.end < 0 {
 		header.Set(wantManifestHeader, "1")
@@ -154,7 +205,7 @@ func (d *download) open() error {
 	if d.tag != "" {
 		header.Set("If-Range", d.tag)
 	}
-	request := call{method: http.MethodGet, path: pathOf(d.query(), "files", d.fileID), header: header}
+	request.method, request.header = http.MethodGet, header
 	response, err := d.client.calls.do(d.ctx, request)
 	if err != nil {
 		return err
@@ -178,6 +229,11 @@ func (d *download) open() error {
 		return err
 	}
 	d.tag, d.content, d.body, d.begun = tag, content, response.Body, d.at
+	d.announcedBytes = max(0, response.ContentLength)
+	version, _ := strconv.Atoi(response.Header.Get("Cairn-File-Version"))
+	if fileID := response.Header.Get("X-File-Id"); fileID != "" && version > 0 {
+		d.fileID, d.version = fileID, version
+	}
 	return nil
 }
 

@@ -12,13 +12,22 @@ const (
 	partBytes = 8 << 20
 	// How much of a downloaded chunk is withheld until it is verified. Default chunks are at most 2 MiB.
 	heldBackBytesMax = 4 << 20
+	// The pieces of that size which one download hashes concurrently.
+	hashedPiecesMax = 6
+	// The memory that Download reserves because a response announces it.
+	reservedBytesMax = 1 << 30
+	// A body of up to this size is written together with its header, and the idle timer does not see its progress.
+	shortBodyBytesMax = 64 << 10
 	// Shorter bodies are not worth compressing.
 	compressBytesMin = 1 << 10
 
 	manifestLevelMax = 4
+	nameBytesMax     = 1024
 	batchFilesMax    = 1000
 	listPage         = 100
 
+	// Calls that skip the direct route once its fallback was needed. The next one tries again, since servers get upgraded.
+	skippedCalls = 100
 	// The maximum retry delay.
 	pauseMax = 10 * time.Second
 	// Consecutive transfer attempts without progress.

@@ -1,14 +1,11 @@
 package files
 
 import (
-	"bytes"
 	"context"
-	"crypto/sha256"
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
-	"hash"
 	"io"
 	"net/http"
 	"regexp"
@@ -153,72 +150,4 @@ func (l *chunkList) fetch(hexHash string) (manifestNode, error) {
 			return manifestNode{}, err
 		}
 	}
-}
-
-// checkedReader returns only verified bytes, and fails with ErrStorage at the first mismatching chunk. For a chunk
-// above heldBackBytesMax, only the tail is withheld until the check.
-type checkedReader struct {
-	content io.Reader
-	chunks  chunkList
-	sha256  hash.Hash
-	// checksum belongs to the chunk [start, end). at is the offset of the next byte in content.
-	checksum       []byte
-	start, at, end int64
-	// ready is the part of buffer that the caller has not read yet.
-	buffer, ready []byte
-	err           error
-}
-
-func (c *Client) checked(ctx context.Context, manifest manifest, content io.Reader) io.Reader {
-	chunks := chunkList{ctx: ctx, calls: c.calls, manifest: manifest}
-	return &checkedReader{content: content, chunks: chunks, sha256: sha256.New()}
-}
-
-func (r *checkedReader) Read(buffer []byte) (int, error) {
-	if len(r.ready) == 0 && r.err == nil {
-		r.ready, r.err = r.readNext()
-	}
-	count := copy(buffer, r.ready)
-	r.ready = r.ready[count:]
-	return count, r.err
-}
-
-// readNext returns either bytes or an error.
-func (r *checkedReader) readNext() ([]byte, error) {
-	if r.at == r.end {
-		checksum, size, err := r.chunks.next()
-		if err == io.EOF {
-			return nil, r.expectEnd()
-		}
-		if err != nil {
-			return nil, err
-		}
-		r.checksum, r.start, r.end = checksum, r.at, r.at+size
-		r.sha256.Reset()
-	}
-	length := min(r.end-r.at, heldBackBytesMax)
-	if int64(len(r.buffer)) < length {
-		r.buffer = make([]byte, length)
-	}
-	count, err := io.ReadFull(r.content, r.buffer[:length])
-	r.at += int64(count)
-	if err == io.EOF || err == io.ErrUnexpectedEOF {
-		return nil, errCorrupt("the download ended early, after %d bytes", r.at)
-	}
-	if err != nil {
-		return nil, err
-	}
-	r.sha256.Write(r.buffer[:length])
-	if r.at == r.end && !bytes.Equal(r.sha256.Sum(nil), r.checksum) {
-		return nil, errCorrupt("bytes %d to %d of the file do not match their checksum", r.start, r.end-1)
-	}
-	return r.buffer[:length], nil
-}
-
-// expectEnd returns io.EOF if the content ends here.
-func (r *checkedReader) expectEnd() error {
-	if _, err := io.ReadFull(r.content, make([]byte, 1)); err != nil {
-		return err
-	}
-	return errCorrupt("the file has %d bytes, and the server sent more", r.at)
 }

@@ -9,9 +9,13 @@ import (
 
 var idPattern = regexp.MustCompile(`^f_[0-9a-f]{12,}$`)
 
-// idOf returns a file's id. With AcceptNames, text that lacks the form of an id is a name.
+// isName reports whether a fileID is a name. With AcceptNames, text that lacks the form of an id is one.
+func (c *Client) isName(file string) bool {
+	return c.calls.config.AcceptNames && !idPattern.MatchString(file)
+}
+
 func (c *Client) idOf(ctx context.Context, file string) (string, error) {
-	if !c.calls.config.AcceptNames || idPattern.MatchString(file) {
+	if !c.isName(file) {
 		return file, nil
 	}
 	found, err := c.FindFile(ctx, file)
@@ -41,9 +45,5 @@ func (c *Client) FindFile(ctx context.Context, fileName string) (*FileEntry, err
 
 // OpenByName is like Open, but takes the file's name.
 func (c *Client) OpenByName(ctx context.Context, fileName string, options DownloadOptions) (io.ReadCloser, error) {
-	file, err := c.FindFile(ctx, fileName)
-	if err != nil {
-		return nil, err
-	}
-	return c.Open(ctx, file.FileID, options)
+	return c.open(ctx, fileName, true, options)
 }

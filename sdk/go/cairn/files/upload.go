@@ -6,6 +6,8 @@ import (
 	"io"
 	"sort"
 	"unicode/utf8"
+
+	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
 )
 
 // UploadOptions configure UploadFrom.
@@ -17,10 +19,13 @@ type UploadOptions struct {
 	// IfExists is IfExistsVersion by default.
 	IfExists string
 	// Resume continues an interrupted upload of the same content, started by any process. The content must be seekable.
+	// Above 1 MiB this is the default, except with a server before 0.6.0.
 	Resume bool
 	// IfMatch makes the upload fail with failed_precondition unless the latest version has this content. It is
 	// FileInfo.ETag(), the ETag of a download, or * for any existing file. A non-seekable stream then needs a Size.
 	IfMatch string
+	// NoDelta makes the client of cairn.Connect send all of the content, even if the latest version is similar.
+	NoDelta bool
 }
 
 // Upload stores bytes under a name, and returns the file's id. An existing name gets a new version.
@@ -51,6 +56,9 @@ func (c *Client) UploadFrom(
 			return "", ErrInvalidParameter.withMessage("IfMatch needs the Size of a stream")
 		}
 		return c.uploadStream(ctx, fileName, content, options)
+	}
+	if options.Size > 0 && options.Size <= bridge.SmallFileBytesMax {
+		return c.uploadSmall(ctx, fileName, content, options)
 	}
 	session, err := c.CreateUploadSession(ctx, options.session(fileName, options.Size))
 	if err != nil {
@@ -84,9 +92,24 @@ func (o UploadOptions) session(fileName string, size int64) UploadSessionOptions
 func (c *Client) uploadSection(
 	ctx context.Context, fileName string, whole section, options UploadOptions,
 ) (string, error) {
+	if options.Resume || whole.size > bridge.SmallFileBytesMax {
+		return c.uploadInSession(ctx, fileName, whole, options)
+	}
+	content, err := whole.open(0, whole.size)
+	if err != nil {
+		return "", err
+	}
+	options.Size = whole.size
+	return c.uploadSmall(ctx, fileName, content, options)
+}
+
+func (c *Client) uploadInSession(
+	ctx context.Context, fileName string, whole section, options UploadOptions,
+) (string, error) {
+	resumes := options.Resume || whole.size > bridge.SmallFileBytesMax
 	for attempt := 1; ; attempt++ {
 		// The last attempt uses a new session, to avoid racing with other processes.
-		isLast := !options.Resume || attempt == resumedUploadsMax
+		isLast := !resumes || attempt == resumedUploadsMax
 		var session *UploadSession
 		var err error
 		if !isLast {
@@ -110,22 +133,31 @@ func (c *Client) uploadSection(
 func (c *Client) findResumable(
 	ctx context.Context, fileName string, whole section, options UploadOptions,
 ) (*UploadSession, error) {
-	sessions, err := c.ListUploadSessions(ctx)
-	if err != nil {
+	sessions, err := c.listSessions(ctx, options.Resume)
+	if err != nil && !errors.Is(err, ErrPermissionDenied) {
 		return nil, err
 	}
 	sort.Slice(sessions, func(i, j int) bool { return sessions[i].UploadedSize > sessions[j].UploadedSize })
 	ifExists := orDefault(options.IfExists, IfExistsVersion)
 	for _, session := range sessions {
 		if session.UploadedSize == 0 || session.FileName != fileName || session.FileSize != whole.size ||
-			session.state.IfExists != ifExists {
+			session.state.IfExists != ifExists || !options.acceptsType(session.state.ContentType) {
 			continue
 		}
-		if isBeginning, err := session.isBeginningOf(whole); err != nil || isBeginning {
+		// Another process may have ended the session since it was listed.
+		isBeginning, err := session.isBeginningOf(whole)
+		if isBeginning || err != nil && !errors.Is(err, ErrFileNotFound) && !isConflict(err) {
 			return session, err
 		}
 	}
 	return nil, nil
+}
+
+func (o UploadOptions) acceptsType(ofSession optionalText) bool {
+	if ofSession.isReported {
+		return ofSession.text == o.ContentType
+	}
+	return o.Resume
 }
 
 // uploadMissing uploads the rest of the file, and completes the session.

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"io"
 	"net/http"
 	"net/url"
@@ -37,6 +38,19 @@ type sessionState struct {
 	ChunkSize    int64   `json:"chunk_size"`
 	IfExists     string  `json:"if_exists"`
 	Sender       *string `json:"sender"`
+	// ContentType is a string or null. Servers before 0.6.0 omit it.
+	ContentType optionalText `json:"content_type"`
+}
+
+// optionalText distinguishes null, which leaves the text empty, from a missing field.
+type optionalText struct {
+	text       string
+	isReported bool
+}
+
+func (o *optionalText) UnmarshalJSON(encoded []byte) error {
+	o.isReported = true
+	return json.Unmarshal(encoded, &o.text)
 }
 
 // UploadSessionOptions describe the file to upload. ChunkSize limits the size of one request; 0 means no limit.
@@ -82,6 +96,10 @@ func (c *Client) CreateUploadSession(ctx context.Context, options UploadSessionO
 
 // ListUploadSessions returns the incomplete uploads, including those of other processes.
 func (c *Client) ListUploadSessions(ctx context.Context) ([]*UploadSession, error) {
+	return c.listSessions(ctx, true)
+}
+
+func (c *Client) listSessions(ctx context.Context, allPages bool) ([]*UploadSession, error) {
 	var sessions []*UploadSession
 	for number := 1; ; number++ {
 		var found struct {
@@ -96,7 +114,7 @@ func (c *Client) ListUploadSessions(ctx context.Context) ([]*UploadSession, erro
 		for _, state := range found.Uploads {
 			sessions = append(sessions, c.session(ctx, state, newSender()))
 		}
-		if number*found.PageSize >= found.Total {
+		if !allPages || number*found.PageSize >= found.Total {
 			return sessions, nil
 		}
 	}

@@ -8,6 +8,9 @@ import (
 	"net/http"
 )
 
+// SmallFileBytesMax is the size up to which a file travels whole, in one request.
+const SmallFileBytesMax = 1 << 20
+
 // Call is an idempotent request. Open and Read run once for each attempt.
 type Call struct {
 	Method, Path string

@@ -4,25 +4,28 @@ from __future__ import annotations
 
 import os
 from collections.abc import AsyncGenerator, Sequence
-from contextlib import suppress
 from types import TracebackType
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, BinaryIO, cast, overload
 
-from .arguments import check_text, wrong_argument
+from .arguments import check_text
 from .batch import DownloadedFile, download_batch, upload_batch
-from .calls import Calls, data_of, is_conflict, path_of
+from .calls import Calls, data_of, path_of
 from .config import ClientConfig
-from .content import Content, WholePart, open_path, whole_part
+from .content import Content
 from .content_client import ContentClient
+from .direct_route import DirectRoute
+from .direct_upload import NewVersion
 from .download import Asked, download
-from .errors import CairnError, FileNotFound
+from .errors import CairnError
 from .if_match import cannot_match, match_header
 from .info_cache import InfoCache
-from .limits import LIST_PAGE, RESUMED_UPLOADS_MAX, SESSIONS_PAGE
-from .named_files import find_file, id_of, id_of_name, iter_files, upload_changes
+from .limits import LIST_PAGE, SESSIONS_PAGE
+from .named_files import find_file, id_of, is_name, iter_files
 from .per_process import PerProcess
 from .shapes import FileEntry, FileInfo, IfExists
-from .upload_session import AsyncUploadSession, new_sender
+from .targets import joined, write_pieces
+from .upload_session import AsyncUploadSession, create_session, list_sessions
+from .uploads import Uploads
 from .wire import WaitingWire, Wire
 
 if TYPE_CHECKING:
@@ -41,6 +44,8 @@ class AsyncClient(ContentClient):
         self._compression = config.compression
         self._cache = PerProcess(lambda: InfoCache(config.cache_size)) if config.enable_cache else None
         self._calls = Calls(config, self._wire(config))
+        self._uploads = Uploads(self._calls)
+        self._download_route = DirectRoute()
 
     def _wire(self, config: ClientConfig) -> Wire:
         return WaitingWire(config)
@@ -54,102 +59,58 @@ class AsyncClient(ContentClient):
         content_type: str | None = None,
         if_exists: IfExists = "version",
         if_match: str | None = None,
-        resume: bool = False,
-        delta: bool = False,
+        resume: bool | None = None,
+        delta: bool | None = None,
     ) -> str:
         """
         Stores bytes, a `Path`, an open file from its current position, or a stream, and returns the file's id.
 
-        An existing name gets a new version, or raises with `if_exists="fail"`. `resume` continues an interrupted upload
-        of the same content. A stream without a `size` fails if its connection breaks. `delta` sends only the chunks
-        that the latest version lacks, unless the content is a stream.
+        An existing name gets a new version, or raises with `if_exists="fail"`. Up to 1 MiB takes one request. Of
+        larger content that is not a stream, it sends only what the latest version (`delta`) or an interrupted upload
+        (`resume`) lacks. False turns each off, and True applies it to smaller content too. A stream without a `size`
+        fails if its connection breaks.
 
         `if_match` raises `failed_precondition` unless the latest version has this content. It is the `manifest` of
         `get_file_info`, the ETag of a download, or `*` for any existing file. A stream then needs a `size`.
         """
         check_text(file_name, "file_name")
         match_header(if_match)
-        if isinstance(content, os.PathLike):
-            with open_path(content) as file:
-                return await self.upload(
-                    file_name,
-                    file,
-                    size=size,
-                    content_type=content_type,
-                    if_exists=if_exists,
-                    if_match=if_match,
-                    resume=resume,
-                    delta=delta,
-                )
-        whole = whole_part(content, self._calls.wire)
-        if whole is not None and size not in (None, whole.size):
-            raise wrong_argument("size", f"is {size}, but the content has {whole.size} bytes")
-        # A delta carries no condition.
-        if whole is not None and delta and if_exists == "version" and if_match is None:
-            file_id = await upload_changes(self._calls, file_name, whole, content_type)
-            if file_id is not None:
-                return file_id
-        if whole is not None and resume:
-            return await self._upload_resumable(file_name, whole, content_type, if_exists, if_match)
-        if whole is not None:
-            size = whole.size
-        if size is None:
-            if if_match is not None:
-                raise wrong_argument("if_match", "needs the size of a stream")
-            [result] = await upload_batch(self._calls, [(file_name, content)], if_exists, content_type)
-            if isinstance(result, CairnError):
-                raise result
-            return result
-        session = await self.create_upload_session(file_name, size, content_type=content_type, if_exists=if_exists)
-        await session.upload_rest(content)
-        return await _finish(session, if_match)
+        new = NewVersion(file_name, content_type, if_exists, if_match)
+        return await self._uploads.upload(new, content, size, resume, delta)
 
-    async def _upload_resumable(
-        self, name: str, whole: WholePart, content_type: str | None, if_exists: IfExists, if_match: str | None
-    ) -> str:
-        attempt = 1
-        while True:
-            # The last attempt uses a new session, to avoid racing with other processes.
-            is_last = attempt == RESUMED_UPLOADS_MAX
-            session = None if is_last else await self._find_resumable(name, whole, if_exists)
-            if session is None:
-                session = await self.create_upload_session(
-                    name, whole.size, content_type=content_type, if_exists=if_exists
-                )
-            try:
-                await session.upload_missing(whole)
-                return await _finish(session, if_match)
-            except CairnError as error:
-                # Another process may have resumed or ended the same session.
-                if is_last or not (is_conflict(error) or isinstance(error, FileNotFound)):
-                    raise
-                attempt += 1
-
-    async def _find_resumable(self, name: str, whole: WholePart, if_exists: str) -> AsyncUploadSession | None:
-        """Returns the interrupted session with the longest prefix of this content."""
-        alike = [
-            session
-            for session in await self.list_upload_sessions()
-            if (session.file_name, session.file_size, session.if_exists) == (name, whole.size, if_exists)
-            and session.uploaded_size > 0
-        ]
-        for session in sorted(alike, key=lambda each: each.uploaded_size, reverse=True):
-            if await session.has_beginning_of(whole):
-                return session
-        return None
-
+    @overload
     async def download(
         self, file_id: str, *, version: int | None = None, start: int = 0, length: int | None = None
-    ) -> bytes:
+    ) -> bytes: ...
+
+    @overload
+    async def download(
+        self, file_id: str, *, to: BinaryIO, version: int | None = None, start: int = 0, length: int | None = None
+    ) -> int: ...
+
+    async def download(
+        self,
+        file_id: str,
+        *,
+        to: BinaryIO | None = None,
+        version: int | None = None,
+        start: int = 0,
+        length: int | None = None,
+    ) -> bytes | int:
+        """
+        Returns a file or a range, resuming if the connection breaks. A whole file is verified by its checksums.
+
+        With `to`, a file opened with `"wb"`, it writes the bytes there as they arrive, and returns their number.
+        """
         pieces = self.download_stream(file_id, version=version, start=start, length=length)
-        return b"".join([piece async for piece in pieces])
+        return await (joined(pieces) if to is None else write_pieces(pieces, to, self._calls.wire))
 
     async def download_stream(
         self, file_id: str, *, version: int | None = None, start: int = 0, length: int | None = None
     ) -> AsyncGenerator[bytes, None]:
         """Streams a file or a range, resuming if the connection breaks. A whole file is verified by its checksums."""
-        file_id = await id_of(self._calls, file_id)
-        pieces = download(self._calls, Asked(file_id, version, start, length, self._compression))
+        route = self._download_route if is_name(self._calls, file_id) else None
+        pieces = download(self._calls, Asked(file_id, version, start, length, self._compression), route)
         try:
             async for piece in pieces:
                 yield piece
@@ -178,8 +139,8 @@ class AsyncClient(ContentClient):
     async def download_by_name(
         self, file_name: str, *, version: int | None = None, start: int = 0, length: int | None = None
     ) -> bytes:
-        file_id = await id_of_name(self._calls, file_name)
-        return await self.download(file_id, version=version, start=start, length=length)
+        asked = Asked(check_text(file_name, "file_name"), version, start, length, self._compression)
+        return await joined(download(self._calls, asked, self._download_route))
 
     def iter_files(self, prefix: str = "") -> AsyncGenerator[FileEntry, None]:
         """Yields all files whose names have this prefix, sorted bytewise by name."""
@@ -237,24 +198,12 @@ class AsyncClient(ContentClient):
         if_exists: IfExists = "version",
     ) -> AsyncUploadSession:
         """Starts an upload that any process can resume. `chunk_size` limits the size of one request."""
-        sender = new_sender()
-        asked = {
-            "file_name": check_text(file_name, "file_name"),
-            "file_size": file_size,
-            "chunk_size": chunk_size,
-            "content_type": content_type,
-            "if_exists": if_exists,
-            "sender": sender,
-        }
-        given = {name: value for name, value in asked.items() if value is not None}
-        # A retry may leave an unused session behind, which expires.
-        state = await self._calls.data("POST", path_of("uploads"), json_body=given)
-        return AsyncUploadSession(self._calls, state, sender, self._compression)
+        name = check_text(file_name, "file_name")
+        return await create_session(self._calls, name, file_size, chunk_size, content_type, if_exists)
 
     async def list_upload_sessions(self, page: int = 1, page_size: int = SESSIONS_PAGE) -> list[AsyncUploadSession]:
         """Returns one page of incomplete uploads, including those of other processes."""
-        found = await self._calls.data("GET", path_of("uploads", page=page, page_size=page_size))
-        return [AsyncUploadSession(self._calls, state, new_sender(), self._compression) for state in found["uploads"]]
+        return await list_sessions(self._calls, page, page_size)
 
     async def upload_batch(
         self, files: Sequence[tuple[str, Content | os.PathLike[str]]], *, if_exists: IfExists = "version"
@@ -276,14 +225,3 @@ class AsyncClient(ContentClient):
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         await self.close()
-
-
-async def _finish(session: AsyncUploadSession, if_match: str | None) -> str:
-    """Completes the session. Aborts one whose condition fails, which would count against a quota until it expires."""
-    try:
-        return await session.complete(if_match=if_match)
-    except CairnError as error:
-        if if_match is not None and error.error_code in ("failed_precondition", "unimplemented"):
-            with suppress(CairnError):
-                await session.abort()
-        raise

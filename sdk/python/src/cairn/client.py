@@ -6,7 +6,7 @@ import os
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Sequence
 from functools import wraps
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, BinaryIO, TypeVar, overload
 
 from .async_client import AsyncClient
 from .batch import DownloadedFile
@@ -95,15 +95,16 @@ class Client:
         content_type: str | None = None,
         if_exists: IfExists = "version",
         if_match: str | None = None,
-        resume: bool = False,
-        delta: bool = False,
+        resume: bool | None = None,
+        delta: bool | None = None,
     ) -> str:
         """
         Stores bytes, a `Path`, an open file from its current position, or a stream, and returns the file's id.
 
-        An existing name gets a new version, or raises with `if_exists="fail"`. `resume` continues an interrupted upload
-        of the same content. A stream without a `size` fails if its connection breaks. `delta` sends only the chunks
-        that the latest version lacks, unless the content is a stream.
+        An existing name gets a new version, or raises with `if_exists="fail"`. Up to 1 MiB takes one request. Of
+        larger content that is not a stream, it sends only what the latest version (`delta`) or an interrupted upload
+        (`resume`) lacks. False turns each off, and True applies it to smaller content too. A stream without a `size`
+        fails if its connection breaks.
 
         `if_match` raises `failed_precondition` unless the latest version has this content. It is the `manifest` of
         `get_file_info`, the ETag of a download, or `*` for any existing file. A stream then needs a `size`.
@@ -121,8 +122,33 @@ class Client:
             )
         )
 
-    def download(self, file_id: str, *, version: int | None = None, start: int = 0, length: int | None = None) -> bytes:
-        return run(self._client.download(file_id, version=version, start=start, length=length))
+    @overload
+    def download(
+        self, file_id: str, *, version: int | None = None, start: int = 0, length: int | None = None
+    ) -> bytes: ...
+
+    @overload
+    def download(
+        self, file_id: str, *, to: BinaryIO, version: int | None = None, start: int = 0, length: int | None = None
+    ) -> int: ...
+
+    def download(
+        self,
+        file_id: str,
+        *,
+        to: BinaryIO | None = None,
+        version: int | None = None,
+        start: int = 0,
+        length: int | None = None,
+    ) -> bytes | int:
+        """
+        Returns a file or a range, resuming if the connection breaks. A whole file is verified by its checksums.
+
+        With `to`, a file opened with `"wb"`, it writes the bytes there as they arrive, and returns their number.
+        """
+        if to is None:
+            return run(self._client.download(file_id, version=version, start=start, length=length))
+        return run(self._client.download(file_id, to=to, version=version, start=start, length=length))
 
     def download_stream(
         self, file_id: str, *, version: int | None = None, start: int = 0, length: int | None = None

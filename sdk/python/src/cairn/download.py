@@ -10,10 +10,13 @@ from __future__ import annotations
 import re
 from collections.abc import AsyncGenerator
 from dataclasses import dataclass, replace
+from urllib.parse import urlencode
 
 from .calls import Calls, has_lost_server, path_of
-from .errors import CairnError, InvalidParameter, NetworkError, StorageError
+from .direct_route import DirectRoute
+from .errors import CairnError, ConnectionRefused, InvalidParameter, NetworkError, StorageError
 from .manifest import WANTS_MANIFEST, checked, foreign_content, manifest_named_by
+from .named_files import id_of_name
 from .wire import Answer
 
 
@@ -35,11 +38,20 @@ class Asked:
         return self.start == 0 and self.length is None
 
 
-async def download(calls: Calls, asked: Asked) -> AsyncGenerator[bytes, None]:
-    """Raises `NetworkError` if the file changes while it is read, and `StorageError` for wrong bytes."""
+async def download(calls: Calls, asked: Asked, by_name: DirectRoute | None = None) -> AsyncGenerator[bytes, None]:
+    """
+    With `by_name`, `asked.file_id` is the file's name. Raises `StorageError` for wrong bytes.
+
+    With a server before 0.6.0, raises `NetworkError` if the file has changed when the download resumes.
+    """
     if asked.start < 0 or (asked.length or 0) < 0:
         raise InvalidParameter("the start and length of a range must not be negative")
-    pieces = _whole(calls, asked) if asked.is_whole else _resumed(calls, asked, None)
+    if asked.length == 0:
+        if by_name is not None:
+            await id_of_name(calls, asked.file_id)
+        return
+    asked, first = await (_open_by_id(calls, asked) if by_name is None else _open_by_name(calls, asked, by_name))
+    pieces = _whole(calls, asked, first) if asked.is_whole else _resumed(calls, asked, first)
     try:
         async for piece in pieces:
             yield piece
@@ -47,8 +59,40 @@ async def download(calls: Calls, asked: Asked) -> AsyncGenerator[bytes, None]:
         await pieces.aclose()
 
 
-async def _whole(calls: Calls, asked: Asked) -> AsyncGenerator[bytes, None]:
-    first = await _open(calls, asked, 0, None)
+async def _open_by_id(calls: Calls, asked: Asked) -> tuple[Asked, Answer]:
+    first = await _open(calls, asked, asked.start, None)
+    return _pinned(asked, first) or asked, first
+
+
+async def _open_by_name(calls: Calls, asked: Asked, route: DirectRoute) -> tuple[Asked, Answer]:
+    async def direct(path: str) -> tuple[Asked, Answer] | None:
+        query = "" if asked.version is None else "?" + urlencode({"version": asked.version})
+        try:
+            first = await _open(calls, asked, asked.start, None, path + query)
+        except ConnectionRefused:
+            raise
+        except CairnError:
+            # The fallback has the retries, and the errors of the file API.
+            return None
+        pinned = _pinned(asked, first)
+        if pinned is not None and manifest_named_by(_tag_of(first)) is not None:
+            return pinned, first
+        await first.close()
+        return None
+
+    async def look_up() -> tuple[Asked, Answer]:
+        return await _open_by_id(calls, replace(asked, file_id=await id_of_name(calls, asked.file_id)))
+
+    return await route.use(asked.file_id, direct, look_up)
+
+
+def _pinned(asked: Asked, response: Answer) -> Asked | None:
+    """Asks for the version that the response names. None if the server is older, or a proxy has dropped the headers."""
+    file_id, version = response.headers.get("x-file-id"), response.headers.get("cairn-file-version", "")
+    return replace(asked, file_id=file_id, version=int(version)) if file_id and version.isdecimal() else None
+
+
+async def _whole(calls: Calls, asked: Asked, first: Answer) -> AsyncGenerator[bytes, None]:
     manifest = manifest_named_by(first.headers.get("etag"), first.headers.get("cairn-manifest"))
     if manifest is None:
         # A proxy dropped the ETag, so the response does not identify its version.
@@ -89,7 +133,7 @@ async def _resumed(calls: Calls, asked: Asked, first: Answer | None) -> AsyncGen
             await response.close()
 
 
-async def _open(calls: Calls, asked: Asked, at: int, tag: str | None) -> Answer:
+async def _open(calls: Calls, asked: Asked, at: int, tag: str | None, direct_path: str | None = None) -> Answer:
     headers = dict(WANTS_MANIFEST) if asked.is_whole and at == 0 else {}
     if at > 0 or asked.end is not None:
         headers["range"] = f"bytes={at}-{'' if asked.end is None else asked.end - 1}"
@@ -98,7 +142,8 @@ async def _open(calls: Calls, asked: Asked, at: int, tag: str | None) -> Answer:
         headers["accept-encoding"] = "gzip, identity;q=0.5"
     if tag is not None:
         headers["if-range"] = tag
-    response = await calls.call("GET", path_of("files", asked.file_id, version=asked.version), headers=headers)
+    path = direct_path or path_of("files", asked.file_id, version=asked.version)
+    response = await calls.call("GET", path, headers=headers, is_repeatable=direct_path is None)
     content_type = response.headers.get("content-type", "application/octet-stream")
     if not content_type.startswith("application/octet-stream") and manifest_named_by(_tag_of(response)) is None:
         await response.close()

@@ -15,6 +15,14 @@ DIRECT_BYTES_MIN = 4 * MIB
 DIRECT_RANGE_BYTES_MIN = 64 * MIB
 """The same for a range, which is usually followed by another."""
 
+SMALL_FILE_BYTES_MAX = MIB
+"""A file of up to this size travels whole, in one request."""
+
+FILE_NAME_BYTES_MAX = 1024
+
+SKIPPED_CALLS = 100
+"""Calls that skip the direct route once its fallback was needed. The next one tries again, since servers get upgraded."""
+
 PART_BYTES = 8 * MIB
 """How much of a non-seekable stream is buffered until the server acknowledges it."""
 

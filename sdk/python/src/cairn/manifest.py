@@ -1,5 +1,5 @@
 """
-Verifies a whole-file download against the SHA-256 of each chunk, which the file's manifest lists.
+Verifies a whole-file download against the BLAKE3 hash of each chunk, which the file's manifest lists.
 
 The ETag identifies the manifest, whose nodes are immutable blobs (docs/reference/formats.md). The server inlines a
 small manifest on request; otherwise each node (512 chunks) costs one request.
@@ -8,11 +8,12 @@ small manifest on request; otherwise each node (512 chunks) costs one request.
 from __future__ import annotations
 
 import base64
-import hashlib
 import re
 import struct
 from collections.abc import AsyncGenerator, AsyncIterable
 from dataclasses import dataclass
+
+from blake3 import blake3
 
 from .calls import Calls, has_lost_server, text_of
 from .errors import CairnError, StorageError, lost_content
@@ -53,7 +54,7 @@ async def checked(calls: Calls, manifest: Manifest, pieces: AsyncIterable[bytes]
     rest = b""
     at = 0
     async for checksum, size in _chunks(calls, await _root(calls, manifest), None):
-        sha256 = hashlib.sha256()
+        hasher = blake3()
         end = at + size
         while at < end:
             held: list[bytes] = []
@@ -64,10 +65,10 @@ async def checked(calls: Calls, manifest: Manifest, pieces: AsyncIterable[bytes]
                 except StopAsyncIteration:
                     raise StorageError(f"the download ended early, after {at} bytes") from None
                 piece, rest = rest[: held_end - at], rest[held_end - at :]
-                sha256.update(piece)
+                hasher.update(piece)
                 held.append(piece)
                 at += len(piece)
-            if at == end and sha256.digest() != checksum:
+            if at == end and hasher.digest() != checksum:
                 raise StorageError(f"bytes {end - size} to {end - 1} of the file do not match their checksum")
             for piece in held:
                 yield piece
@@ -107,10 +108,10 @@ def _rows_of(node: bytes, wanted_level: int | None) -> tuple[int, bytes]:
 
 
 async def _chunks(calls: Calls, node: bytes, wanted_level: int | None) -> AsyncGenerator[tuple[bytes, int], None]:
-    """Yields the SHA-256 and size of each chunk below a node. `wanted_level` is None for the root."""
+    """Yields the hash and size of each chunk below a node. `wanted_level` is None for the root."""
     level, rows = _rows_of(node, wanted_level)
     if level == 0:
-        for _, checksum, size in _CHUNK.iter_unpack(rows):
+        for checksum, _, size in _CHUNK.iter_unpack(rows):
             if size == 0:
                 raise _damaged()
             yield checksum, size

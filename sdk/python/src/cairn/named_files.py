@@ -43,10 +43,13 @@ async def id_of_name(calls: Calls, name: str) -> str:
     return found["file_id"]
 
 
-async def id_of(calls: Calls, file: str) -> str:
+def is_name(calls: Calls, file: str) -> bool:
     """With `accept_names`, text that lacks the form of an id is a name."""
-    is_name = calls.config.accept_names and not re.fullmatch(r"f_[0-9a-f]{12,}", check_text(file, "file_id"))
-    return await id_of_name(calls, file) if is_name else file
+    return calls.config.accept_names and not re.fullmatch(r"f_[0-9a-f]{12,}", check_text(file, "file_id"))
+
+
+async def id_of(calls: Calls, file: str) -> str:
+    return await id_of_name(calls, file) if is_name(calls, file) else file
 
 
 async def iter_files(calls: Calls, prefix: str, page_size: int = LIST_PAGE) -> AsyncGenerator[FileEntry, None]:

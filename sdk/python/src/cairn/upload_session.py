@@ -16,7 +16,7 @@ from .calls import Calls, body_of, has_lost_server, is_conflict, path_of
 from .content import BytesPart, Content, Part, body_of_part, gathered, pieces_of, whole_part
 from .errors import CairnError, InvalidParameter, NetworkError
 from .if_match import cannot_match, match_header
-from .limits import STANDSTILLS_MAX
+from .limits import SESSIONS_PAGE, STANDSTILLS_MAX
 from .per_process import PerProcess
 
 
@@ -50,6 +50,10 @@ class AsyncUploadSession:
     def if_exists(self) -> str:
         """The policy for an existing name: `version` or `fail`."""
         return str(self._state.get("if_exists", "version"))
+
+    def has_content_type(self, content_type: str | None, if_unknown: bool) -> bool:
+        """Servers before 0.6.0 do not report the type."""
+        return bool(self._state["content_type"] == content_type) if "content_type" in self._state else if_unknown
 
     async def upload_chunk(self, content: bytes | bytearray | memoryview) -> None:
         """Appends bytes of any length. Raises `NetworkError` if another sender has written in the meantime."""
@@ -174,6 +178,29 @@ class AsyncUploadSession:
         # Not retried here, because a retry must first fetch the server's offset.
         state: dict[str, Any] = await self._calls.data("PUT", path, headers=headers, body=body, is_repeatable=False)
         return state
+
+
+async def create_session(
+    calls: Calls, name: str, size: int, chunk_size: int | None, content_type: str | None, if_exists: str
+) -> AsyncUploadSession:
+    sender = new_sender()
+    asked = {
+        "file_name": name,
+        "file_size": size,
+        "chunk_size": chunk_size,
+        "content_type": content_type,
+        "if_exists": if_exists,
+        "sender": sender,
+    }
+    given = {field: value for field, value in asked.items() if value is not None}
+    # A retry may leave an unused session behind, which expires.
+    state = await calls.data("POST", path_of("uploads"), json_body=given)
+    return AsyncUploadSession(calls, state, sender, calls.config.compression)
+
+
+async def list_sessions(calls: Calls, page: int = 1, page_size: int = SESSIONS_PAGE) -> list[AsyncUploadSession]:
+    found = await calls.data("GET", path_of("uploads", page=page, page_size=page_size))
+    return [AsyncUploadSession(calls, state, new_sender(), calls.config.compression) for state in found["uploads"]]
 
 
 def new_sender() -> str:

@@ -289,7 +289,7 @@ class CairnFileSystem(BulkOperations):
 
     def _store(self, name: str, content: bytes | BinaryIO, *, is_exclusive: bool) -> None:
         with os_errors(f"files/{name}"):
-            self.client.upload(name, content, if_exists="fail" if is_exclusive else "version", delta=True)
+            self.client.upload(name, content, if_exists="fail" if is_exclusive else "version")
 
     def _target_name(self, path: str) -> str:
         name = self._writable_name(path)

@@ -1,0 +1,130 @@
+"""The upload of a file. The size selects the route: one request, or else a delta or a session."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import AsyncGenerator
+from contextlib import suppress
+from functools import partial
+
+from .arguments import wrong_argument
+from .batch import upload_batch
+from .calls import Calls, is_conflict
+from .content import BytesPart, Content, WholePart, open_path, pieces_of, whole_part
+from .direct_route import DirectRoute
+from .direct_upload import NewVersion, upload_direct
+from .errors import CairnError, FileNotFound, PermissionDenied
+from .limits import RESUMED_UPLOADS_MAX, SMALL_FILE_BYTES_MAX
+from .named_files import upload_changes
+from .upload_session import AsyncUploadSession, create_session, list_sessions
+
+
+class Uploads:
+    """`AsyncClient.upload` documents the arguments."""
+
+    def __init__(self, calls: Calls) -> None:
+        self._calls = calls
+        self._route = DirectRoute()
+
+    async def upload(
+        self,
+        new: NewVersion,
+        content: Content | os.PathLike[str],
+        size: int | None,
+        resume: bool | None,
+        delta: bool | None,
+    ) -> str:
+        if isinstance(content, os.PathLike):
+            with open_path(content) as file:
+                return await self.upload(new, file, size, resume, delta)
+        whole = whole_part(content, self._calls.wire)
+        if whole is None:
+            return await self._upload_stream(new, content, size)
+        if size not in (None, whole.size):
+            raise wrong_argument("size", f"is {size}, but the content has {whole.size} bytes")
+        is_large = whole.size > SMALL_FILE_BYTES_MAX
+        # A delta carries no condition.
+        if (is_large if delta is None else delta) and new.if_exists == "version" and new.if_match is None:
+            file_id = await upload_changes(self._calls, new.name, whole, new.content_type)
+            if file_id is not None:
+                return file_id
+        if is_large or resume:
+            return await self._upload_in_session(new, whole, resume)
+        return await self._upload_small(new, whole.pieces(0, whole.size), whole.size)
+
+    async def _upload_stream(self, new: NewVersion, content: Content, size: int | None) -> str:
+        if size is None:
+            if new.if_match is not None:
+                raise wrong_argument("if_match", "needs the size of a stream")
+            [result] = await upload_batch(self._calls, [(new.name, content)], new.if_exists, new.content_type)
+            if isinstance(result, CairnError):
+                raise result
+            return result
+        if isinstance(size, int) and 0 <= size <= SMALL_FILE_BYTES_MAX:
+            return await self._upload_small(new, pieces_of(content, self._calls.wire), size)
+        session = await self._create_session(new, size)
+        await session.upload_rest(content)
+        return await _finish(session, new.if_match)
+
+    async def _upload_small(self, new: NewVersion, pieces: AsyncGenerator[bytes, None], size: int) -> str:
+        content = bytearray()
+        async for piece in pieces:
+            content += piece
+            if len(content) > size:
+                await pieces.aclose()
+                raise wrong_argument("size", f"is {size}, but the content is longer")
+        if len(content) < size:
+            raise wrong_argument("size", f"is {size}, but the content has {len(content)} bytes")
+        return await self._route.use(
+            new.name,
+            partial(upload_direct, self._calls, new, bytes(content)),
+            lambda: self._upload_in_session(new, BytesPart(content), resume=False),
+        )
+
+    async def _upload_in_session(self, new: NewVersion, whole: WholePart, resume: bool | None) -> str:
+        attempt = 1
+        while True:
+            # The last attempt uses a new session, to avoid racing with other processes.
+            is_last = resume is False or attempt == RESUMED_UPLOADS_MAX
+            try:
+                session = None if is_last else await self._find_resumable(new, whole, is_asked=bool(resume))
+                session = session or await self._create_session(new, whole.size)
+                await session.upload_missing(whole)
+                return await _finish(session, new.if_match)
+            except CairnError as error:
+                # Another process may have resumed or ended the same session.
+                if is_last or not (is_conflict(error) or isinstance(error, FileNotFound)):
+                    raise
+                attempt += 1
+
+    async def _create_session(self, new: NewVersion, size: int) -> AsyncUploadSession:
+        return await create_session(self._calls, new.name, size, None, new.content_type, new.if_exists)
+
+    async def _find_resumable(self, new: NewVersion, whole: WholePart, is_asked: bool) -> AsyncUploadSession | None:
+        """Returns the interrupted session with the longest prefix of this content."""
+        try:
+            sessions = await list_sessions(self._calls)
+        except PermissionDenied:
+            return None
+        alike = [
+            session
+            for session in sessions
+            if (session.file_name, session.file_size, session.if_exists) == (new.name, whole.size, new.if_exists)
+            and session.has_content_type(new.content_type, if_unknown=is_asked)
+            and session.uploaded_size > 0
+        ]
+        for session in sorted(alike, key=lambda each: each.uploaded_size, reverse=True):
+            if await session.has_beginning_of(whole):
+                return session
+        return None
+
+
+async def _finish(session: AsyncUploadSession, if_match: str | None) -> str:
+    """Completes the session. Aborts one whose condition fails, which would count against a quota until it expires."""
+    try:
+        return await session.complete(if_match=if_match)
+    except CairnError as error:
+        if if_match is not None and error.error_code in ("failed_precondition", "unimplemented"):
+            with suppress(CairnError):
+                await session.abort()
+        raise
