@@ -1,0 +1,191 @@
+// What `upload` and `download` cost, and which faults they survive, through the command and each library.
+
+import { createCipheriv } from 'node:crypto';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
+import { kib, mib } from '../../src/base/units.js';
+import { FileClient } from '../../src/client/client.js';
+import { type CountedServer, startCountedServer } from '../support/counted-server.js';
+import { startCuttingProxy } from '../support/cutting-proxy.js';
+import { describeWith } from '../support/shared.js';
+import { startRecordingProxy } from './recording-proxy.js';
+import { installed } from './toolchains.js';
+import { type Transfer, transferClients } from './transfer-clients.js';
+
+let directory: string;
+let server: CountedServer;
+let files: FileClient;
+let serial = 0;
+/** A name and a local path that no earlier test has used. */
+let name: string;
+let copy: string;
+
+beforeAll(async () => {
+  directory = await mkdtemp(join(tmpdir(), 'cairn-transfers-'));
+  server = await startCountedServer(directory);
+  files = new FileClient({ addresses: [server.url] });
+});
+
+beforeEach(() => {
+  name = `folder-${++serial}/file.txt`;
+  copy = join(directory, `copy-${serial}`);
+});
+
+afterAll(async () => {
+  files?.close();
+  await server?.stop();
+  await rm(directory, { recursive: true });
+});
+
+/** Its content is incompressible, and shares no chunk with another's. */
+async function localFile(size: number) {
+  const path = join(directory, `local-${++serial}`);
+  const bytes = createCipheriv('aes-128-ctr', `${serial}`.padStart(16), Buffer.alloc(16)).update(Buffer.alloc(size));
+  await writeFile(path, bytes);
+  onTestFinished(() => rm(path));
+  return { path, bytes };
+}
+
+async function expectLatest(version: number, bytes: Buffer): Promise<void> {
+  expect(await files.info(name)).toMatchObject({ version, content_type: null });
+  expect(bytes.equals(await files.download(name))).toBe(true);
+}
+
+const expectCopy = async (bytes: Buffer) => expect(bytes.equals(await readFile(copy))).toBe(true);
+const isDirect = (line: string) => line.includes(' /files/');
+
+for (const { client, needs, prepare } of transferClients) {
+  describeWith(client, needs, installed(needs), () => {
+    let transfer: Transfer;
+
+    beforeAll(async () => {
+      transfer = await prepare();
+    });
+
+    it.each([0, 4 * kib, mib])('moves each version of %i bytes with one plain request', async (size) => {
+      for (const version of [1, 2]) {
+        const { path, bytes } = await localFile(size);
+        const { url, requests } = await startRecordingProxy(server.url);
+        const work = await server.count(() => transfer(url, ['put', name, path], ['get', name, copy]));
+        expect(requests.map(({ line }) => line)).toEqual([`PUT /files/${name}`, `GET /files/${name}`]);
+        expect(requests[0]!.headers['content-length']).toBe(`${size}`);
+        expect(work.syncs).toBeGreaterThan(0);
+        expect(work.syncs).toBeLessThanOrEqual(2);
+        expect(work.hashedBytes).toBeGreaterThanOrEqual(size);
+        expect(work.hashedBytes).toBeLessThan(size + 3 * kib);
+        await expectCopy(bytes);
+        await expectLatest(version, bytes);
+      }
+    });
+
+    it('stores each version of 64 MiB with at most 60 syncs and one hash pass', async () => {
+      for (const version of [1, 2]) {
+        const { path, bytes } = await localFile(64 * mib);
+        const work = await server.count(() => transfer(server.url, ['put', name, path]));
+        console.log('WORK', client, version, work.syncs, work.hashedBytes / bytes.length);
+        expect(work.syncs).toBeLessThanOrEqual(60);
+        // In the search for a delta, the server also hashes the previous version once.
+        const baseBytes = version === 1 || client === 'browser' ? 0 : bytes.length;
+        expect((work.hashedBytes - baseBytes) / bytes.length).toBeCloseTo(1, 1);
+        if (version === 1) continue;
+        await transfer(server.url, ['get', name, copy]);
+        await expectCopy(bytes);
+        await rm(copy);
+      }
+    });
+
+    it.each(['response', 'half of the body'] as const)('adds one version if the %s is lost', async (loses) => {
+      const { path, bytes } = await localFile(100);
+      const { url, requests } = await startRecordingProxy(server.url, (_, index) => index === 0 && { loses });
+      await transfer(url, ['put', name, path]);
+      expect(requests).toHaveLength(2);
+      await expectLatest(1, bytes);
+    });
+
+    it('adds no second version if the retry reaches an older server', async () => {
+      const { path, bytes } = await localFile(100);
+      const { url } = await startRecordingProxy(server.url, (line, index) =>
+        index === 0 ? { loses: 'response' } : isDirect(line) && { refusal: 405 },
+      );
+      await expect(transfer(url, ['put', name, path])).rejects.toThrow();
+      await expectLatest(1, bytes);
+    });
+
+    it('resumes a download on its version, although the name has got another', async () => {
+      const { bytes } = await localFile(mib);
+      await files.upload(name, bytes);
+      const fault = { loses: 'half of the body', meanwhile: () => files.upload(name, 'newer') } as const;
+      const { url } = await startRecordingProxy(server.url, (_, index) => index === 0 && fault);
+      await transfer(url, ['get', name, copy]);
+      await expectCopy(bytes);
+    });
+
+    // The command is the Node client, with a new one for each step.
+    if (client === 'command') return;
+
+    it.each([200, 403, 404, 405, 413, 'reset'] as const)(
+      'avoids /files after a proxy responds with %s',
+      async (refusal) => {
+        const { path, bytes } = await localFile(100);
+        await files.upload(name, Buffer.alloc(100));
+        const { url, requests } = await startRecordingProxy(server.url, (line) => isDirect(line) && { refusal });
+        await transfer(
+          url,
+          ['put', name, path],
+          ['get', name, copy],
+          ['put', `${name}2`, path],
+          ['get', `${name}2`, copy],
+        );
+        expect(requests.filter(({ line }) => line.endsWith(`${name}2`))).toEqual([]);
+        await expectCopy(bytes);
+        await expectLatest(2, bytes);
+      },
+    );
+
+    it('keeps every name as it is', async () => {
+      const { path } = await localFile(1);
+      const ends = ['', '.', '../a', '/a', 'a/', 'a\\b', '%41', 'a?b#c', 'a\n', "ü 文+&=;:@'"];
+      const names = ends.map((end) => `${name}/${end}`);
+      await transfer(
+        server.url,
+        ...names.flatMap(
+          (each) =>
+            [
+              ['put', each, path],
+              ['get', each, copy],
+            ] as const,
+        ),
+      );
+      expect((await files.list({ prefix: name })).files.map(({ file_name }) => file_name)).toEqual(names.sort());
+    });
+
+    it('does not take the index of a folder for a file', async () => {
+      await files.upload(`${name}/inner`, 'inner');
+      await expect(transfer(server.url, ['get', name, copy])).rejects.toThrow('not_found');
+    });
+
+    if (client === 'browser') return;
+
+    it('sends only the changes of a large file', async () => {
+      const { path, bytes } = await localFile(2 * mib);
+      await files.upload(name, Buffer.concat([Buffer.from('earlier'), bytes]));
+      const proxy = await startCuttingProxy(server.url);
+      await transfer(proxy.url, ['put', name, path]).finally(proxy.close);
+      expect(proxy.bytesToServer).toBeLessThan(200 * kib);
+      await expectLatest(2, bytes);
+    });
+
+    it('continues the interrupted upload that has the same content and type', async () => {
+      const { path, bytes } = await localFile(2 * mib);
+      await (await files.createUploadSession(name, bytes.length)).uploadChunk(bytes.subarray(0, mib));
+      const typed = await files.createUploadSession(name, bytes.length, { contentType: 'text/html' });
+      await typed.uploadChunk(bytes.subarray(0, mib + 1));
+      await transfer(server.url, ['put', name, path]);
+      const left = (await files.listUploadSessions()).filter(({ fileName }) => fileName === name);
+      expect(left.map(({ uploadId }) => uploadId)).toEqual([typed.uploadId]);
+      await expectLatest(1, bytes);
+    });
+  });
+}

@@ -1,0 +1,31 @@
+// This program transfers files with one client: transfer URL [put|get NAME PATH]...
+package main
+
+import (
+	"context"
+	"log"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/lumeofs/lumeofs-go-sdk/cairn"
+)
+
+func main() {
+	ctx := context.Background()
+	client := must(cairn.ConnectWith(os.Args[1], cairn.Config{RetryInterval: time.Millisecond}))
+	for step := range slices.Chunk(os.Args[2:], 3) {
+		if step[0] == "put" {
+			must(client.UploadFrom(ctx, step[1], must(os.Open(step[2])), cairn.UploadOptions{}))
+		} else {
+			must(client.DownloadTo(ctx, step[1], must(os.Create(step[2])), cairn.DownloadOptions{}))
+		}
+	}
+}
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		log.Fatal(cairn.CodeOf(err), ": ", err)
+	}
+	return value
+}
