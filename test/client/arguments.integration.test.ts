@@ -6,7 +6,6 @@ import { runInNewContext } from 'node:vm';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import * as browser from '../../src/client/browser.js';
 import { type CairnClient, connect, digestBlob, FileClient, formatHash } from '../../src/client/client.js';
-import type { BasicFileClient } from '../../src/client/files/basic-file-client.js';
 import { MemoryStore } from '../support/memory-store.js';
 import { type Served, serve } from '../support/served.js';
 import { uploadTree } from '../support/upload-tree.js';
@@ -193,7 +192,7 @@ it.each([
   ['Node', FileClient],
   ['browsers', browser.FileClient],
 ])("takes a file's name for its id in %s", async (platform, Client) => {
-  const named: BasicFileClient & { close(): void } = new Client({ addresses: [served.url] });
+  const named: Omit<browser.FileClient, 'downloadStream' | 'resume'> = new Client({ addresses: [served.url] });
   const name = `by name/${platform}`;
   await named.upload(name, 'one');
   const { file_id } = await named.upload(name, 'two');
