@@ -107,14 +107,14 @@ it('quotes names with control characters', async () => {
 });
 
 it('resumes an interrupted upload, unless the file has changed', async () => {
-  const content = Buffer.alloc(200_000, 'cairn ');
+  const content = Buffer.alloc(1_200_000, 'cairn ');
   const files = new FileClient({ addresses: [server.url] });
   try {
     for (const isChanged of [false, true]) {
       await writeFile(path('big'), content);
       const session = await files.createUploadSession('big', content.length);
       await session.uploadChunk(content.subarray(0, 150_000));
-      if (isChanged) await writeFile(path('big'), Buffer.alloc(200_000, 'changed'));
+      if (isChanged) await writeFile(path('big'), Buffer.alloc(1_200_000, 'changed'));
       expect(await cairn('put', path('big'))).toMatchObject({ code: 0 });
       const { file_id } = (await files.find('big'))!;
       expect((await files.download(file_id)).equals(await readFile(path('big')))).toBe(true);

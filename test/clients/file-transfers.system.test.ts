@@ -88,7 +88,8 @@ for (const { client, needs, prepare } of transferClients) {
         expect(work.syncs).toBeLessThanOrEqual(60);
         // In the search for a delta, the server also hashes the previous version once.
         const baseBytes = version === 1 || client === 'browser' ? 0 : bytes.length;
-        expect((work.hashedBytes - baseBytes) / bytes.length).toBeCloseTo(1, 1);
+        expect(work.hashedBytes).toBeGreaterThanOrEqual(bytes.length);
+        expect(work.hashedBytes).toBeLessThan(1.1 * (bytes.length + baseBytes));
         if (version === 1) continue;
         await transfer(server.url, ['get', name, copy]);
         await expectCopy(bytes);

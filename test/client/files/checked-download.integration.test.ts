@@ -59,7 +59,7 @@ afterAll(async () => {
   await served.server.close();
 });
 
-const isDownload = (path: string) => /^\/api\/v1\/files\/(f_\w+|batch\/download)(\?|$)/.test(path);
+const isDownload = (path: string) => /^\/files\/|^\/api\/v1\/files\/(f_\w+|batch\/download)(\?|$)/.test(path);
 
 /** Changes the first byte of the long file's penultimate chunk. */
 const flippedAt = 584 * 1024;

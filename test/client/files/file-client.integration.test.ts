@@ -183,6 +183,7 @@ describe('a compressed download', () => {
       onClosed = resolve;
     });
     const address = await fake((request, response) => {
+      if (request.headers.range !== undefined) return void response.writeHead(403).end();
       const plain = bytes(1_000_000);
       const body = gzipSync(plain);
       const checkable = fileHeaders(plain.subarray(0, 100_000), plain.subarray(100_000));
@@ -210,13 +211,13 @@ describe('a compressed download', () => {
     expect(bytesRead).toBeLessThan(10_000);
   });
 
-  it('reports an interruption', async () => {
+  it('reports an interruption from which it cannot resume', async () => {
     const { address, socket } = await begun();
     const body = await client({ addresses: [address], compression: true }).downloadStream('f_000000000000');
     const reading = (async () => {
       for await (const _ of body) socket().destroy();
     })();
-    await expect(reading).rejects.toThrow();
+    await expect(reading).rejects.toMatchObject({ code: 'permission_denied' });
   });
 
   it('closes its connection when it is abandoned', async () => {

@@ -28,6 +28,7 @@ describe('an upload session', () => {
     expect((await server.call('GET', path)).data).toEqual({
       upload_id: path.slice('/api/v1/uploads/'.length),
       file_name: 'big.bin',
+      content_type: null,
       file_size: content.length,
       uploaded_size: 0,
       chunk_size: 1_500_000,
