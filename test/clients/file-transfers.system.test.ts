@@ -71,6 +71,8 @@ for (const { client, needs, prepare } of transferClients) {
         const work = await server.count(() => transfer(url, ['put', name, path], ['get', name, copy]));
         expect(requests.map(({ line }) => line)).toEqual([`PUT /files/${name}`, `GET /files/${name}`]);
         expect(requests[0]!.headers['content-length']).toBe(`${size}`);
+        // The head and a short body arrive together. `fetch` leaves no choice.
+        if (size === 4 * kib && client !== 'browser') expect(requests[0]!.receivedBytes).toBeGreaterThan(size);
         expect(work.syncs).toBeGreaterThan(0);
         expect(work.syncs).toBeLessThanOrEqual(2);
         expect(work.hashedBytes).toBeGreaterThanOrEqual(size);

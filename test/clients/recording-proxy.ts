@@ -18,6 +18,8 @@ interface RecordedRequest {
   /** The method, and the path without its query. */
   readonly line: string;
   readonly headers: IncomingHttpHeaders;
+  /** What the connection had delivered when the head was complete. */
+  readonly receivedBytes: number;
 }
 
 /** The proxy closes when the test ends. */
@@ -29,7 +31,7 @@ export async function startRecordingProxy(
   const server = createServer(async (incoming, response) => {
     const { method, url: path, headers } = incoming;
     const line = `${method} ${path!.split('?')[0]}`;
-    const { refusal, meanwhile, loses } = faultOf(line, requests.push({ line, headers }) - 1) || {};
+    const { refusal, meanwhile, loses } = faultOf(line, requests.push({ line, headers, receivedBytes: incoming.socket.bytesRead }) - 1) || {};
     if (refusal === 'reset') return void response.destroy();
     try {
       const sent = await buffer(incoming);

@@ -9,6 +9,12 @@ ANSWER_BYTES_MAX = 16 * MIB
 PIECE_BYTES = 256 * KIB
 """The size of one socket write or file read."""
 
+SINGLE_WRITE_BYTES_MAX = 64 * KIB
+"""An upload of up to this size is written together with its head."""
+
+WRITE_BATCH_BYTES = 2 * MIB
+"""How much of a download is written in one step, which costs the asynchronous client a change of threads."""
+
 DIRECT_BYTES_MIN = 4 * MIB
 """The remaining body size from which direct socket reads are worth losing the connection afterwards."""
 

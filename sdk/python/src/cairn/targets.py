@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import io
 from collections.abc import AsyncGenerator
-from functools import partial
 from typing import BinaryIO
 
 from .arguments import wrong_argument
+from .limits import WRITE_BATCH_BYTES
 from .wire import Wire
 
 
@@ -21,13 +21,24 @@ async def joined(pieces: AsyncGenerator[bytes, None]) -> bytes:
 
 async def write_pieces(pieces: AsyncGenerator[bytes, None], file: BinaryIO, wire: Wire) -> int:
     """Returns the number of bytes, and closes `pieces`."""
-    size = 0
+    size = written = 0
+    batch: list[bytes] = []
+
+    def write_batch() -> None:
+        for piece in batch:
+            _write_all(file, piece)
+        batch.clear()
+
     try:
         if not _is_writable(file):
             raise wrong_argument("to", "must be a file that is opened with 'wb'")
         async for piece in pieces:
-            await wire.offload(partial(_write_all, file, piece))
+            batch.append(piece)
             size += len(piece)
+            if size - written >= WRITE_BATCH_BYTES:
+                await wire.offload(write_batch)
+                written = size
+        await wire.offload(write_batch)
     finally:
         await pieces.aclose()
     return size

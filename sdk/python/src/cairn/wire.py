@@ -24,6 +24,7 @@ from .errors import CairnError, ConnectionRefused, InvalidParameter, NetworkErro
 from .limits import DIRECT_BYTES_MIN, DIRECT_RANGE_BYTES_MIN, PIECE_BYTES
 from .per_process import PerProcess
 from .proxies import proxy_for
+from .single_write import async_trace, trace
 
 T = TypeVar("T")
 
@@ -225,6 +226,7 @@ class BlockingWire:
             headers=_headers(request),
             content=content,
             timeout=_timeout(request, http.timeout),
+            extensions={"trace": trace},
         )
         try:
             return _BlockingResponse(http.send(prepared, stream=True), self._timeout, proxy)
@@ -306,6 +308,7 @@ class WaitingWire:
             headers=_headers(request),
             content=content,
             timeout=_timeout(request, http.timeout),
+            extensions={"trace": async_trace},
         )
         try:
             return _AsyncResponse(await http.send(prepared, stream=True), self._timeout, proxy)
