@@ -24,10 +24,21 @@ export async function gzipped(sent: SentBody): Promise<SentBody> {
   return { body: shorter, headers: { ...sent.headers, 'content-encoding': 'gzip' } };
 }
 
-/** Parts are short while the link is probed. Compressed parts stay within what a server decompresses at any ratio. */
-export function nextPartBytes(link: Link, readyBytes: number): number {
-  if (probesParts(link) && readyBytes > 2 * transferLimits.linkProbePartBytes) return transferLimits.linkProbePartBytes;
-  return link.compressesRequests ? Math.min(readyBytes, callLimits.decodedBodyBytesFree) : readyBytes;
+/** Each part costs the server syncs, and on a busy machine, probes may never reach a decision. */
+const probesInRowCountMax = 3;
+
+/**
+ * Returns the function that sizes the parts of one session. Parts are short while the link is probed. Compressed parts stay
+ * within what a server decompresses at any ratio.
+ */
+export function partSizer(link: Link): (readyBytes: number) => number {
+  let probesCount = 0;
+  return (readyBytes) => {
+    if (!probesParts(link)) probesCount = 0;
+    else if (readyBytes > 2 * transferLimits.linkProbePartBytes && probesCount++ < probesInRowCountMax)
+      return transferLimits.linkProbePartBytes;
+    return link.compressesRequests ? Math.min(readyBytes, callLimits.decodedBodyBytesFree) : readyBytes;
+  };
 }
 
 /** The server keeps nothing of an interrupted probe, so a link that has interrupted one gets no more. */

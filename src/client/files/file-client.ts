@@ -17,7 +17,7 @@ import type { CompressionMode, Credentials, Timeouts, Traffic } from '../transpo
 import { totalTraffic } from '../transport/link.js';
 import { BasicFileClient, type DownloadFileOptions, type UploadFileOptions } from './basic-file-client.js';
 import { type BatchCall, type BatchDownloaded, type BatchUploaded, uploadForm } from './batch.js';
-import { gzipped, nextPartBytes } from './compressed-body.js';
+import { gzipped, partSizer } from './compressed-body.js';
 import type { DownloadConsumer, DownloadedContent } from './download.js';
 import { FileDeltas } from './file-deltas.js';
 import { type DownloadAllOptions, type DownloadOptions, FileDownloads, type KnownFile } from './file-downloads.js';
@@ -107,7 +107,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
             clock,
             sender,
             prepare,
-            nextPartBytes: (readyBytes) => nextPartBytes(caller.link, readyBytes),
+            nextPartBytes: partSizer(caller.link),
           },
           state,
         ),

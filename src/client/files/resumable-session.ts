@@ -14,7 +14,7 @@ import { octets, UploadSession, type UploadSessionDeps } from './upload-session.
 
 /** For rereadable content, parts double up to this size (proxies limit it too) while each is faster than this. */
 const filePartBytesMax = 256 * mib;
-const filePartMilliseconds = 1000;
+const filePartMilliseconds = 4000;
 
 /** Returns the content from offset `start` onwards. */
 export type ReadFrom = (start: number) => ContentInput;

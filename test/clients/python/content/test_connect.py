@@ -63,10 +63,10 @@ def test_codes_of_the_reference(connected, proxy):
 
 
 def test_codes_of_files(connected, proxy):
-    file_id = connected.upload("codes", b"content")
+    connected.upload("codes", b"content")
     assert code_of(connected.upload, "codes", b"", if_exists="fail") == "already_exists"
     assert code_of(connected.download, "codes", start=100) == "out_of_range"
-    proxy.flip(file_id)
+    proxy.flip("/files/codes")
     assert code_of(connected.download, "codes") == "corrupt"
 
 

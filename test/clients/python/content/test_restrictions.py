@@ -28,7 +28,8 @@ def test_if_match(client, proxy, kind):
 
     assert code_for(stale["manifest"]) == "failed_precondition"
     assert code_for("") == "invalid_argument"
-    # A server of 0.1.0 has neither field.
+    # A server of 0.1.0 has neither field, nor the route for names.
+    proxy.replacements[kind] = (404, "text/plain", b"")
     proxy.alter = lambda _, body: body.replace(b"manifest", b"MANIFEST").replace(b"if_exists", b"IF_EXISTS")
     assert code_for(latest["manifest"]) == "unimplemented"
     proxy.reset()

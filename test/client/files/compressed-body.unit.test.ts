@@ -1,0 +1,9 @@
+import { expect, it } from 'vitest';
+import { mib } from '../../../src/base/units.js';
+import { partSizer } from '../../../src/client/files/compressed-body.js';
+import { Link } from '../../../src/client/transport/link.js';
+
+it('stops sending short parts if the probe reaches no decision', () => {
+  const nextPartBytes = partSizer(new Link('auto'));
+  expect(Array.from({ length: 5 }, () => nextPartBytes(8 * mib) / mib)).toEqual([0.5, 0.5, 0.5, 8, 8]);
+});
