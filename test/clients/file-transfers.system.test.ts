@@ -86,7 +86,6 @@ for (const { client, needs, prepare } of transferClients) {
       for (const version of [1, 2]) {
         const { path, bytes } = await localFile(64 * mib);
         const work = await server.count(() => transfer(server.url, ['put', name, path]));
-        console.log('WORK', client, version, work.syncs, work.hashedBytes / bytes.length);
         expect(work.syncs).toBeLessThanOrEqual(60);
         // In the search for a delta, the server also hashes the previous version once.
         const baseBytes = version === 1 || client === 'browser' ? 0 : bytes.length;

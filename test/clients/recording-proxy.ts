@@ -31,7 +31,8 @@ export async function startRecordingProxy(
   const server = createServer(async (incoming, response) => {
     const { method, url: path, headers } = incoming;
     const line = `${method} ${path!.split('?')[0]}`;
-    const { refusal, meanwhile, loses } = faultOf(line, requests.push({ line, headers, receivedBytes: incoming.socket.bytesRead }) - 1) || {};
+    const { refusal, meanwhile, loses } =
+      faultOf(line, requests.push({ line, headers, receivedBytes: incoming.socket.bytesRead }) - 1) || {};
     if (refusal === 'reset') return void response.destroy();
     try {
       const sent = await buffer(incoming);

@@ -27,6 +27,12 @@ export async function openLocalBase(file: LocalFile, downloadBytes: number): Pro
   return base;
 }
 
+/** For a named file, a delta from a smaller base saves less than its requests cost. */
+export async function isLargeBase(file: LocalFile): Promise<boolean> {
+  const stats = await (typeof file === 'string' ? stat(file) : file.stat()).catch(() => undefined);
+  return stats !== undefined && stats.size > clientLimits.smallFileBytesMax;
+}
+
 async function baseOver(
   file: Exclude<LocalFile, string>,
   downloadBytes: number,

@@ -14,7 +14,7 @@ import { type HashInput, hashArgument, stringArgument, wrongArgument, wrongType 
 import { type ContentInput, piecesArgument } from '../content-argument.js';
 import type { BaseInput, ReuseOptions } from '../transport/delta-calls.js';
 import { DirectRoute } from './direct-route.js';
-import { directUpload } from './direct-upload.js';
+import { directUpload, type NewVersionOptions } from './direct-upload.js';
 import type {
   CursorQuery,
   FileDetails,
@@ -34,17 +34,11 @@ import { explainUnknownRoute, longCall } from './long-call.js';
 import { PartBuffer } from './part-buffer.js';
 import type { UploadSession, UploadSessionDeps } from './upload-session.js';
 
-export interface UploadFileOptions extends ReuseOptions, MatchOptions {
+export interface UploadFileOptions extends ReuseOptions, NewVersionOptions {
   /** In Node: stored content that resembles this one, as a base for a delta in addition to the latest version. */
   readonly like?: BaseInput | undefined;
-  readonly contentType?: string | undefined;
-  /** With `fail`, an existing name throws `already_exists`. The default, `version`, adds a version. */
-  readonly ifExists?: 'version' | 'fail' | undefined;
-  /** The minimum number of replicas to wait for. Above the replication factor, throws `failed_precondition`. */
-  readonly copiesMin?: number | undefined;
   /** Called with the total number of durable bytes whenever it increases. */
   readonly onProgress?: ((bytes: number) => void) | undefined;
-  readonly signal?: AbortSignal | undefined;
 }
 
 export interface DeleteFileOptions extends MatchOptions {

@@ -4,11 +4,19 @@
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
 import { failedToConnect } from '../../base/network/failed-to-connect.js';
 import { isBrokenConnection } from '../transport/error-codes.js';
-import type { UploadFileOptions } from './basic-file-client.js';
 import type { UploadedFile } from './file-shapes.js';
 import { type FileCalls, query } from './http-call.js';
-import { matchHeader } from './if-match.js';
+import { type MatchOptions, matchHeader } from './if-match.js';
 import type { UploadSessionDeps } from './upload-session.js';
+
+export interface NewVersionOptions extends MatchOptions {
+  readonly contentType?: string | undefined;
+  /** With `fail`, an existing name throws `already_exists`. The default, `version`, adds a version. */
+  readonly ifExists?: 'version' | 'fail' | undefined;
+  /** The minimum number of replicas to wait for. Above the replication factor, throws `failed_precondition`. */
+  readonly copiesMin?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
 
 export interface DirectUploadDeps extends Pick<UploadSessionDeps, 'prepare'> {
   readonly calls: FileCalls;
@@ -31,7 +39,7 @@ export async function directUpload(
   { calls, key, prepare, isStored }: DirectUploadDeps,
   path: string,
   body: Uint8Array,
-  { contentType, ifExists, ifMatch, copiesMin, signal }: UploadFileOptions,
+  { contentType, ifExists, ifMatch, copiesMin, signal }: NewVersionOptions,
 ): Promise<UploadedFile | undefined> {
   if (contentType !== undefined && !fitsHeader(contentType)) return undefined;
   const headers: Record<string, string | number> = { 'idempotency-key': key, ...matchHeader(ifMatch) };

@@ -1,13 +1,11 @@
 // The downloads of the file client for Node: verified, resumed, compressed on a slow link, and as deltas.
 
-import { stat } from 'node:fs/promises';
 import { posix } from 'node:path';
 import type { Readable } from 'node:stream';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { clientLimits } from '../../base/limits/client.js';
-import { type LocalFile, openLocalBase } from '../../base/node/local-base.js';
+import { isLargeBase, type LocalFile, openLocalBase } from '../../base/node/local-base.js';
 import { hashEngine } from '../../lib/blake3/hasher.js';
 import { checkRangeOptions, hashArgument, wrongType } from '../arguments.js';
 import { pathArgument } from '../local/path-argument.js';
@@ -95,7 +93,7 @@ export class FileDownloads {
     const base = like ?? (typeof target === 'string' ? target : undefined);
     const consumer =
       typeof target === 'string' ? await (await import('../local/file-writer.js')).fileWriter(target) : target;
-    const usedBase = base !== undefined && (await isLarge(base)) ? base : undefined;
+    const usedBase = base !== undefined && (await isLargeBase(base)) ? base : undefined;
     const download = await this.#begin(file, { like: usedBase, ...options }, to !== undefined);
     return consumer ? consume(download, consumer) : Buffer.concat(await consume(download, allPieces));
   }
@@ -295,10 +293,4 @@ export class FileDownloads {
       await content.return(undefined);
     }
   }
-}
-
-/** A delta from a smaller file saves less than its requests cost. */
-async function isLarge(file: LocalFile): Promise<boolean> {
-  const stats = await (typeof file === 'string' ? stat(file) : file.stat()).catch(() => undefined);
-  return stats !== undefined && stats.size > clientLimits.smallFileBytesMax;
 }

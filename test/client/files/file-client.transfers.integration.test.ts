@@ -53,7 +53,10 @@ describe.each([
   it('resumes a range by name', async () => {
     const content = lines(2000);
     await open().upload('range', content);
-    const { url, requests } = await startRecordingProxy(served.url, (_, index) => index < 2 && { loses: 'half of the body' });
+    const { url, requests } = await startRecordingProxy(
+      served.url,
+      (_, index) => index < 2 && { loses: 'half of the body' },
+    );
     const range = await connect(url).download('range', { start: 10, length: 8000 });
     expect(Buffer.from(range).toString()).toBe(content.slice(10, 8010));
     expect(requests).toHaveLength(3);
@@ -76,7 +79,10 @@ it.each([
   const files = open(url, { compression });
   await files.upload(coding, lines(2000));
   expect(String(await files.download(coding))).toBe(lines(2000));
-  expect(requests).toMatchObject([{ headers: { 'content-encoding': coding, 'content-length': expect.any(String) } }, {}]);
+  expect(requests).toMatchObject([
+    { headers: { 'content-encoding': coding, 'content-length': expect.any(String) } },
+    {},
+  ]);
 });
 
 it('frees the connection if the consumer reads nothing', async () => {
@@ -99,7 +105,9 @@ it('fetches only what the replaced file lacks', async () => {
 it('leaves the local file alone if the download fails', async () => {
   await open().upload('fails', lines(2000));
   const { directory, to } = await localFile('mine');
-  const { url } = await startRecordingProxy(served.url, (_, index) => index === 0 ? { loses: 'half of the body' } : { refusal: 403 });
+  const { url } = await startRecordingProxy(served.url, (_, index) =>
+    index === 0 ? { loses: 'half of the body' } : { refusal: 403 },
+  );
   await expect(open(url).download('fails', { to })).rejects.toMatchObject({ code: 'permission_denied' });
   expect([await readdir(directory), await readFile(to, 'utf8')]).toEqual([['file'], 'mine']);
 });
