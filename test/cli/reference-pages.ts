@@ -217,7 +217,7 @@ export async function errorsPage(): Promise<string> {
       [
         [
           '`not_found`',
-          'The name, path or digest does not exist. A cache key also misses if its value is gone, or if a tier cannot reach it.',
+          'The name, path or digest does not exist. A cache key also misses if its value is gone, or if a tier cannot reach it. So does the checkout or archive of a digest whose tree a cache has partly evicted.',
         ],
         [
           '`unavailable`',

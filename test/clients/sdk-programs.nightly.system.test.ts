@@ -69,7 +69,7 @@ describeWith('Python', 'python3 and unshare', installed('python3') && network, (
     const program = join(directory, 'page.py');
     await writeFile(program, examplesOf('python'));
     expect(await runWithServer(python, program)).toMatch(
-      /^b'Cairn'\nb'first draft'\n\['index.html']\nnot_found\n\[\(42,\)]\n2 b'tors'\nb'other sectors'\nf_\w+\n$/,
+      /^b'Cairn'\nb'first draft'\n\['index.html']\nnot_found\n\[\(42,\)]\n2 b'tors'\n13 bytes\nf_\w+\n$/,
     );
   });
 });
