@@ -200,6 +200,8 @@ describe('an upload repairs a blob whose file is missing', () => {
       { path: '/files/large', bytes: content },
       { path: `/lfs/repository/objects/${createHash('sha256').update(object).digest('hex')}`, bytes: object },
     ];
+    // A new chunk would go into the log.
+    await upload(url, [blobOf(content), blobOf(object)]);
     expect(await upload(url, uploads)).toHaveLength(2);
     await removeBelow(data, /^large\/..\/./);
     expect(await upload(url, uploads)).toHaveLength(2);
