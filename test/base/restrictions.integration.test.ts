@@ -228,6 +228,7 @@ describe('the library', () => {
   it('deletes a file by its only version', async () => {
     const { file_id } = await files.upload('single', 'x');
     expect((await send(`DELETE files/${file_id}?version=2`)).status).toBe(400);
+    await expect(files.delete('single', 2 as never)).rejects.toThrow("is not the file's only version");
     await files.delete('single', { version: 1 });
     expect(await files.find('single')).toBeUndefined();
   });

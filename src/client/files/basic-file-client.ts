@@ -450,7 +450,10 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
   }
 
   /** Deletes a file and all its versions. Throws `not_found` if it does not exist. */
-  async delete(file: string, { name, version, ifMatch, ...others }: DeleteFileOptions = {}): Promise<void> {
+  async delete(file: string, options: DeleteFileOptions = {}): Promise<void> {
+    // biome-ignore lint/complexity/noArguments: Other calls take a version here, but the number from `map` is an index.
+    const isVersion = typeof options === 'number' && arguments.length === 2;
+    const { name, version, ifMatch, ...others }: DeleteFileOptions = isVersion ? { version: options } : options;
     refuseRestrictions('deleteFile', others, { name, version, ifMatch });
     const fileId = await this.idOf(file);
     // Servers before 0.6.0 ignore `version`.
