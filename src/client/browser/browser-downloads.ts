@@ -3,7 +3,6 @@
 
 import { parseHash } from '../../base/digest.js';
 import { browserEngine } from '../../lib/blake3/browser-engine.js';
-import { checkRangeOptions } from '../arguments.js';
 import type { DownloadFileOptions } from '../files/basic-file-client.js';
 import {
   type FileCheck,
@@ -17,7 +16,7 @@ import { DirectRoute, leaveToFallback } from '../files/direct-route.js';
 import { checkTag, type Download, emptyDownload, type FileVersion, pathOf, versionNamedBy } from '../files/download.js';
 import type { FileDetails } from '../files/file-shapes.js';
 import { filePath, getCall, isFileId, query } from '../files/http-call.js';
-import { classifyResponse, extractRange, isWhole, rangeHeader } from '../files/requested-range.js';
+import { checkFileRange, classifyResponse, extractRange, isWhole, rangeHeader } from '../files/requested-range.js';
 import { type OpenedDownload, resumedFrom, resumedRange } from '../files/resumed-download.js';
 import type { FetchCaller } from './fetch-caller.js';
 
@@ -39,10 +38,11 @@ export class BrowserDownloads {
   constructor(private readonly deps: BrowserDownloadsDeps) {}
 
   async begin(file: string, options: DownloadFileOptions): Promise<Download> {
-    checkRangeOptions(options);
-    if (options.length === 0) return emptyDownload();
+    checkFileRange(options);
     const byId = async () => this.#byId(await this.deps.idOf(file, options.signal), options);
-    return isFileId(file) ? byId() : this.#route.use(file, (path) => this.#byName(path, options), byId);
+    return isFileId(file) || options.length === 0
+      ? byId()
+      : this.#route.use(file, (path) => this.#byName(path, options), byId);
   }
 
   async #byName(path: string, options: DownloadFileOptions): Promise<Download | undefined> {
@@ -59,8 +59,10 @@ export class BrowserDownloads {
   async #byId(fileId: string, options: DownloadFileOptions): Promise<Download> {
     const { version, signal } = options;
     const path = filePath(fileId);
-    if (!isWhole(options)) return this.#readRange(await this.#request(path + query({ version }), options), options);
+    if (!isWhole(options) && options.length !== 0)
+      return this.#readRange(await this.#request(path + query({ version }), options), options);
     const info = await this.deps.caller.data<FileDetails>(getCall(`${path}/info${query({ version })}`, signal));
+    if (options.length === 0) return emptyDownload();
     // Servers of version 0.1.0 name the manifest only in the entity tag.
     const check =
       info.manifest === undefined ? undefined : await this.#openCheck({ root: parseHash(info.manifest) }, signal);

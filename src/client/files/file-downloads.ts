@@ -7,7 +7,7 @@ import { systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { isLargeBase, type LocalFile, openLocalBase } from '../../base/node/local-base.js';
 import { hashEngine } from '../../lib/blake3/hasher.js';
-import { checkRangeOptions, hashArgument, wrongType } from '../arguments.js';
+import { hashArgument, wrongType } from '../arguments.js';
 import { pathArgument } from '../local/path-argument.js';
 import type { ReuseOptions } from '../transport/delta-calls.js';
 import { AdaptiveBody, streamOf, type WholeResponse } from './adaptive-body.js';
@@ -37,7 +37,7 @@ import type { FileDeltas } from './file-deltas.js';
 import type { FileDetails, FileEntry } from './file-shapes.js';
 import { filePath, getCall, isFileId, query } from './http-call.js';
 import type { HttpCaller } from './http-caller.js';
-import { isWhole, rangeHeader } from './requested-range.js';
+import { checkFileRange, isWhole, rangeHeader } from './requested-range.js';
 import { rangeOfResponse } from './response-range.js';
 import { type OpenedDownload, resumedDownload, resumedFrom, resumedRange } from './resumed-download.js';
 
@@ -85,7 +85,7 @@ export class FileDownloads {
     file: string | KnownFile,
     given: DownloadOptions & { readonly to?: URL | DownloadConsumer<unknown> },
   ): Promise<unknown> {
-    checkRangeOptions(given);
+    checkFileRange(given);
     const { to, like, ...options } = given;
     if (to !== undefined && typeof to !== 'function' && !(to instanceof URL))
       throw wrongType('to', 'a function or a file: URL', to);
@@ -99,7 +99,7 @@ export class FileDownloads {
   }
 
   async stream(file: string, options: DownloadFileOptions): Promise<Readable> {
-    checkRangeOptions(options);
+    checkFileRange(options);
     const download = await this.#begin(file, options, false);
     return streamOf(download.pieces, download);
   }
@@ -116,14 +116,13 @@ export class FileDownloads {
   /** With `isLong`, a lookup ensures that the download can resume on the same version, even with an older server. */
   async #begin(file: string | KnownFile, options: DownloadOptions, isLong: boolean): Promise<Download> {
     const { version, length, like, signal } = options;
-    if (length === 0) return emptyDownload();
     if (typeof file !== 'string') {
       if (typeof file?.file_size !== 'number') throw wrongType('file', 'a name, an id or the result of info()', file);
       const isSame = (version ?? file.version) === file.version;
       return isSame ? this.#beginKnown(file, options) : this.#begin(file.file_id, options, isLong);
     }
     const byInfo = async (id: string) => this.#beginKnown(await this.deps.files.info(id, { version }), options);
-    if (like !== undefined) return byInfo(file);
+    if (like !== undefined || length === 0) return byInfo(file);
     const byId = async () => {
       const id = await this.deps.idOf(file, signal);
       if (isLong) return byInfo(id);
@@ -143,6 +142,7 @@ export class FileDownloads {
   }
 
   async #beginKnown(file: KnownFile, options: DownloadOptions): Promise<Download> {
+    if (options.length === 0) return emptyDownload();
     const content = { size: file.file_size, manifest: file.manifest };
     if (isWhole(options) && file.file_size === 0) return emptyDownload(content);
     if (isWhole(options) && options.like !== undefined && this.deps.deltas !== undefined)

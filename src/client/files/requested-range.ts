@@ -2,11 +2,21 @@
 // Content-Range are always checked.
 
 import { CairnError } from '../../base/errors.js';
+import { checkRangeOptions, wrongArgument } from '../arguments.js';
 
 export interface RequestedRange {
   /** The offset of the first byte. Without `length`, the range extends to the end of the file. */
   readonly start: number;
   readonly length: number | undefined;
+}
+
+/** A server ignores a malformed Range header, so the caller would get other bytes. */
+export function checkFileRange(options: Partial<Record<keyof RequestedRange, unknown>>): void {
+  checkRangeOptions(options);
+  for (const name of ['start', 'length'] as const) {
+    const value = Number(options[name] ?? 0);
+    if (value < 0 || Math.floor(value) !== value) throw wrongArgument(name, `must be an integer from 0, not ${value}`);
+  }
 }
 
 export function isWhole({

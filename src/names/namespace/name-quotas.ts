@@ -176,7 +176,7 @@ export class NameQuotas implements WriteRules {
 }
 
 function overQuota({ namespace, quotaBytes }: NamespaceQuota, usedBytes: number, bytes: number): CairnError {
-  const state = `has ${formatBytes(usedBytes)} of its quota of ${formatBytes(quotaBytes)}`;
+  const state = `uses ${formatBytes(usedBytes)} of its quota of ${formatBytes(quotaBytes)}`;
   const advice =
     'delete or prune something in it, abort its unfinished uploads (`cairn file uploads`), or ask an admin to raise the quota';
   return new CairnError(

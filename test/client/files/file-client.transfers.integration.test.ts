@@ -39,6 +39,16 @@ describe.each([
   ['Node', (url: string) => open(url) as Pick<BrowserFileClient, 'upload' | 'download'>],
   ['browsers', (url: string) => new BrowserFileClient({ addresses: [url] })],
 ])('in %s', (name, connect) => {
+  it('refuses a malformed range, and an empty range of no file', async () => {
+    const files = connect(served.url);
+    await files.upload('digits', '0123456789');
+    for (const range of [{ start: -3 }, { start: 1.5 }, { start: Number.NaN }, { length: -1 }])
+      await expect(files.download('digits', range)).rejects.toMatchObject({ code: 'invalid_argument' });
+    expect(await files.download('digits', { start: 7, length: Number.POSITIVE_INFINITY })).toHaveLength(3);
+    expect(await files.download('digits', { length: 0 })).toHaveLength(0);
+    await expect(files.download('absent', { length: 0 })).rejects.toMatchObject({ code: 'not_found' });
+  });
+
   it('sends a short stream and its options in one request', async () => {
     const { url, requests } = await startRecordingProxy(served.url);
     const files = connect(url);
