@@ -170,6 +170,26 @@ for (const { client, needs, prepare } of transferClients) {
 
     if (client === 'browser') return;
 
+    it.each([100, 2 * mib])('stores nothing if an upload of %i bytes is damaged on its way', async (size) => {
+      const { path } = await localFile(size);
+      const { url } = await startRecordingProxy(server.url, (line) => ({ damages: line.startsWith('PUT') }));
+      await expect(transfer(url, ['put', name, path])).rejects.toThrow('digest_mismatch');
+      expect(await files.find(name)).toBeUndefined();
+      expect((await files.listUploadSessions()).map(({ fileName }) => fileName)).not.toContain(name);
+    });
+
+    it("does not repeat a delta whose response is lost over another writer's version", async () => {
+      const { path, bytes } = await localFile(2 * mib);
+      await files.upload(name, Buffer.concat([Buffer.from('earlier'), bytes]));
+      const faults = [{ loses: 'response', meanwhile: () => files.upload(name, 'other') } as const];
+      const { url } = await startRecordingProxy(
+        server.url,
+        (line) => line.endsWith('/Assemble') && (faults.pop() ?? false),
+      );
+      await transfer(url, ['put', name, path]);
+      await expectLatest(3, Buffer.from('other'));
+    });
+
     it('sends only the changes of a large file', async () => {
       const { path, bytes } = await localFile(2 * mib);
       await files.upload(name, Buffer.concat([Buffer.from('earlier'), bytes]));

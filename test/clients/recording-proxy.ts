@@ -9,6 +9,8 @@ import { onTestFinished } from 'vitest';
 interface Fault {
   /** Responds with this status and a page of its own, or resets the connection, instead of forwarding the request. */
   readonly refusal?: number | 'reset';
+  /** Flips a bit in the middle of the request's body. */
+  readonly damages?: boolean;
   /** Runs once the server has responded. */
   readonly meanwhile?: () => Promise<unknown>;
   readonly loses?: 'response' | 'half of the body';
@@ -31,11 +33,12 @@ export async function startRecordingProxy(
   const server = createServer(async (incoming, response) => {
     const { method, url: path, headers } = incoming;
     const line = `${method} ${path!.split('?')[0]}`;
-    const { refusal, meanwhile, loses } =
+    const { refusal, damages, meanwhile, loses } =
       faultOf(line, requests.push({ line, headers, receivedBytes: incoming.socket.bytesRead }) - 1) || {};
     if (refusal === 'reset') return void response.destroy();
     try {
       const sent = await buffer(incoming);
+      if (damages) sent[sent.length >> 1]! ^= 1;
       if (refusal) return void response.writeHead(refusal, { 'content-type': 'text/html' }).end('<html>');
       const [upstream] = (await once(request(target, { method, path, headers }).end(sent), 'response')) as [
         IncomingMessage,

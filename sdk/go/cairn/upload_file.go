@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/rand"
+	"encoding/hex"
 	"io"
 
 	"github.com/lumeofs/lumeofs-go-sdk/cairn/files"
@@ -99,7 +101,11 @@ func (s *Store) uploadChanges(
 	if err != nil || digest.Size != content.Size() {
 		return "", false
 	}
-	file := wire.Message{}.Text(1, fileName).Text(2, options.ContentType).Int(4, int64(latest.Version))
+	idempotencyKey := make([]byte, 16)
+	// crypto/rand.Read never fails.
+	_, _ = rand.Read(idempotencyKey)
+	file := wire.Message{}.Text(1, fileName).Text(2, options.ContentType).Int(4, int64(latest.Version)).
+		Text(5, hex.EncodeToString(idempotencyKey))
 	result, isStored := s.tryDelta(ctx, content, digest, wire.Message{}.Bytes(2, manifest[:]), wire.Message{}.Bytes(5, file))
 	return result.Text(3), isStored
 }

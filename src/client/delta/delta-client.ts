@@ -7,6 +7,7 @@ import type { Digest } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import { gatewayLimits } from '../../base/limits/gateway.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import { systemRandom, uniqueName } from '../../base/random.js';
 import { mib } from '../../base/units.js';
 import { DeltaService } from '../../gen/cairn/v1/delta_service_pb.js';
 import { createHasher } from '../../lib/blake3/hasher.js';
@@ -87,7 +88,13 @@ export class DeltaClient implements DeltaCalls {
         ? { plan: planCopy(equalBlob), digest: equalBlob }
         : await this.#planAndHash(size, upload);
       if (plan === undefined) return undefined;
-      const file = { name, failIfExists, knownVersion: BigInt(knownVersion), ...(contentType && { contentType }) };
+      const file = {
+        name,
+        failIfExists,
+        knownVersion: BigInt(knownVersion),
+        idempotencyKey: uniqueName(systemRandom),
+        ...(contentType && { contentType }),
+      };
       const { fileId, version } = await sendDelta(this.#service, plan, { digest, file }, upload);
       return { fileId, version: Number(version) };
     };

@@ -14,7 +14,7 @@ import { type HashInput, hashArgument, stringArgument, wrongArgument, wrongType 
 import { type ContentInput, piecesArgument } from '../content-argument.js';
 import type { BaseInput, ReuseOptions } from '../transport/delta-calls.js';
 import { DirectRoute } from './direct-route.js';
-import { directUpload, type NewVersionOptions } from './direct-upload.js';
+import { type DirectUploadDeps, directUpload, type NewVersionOptions } from './direct-upload.js';
 import type {
   CursorQuery,
   FileDetails,
@@ -32,7 +32,7 @@ import { type FileCalls, filePath, getCall, isFileId, jsonBody, query } from './
 import { cannotMatch, type MatchOptions, matchHeader } from './if-match.js';
 import { explainUnknownRoute, longCall } from './long-call.js';
 import { PartBuffer } from './part-buffer.js';
-import type { UploadSession, UploadSessionDeps } from './upload-session.js';
+import type { UploadSession } from './upload-session.js';
 
 export interface UploadFileOptions extends ReuseOptions, NewVersionOptions {
   /** In Node: stored content that resembles this one, as a base for a delta in addition to the latest version. */
@@ -56,7 +56,7 @@ export interface DownloadFileOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface BasicFileClientDeps<Session> extends Pick<UploadSessionDeps, 'prepare'> {
+export interface BasicFileClientDeps<Session> extends Pick<DirectUploadDeps, 'prepare' | 'checksumOf'> {
   readonly calls: FileCalls;
   readonly random: Random;
   /** `sender` identifies the session object in its requests. */
@@ -93,10 +93,11 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
     options: UploadFileOptions,
     fallBack: () => Promise<UploadedFile>,
   ): Promise<UploadedFile> {
-    const { calls, random, prepare, onChange } = this.#deps;
+    const { calls, random, prepare, checksumOf, onChange } = this.#deps;
     const isStored = () => this.#isLatest(name, bytes, options.signal);
     const direct = async (path: string) => {
-      const stored = await directUpload({ calls, key: uniqueName(random), prepare, isStored }, path, bytes, options);
+      const deps = { calls, key: uniqueName(random), prepare, checksumOf, isStored };
+      const stored = await directUpload(deps, path, bytes, options);
       if (stored === undefined) return undefined;
       onChange?.(stored.file_id);
       if (bytes.length > 0) options.onProgress?.(bytes.length);

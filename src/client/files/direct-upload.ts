@@ -21,6 +21,8 @@ export interface NewVersionOptions extends MatchOptions {
 export interface DirectUploadDeps extends Pick<UploadSessionDeps, 'prepare'> {
   readonly calls: FileCalls;
   readonly key: string;
+  /** Returns `sha256:<hex>`, which the server verifies. */
+  readonly checksumOf?: ((bytes: Uint8Array) => string) | undefined;
   /** Whether the latest version of the name has the content. */
   isStored(): Promise<boolean>;
 }
@@ -36,7 +38,7 @@ const refusals: readonly ErrorCode[] = [
 
 /** Resolves to undefined if the caller must use a session. */
 export async function directUpload(
-  { calls, key, prepare, isStored }: DirectUploadDeps,
+  { calls, key, prepare, checksumOf, isStored }: DirectUploadDeps,
   path: string,
   body: Uint8Array,
   { contentType, ifExists, ifMatch, copiesMin, signal }: NewVersionOptions,
@@ -45,6 +47,7 @@ export async function directUpload(
   const headers: Record<string, string | number> = { 'idempotency-key': key, ...matchHeader(ifMatch) };
   if (contentType !== undefined) headers['content-type'] = contentType;
   if (copiesMin !== undefined) headers['cairn-copies'] = copiesMin;
+  if (checksumOf !== undefined) headers['cairn-checksum'] = checksumOf(body);
   const sent = (await prepare?.({ body, headers })) ?? { body, headers };
   const put = async (isIdempotent: boolean) => {
     const stored = await calls.data<UploadedFile | undefined>({

@@ -1,5 +1,6 @@
 // The file client for Node: versioned, named files over the LumeoFS API, with failover between servers.
 
+import { createHash } from 'node:crypto';
 import type { Readable } from 'node:stream';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import type { Bytes } from '../../base/bytes.js';
@@ -99,6 +100,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     super({
       calls: caller,
       prepare,
+      checksumOf: (bytes) => `sha256:${createHash('sha256').update(bytes).digest('hex')}`,
       random,
       openSession: (state, sender) =>
         new ResumableSession(
@@ -157,7 +159,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   ): Promise<UploadedFile> {
     if (typeof read !== 'function') throw wrongType('read', 'a function', read);
     this.checkUpload(options);
-    return this.#uploads.resumable(stringArgument(name, 'name'), { size, read }, options);
+    return this.#uploads.resumable(stringArgument(name, 'name'), { size, read, isCostly: true }, options);
   }
 
   /**

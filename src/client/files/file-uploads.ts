@@ -25,10 +25,7 @@ export interface FileUploadsDeps {
   readonly usesGzip: boolean;
   /** Undefined if delta transfers are off. */
   readonly deltas: FileDeltas | undefined;
-  readonly files: Pick<
-    BasicFileClient<ResumableSession>,
-    'createUploadSession' | 'listUploadSessions' | 'resume' | 'uploadStream'
-  >;
+  readonly files: Pick<BasicFileClient<ResumableSession>, 'createUploadSession' | 'listUploadSessions' | 'resume'>;
   uploadSmall(
     name: string,
     bytes: Uint8Array,
@@ -42,6 +39,8 @@ interface Rereadable {
   readonly size: number;
   readonly read: ReadFrom;
   readonly isInMemory?: boolean;
+  /** Set if `read` is the caller's, which may fetch the content. The upload then does not read it again to verify. */
+  readonly isCostly?: boolean;
 }
 
 /** `FileClient` documents the public methods, and checks the name and the options. */
@@ -77,11 +76,12 @@ export class FileUploads {
       content instanceof Uint8Array
         ? content
         : await this.deps.pending.run(options.signal, () => gather(content, size));
-    return this.deps.uploadSmall(name, bytes, options, () =>
-      size > clientLimits.batchedBlobBytesMax
-        ? this.resumable(name, source, options)
-        : this.deps.files.uploadStream(name, size, bytes, options),
-    );
+    return this.deps.uploadSmall(name, bytes, options, async () => {
+      if (size > clientLimits.batchedBlobBytesMax) return this.resumable(name, source, options);
+      const session = await this.#createSession(name, size, options);
+      session.verifyAgainst(inMemory(bytes).read);
+      return this.deps.files.resume(session, bytes, options);
+    });
   }
 
   resumable(name: string, source: Rereadable, options: UploadFileOptions): Promise<UploadedFile> {
@@ -108,8 +108,9 @@ export class FileUploads {
       acceptsType: (type) => (type === undefined ? !isInMemory : type === (options.contentType ?? null)),
       read,
       list: () => listed.pop() ?? this.#listSessions(),
-      create: () => files.createUploadSession(name, size, { ...options, ifMatch: undefined }),
+      create: () => this.#createSession(name, size, options),
       send: async (session) => {
+        if (!source.isCostly) session.verifyAgainst(read);
         if (!isInMemory || session.uploadedSize > 0) options.onProgress?.(session.uploadedSize);
         // Gzip needs each part in memory.
         if (usesGzip) return files.resume(session, read(session.uploadedSize), options);
@@ -117,6 +118,10 @@ export class FileUploads {
         return files.resume(session, [], options);
       },
     });
+  }
+
+  #createSession(name: string, size: number, options: UploadFileOptions): Promise<ResumableSession> {
+    return this.deps.files.createUploadSession(name, size, { ...options, ifMatch: undefined });
   }
 
   #listSessions(): Promise<ResumableSession[]> {

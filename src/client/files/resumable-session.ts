@@ -1,15 +1,17 @@
 // An upload session for rereadable content. It streams parts without buffering them. It can also check whether the
-// uploaded bytes match some content, so that it can resume another process's upload.
+// uploaded bytes match some content, so that it can resume another process's upload, and verify its own.
 
 import { createHash } from 'node:crypto';
+import { throwIfCanceled } from '../../base/async/interruptible.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { mib } from '../../base/units.js';
 import { type ContentInput, piecesArgument } from '../content-argument.js';
 import type { UploadFileOptions } from './basic-file-client.js';
-import type { NumberedPage, ReceivedChunk, SessionState } from './file-shapes.js';
+import type { NumberedPage, ReceivedChunk, SessionState, UploadedFile } from './file-shapes.js';
 import type { HttpCaller } from './http-caller.js';
+import type { MatchOptions } from './if-match.js';
 import { octets, UploadSession, type UploadSessionDeps } from './upload-session.js';
 
 /** For rereadable content, parts double up to this size (proxies limit it too) while each is faster than this. */
@@ -27,6 +29,7 @@ export interface ResumableSessionDeps extends UploadSessionDeps {
 export class ResumableSession extends UploadSession {
   readonly #calls: HttpCaller;
   readonly #clock: ResumableSessionDeps['clock'];
+  #expected: ReadFrom | undefined;
 
   constructor(deps: ResumableSessionDeps, state: SessionState) {
     super(deps, state);
@@ -81,11 +84,42 @@ export class ResumableSession extends UploadSession {
   async isBeginningOf(content: ContentInput): Promise<boolean> {
     const { sender, uploaded_size: size } = this.state;
     if (typeof sender !== 'string') return false;
+    if ((await this.#compare(content)) !== size) return false;
+    await this.refresh();
+    return size === this.uploadedSize && sender === this.state.sender;
+  }
+
+  /** Makes `complete` abort the upload, and throw `digest_mismatch`, if the server has received other bytes than these. */
+  verifyAgainst(read: ReadFrom): void {
+    this.#expected = read;
+  }
+
+  override async complete(signal?: AbortSignal, options?: MatchOptions): Promise<UploadedFile> {
+    if (this.#expected !== undefined && (await this.#differsFrom(this.#expected(0), signal))) {
+      await this.abort().catch(() => {});
+      throw new CairnError('digest_mismatch', 'the content changed during the upload, or was damaged on its way');
+    }
+    return super.complete(signal, options);
+  }
+
+  async #differsFrom(content: ContentInput, signal: AbortSignal | undefined): Promise<boolean> {
+    try {
+      return (await this.#compare(content, signal)) === undefined;
+    } catch (error) {
+      // The checksums need the right to read, and a server since 0.2.0.
+      if (['permission_denied', 'not_found'].includes(errorCode(error))) return false;
+      throw error;
+    }
+  }
+
+  /** Returns the size of the uploaded chunks, or undefined unless the content begins with them. */
+  async #compare(content: ContentInput, signal?: AbortSignal): Promise<number | undefined> {
     const chunks = this.#chunks();
     let chunk = await chunks.next();
     let sha256 = createHash('sha256');
     let [at, left] = [0, chunk.value?.size ?? 0];
     for await (const piece of piecesArgument(content, 'content')) {
+      throwIfCanceled(signal);
       for (let rest = piece; rest.length > 0 && !chunk.done; ) {
         const taken = rest.subarray(0, left);
         sha256.update(taken);
@@ -93,15 +127,14 @@ export class ResumableSession extends UploadSession {
         left -= taken.length;
         rest = rest.subarray(taken.length);
         if (left > 0) continue;
-        if (`sha256:${sha256.digest('hex')}` !== chunk.value.checksum) return false;
+        if (`sha256:${sha256.digest('hex')}` !== chunk.value.checksum) return undefined;
         chunk = await chunks.next();
         left = chunk.value?.size ?? 0;
         sha256 = createHash('sha256');
       }
       if (chunk.done) break;
     }
-    await this.refresh();
-    return chunk.done === true && at === size && size === this.uploadedSize && sender === this.state.sender;
+    return chunk.done ? at : undefined;
   }
 
   async *#chunks(): AsyncGenerator<ReceivedChunk, undefined> {

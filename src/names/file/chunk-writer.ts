@@ -22,6 +22,8 @@ export interface ChunkWriterDeps {
   readonly budget: ByteBudget;
   /** How many bytes will follow at most, if that is known. It only saves memory. */
   readonly expectedBytes?: number | undefined;
+  /** A new SHA-256, which receives all bytes. The first chunk shares its pass. */
+  readonly wholeHash?: Hash | undefined;
 }
 
 /** The bytes after the last complete chunk. */
@@ -37,6 +39,8 @@ export class ChunkWriter {
   readonly #sink: ChunkSink;
   readonly #cutter: StreamCutter;
   readonly #budget: ByteBudget;
+  readonly #wholeHash: Hash | undefined;
+  #isFirstChunk = true;
   /** The expected bytes that no earlier buffer has taken. */
   #expectedBytes: number;
   #filling: ChunkBuffer;
@@ -44,7 +48,8 @@ export class ChunkWriter {
   /** Set while the open chunk is being spilled. */
   #spilled: { readonly sha256: Hash; size: number } | undefined;
 
-  constructor({ sink, chunking, budget, expectedBytes = Infinity }: ChunkWriterDeps) {
+  constructor({ sink, chunking, budget, wholeHash, expectedBytes = Infinity }: ChunkWriterDeps) {
+    this.#wholeHash = wholeHash;
     this.#sink = sink;
     this.#cutter = new StreamCutter(createCutter(chunking));
     this.#filling = new ChunkBuffer(budget, expectedBytes);
@@ -103,18 +108,22 @@ export class ChunkWriter {
   #spill(piece: Uint8Array): Promise<void> {
     this.#spilled ??= { sha256: createHash('sha256'), size: 0 };
     this.#spilled.sha256.update(piece);
+    this.#wholeHash?.update(piece);
     this.#spilled.size += piece.length;
     return this.#sink.spill(piece);
   }
 
   async #endChunk(): Promise<void> {
-    const spilled = this.#spilled;
+    const [spilled, isFirst] = [this.#spilled, this.#isFirstChunk];
+    this.#isFirstChunk = false;
     this.#spilled = undefined;
     if (spilled !== undefined) return this.#sink.endSpill(new Uint8Array(spilled.sha256.digest()));
     const bytes = this.#filling.openChunk;
     if (bytes.length === 0) return;
+    const whole = this.#wholeHash?.update(bytes);
     // As text, because a buffer from native code costs more than the hash of a small chunk.
-    this.#filling.endChunk({ digest: digestChunk(bytes), sha256: hashOfKey(hash('sha256', bytes, 'binary')) });
+    const sha256 = whole && isFirst ? whole.copy().digest('binary') : hash('sha256', bytes, 'binary');
+    this.#filling.endChunk({ digest: digestChunk(bytes), sha256: hashOfKey(sha256) });
   }
 
   async #startWrite(): Promise<void> {

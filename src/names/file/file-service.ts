@@ -96,7 +96,10 @@ export class FileService {
       contentType,
       writer,
       signal,
-    }: Omit<UploadOptions, 'expectedSize' | 'copiesMin' | 'skipsIfEqualAfter' | 'idempotencyKey'> = {},
+    }: Omit<
+      UploadOptions,
+      'expectedSize' | 'expectedSha256' | 'copiesMin' | 'skipsIfEqualAfter' | 'idempotencyKey'
+    > = {},
   ): Promise<FileInfo> {
     checkFileName(name);
     checkContentType(contentType);

@@ -26,6 +26,8 @@ export interface UploadOptions {
   readonly writer?: Writer | undefined;
   /** The upload fails with `invalid_argument` if its size differs. */
   readonly expectedSize?: number | undefined;
+  /** In lowercase hex. The upload fails with `digest_mismatch` if its content has another. */
+  readonly expectedSha256?: string | undefined;
   /** The minimum number of replicas of every chunk; see `WriteOptions`. */
   readonly copiesMin?: number | undefined;
   /** Makes a retry safe: adds no version if the latest is newer than this one and has the same content. */

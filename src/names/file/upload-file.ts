@@ -1,5 +1,6 @@
 // The upload of a whole file, for every protocol and in any thread: check, cut and hash, store in batches, commit once.
 
+import { createHash } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { interruptible, throwIfCanceled } from '../../base/async/interruptible.js';
 import { CairnError } from '../../base/errors.js';
@@ -21,12 +22,14 @@ export async function uploadFile(
   source: BlobSource,
   options: UploadOptions = {},
 ): Promise<StoredFile> {
-  const { expectedSize, signal } = options;
+  const { expectedSize, expectedSha256, signal } = options;
   checkFileName(name);
   checkContentType(options.contentType);
   const isInMemory = source instanceof Uint8Array;
   const sink = beginVersion(name, options);
-  const writer = new ChunkWriter({ sink, chunking, budget, expectedBytes: isInMemory ? source.length : expectedSize });
+  const wholeHash = expectedSha256 === undefined ? undefined : createHash('sha256');
+  const expectedBytes = isInMemory ? source.length : expectedSize;
+  const writer = new ChunkWriter({ sink, chunking, budget, expectedBytes, wholeHash });
   try {
     // A refusal should come before the client sends the bytes. If they are here already, the first write checks.
     if (!isInMemory) await sink.check();
@@ -38,6 +41,9 @@ export async function uploadFile(
     }
     if (expectedSize !== undefined && size < expectedSize) throw wrongSize(expectedSize, size);
     const last = await writer.finish();
+    const sha256 = wholeHash?.digest('hex');
+    if (sha256 !== expectedSha256)
+      throw new CairnError('digest_mismatch', `expected a file with sha256:${expectedSha256}, got sha256:${sha256}`);
     throwIfCanceled(signal);
     return await sink.commit(last);
   } finally {

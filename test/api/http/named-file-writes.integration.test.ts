@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { connect } from 'node:net';
@@ -119,6 +120,15 @@ describe.each([0, 1])('PUT and DELETE under /files with %d workers', (workers) =
     expect([await keyed('a'), await keyed('a', '?if_exists=fail')]).toEqual([first, first]);
     expect((await put('keyed', 'other content', { 'idempotency-key': 'a' })).status).toBe(400);
     expect((await keyed('b')).data.version).toBe(keyedUploadsCountMax + 1);
+  });
+
+  it.each([0, 100, 5_000_000])('stores %i bytes only with the right checksum', async (size) => {
+    const bytes = Buffer.alloc(size, 'checked');
+    const putWith = (checksum: string) => put(`checked-${size}`, bytes, { 'cairn-checksum': checksum });
+    for (const wrong of ['md5:00', `sha256:${hash('sha256', 'other')}`])
+      expect((await putWith(wrong)).status).toBe(400);
+    const { data } = await putWith(`sha256:${hash('sha256', bytes)}`);
+    expect(data).toMatchObject({ version: 1, chunks: (await put('unchecked', bytes)).data.chunks });
   });
 
   it('repeats the response for a file that the quota cannot take twice', async () => {

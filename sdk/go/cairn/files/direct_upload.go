@@ -3,7 +3,9 @@ package files
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/url"
@@ -79,6 +81,7 @@ func (c *Client) directCall(path string, content []byte, options UploadOptions) 
 		}
 	}
 	put.header.Set("Idempotency-Key", newSender())
+	put.header.Set("Cairn-Checksum", fmt.Sprintf("sha256:%x", sha256.Sum256(content)))
 	if options.ContentType != "" {
 		put.header.Set("Content-Type", options.ContentType)
 	}

@@ -160,7 +160,7 @@ func (o UploadOptions) acceptsType(ofSession optionalText) bool {
 	return o.Resume
 }
 
-// uploadMissing uploads the rest of the file, and completes the session.
+// uploadMissing uploads the rest of the file, verifies all of it, and completes the session.
 func (s *UploadSession) uploadMissing(whole section, ifMatch string) (string, error) {
 	most := whole.size
 	if s.compression {
@@ -172,6 +172,9 @@ func (s *UploadSession) uploadMissing(whole section, ifMatch string) (string, er
 		if err := s.send(part, start); err != nil {
 			return "", err
 		}
+	}
+	if err := s.verify(whole); err != nil {
+		return "", err
 	}
 	return s.finish(ifMatch)
 }

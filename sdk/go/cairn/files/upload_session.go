@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"net/url"
@@ -223,7 +224,35 @@ func (s *UploadSession) isBeginningOf(whole section) (bool, error) {
 	if before.Sender == nil || whole.size < before.UploadedSize {
 		return false, nil
 	}
-	var at int64
+	size, matches, err := s.compare(whole)
+	if !matches {
+		return false, err
+	}
+	if err := s.Refresh(); err != nil {
+		return false, err
+	}
+	isSame := s.state.Sender != nil && *s.state.Sender == *before.Sender && s.UploadedSize == before.UploadedSize
+	return isSame && size == s.UploadedSize, nil
+}
+
+// verify aborts the upload if the server has received other bytes than these.
+func (s *UploadSession) verify(whole section) error {
+	_, matches, err := s.compare(whole)
+	// The checksums need the right to read, and a server since 0.2.0.
+	if matches || errors.Is(err, ErrPermissionDenied) || errors.Is(err, ErrFileNotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	_ = s.Abort()
+	mismatch := ErrInvalidParameter.withMessage("the content changed during the upload, or was damaged on its way")
+	mismatch.Details = map[string]string{"code": "digest_mismatch"}
+	return mismatch
+}
+
+// compare returns the size of the uploaded chunks, if the content begins with them.
+func (s *UploadSession) compare(whole section) (size int64, matches bool, err error) {
 	for number := 1; ; number++ {
 		var found struct {
 			Total    int `json:"total"`
@@ -235,27 +264,22 @@ func (s *UploadSession) isBeginningOf(whole section) (bool, error) {
 		}
 		request := call{method: http.MethodGet, path: s.path("chunks") + "?page=" + strconv.Itoa(number)}
 		if _, err := s.calls.data(s.ctx, request, &found); err != nil {
-			return false, err
+			return 0, false, err
 		}
 		for _, chunk := range found.Chunks {
-			end := at + chunk.Size
-			if end > before.UploadedSize {
-				return false, nil
+			end := size + chunk.Size
+			if end > s.UploadedSize {
+				return 0, false, nil
 			}
-			if sum, err := checksum(whole, at, end); err != nil || sum != chunk.Checksum {
-				return false, err
+			if sum, err := checksum(whole, size, end); err != nil || sum != chunk.Checksum {
+				return 0, false, err
 			}
-			at = end
+			size = end
 		}
 		if number*found.PageSize >= found.Total {
-			break
+			return size, true, nil
 		}
 	}
-	if err := s.Refresh(); err != nil {
-		return false, err
-	}
-	isSame := s.state.Sender != nil && *s.state.Sender == *before.Sender && s.UploadedSize == before.UploadedSize
-	return isSame && at == s.UploadedSize, nil
 }
 
 func checksum(whole section, start, end int64) (string, error) {

@@ -6,6 +6,7 @@ A session has no such key, so after a lost response the caller may fall back to 
 
 from __future__ import annotations
 
+import hashlib
 import re
 import uuid
 from dataclasses import dataclass
@@ -34,6 +35,7 @@ class NewVersion:
 async def upload_direct(calls: Calls, new: NewVersion, content: bytes, path: str) -> str | None:
     """Returns the file's id, or None if the caller must use a session."""
     headers = {"idempotency-key": uuid.uuid4().hex, **match_header(new.if_match)}
+    headers["cairn-checksum"] = f"sha256:{hashlib.sha256(content).hexdigest()}"
     if new.content_type is not None:
         if not isinstance(new.content_type, str) or not re.fullmatch(r"[!-~]([ -~]*[!-~])?", new.content_type):
             return None

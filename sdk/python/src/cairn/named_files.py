@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import uuid
 from collections.abc import AsyncGenerator
 from itertools import count
 from typing import Any
@@ -86,7 +87,8 @@ async def upload_changes(calls: Calls, name: str, content: WholePart, content_ty
         return None
     if "manifest" not in latest:
         return None
-    target = field(5, field(1, name) + field(2, content_type) + field(4, latest["version"]))
+    idempotency_key = field(5, uuid.uuid4().hex)
+    target = field(5, field(1, name) + field(2, content_type) + field(4, latest["version"]) + idempotency_key)
     result = await try_delta(calls, content, await digest_of(content), field(2, hash_of(latest["manifest"])), target)
     if result is None:
         content.rewind()

@@ -10,11 +10,12 @@ from __future__ import annotations
 import hashlib
 import uuid
 from collections.abc import AsyncGenerator
+from contextlib import suppress
 from typing import Any
 
 from .calls import Calls, body_of, has_lost_server, is_conflict, path_of
 from .content import BytesPart, Content, Part, body_of_part, gathered, pieces_of, whole_part
-from .errors import CairnError, InvalidParameter, NetworkError
+from .errors import CairnError, FileNotFound, InvalidParameter, NetworkError, PermissionDenied
 from .if_match import cannot_match, match_header
 from .limits import SESSIONS_PAGE, STANDSTILLS_MAX
 from .per_process import PerProcess
@@ -108,16 +109,34 @@ class AsyncUploadSession:
 
     async def has_beginning_of(self, whole: Part) -> bool:
         sender, size = self._state.get("sender"), self.uploaded_size
-        if sender is None or whole.size < size:
+        if sender is None or whole.size < size or await self._compare(whole) != size:
             return False
+        await self.refresh()
+        return size == self.uploaded_size and bool(self._state.get("sender") == sender)
+
+    async def verify(self, whole: Part) -> None:
+        """Aborts the upload, and raises `InvalidParameter`, if the server has received other bytes than these."""
+        try:
+            if await self._compare(whole) is not None:
+                return
+        except (PermissionDenied, FileNotFound):
+            # The checksums need the right to read, and a server since 0.2.0.
+            return
+        with suppress(CairnError):
+            await self.abort()
+        mismatch = InvalidParameter("the content changed during the upload, or was damaged on its way")
+        mismatch.error_code = "digest_mismatch"
+        raise mismatch
+
+    async def _compare(self, whole: Part) -> int | None:
+        """Returns the size of the uploaded chunks, or None unless the content begins with them."""
         at = 0
         async for chunk in self._received():
             end = at + chunk["size"]
-            if end > size or await _checksum(whole, at, end) != chunk["checksum"]:
-                return False
+            if end > self.uploaded_size or await _checksum(whole, at, end) != chunk["checksum"]:
+                return None
             at = end
-        await self.refresh()
-        return at == size == self.uploaded_size and bool(self._state.get("sender") == sender)
+        return at
 
     async def _received(self) -> AsyncGenerator[dict[str, Any], None]:
         page = 1

@@ -90,6 +90,7 @@ class Uploads:
                 session = None if is_last else await self._find_resumable(new, whole, is_asked=bool(resume))
                 session = session or await self._create_session(new, whole.size)
                 await session.upload_missing(whole)
+                await session.verify(whole)
                 return await _finish(session, new.if_match)
             except CairnError as error:
                 # Another process may have resumed or ended the same session.

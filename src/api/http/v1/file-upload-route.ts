@@ -8,6 +8,7 @@ import { authorizeName } from '../../auth/principal.js';
 import { writerOf } from '../../auth/writers.js';
 import { wantedReplicas } from '../write-blob.js';
 import { type ApiCall, type ApiRoute, apiRoute } from './api-route.js';
+import { invalidParameter } from './check-shape.js';
 import { storedFile, storedFileData } from './file-shapes.js';
 import { readOnlyFilePart } from './multipart-body.js';
 import { ifExistsQuery } from './schemas.js';
@@ -64,5 +65,11 @@ export function uploadOptions({
     when: whenFile(checkTag),
     copiesMin: wantedReplicas(exchange),
     idempotencyKey: exchange.header('idempotency-key') || undefined,
+    expectedSha256: sha256Of(exchange.header('cairn-checksum')),
   };
+}
+
+function sha256Of(checksum: string | undefined): string | undefined {
+  if (checksum === undefined || /^sha256:[0-9a-f]{64}$/i.test(checksum)) return checksum?.slice(-64).toLowerCase();
+  throw invalidParameter('cairn-checksum', 'must be sha256:<64 hex digits>');
 }

@@ -68,6 +68,7 @@ export async function assemble(
     writer: writerOf(principal),
     ifExists: file.failIfExists ? 'fail' : 'version',
     skipsIfEqualAfter: Number(file.knownVersion),
+    idempotencyKey: file.idempotencyKey || undefined,
   });
   return { fileId, version: BigInt(version) };
 }
