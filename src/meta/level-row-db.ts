@@ -13,6 +13,8 @@ import type { RowDb, RowReader } from './row-db.js';
 
 /** Rows read synchronously instead of on the thread pool, if the disk is fast enough. */
 const promptRowsCountMax = 16;
+/** What LevelDB takes to find a row in memory, with cold processor caches. Only a longer time points to the disk. */
+const rowLookupMicroseconds = 50;
 /** LevelDB's write buffer. The disk reserve must hold the logs of two, besides those of the index. */
 const kvWriteBufferBytes = 8 * mib;
 
@@ -28,7 +30,8 @@ export async function openLevelRowDb(directory: string, options?: LevelDbOptions
   return new HeadFilteredDb({
     ...reader(db),
     async getMany(keys) {
-      return readNow(db, keys) ?? db.getMany(keys);
+      if (keys.length > promptRowsCountMax) return db.getMany(keys);
+      return readNow(db, keys) ?? promptReads.handOver(() => db.getMany(keys));
     },
     async snapshot() {
       const snapshot = await db.snapshot();
@@ -56,17 +59,13 @@ async function restrictFiles(directory: string): Promise<void> {
 
 /**
  * Reads a few rows synchronously, like small blobs, since the thread pool costs several times as much. Returns
- * undefined if there are too many rows, or the read has to go to the thread pool.
+ * undefined if the read has to go to the thread pool.
  */
 function readNow(db: LevelDb, keys: readonly Uint8Array[]): (Uint8Array | undefined)[] | undefined {
-  if (keys.length > promptRowsCountMax) return undefined;
   const rows: (Uint8Array | undefined)[] = [];
   try {
-    const read = promptReads.attempt(0, () => {
-      for (const key of keys) rows.push(db.getNow(key));
-      return rows.length;
-    });
-    return read === undefined ? undefined : rows;
+    const read = () => rows.push(...keys.map((key) => db.getNow(key)));
+    return promptReads.attempt(0, read, keys.length * rowLookupMicroseconds) === undefined ? undefined : rows;
   } catch {
     // The database may be reopening. The asynchronous path waits for that.
     return undefined;

@@ -38,8 +38,11 @@ export class PromptReads {
     private readonly waited: () => number,
   ) {}
 
-  /** Returns the result of `read`. Undefined, without reading, if `bytes` is too large or reads are paused. */
-  attempt(bytes: number, read: () => number): number | undefined {
+  /**
+   * Returns the result of `read`. Undefined, without reading, if `bytes` is too large or reads are paused. `workMicroseconds`
+   * is the CPU time that the read needs besides copying, on any thread.
+   */
+  attempt(bytes: number, read: () => number, workMicroseconds = 0): number | undefined {
     if (bytes > storeLimits.promptReadBytesMax) return undefined;
     const start = this.clock.monotonic();
     if (start < this.#resumesAt) return undefined;
@@ -47,7 +50,7 @@ export class PromptReads {
     const end = this.clock.monotonic();
     // Cap the charge: a longer duration means that the process was suspended, not that the disk was slow.
     const charge = Math.min(this.#timeOf(end - start), promptReadChargeMillisecondsMax);
-    this.#balanceMilliseconds += this.#worthMilliseconds(bytes) - charge;
+    this.#balanceMilliseconds += this.#worthMilliseconds(bytes) + workMicroseconds / 1000 - charge;
     if (this.#balanceMilliseconds < 0) this.#pause(end);
     else if (this.#balanceMilliseconds > promptReadCreditMillisecondsMax) {
       this.#balanceMilliseconds = promptReadCreditMillisecondsMax;
@@ -57,11 +60,12 @@ export class PromptReads {
   }
 
   /** Must wrap every read that is sent to the thread pool. */
-  handOver(read: () => void): void {
+  handOver<T>(read: () => T): T {
     const start = this.clock.monotonic();
-    read();
+    const result = read();
     const took = Math.min(this.clock.monotonic() - start, promptReadChargeMillisecondsMax);
     this.#handOverMilliseconds += (took - this.#handOverMilliseconds) / promptReadHandOversCount;
+    return result;
   }
 
   /** What the read would cost on a thread: the hand-over there and back, and the copying. */

@@ -19,11 +19,15 @@ const copying = promptReadBytesMax / promptReadCopiedBytesPerMicrosecond / 1000;
 function setUp() {
   const clock = { now: 0, waited: 0, monotonic: () => clock.now };
   const reads = new PromptReads(clock, () => clock.waited);
-  const take = (milliseconds: number, bytes = 0) =>
-    reads.attempt(bytes, () => {
-      clock.now += milliseconds;
-      return bytes;
-    });
+  const take = (milliseconds: number, bytes = 0, workMicroseconds = 0) =>
+    reads.attempt(
+      bytes,
+      () => {
+        clock.now += milliseconds;
+        return bytes;
+      },
+      workMicroseconds,
+    );
   const earnAll = () => {
     for (let i = 0; i < 4 * (credit / worth); i++) expect(take(worth / 2)).toBe(0);
   };
@@ -44,6 +48,12 @@ it('run synchronously while they are small and pay off', () => {
   expect(take(worth)).toBe(0);
   expect(take(3 * worth)).toBe(0);
   expect(take(worth)).toBeUndefined();
+});
+
+it('are not charged for work that the pool would do too', () => {
+  const { take } = setUp();
+  for (let i = 0; i < 3; i++) expect(take(0.1, 0, 100)).toBe(0);
+  expect([take(0.1), take(0.1)]).toEqual([0, undefined]);
 });
 
 it('pause with exponential backoff when they do not pay off', () => {
