@@ -26,9 +26,6 @@ import {
   type WorkerServices,
 } from './threads/worker-services.js';
 
-/** Each half of a worker's young generation, as in Node 20. Later versions let it grow fourfold. */
-const semiSpaceMebibytes = 16;
-
 /** Consecutive failed worker starts after which a server without workers gives up, and their backoff. */
 export const workerStartsCountMax = 5;
 const workerStartPauseMilliseconds = { first: 100, most: 30_000 } as const;
@@ -128,7 +125,7 @@ export class RequestWorkers {
       numbers: sharing.numbers,
     };
     // V8 counts two semi-spaces, and a third for large objects.
-    const semiSpace = workerData.config.cache ? memoryLimits.cacheSemiSpaceMebibytes : semiSpaceMebibytes;
+    const semiSpace = workerData.config.cache ? memoryLimits.cacheSemiSpaceMebibytes : memoryLimits.semiSpaceMebibytes;
     const resourceLimits = { maxYoungGenerationSizeMb: 3 * semiSpace };
     const thread = new Worker(script, { workerData, resourceLimits, name: `request worker ${index + 1}` });
     const channel: MainThreadChannel = new Channel(thread);

@@ -12,6 +12,8 @@ export const memoryLimits = {
   firstReadBytes: 64 * kib,
   /** Each half of V8's young generation, in every thread of a cache. */
   cacheSemiSpaceMebibytes: 8,
+  /** The same in other servers, as in Node 20. Later versions let it grow fourfold. */
+  semiSpaceMebibytes: 16,
   /** Shorter buffers are cheaper to leave to the garbage collector than to pool, or to free. */
   pooledBufferBytesMin: kib + 1,
   freedBufferBytesMin: 8 * kib,

@@ -13,9 +13,9 @@ import { addCommand } from '../command/help.js';
 import { loadServer } from '../command/load-server.js';
 import { exitCodeFor, exitCodes } from '../terminal/exit-codes.js';
 import { explainBazelRemoteFlags } from './bazel-remote-flags.js';
-import { collectSooner, restartWithSmallHeaps } from './cache-heaps.js';
 import { readOidcFile } from './oidc-file.js';
 import { addServerFlags, configOf } from './server-flags.js';
+import { collectSooner, restartWithSmallHeaps } from './small-heaps.js';
 
 export function addServeCommand(program: Command): void {
   const command = addCommand(program, 'serve', {
@@ -35,7 +35,7 @@ export function addServeCommand(program: Command): void {
     const release = keepProcessAlive();
     try {
       const config = configOf(serve);
-      if (config.cache !== undefined) restartWithSmallHeaps(Object.values(serve.opts()), config.workers);
+      restartWithSmallHeaps(Object.values(serve.opts()), config);
       await run(config, serve.getOptionValue('oidc'));
     } finally {
       release();

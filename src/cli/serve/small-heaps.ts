@@ -1,4 +1,4 @@
-// Keeps the JavaScript heaps of a cache small. V8 sizes them by the machine's memory, and a cache that never rests fills
+// Keeps the JavaScript heaps of a server small. V8 sizes them by the machine's memory, and a busy server fills
 // whatever it gets: 128 MiB for the main thread's young generation alone, which saves no CPU time.
 
 import { statSync } from 'node:fs';
@@ -20,12 +20,21 @@ type Process = NodeJS.Process & { execve?(file: string, args: string[], env: Nod
  * and that flag. It returns instead if the operator has set the flag, or if that could lose an input. `values` are those of
  * the server's flags.
  */
-export function restartWithSmallHeaps(values: readonly unknown[], workers: number, node: Process = process): void {
+export function restartWithSmallHeaps(
+  values: readonly unknown[],
+  { workers, cache }: { readonly workers: number; readonly cache?: object | undefined },
+  node: Process = process,
+): void {
   const { execPath, execArgv, argv, env } = node;
   const isSet = [...execArgv, env.NODE_OPTIONS ?? ''].some((text) => text.replaceAll('_', '-').includes(sizeFlag));
   if (isSet || node.platform === 'win32' || node.channel !== undefined || values.flat().some(isReadOnce)) return;
   // V8 would take the rows of a paced scan for long-lived, and from then on allocate all such rows in the old generation.
-  const flags = [`${sizeFlag}=${memoryLimits.cacheSemiSpaceMebibytes}`, growthFlag, '--no-allocation-site-pretenuring'];
+  const cacheFlags = [
+    `${sizeFlag}=${memoryLimits.cacheSemiSpaceMebibytes}`,
+    growthFlag,
+    '--no-allocation-site-pretenuring',
+  ];
+  const flags = cache === undefined ? [`${sizeFlag}=${memoryLimits.semiSpaceMebibytes}`] : cacheFlags;
   // glibc keeps the freed memory of each arena apart, and by default makes one for nearly every thread.
   const malloc = { MALLOC_ARENA_MAX: `${Math.max(1, workers)}` };
   node.execve?.(execPath, [execPath, ...flags, ...execArgv, ...argv.slice(1)], { ...malloc, ...env });
@@ -41,7 +50,7 @@ function isReadOnce(value: unknown): boolean {
   }
 }
 
-/** For a server that has not restarted. It applies to all threads, but only after their next full collection. */
+/** For a cache that has not restarted. It applies to all threads, but only after their next full collection. */
 export async function collectSooner(): Promise<void> {
   if (process.execArgv.includes(growthFlag)) return;
   const { setFlagsFromString } = await import('node:v8');

@@ -1,11 +1,11 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
-import { restartWithSmallHeaps } from '../../../src/cli/serve/cache-heaps.js';
+import { restartWithSmallHeaps } from '../../../src/cli/serve/small-heaps.js';
 import { testDirectory } from '../../support/tiers.js';
 
 /** Returns the arguments of each `execve`. */
-function restarts(values: readonly unknown[], overrides: Partial<NodeJS.Process> = {}) {
+function restarts(values: readonly unknown[], overrides: Partial<NodeJS.Process> = {}, isCache = true) {
   const execve = vi.fn();
   const node = {
     execPath: '/node',
@@ -14,7 +14,11 @@ function restarts(values: readonly unknown[], overrides: Partial<NodeJS.Process>
     env: {},
     platform: 'linux',
   };
-  restartWithSmallHeaps(values, 1, { ...node, execve, ...overrides } as unknown as NodeJS.Process);
+  restartWithSmallHeaps(values, { workers: 1, cache: isCache ? {} : undefined }, {
+    ...node,
+    execve,
+    ...overrides,
+  } as unknown as NodeJS.Process);
   return execve.mock.calls;
 }
 
@@ -30,6 +34,10 @@ it("repeats the command with a limit, and keeps the operator's environment", () 
     'serve',
   ];
   expect(restarts(['/dev/shm/cache', 5, ['a'], 'x'.repeat(5000)], { env })).toEqual([['/node', command, env]]);
+});
+
+it('gives a server that is no cache a larger young generation', () => {
+  expect(restarts([], {}, false)[0]![1]).toEqual(['/node', '--max-semi-space-size=16', '--trace-gc', 'cairn', 'serve']);
 });
 
 it.each([
