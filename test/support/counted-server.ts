@@ -2,7 +2,7 @@
 
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type CairnServerProcess, runCairn, startCairnServer } from './cairn-process.js';
+import { type CairnServerProcess, startCairnServer } from './cairn-process.js';
 import { projectRoot } from './project-root.js';
 
 export interface ServerWork {
@@ -30,8 +30,6 @@ export async function startCountedServer(directory: string, flags: readonly stri
   });
   // The first file also creates a log segment, and sets the store's feature bits.
   await fetch(`${server.url}/files/first`, { method: 'PUT', body: 'first' });
-  // Otherwise the first scrub would begin after a minute, and its hashes would be counted.
-  await runCairn(['scrub', '--now'], { server: server.url });
   return {
     ...server,
     async count(work) {

@@ -76,6 +76,8 @@ export class Scrubber {
   private constructor(
     private readonly deps: ScrubberDeps,
     record: ScrubRecord,
+    /** Set if the store was new and empty at this time. */
+    private readonly emptyAt: number | undefined,
   ) {
     this.#record = record;
     this.#savedAt = deps.clock.monotonic();
@@ -84,10 +86,7 @@ export class Scrubber {
       intervalMilliseconds: () => this.#dueIn(),
       retryMilliseconds: taskLimits.taskSlowRetryMilliseconds,
       backlog: () => this.#record.checkedAt.filter((time) => time <= deps.clock.now() - roundTime).length,
-      run: () =>
-        this.#turns.run(() =>
-          this.#checkRange(this.#record.inProgress?.range ?? this.#byAge()[0]!, undefined, () => {}),
-        ),
+      run: () => this.#turns.run(() => this.#checkNext()),
     });
   }
 
@@ -97,7 +96,8 @@ export class Scrubber {
       deps.report('warn', 'the scrub record is damaged; scrubbing starts over', { err });
       return undefined;
     });
-    return new Scrubber(deps, record ?? emptyScrubRecord);
+    const isNew = record === undefined && (await deps.store.list({ limit: 1 })).length === 0;
+    return new Scrubber(deps, record ?? emptyScrubRecord, isNew ? deps.clock.now() : undefined);
   }
 
   /** Starts background scrubbing. */
@@ -167,6 +167,14 @@ export class Scrubber {
   #change(change: Partial<ScrubRecord>): void {
     this.#record = { ...this.#record, ...change };
     this.#isSaved = false;
+  }
+
+  async #checkNext(): Promise<void> {
+    const { emptyAt } = this;
+    const { checkedAt, inProgress } = this.#record;
+    // A first round would only reread what a new store has just verified and written, and slow down its filling.
+    if (emptyAt && checkedAt.includes(0)) this.#change({ checkedAt: checkedAt.map((time) => time || emptyAt) });
+    else await this.#checkRange(inProgress?.range ?? this.#byAge()[0]!, undefined, () => {});
   }
 
   /** Checks a range, or resumes the one in progress. */

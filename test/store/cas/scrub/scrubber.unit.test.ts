@@ -105,6 +105,19 @@ it('reads every blob after startup, then once per round at an even pace', async 
   await scrubber.close();
 });
 
+it('counts the creation of a store as its first round', async () => {
+  const store = new AskedStore(0);
+  const { clock, scrubber } = await open(store);
+  const created = clock.now();
+  scrubber.start();
+  store.digests.push(...new AskedStore(50).digests);
+  await pass(clock, 2 * taskLimits.scrubDelayMilliseconds, 1000);
+  expect([store.read, scrubber.state.checkedSince]).toEqual([[], created]);
+  await pass(clock, roundTime + rangeTime, rangeTime / 2);
+  expect(store.read.slice(0, 50)).toEqual(store.all);
+  await scrubber.close();
+});
+
 it('resumes where it was after a restart', async () => {
   const store = new AskedStore(300);
   const first = await open(store);
