@@ -59,7 +59,7 @@ async function run(config: ServerConfig, oidcFile: string | undefined): Promise<
     // The exit code of `unavailable` means an unreachable server, which would mislead here.
     process.exit(error.code === 'unavailable' ? exitCodes.failed : exitCodeFor(error));
   }
-  if (config.cache !== undefined) await collectSooner();
+  await collectSooner(config);
   // With nothing to reload, SIGHUP keeps its default meaning and terminates the process.
   if ((config.tls ?? config.raft.tls) !== undefined) process.on('SIGHUP', () => void server.reloadCertificates());
   // A pipe can be read only once.

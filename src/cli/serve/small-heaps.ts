@@ -4,13 +4,19 @@
 import { statSync } from 'node:fs';
 import { systemClock } from '../../base/clock.js';
 import { memoryLimits } from '../../base/limits/memory.js';
+import type { ServerConfig } from '../../server/config/config.js';
 
 const sizeFlag = '--max-semi-space-size';
-/** How much a cache's heaps grow between full collections. */
-const cacheHeapGrowthPercent = 60;
-/** The delay before that is set. At least that of `bin/cairn`, whose setting it replaces. */
-const cacheHeapGrowthDelayMilliseconds = 1000;
-const growthFlag = `--heap-growing-percent=${cacheHeapGrowthPercent}`;
+/** The delay before the growth of the heaps is set. At least that of `bin/cairn`, whose setting it replaces. */
+const heapGrowthDelayMilliseconds = 1000;
+
+type HeapConfig = Pick<ServerConfig, 'workers' | 'meta'> & { readonly cache?: object | undefined };
+
+/** How much the heaps grow between full collections. In a cluster, more buffers wait for one, and V8 counts them. */
+function growthFlag({ cache, meta }: HeapConfig): string {
+  if (cache !== undefined) return '--heap-growing-percent=60';
+  return `--heap-growing-percent=${meta === 'level' ? 100 : 300}`;
+}
 
 /** Missing before Node 22.15, whose young generation is small anyway. */
 type Process = NodeJS.Process & { execve?(file: string, args: string[], env: NodeJS.ProcessEnv): never };
@@ -20,21 +26,15 @@ type Process = NodeJS.Process & { execve?(file: string, args: string[], env: Nod
  * and that flag. It returns instead if the operator has set the flag, or if that could lose an input. `values` are those of
  * the server's flags.
  */
-export function restartWithSmallHeaps(
-  values: readonly unknown[],
-  { workers, cache }: { readonly workers: number; readonly cache?: object | undefined },
-  node: Process = process,
-): void {
+export function restartWithSmallHeaps(values: readonly unknown[], config: HeapConfig, node: Process = process): void {
   const { execPath, execArgv, argv, env } = node;
   const isSet = [...execArgv, env.NODE_OPTIONS ?? ''].some((text) => text.replaceAll('_', '-').includes(sizeFlag));
   if (isSet || node.platform === 'win32' || node.channel !== undefined || values.flat().some(isReadOnce)) return;
+  const { workers, cache } = config;
+  const semiSpace = cache === undefined ? memoryLimits.semiSpaceMebibytes : memoryLimits.cacheSemiSpaceMebibytes;
+  const flags = [`${sizeFlag}=${semiSpace}`, growthFlag(config)];
   // V8 would take the rows of a paced scan for long-lived, and from then on allocate all such rows in the old generation.
-  const cacheFlags = [
-    `${sizeFlag}=${memoryLimits.cacheSemiSpaceMebibytes}`,
-    growthFlag,
-    '--no-allocation-site-pretenuring',
-  ];
-  const flags = cache === undefined ? [`${sizeFlag}=${memoryLimits.semiSpaceMebibytes}`] : cacheFlags;
+  if (cache !== undefined) flags.push('--no-allocation-site-pretenuring');
   // glibc keeps the freed memory of each arena apart, and by default makes one for nearly every thread.
   const malloc = { MALLOC_ARENA_MAX: `${Math.max(1, workers)}` };
   node.execve?.(execPath, [execPath, ...flags, ...execArgv, ...argv.slice(1)], { ...malloc, ...env });
@@ -50,9 +50,9 @@ function isReadOnce(value: unknown): boolean {
   }
 }
 
-/** For a cache that has not restarted. It applies to all threads, but only after their next full collection. */
-export async function collectSooner(): Promise<void> {
-  if (process.execArgv.includes(growthFlag)) return;
+/** For a server that has not restarted. It applies to all threads, but only after their next full collection. */
+export async function collectSooner(config: HeapConfig): Promise<void> {
+  if (process.execArgv.some((flag) => flag.startsWith('--heap-growing-percent'))) return;
   const { setFlagsFromString } = await import('node:v8');
-  systemClock.after(cacheHeapGrowthDelayMilliseconds, () => setFlagsFromString(growthFlag));
+  systemClock.after(heapGrowthDelayMilliseconds, () => setFlagsFromString(growthFlag(config)));
 }

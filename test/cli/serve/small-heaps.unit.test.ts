@@ -14,7 +14,7 @@ function restarts(values: readonly unknown[], overrides: Partial<NodeJS.Process>
     env: {},
     platform: 'linux',
   };
-  restartWithSmallHeaps(values, { workers: 1, cache: isCache ? {} : undefined }, {
+  restartWithSmallHeaps(values, { workers: 1, meta: 'level', cache: isCache ? {} : undefined }, {
     ...node,
     execve,
     ...overrides,
@@ -36,8 +36,9 @@ it("repeats the command with a limit, and keeps the operator's environment", () 
   expect(restarts(['/dev/shm/cache', 5, ['a'], 'x'.repeat(5000)], { env })).toEqual([['/node', command, env]]);
 });
 
-it('gives a server that is no cache a larger young generation', () => {
-  expect(restarts([], {}, false)[0]![1]).toEqual(['/node', '--max-semi-space-size=16', '--trace-gc', 'cairn', 'serve']);
+it('gives a server that is no cache larger heaps', () => {
+  const [, command] = restarts([], {}, false)[0]!;
+  expect(command.slice(1, 4)).toEqual(['--max-semi-space-size=16', '--heap-growing-percent=100', '--trace-gc']);
 });
 
 it.each([
