@@ -81,6 +81,19 @@ it('reads through a tier with few full collections', { timeout: 300_000 }, async
   await expectCheapColdRead(directory, origin, () => serve(directory, flags));
 });
 
+it('stores concurrent files of a few socket reads each with few full collections', async () => {
+  const server = await serve(await testDirectory(), ['--data', 'data', '--workers', '1']);
+  const putMany = async (_: unknown, lane: number) => {
+    const body = Buffer.alloc(2 ** 18);
+    for (let at = 0; at < mebibytes / 4; at++)
+      await (await fetch(`${server.url}/files/${lane}-${at}`, { method: 'PUT', body: randomFillSync(body) })).text();
+  };
+  const before = server.collections();
+  await Promise.all(Array.from({ length: 16 }, putMany));
+  expect((await fetch(`${server.url}/files/0-0`, { method: 'HEAD' })).status).toBe(200);
+  expect(server.collections() - before).toBeLessThanOrEqual(collectionsMax);
+});
+
 describeWith('on a bucket', 'weed', weedProgram, (weed) => {
   it('reads a cold blob with few full collections', { timeout: 300_000 }, async () => {
     const [directory, bucket] = [await testDirectory(), await startSeaweed(weed)];

@@ -3,6 +3,7 @@
 
 import { type BlobHash, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import { memoryLimits } from '../../base/limits/memory.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { freeBuffer } from '../../base/node/buffers.js';
 import { createHasher } from '../../lib/blake3/hasher.js';
@@ -40,7 +41,7 @@ export async function* readBody(
   let received = 0;
   for (;;) {
     // The stream's own async iterator costs more than a small body.
-    const piece: Uint8Array | null = request.destroyed ? null : request.read();
+    const piece: Uint8Array | null = request.destroyed ? null : request.read(nextPieceBytes(request));
     if (piece !== null) {
       received += piece.length;
       exchange.bytesIn += piece.length;
@@ -57,6 +58,17 @@ export async function* readBody(
       exchange.waitedMilliseconds += exchange.clock.monotonic() - begun;
     }
   }
+}
+
+/**
+ * The length of the first buffered piece, unless it is short. Without a length, `read` copies all pieces into one, and leaves
+ * them to the garbage collector. Node's types omit `readableBuffer`.
+ */
+function nextPieceBytes(request: object): number | undefined {
+  for (const piece of (request as { readableBuffer?: Iterable<Uint8Array | null> }).readableBuffer ?? []) {
+    if (piece !== null) return piece.length >= memoryLimits.freedBufferBytesMin ? piece.length : undefined;
+  }
+  return undefined;
 }
 
 /** Like `readBody`, but each piece is valid only until the next is requested. */
