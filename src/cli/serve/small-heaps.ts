@@ -10,12 +10,12 @@ const sizeFlag = '--max-semi-space-size';
 /** The delay before the growth of the heaps is set. At least that of `bin/cairn`, whose setting it replaces. */
 const heapGrowthDelayMilliseconds = 1000;
 
-type HeapConfig = Pick<ServerConfig, 'workers' | 'meta'> & { readonly cache?: object | undefined };
+type HeapConfig = Pick<ServerConfig, 'workers' | 'meta' | 'fastPath'> & { readonly cache?: object | undefined };
 
-/** How much the heaps grow between full collections. In a cluster, more buffers wait for one, and V8 counts them. */
-function growthFlag({ cache, meta }: HeapConfig): string {
+/** How much the heaps grow between full collections. A cluster and the general RPC handler leave buffers to them, which V8 counts. */
+function growthFlag({ cache, meta, fastPath }: HeapConfig): string {
   if (cache !== undefined) return '--heap-growing-percent=60';
-  return `--heap-growing-percent=${meta === 'level' ? 100 : 300}`;
+  return `--heap-growing-percent=${meta === 'level' && fastPath ? 150 : 300}`;
 }
 
 /** Missing before Node 22.15, whose young generation is small anyway. */

@@ -14,7 +14,7 @@ function restarts(values: readonly unknown[], overrides: Partial<NodeJS.Process>
     env: {},
     platform: 'linux',
   };
-  restartWithSmallHeaps(values, { workers: 1, meta: 'level', cache: isCache ? {} : undefined }, {
+  restartWithSmallHeaps(values, { workers: 1, meta: 'level', fastPath: true, cache: isCache ? {} : undefined }, {
     ...node,
     execve,
     ...overrides,
@@ -38,7 +38,7 @@ it("repeats the command with a limit, and keeps the operator's environment", () 
 
 it('gives a server that is no cache larger heaps', () => {
   const [, command] = restarts([], {}, false)[0]!;
-  expect(command.slice(1, 4)).toEqual(['--max-semi-space-size=16', '--heap-growing-percent=100', '--trace-gc']);
+  expect(command.slice(1, 4)).toEqual(['--max-semi-space-size=16', '--heap-growing-percent=150', '--trace-gc']);
 });
 
 it.each([
