@@ -2,8 +2,10 @@
 
 import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { kib, mib } from '../../src/base/units.js';
 import { FileClient } from '../../src/client/client.js';
+import { firstFullGcMilliseconds } from '../../src/store/gc/collector.js';
 import { type FileCall, FileLoad } from '../file-load.js';
 import { type Effort, type Measurement, measure } from '../harness.js';
 import { cairnFiles, type FileStore, startMinioFiles, startSeaweedFiles } from '../peers/file-stores.js';
@@ -50,6 +52,8 @@ export async function fileStores(directory: string, seconds: number, effort: Eff
       const peer = await start(join(directory, 'peer'));
       if (peer !== undefined) stores.push(peer);
     }
+    // Otherwise the one scan that follows Cairn's start would be charged to whichever rows it falls into.
+    if (effort.warmUps > 0) await sleep(firstFullGcMilliseconds);
     const sizes = new Set(rows.map(([, size]) => size));
     const loads = [...sizes].flatMap((size) => stores.map((store) => new FileLoad(store, size)));
     const measured: MeasuredRow[] = [];
@@ -108,7 +112,7 @@ async function report(
   return [
     '## File stores: named files on one server',
     '',
-    `The client is this process, over HTTP/1.1, and each run takes ${seconds} s. Cairn runs ${withToken}, and the TypeScript library calls the same server. MinIO checks a signature. SeaweedFS has no authentication, and syncs content but not names, so its deletes are left out. The files are random, and share no chunk. Up to 16 calls are in flight: 8 for 4 MiB, 4 for lists, and one for all of 64 MiB.`,
+    `The client is this process, over HTTP/1.1, and each run takes ${seconds} s. The servers first idle for a minute, which Cairn ends with its GC scan after a start. Cairn runs ${withToken}, and the TypeScript library calls the same server. MinIO checks a signature. SeaweedFS has no authentication, and syncs content but not names, so its deletes are left out. The files are random, and share no chunk. Up to 16 calls are in flight: 8 for 4 MiB, 4 for lists, and one for all of 64 MiB.`,
     '',
     line('µs of CPU time (calls per second)', ...names, 'Cairn ÷ the cheaper peer'),
     `|---|${'---:|'.repeat(names.length + 1)}`,
