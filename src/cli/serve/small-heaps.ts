@@ -15,7 +15,7 @@ type HeapConfig = Pick<ServerConfig, 'workers' | 'meta' | 'fastPath'> & { readon
 /** How much the heaps grow between full collections. A cluster and the general RPC handler leave buffers to them, which V8 counts. */
 function growthFlag({ cache, meta, fastPath }: HeapConfig): string {
   if (cache !== undefined) return '--heap-growing-percent=60';
-  return `--heap-growing-percent=${meta === 'level' && fastPath ? 150 : 300}`;
+  return `--heap-growing-percent=${meta === 'level' && fastPath ? 100 : 300}`;
 }
 
 /** Missing before Node 22.15, whose young generation is small anyway. */
