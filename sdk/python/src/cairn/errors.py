@@ -70,7 +70,7 @@ LumeoFSError = CairnError
 
 
 class InvalidParameter(CairnError):
-    error_code = "invalid_argument"
+    error_code: ErrorCode = "invalid_argument"
     code, name = 1001, "INVALID_PARAMETER"
 
 
