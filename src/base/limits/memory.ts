@@ -10,10 +10,6 @@ export const memoryLimits = {
   unprovenBudgetBytes: 32 * mib,
   /** Size of a download's first read. Reads double as the client consumes them. */
   firstReadBytes: 64 * kib,
-  /** Each half of V8's young generation, in every thread of a cache. */
-  cacheSemiSpaceMebibytes: 8,
-  /** The same in other servers, as in Node 20. Later versions let it grow fourfold. */
-  semiSpaceMebibytes: 16,
   /** Shorter buffers are cheaper to leave to the garbage collector than to pool, or to free. */
   pooledBufferBytesMin: kib + 1,
   freedBufferBytesMin: 8 * kib,

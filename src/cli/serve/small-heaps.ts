@@ -3,8 +3,8 @@
 
 import { statSync } from 'node:fs';
 import { systemClock } from '../../base/clock.js';
-import { memoryLimits } from '../../base/limits/memory.js';
 import type { ServerConfig } from '../../server/config/config.js';
+import { semiSpaceMebibytesOf } from '../../server/config/young-generation.js';
 
 const sizeFlag = '--max-semi-space-size';
 /** The delay before the growth of the heaps is set. At least that of `bin/cairn`, whose setting it replaces. */
@@ -30,13 +30,10 @@ export function restartWithSmallHeaps(values: readonly unknown[], config: HeapCo
   const { execPath, execArgv, argv, env } = node;
   const isSet = [...execArgv, env.NODE_OPTIONS ?? ''].some((text) => text.replaceAll('_', '-').includes(sizeFlag));
   if (isSet || node.platform === 'win32' || node.channel !== undefined || values.flat().some(isReadOnce)) return;
-  const { workers, cache } = config;
-  const semiSpace = cache === undefined ? memoryLimits.semiSpaceMebibytes : memoryLimits.cacheSemiSpaceMebibytes;
-  const flags = [`${sizeFlag}=${semiSpace}`, growthFlag(config)];
   // V8 would take the rows of a paced scan for long-lived, and from then on allocate all such rows in the old generation.
-  if (cache !== undefined) flags.push('--no-allocation-site-pretenuring');
+  const flags = [`${sizeFlag}=${semiSpaceMebibytesOf(config)}`, growthFlag(config), '--no-allocation-site-pretenuring'];
   // glibc keeps the freed memory of each arena apart, and by default makes one for nearly every thread.
-  const malloc = { MALLOC_ARENA_MAX: `${Math.max(1, workers)}` };
+  const malloc = { MALLOC_ARENA_MAX: `${Math.max(1, config.workers)}` };
   node.execve?.(execPath, [execPath, ...flags, ...execArgv, ...argv.slice(1)], { ...malloc, ...env });
 }
 

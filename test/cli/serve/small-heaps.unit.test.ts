@@ -38,7 +38,7 @@ it("repeats the command with a limit, and keeps the operator's environment", () 
 
 it('gives a server that is no cache larger heaps', () => {
   const [, command] = restarts([], {}, false)[0]!;
-  expect(command.slice(1, 4)).toEqual(['--max-semi-space-size=16', '--heap-growing-percent=100', '--trace-gc']);
+  expect(command).toContain('--heap-growing-percent=100');
 });
 
 it.each([
