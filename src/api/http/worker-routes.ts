@@ -7,9 +7,11 @@ const content = /^\/(blobs([/?]|$)|(trees|links)\/)/;
 const fileRead = /^\/(files\/|api\/v1\/files\/f_[0-9a-f]{16}(\?|$))/;
 const fileChange = /^((PUT|DELETE) \/files\/|(POST \/api\/v1\/files(\/batch)?|PUT \/api\/v1\/uploads\/\w+)(\?|$))/;
 
-export function isWorkerRoute({ method, url = '', headers }: NodeRequest): boolean {
+export function isWorkerRoute({ method, url = '', headers }: NodeRequest, isTracing: boolean): boolean {
   if (content.test(url)) return true;
   if (method === 'GET' || method === 'HEAD') return fileRead.test(url);
+  // The main thread stores the chunks and commits, and a trace does not cross the channel between the threads.
+  if (isTracing) return false;
   // The main thread evaluates a precondition within its commit.
   return fileChange.test(`${method} ${url}`) && changeConditions.every((name) => headers[name] === undefined);
 }

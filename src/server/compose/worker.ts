@@ -283,7 +283,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       const enters = createPrecheck({ originCheck, cors, http, serving });
       const takesStream = fastPathStreams({ originCheck, cors, fastPathFor });
       const httpFor = (request: NodeRequest) =>
-        protocol !== 'grpc' && isWorkerRoute(request) ? currentHandlers()?.http : undefined;
+        protocol !== 'grpc' && isWorkerRoute(request, tracer !== undefined) ? currentHandlers()?.http : undefined;
       return {
         lmof: protocol === 'all' ? (socket) => forwarder.connection(socket) : undefined,
         handler(request, response) {
