@@ -9,6 +9,8 @@ import { kib, mib } from '../../src/base/units.js';
 import { FileClient } from '../../src/client/client.js';
 import { type CountedServer, startCountedServer } from '../support/counted-server.js';
 import { startCuttingProxy } from '../support/cutting-proxy.js';
+import { MemoryStore } from '../support/memory-store.js';
+import { serve } from '../support/served.js';
 import { describeWith } from '../support/shared.js';
 import { startRecordingProxy } from './recording-proxy.js';
 import { installed } from './toolchains.js';
@@ -172,10 +174,15 @@ for (const { client, needs, prepare } of transferClients) {
 
     it.each([100, 2 * mib])('stores nothing if an upload of %i bytes is damaged on its way', async (size) => {
       const { path } = await localFile(size);
-      const { url } = await startRecordingProxy(server.url, (line) => ({ damages: line.startsWith('PUT') }));
+      // GC follows an aborted upload, and its sync would be counted in a later test.
+      const own = await serve(new MemoryStore());
+      const ownFiles = new FileClient({ addresses: [own.url] });
+      onTestFinished(() => own.server.close());
+      onTestFinished(() => ownFiles.close());
+      const { url } = await startRecordingProxy(own.url, (line) => ({ damages: line.startsWith('PUT') }));
       await expect(transfer(url, ['put', name, path])).rejects.toThrow('digest_mismatch');
-      expect(await files.find(name)).toBeUndefined();
-      expect((await files.listUploadSessions()).map(({ fileName }) => fileName)).not.toContain(name);
+      expect(await ownFiles.find(name)).toBeUndefined();
+      expect(await ownFiles.listUploadSessions()).toEqual([]);
     });
 
     it("does not repeat a delta whose response is lost over another writer's version", async () => {
