@@ -12,6 +12,7 @@ import { PartitionKeyRecords } from '../../store/replicated/key-records/partitio
 import { ReplicaKeyRecords } from '../../store/replicated/key-records/replica-key-records.js';
 import { ReplicatedKeyRecords } from '../../store/replicated/key-records/replicated-key-records.js';
 import { NodeStores } from '../../store/replicated/peers/node-stores.js';
+import type { ReplicaLag } from '../../store/replicated/peers/replica-lag.js';
 import { type ClusterMap, throwIfCutOff } from '../../store/replicated/placement/cluster-map.js';
 import type { StaleMarks } from '../../store/replicated/placement/stale-marks.js';
 
@@ -23,6 +24,7 @@ export interface ClusterKeyRecordsDeps {
   /** The blobs of the whole cluster. */
   readonly blobs: Pick<BlobStore, 'stat'>;
   readonly clock: Clock;
+  readonly lag: ReplicaLag;
   /** Throws `unavailable` for an unknown node. */
   nodeOf(nodeId: string): NodeKeyRecords;
 }
@@ -48,6 +50,7 @@ export function clusterKeyRecordsOf(deps: ClusterKeyRecordsDeps): ClusterKeyReco
   });
   const nodes = new NodeStores<NodeKeyRecords>({
     of: (nodeId) => (nodeId === map.self ? local : nodeOf(nodeId)),
+    lag: deps.lag,
     clock,
   });
   const written = keyRecords.written.bind(keyRecords);

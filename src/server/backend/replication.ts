@@ -127,6 +127,7 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
     staleMarks,
     blobs: replicated,
     clock,
+    lag: stores.lag,
     nodeOf: agentOf,
   });
   const participant: DeleteParticipant = {
@@ -140,6 +141,7 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
     tombstones,
     clock,
     random,
+    lag: stores.lag,
     changes: replicated.changes,
     async clientNodes() {
       const members = (await deps.members?.list()) ?? [];

@@ -6,7 +6,7 @@ import type { DeleteOptions } from '../../../base/store/blob-store.js';
 import { throwIfCutOff } from '../placement/cluster-map.js';
 import { canDelete, refusalToDelete } from '../quorum/deletion-quorum.js';
 import { queryReplicas } from '../quorum/query-replicas.js';
-import { missedBy, partitionAt, verdictWithout } from '../quorum/replica-set.js';
+import { missedBy, partitionAt, verdictBeforeMarking } from '../quorum/replica-set.js';
 import type { QuorumWriteDeps } from '../write/write-quorum.js';
 
 /** Deletes nothing if it is known in advance that no quorum is reachable. */
@@ -45,8 +45,9 @@ async function deleteOnAll(
     (store, some) => store.delete(some, options),
     ({ unresponsive }, at) => {
       const isEnough = canDelete(quorum, hashes[at]!, (nodeId) => !unresponsive.has(nodeId));
-      return isEnough ? verdictWithout(deps, unresponsive) : 'open';
+      return isEnough ? verdictBeforeMarking(deps, unresponsive) : 'open';
     },
+    { lag: deps.nodes.lag },
   );
   const reached = responses.map(({ unresponsive }, at) => {
     const asked = holdersIn(partitionAt({ placement }, hashes[at]!).index);

@@ -16,6 +16,7 @@ import { clusterLimits } from '../../../base/limits/cluster.js';
 import { type Random, uniqueName } from '../../../base/random.js';
 import type { DeletionCause } from '../../../base/store/deletion-cause.js';
 import { isUnreachable, NodeStores } from '../peers/node-stores.js';
+import type { ReplicaLag } from '../peers/replica-lag.js';
 import { type ClusterMap, cutOff } from '../placement/cluster-map.js';
 import { type Placement, partitionOf } from '../placement/placement.js';
 import type { PartitionReplica, StaleMarks } from '../placement/stale-marks.js';
@@ -33,6 +34,7 @@ export interface TwoPhaseDeletesDeps {
   readonly changes: Pick<InFlightChanges, 'add'>;
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
   readonly random: Random;
+  readonly lag?: ReplicaLag;
   /** The nodes that have clients. Fails with `failed_precondition` if a node does not support the protocol. */
   clientNodes(): Promise<readonly string[]>;
   nodeOf(nodeId: string): DeleteParticipant;
@@ -70,7 +72,7 @@ export class TwoPhaseDeletes {
   readonly #nodes: NodeStores<DeleteParticipant>;
 
   constructor(private readonly deps: TwoPhaseDeletesDeps) {
-    this.#nodes = new NodeStores({ of: deps.nodeOf, clock: deps.clock });
+    this.#nodes = new NodeStores({ of: deps.nodeOf, clock: deps.clock, lag: deps.lag });
   }
 
   refusals(blobs: readonly BlobHash[]): ReadonlyMap<string, CairnError> {
@@ -158,7 +160,7 @@ export class TwoPhaseDeletes {
     return { name, cause, beganAt, prepared };
   }
 
-  /** Sends each node its blobs. Once `isEnough` holds, the remaining nodes get only a short grace period. */
+  /** Sends each node its blobs. Once `isEnough` holds, the remaining nodes get a grace period and their allowance. */
   async #callAll<T>(
     requests: ReadonlyMap<string, readonly BlobHash[]>,
     call: (node: DeleteParticipant, blobs: readonly BlobHash[]) => Promise<T>,
@@ -172,9 +174,9 @@ export class TwoPhaseDeletes {
     });
     const judge = ({ done }: Outcomes<T>): Verdict => {
       if (!isEnough(done)) return 'open';
-      return attempts.some(({ nodeId }) => !done.has(nodeId) && !nodes.isBackedOff(nodeId)) ? 'enough' : 'over';
+      return attempts.some(({ nodeId }) => !done.has(nodeId) && !nodes.isFailing(nodeId)) ? 'enough' : 'over';
     };
-    return (await awaitQuorum(attempts, judge, this.deps.clock)).done;
+    return (await awaitQuorum(attempts, judge, this.deps.clock, { lag: nodes.lag })).done;
   }
 
   #commit(transaction: DeleteTransaction, unreachable: readonly BlobHash[]): Promise<CommitResult> {

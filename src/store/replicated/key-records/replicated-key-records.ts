@@ -17,10 +17,10 @@ import { awaitQuorum, type NodeCall, type Outcomes } from '../quorum/await-quoru
 import { markStale } from '../quorum/mark-stale.js';
 import { type QueryReplicasDeps, queryReplicas } from '../quorum/query-replicas.js';
 import {
+  hasSkipped,
   mayHideWrite,
   missesNothing,
   readersOf,
-  retrySkipped,
   verdictWithout,
   writersOf,
 } from '../quorum/replica-set.js';
@@ -72,14 +72,16 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
         isFinal(found[at]) || (nearest[at]!.unresponsive.size === 0 && believed.has(this.#partitionOf(key)));
       return isKnown ? [] : [at];
     });
+    // A nearest node that has not responded in time is asked again, because it may have the only copy.
+    const responded = new Map(left.map((at) => [this.#partitionOf(keys[at]!), nearest[at]!.responders[0]]));
     const others = await queryReplicas(
       this.deps,
       left.map((at) => keys[at]!),
-      (partition) => this.#readers(partition).slice(1),
+      (partition) => this.#readers(partition).filter((nodeId) => nodeId !== responded.get(partition)),
       call,
       ({ unresponsive }, i) => {
         const at = left[i]!;
-        const isHidden = this.#mayHideWrite(keys[at]!, [...nearest[at]!.unresponsive, ...unresponsive]);
+        const isHidden = this.#mayHideWrite(keys[at]!, [...unresponsive]);
         return isHidden ? 'open' : verdictWithout(this.deps, unresponsive);
       },
     );
@@ -93,8 +95,7 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
       const isConfirmed =
         found[at] !== undefined &&
         responders.some((nodeId) => missesNothing(map, nodeId, this.#partitionOf(keys[at]!)));
-      if (!isFinal(found[at]) && !isConfirmed)
-        this.#throwIfInconclusive(keys[at]!, [...nearest[at]!.unresponsive, ...unresponsive]);
+      if (!isFinal(found[at]) && !isConfirmed) this.#throwIfInconclusive(keys[at]!, [...unresponsive]);
     }
     refuseIfCutOff();
     return found;
@@ -128,7 +129,7 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
     const batches = new Map<string, Set<KeyRecord>>();
     const partitions = [...new Set(keyRecords.map(({ key }) => map.placement.partitions[this.#partitionOf(key)]!))];
     const writers = new Map(
-      partitions.map((partition) => [partition, writersOf(this.deps, partition, majority(partition))]),
+      partitions.map((partition) => [partition, writersOf(this.deps, partition, majority(partition), isLast)]),
     );
     for (const keyRecord of keyRecords) {
       for (const nodeId of writers.get(map.placement.partitions[this.#partitionOf(keyRecord.key)]!)!) {
@@ -144,11 +145,13 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
     });
     const isOpen = (soFar: Outcomes<void>) =>
       partitions.some((partition) => verdictOn(partition, majority(partition), soFar) === 'open');
-    const outcomes = await awaitQuorum(attempts, (soFar) => (isOpen(soFar) ? 'open' : 'enough'), clock);
+    const outcomes = await awaitQuorum(attempts, (soFar) => (isOpen(soFar) ? 'open' : 'enough'), clock, {
+      lag: nodes.lag,
+    });
     const failed = partitions.filter((partition) => verdictOn(partition, majority(partition), outcomes) !== 'enough');
     if (failed.length > 0) {
-      const woken = failed.filter((partition) => retrySkipped(this.deps, partition, outcomes));
-      if (woken.length === 0 || isLast) throw failureOf(outcomes.failed, undefined);
+      const mayRetry = !isLast && failed.some((partition) => hasSkipped(this.deps, partition, outcomes));
+      if (!mayRetry) throw failureOf(outcomes.failed, undefined);
       return this.#write(keyRecords, true);
     }
     throwIfCutOff(map);

@@ -28,3 +28,12 @@ export async function markStale({ map, staleMarks }: MarkStaleDeps, written: rea
   });
   return haveQuorum;
 }
+
+/**
+ * A late write may end after a delete of its blob, and after the backfill that cleared its mark. Another backfill then
+ * drops the blob. If the mark cannot be written, anti-entropy does that.
+ */
+export function markAfterLateWrite(deps: MarkStaleDeps, nodeId: string, hashes: readonly BlobHash[]): void {
+  const done = { has: (other: string) => other !== nodeId };
+  deps.staleMarks.mark(() => hashes.flatMap((hash) => missedBy(deps.map, hash, done, 'write'))).catch(() => {});
+}

@@ -8,7 +8,7 @@ import type { BlobStore } from '../../../base/store/blob-store.js';
 import { isUnreachable, type NodeStores } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { partitionOf } from '../placement/placement.js';
-import { awaitQuorum, type NodeCall, type Verdict, verdictOnAll } from './await-quorum.js';
+import { awaitQuorum, type NodeCall, type QuorumOptions, type Verdict, verdictOnAll } from './await-quorum.js';
 
 export interface QueryReplicasDeps<Store = BlobStore> {
   readonly map: Pick<ClusterMap, 'placement'>;
@@ -26,7 +26,7 @@ export interface Responses<T> {
 
 /**
  * Queries each blob on the nodes that `nodesOf` returns for its partition. `judge` gives the verdict for one blob. Once
- * no blob is `open`, the remaining nodes get at most a grace period.
+ * no blob is `open`, the remaining nodes get at most a grace period, and with `lag` their allowance.
  */
 export async function queryReplicas<T, Store = BlobStore>(
   { map, nodes, clock }: QueryReplicasDeps<Store>,
@@ -34,6 +34,7 @@ export async function queryReplicas<T, Store = BlobStore>(
   nodesOf: (partition: number) => readonly string[],
   call: (store: Store, hashes: readonly BlobHash[]) => Promise<readonly T[]>,
   judge: (responses: Responses<T>, index: number) => Verdict = () => 'open',
+  options?: Pick<QuorumOptions, 'lag'>,
 ): Promise<Responses<T>[]> {
   const responses = hashes.map((): Responses<T> => ({ values: [], responders: [], unresponsive: new Set() }));
   const nodesOfPartition = new Map<number, readonly string[]>();
@@ -65,7 +66,7 @@ export async function queryReplicas<T, Store = BlobStore>(
     return { nodeId, run };
   });
   const judgeAll = () => verdictOnAll(responses.length, (index) => judge(responses[index]!, index));
-  const { failed } = await awaitQuorum(attempts, judgeAll, clock);
+  const { failed } = await awaitQuorum(attempts, judgeAll, clock, options);
   for (const error of failed.values()) if (!countsAsUnresponsive(error)) throw error;
   return responses;
 }

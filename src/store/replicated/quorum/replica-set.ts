@@ -10,7 +10,7 @@ import { tooFew } from './write-outcome.js';
 
 interface ChooseNodesDeps {
   readonly map: ClusterMap;
-  readonly nodes: Pick<NodeStores, 'isBackedOff' | 'endBackoff'>;
+  readonly nodes: Pick<NodeStores, 'isBackedOff' | 'isFailing'>;
 }
 
 export interface ReplicaSetDeps extends ChooseNodesDeps {
@@ -86,35 +86,48 @@ export function readingOrderOf(deps: ChooseNodesDeps, index: number): ReadingOrd
   return { nearest: nearest === undefined ? [] : [nearest], others, away: readers.filter(isSkipped) };
 }
 
+/** The order once the nearest node has not responded in time. It may have the only copy, so one round waits for all. */
+export function withSlowNearest({ nearest, others, away }: ReadingOrder): ReadingOrder {
+  return { nearest: [], others: [...nearest, ...others, ...away], away: [] };
+}
+
 function isAway({ map, nodes }: ChooseNodesDeps, nodeId: string): boolean {
   return !map.isUp(nodeId) || nodes.isBackedOff(nodeId);
 }
 
-/** The verdict once there is a quorum: skips the grace period if all pending nodes are offline or backed off. */
+/** The verdict of a read once there is a quorum: skips the grace period if all pending nodes are offline or backed off. */
 export function verdictWithout(deps: ChooseNodesDeps, unresponsive: Iterable<string>): Verdict {
   return [...unresponsive].every((nodeId) => isAway(deps, nodeId)) ? 'over' : 'enough';
 }
 
-/** The nodes to which a write is sent. Throws if fewer than `needed` replicas accept writes. */
-export function writersOf({ map, nodes }: ChooseNodesDeps, partition: Partition, needed: number): string[] {
+/** Like `verdictWithout`, for a call that marks the pending nodes stale. */
+export function verdictBeforeMarking({ map, nodes }: ChooseNodesDeps, unresponsive: Iterable<string>): Verdict {
+  return [...unresponsive].every((nodeId) => !map.isUp(nodeId) || nodes.isFailing(nodeId)) ? 'over' : 'enough';
+}
+
+/** The nodes to which a write is sent. A retry skips none. Throws if fewer than `needed` replicas accept writes. */
+export function writersOf(
+  { map, nodes }: ChooseNodesDeps,
+  partition: Partition,
+  needed: number,
+  isRetry = false,
+): string[] {
   throwIfCutOff(map);
   const able = [...partition.replicas, ...partition.joining].filter((nodeId) => map.acceptsWrites(nodeId));
   const replicasAmong = (some: readonly string[]) =>
     some.filter((nodeId) => partition.replicas.includes(nodeId)).length;
   if (replicasAmong(able) < needed) throw tooFew(replicasAmong(able), partition, { needed, map });
-  const awake = able.filter((nodeId) => !nodes.isBackedOff(nodeId));
-  return replicasAmong(awake) < needed ? able : awake;
+  const awake = able.filter((nodeId) => !nodes.isFailing(nodeId));
+  return isRetry || replicasAmong(awake) < needed ? able : awake;
 }
 
-/** After a failed write, ends the backoff of the replicas that it skipped. Returns whether there were any. */
-export function retrySkipped(
-  { map, nodes }: ChooseNodesDeps,
+/** Whether a failed write has skipped replicas, with which a retry may reach a quorum. */
+export function hasSkipped(
+  { map }: Pick<ChooseNodesDeps, 'map'>,
   { replicas }: Partition,
   { done, failed }: Outcomes<unknown>,
 ): boolean {
-  const skipped = replicas.filter((nodeId) => !done.has(nodeId) && !failed.has(nodeId) && map.acceptsWrites(nodeId));
-  for (const nodeId of skipped) nodes.endBackoff(nodeId);
-  return skipped.length > 0;
+  return replicas.some((nodeId) => !done.has(nodeId) && !failed.has(nodeId) && map.acceptsWrites(nodeId));
 }
 
 /** The nodes that should have applied the write or delete but did not, including those that joined meanwhile. */

@@ -21,7 +21,8 @@ import {
   type ReadingOrder,
   type ReplicaSetDeps,
   readingOrderOf,
-  verdictWithout,
+  verdictBeforeMarking,
+  withSlowNearest,
 } from '../quorum/replica-set.js';
 import { findDeleted, type HideDeletedDeps, isStaleCopy } from './hide-deleted.js';
 
@@ -78,8 +79,12 @@ export async function findAnywhere(
       const hash = hashes[index]!;
       const isTrusted = (nodeId: string, i: number) => values[i] !== undefined && !isStaleCopy(deps, { hash, nodeId });
       stats[index] = values.find((stat) => stat !== undefined);
-      if (stats[index] === undefined) left.set(index, [...left.get(index)!, ...unresponsive]);
-      else left.delete(index);
+      if (stats[index] !== undefined) left.delete(index);
+      else if (round !== 'nearest') left.set(index, [...left.get(index)!, ...unresponsive]);
+      else if (unresponsive.size > 0) {
+        const partition = partitionOf(placement, hash);
+        orders.set(partition, withSlowNearest(orders.get(partition)!));
+      }
       if (stats[index] !== undefined && !response.responders.some(isTrusted)) onStaleNodes.push(hash);
     }
   }
@@ -128,8 +133,11 @@ export async function findOnQuorum(
       const needed = quorumSize(partition, { copiesMin });
       const count = countIn(partition, holdersAt(at, responses));
       const isOpen = count < needed && count + countIn(partition, responses.unresponsive) >= needed;
-      return isOpen ? 'open' : verdictWithout(deps, responses.unresponsive);
+      if (isOpen) return 'open';
+      // Only a blob that is reported as present leaves stale marks.
+      return count < needed ? 'over' : verdictBeforeMarking(deps, responses.unresponsive);
     },
+    { lag: deps.nodes.lag },
   );
   const found = others.flatMap((responses, at) => {
     const partition = partitionOfLeft(at);

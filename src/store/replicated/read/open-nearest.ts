@@ -8,7 +8,7 @@ import type { Hedges } from '../peers/hedges.js';
 import { isUnreachable } from '../peers/node-stores.js';
 import type { StaleMarks } from '../placement/stale-marks.js';
 import { awaitQuorum, type NodeCall, type Verdict } from '../quorum/await-quorum.js';
-import { partitionAt, type ReplicaSetDeps, readingOrderOf } from '../quorum/replica-set.js';
+import { partitionAt, type ReplicaSetDeps, readingOrderOf, withSlowNearest } from '../quorum/replica-set.js';
 import { mayHideBlob, throwIfInconclusive } from './find-replicas.js';
 import { findDeleted, type HideDeletedDeps, isStaleCopy } from './hide-deleted.js';
 import { ReplicatedHandle, type ReplicatedHandleDeps } from './replicated-handle.js';
@@ -26,12 +26,13 @@ export async function openNearest(
 ): Promise<BlobHandle | undefined> {
   const { map, nodes, staleMarks, hedges } = deps;
   const { index } = partitionAt(map, hash);
-  const { nearest, others, away } = readingOrderOf(deps, index);
-  const readers = [...nearest, ...others, ...away];
+  const order = readingOrderOf(deps, index);
+  const readers = [...order.nearest, ...order.others, ...order.away];
   // Read the stale marks first: a node may catch up while it is being queried.
   const stale = readers.filter((nodeId) => isStaleCopy(deps, { hash, nodeId }));
   const search = new ReplicaSearch(deps, hash, readers, options);
-  await search.query(nearest, () => 'enough');
+  await search.query(order.nearest, () => 'enough');
+  const { others, away } = search.isWaiting ? withSlowNearest(order) : order;
   await search.query(others);
   if (search.isOpen) await search.query(away);
   const first = search.end();
@@ -62,6 +63,8 @@ class ReplicaSearch {
   readonly #hash: BlobHash;
   /** The nodes that have not responded, including those not queried yet. */
   readonly #unresponsive: Set<string>;
+  /** The calls in flight, by node. They stay open from one round to the next. */
+  readonly #calls = new Map<string, Promise<void>>();
   readonly #failures: unknown[] = [];
   #found: ReplicatedHandleDeps['first'] | undefined;
   #isOver = false;
@@ -81,6 +84,10 @@ class ReplicaSearch {
     return this.#found === undefined && mayHideBlob(this.deps.map, this.#hash, [...this.#unresponsive]);
   }
 
+  get isWaiting(): boolean {
+    return this.#calls.size > 0;
+  }
+
   /** Resolves when a replica is found or `judge` ends the round. Does nothing if an earlier round found one. */
   async query(nodeIds: readonly string[], judge = (): Verdict => (this.isOpen ? 'open' : 'enough')): Promise<void> {
     if (this.#found !== undefined || nodeIds.length === 0) return;
@@ -91,10 +98,16 @@ class ReplicaSearch {
     }
     const attempts = nodeIds.map((nodeId): NodeCall<void> => {
       const run = (stopped: AbortSignal) =>
-        nodes.call(nodeId, (store) => unlessCanceled(this.#openAt(nodeId, store), stopped), stopped);
+        nodes.call(nodeId, (store) => unlessCanceled(this.#callAt(nodeId, store), stopped), stopped);
       return { nodeId, run };
     });
     await awaitQuorum(attempts, () => (this.#found === undefined ? judge() : 'over'), clock);
+  }
+
+  #callAt(nodeId: string, store: BlobStore): Promise<void> {
+    const call = this.#calls.get(nodeId) ?? this.#openAt(nodeId, store).finally(() => this.#calls.delete(nodeId));
+    this.#calls.set(nodeId, call);
+    return call;
   }
 
   async #openAt(nodeId: string, store: BlobStore): Promise<void> {

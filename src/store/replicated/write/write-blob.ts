@@ -16,7 +16,13 @@ import { throwIfCutOff } from '../placement/cluster-map.js';
 import { partitionAt } from '../quorum/replica-set.js';
 import { findOnQuorum } from '../read/find-replicas.js';
 import { SharedSource } from './shared-source.js';
-import { type QuorumWriteDeps, type ReplicaWriter, writeManyQuorum, writeQuorum } from './write-quorum.js';
+import {
+  type QuorumWriteDeps,
+  type ReplicaWriter,
+  type WriterFor,
+  writeManyQuorum,
+  writeQuorum,
+} from './write-quorum.js';
 
 /** A node forwards an upload without a digest to another node if storing it would leave less free space than this. */
 const spoolFreeBytesMin = 64 * 1024 * 1024;
@@ -57,7 +63,7 @@ async function writeBytes(deps: QuorumWriteDeps, bytes: Uint8Array, options: Wri
   return writeQuorum(
     deps,
     digest.hash,
-    options,
+    { lateBytes: digest.size, ...options },
     () => (store, stopped) => store.write(bytes, { expect: digest, collectable, isValue, signal: stopped }),
   );
 }
@@ -82,10 +88,10 @@ async function writeStream(
 ): Promise<WriteResult> {
   const { expect, collectable, isValue, isFrames } = options;
   const { hash } = expect!;
-  const shared = new SharedSource(source, deps.clock);
+  const shared = new SharedSource(source, deps.clock, deps.nodes.lag);
   try {
-    const writerFor = (targets: readonly string[]): ReplicaWriter => {
-      const readers = new Map(targets.map((nodeId) => [nodeId, shared.reader()]));
+    const writerFor: WriterFor = (targets, isQuorum) => {
+      const readers = shared.readers(targets, isQuorum);
       return async (store, stopped, nodeId) => {
         const { pieces, left, leave } = readers.get(nodeId)!;
         try {
@@ -110,7 +116,7 @@ async function writeStream(
         }
       };
     };
-    return await writeQuorum(deps, hash, { ...options, isLast: true }, writerFor);
+    return await writeQuorum(deps, hash, { ...options, isLockstep: true }, writerFor);
   } catch (error) {
     throw shared.failure === undefined ? error : shared.failure.reason;
   } finally {

@@ -1,5 +1,6 @@
 // Quorum writes. A blob is sent to all its replicas and joining nodes. The write is acknowledged once it is durable on
-// a quorum, and the nodes that missed it are marked stale.
+// a quorum, and the nodes that missed it are marked stale. Bytes in memory must not change or be reused afterwards,
+// because a late write still reads them.
 
 import { untilTrue } from '../../../base/async/until-true.js';
 import type { Clock } from '../../../base/clock.js';
@@ -19,8 +20,8 @@ import { majority, quorumSize } from '../placement/placement.js';
 import type { StaleMarks } from '../placement/stale-marks.js';
 import { awaitQuorum, type NodeCall, type Verdict, verdictOnAll } from '../quorum/await-quorum.js';
 import type { InFlightChanges } from '../quorum/in-flight-changes.js';
-import { markStale } from '../quorum/mark-stale.js';
-import { partitionAt, type ReplicaSetDeps, retrySkipped, writersOf } from '../quorum/replica-set.js';
+import { markAfterLateWrite, markStale } from '../quorum/mark-stale.js';
+import { hasSkipped, partitionAt, type ReplicaSetDeps, writersOf } from '../quorum/replica-set.js';
 import type { Tombstones } from '../quorum/tombstones.js';
 import { failureOf, hasMoved, resultAfter, resultOf, verdictOn } from '../quorum/write-outcome.js';
 import type { NodeWrites } from './node-writes.js';
@@ -38,16 +39,23 @@ export interface QuorumWriteDeps extends ReplicaSetDeps {
 export type ReplicaWriter = (store: BlobStore, signal: AbortSignal, nodeId: string) => Promise<WriteResult>;
 
 export interface QuorumWriteOptions extends Pick<WriteOptions, 'collectable' | 'isValue' | 'signal' | 'copiesMin'> {
-  /** Disables the retry, for example because the source can be read only once. */
-  readonly isLast?: boolean;
+  /** Set for a stream that all nodes read together. It can be read only once, so the write is not retried. */
+  readonly isLockstep?: boolean;
+  /** The size of the blob if it is in memory, so that a late write can finish. */
+  readonly lateBytes?: number;
 }
 
-/** `writerFor` is called with the target nodes before any write begins. */
+/** Called with the target nodes before any write begins. `isQuorum` tells whether the write needs no nodes but these. */
+export type WriterFor = (
+  nodeIds: readonly string[],
+  isQuorum: (nodeIds: readonly string[]) => boolean,
+) => ReplicaWriter;
+
 export function writeQuorum(
   deps: QuorumWriteDeps,
   hash: BlobHash,
   options: QuorumWriteOptions,
-  writerFor: (nodeIds: readonly string[]) => ReplicaWriter,
+  writerFor: WriterFor,
 ): Promise<WriteResult> {
   return deps.changes.add([hash], writeToAll(deps, hash, options, writerFor));
 }
@@ -56,31 +64,41 @@ async function writeToAll(
   deps: QuorumWriteDeps,
   hash: BlobHash,
   options: QuorumWriteOptions,
-  writerFor: (nodeIds: readonly string[]) => ReplicaWriter,
+  writerFor: WriterFor,
+  isRetry = false,
 ): Promise<WriteResult> {
   const { map, nodes, clock } = deps;
-  const { signal, isLast } = options;
+  const { signal, isLockstep, lateBytes } = options;
   const { placementRevision } = map;
   const { partition } = partitionAt(map, hash);
   const needed = quorumSize(partition, options);
-  const targets = writersOf(deps, partition, needed);
-  const write = writerFor(targets);
+  const targets = writersOf(deps, partition, needed, isRetry);
+  const write = writerFor(
+    targets,
+    (some) => partition.replicas.filter((nodeId) => some.includes(nodeId)).length >= needed,
+  );
   const attempts = targets.map((nodeId): NodeCall<WriteResult> => {
     const run = (stopped: AbortSignal) => nodes.call(nodeId, (store) => write(store, stopped, nodeId), stopped);
     return { nodeId, run };
   });
-  const outcomes = await awaitQuorum(attempts, (soFar) => verdictOn(partition, needed, soFar), clock, signal);
+  const outcomes = await awaitQuorum(attempts, (soFar) => verdictOn(partition, needed, soFar), clock, {
+    signal,
+    lag: nodes.lag,
+    isLockstep,
+    lateBytes,
+    onLateEnd: (nodeId) => markAfterLateWrite(deps, nodeId, [hash]),
+  });
   const isEnough = verdictOn(partition, needed, outcomes) === 'enough';
-  if (!isEnough && !isLast && (retrySkipped(deps, partition, outcomes) || hasMoved(outcomes))) {
+  if (!isEnough && !isRetry && !isLockstep && (hasSkipped(deps, partition, outcomes) || hasMoved(outcomes))) {
     if (hasMoved(outcomes)) await nextPlacementAfter(deps, placementRevision);
-    return resultAfter(outcomes.done.values(), await writeToAll(deps, hash, { ...options, isLast: true }, writerFor));
+    return resultAfter(outcomes.done.values(), await writeToAll(deps, hash, options, writerFor, true));
   }
   // Mark stale replicas even if the writer wanted more than a majority: other callers can find the blob and rely on it.
   if (verdictOn(partition, majority(partition), outcomes) === 'enough') {
     throwIfCutOff(map);
     const [hasQuorum] = await markStale(deps, [{ hash, done: outcomes.done }]);
     if (!hasQuorum) {
-      const result = await writeToAll(deps, hash, options, () => copyFrom(deps, outcomes.done, options));
+      const result = await writeToAll(deps, hash, options, () => copyFrom(deps, outcomes.done, options), isRetry);
       return resultAfter(outcomes.done.values(), result);
     }
   }
@@ -133,7 +151,7 @@ async function writeManyToAll(
   for (const [index, partition] of partitions.entries()) {
     try {
       needed[index] = quorumSize(partition, options);
-      for (const nodeId of writersOf(deps, partition, needed[index])) {
+      for (const nodeId of writersOf(deps, partition, needed[index], isLast)) {
         const batch = batches.get(nodeId);
         if (batch === undefined) batches.set(nodeId, [index]);
         else batch.push(index);
@@ -164,7 +182,16 @@ async function writeManyToAll(
   const judge = (at: number): Verdict =>
     refused[at] === undefined ? verdictOn(partitions[at]!, needed[at]!, perBlob[at]!) : 'over';
   // Ignores the writer's signal: replicas that miss a blob must be marked stale even if the writer has canceled.
-  await awaitQuorum(attempts, () => verdictOnAll(blobs.length, judge), clock);
+  await awaitQuorum(attempts, () => verdictOnAll(blobs.length, judge), clock, {
+    lag: deps.nodes.lag,
+    lateBytes: blobs.reduce((sum, { bytes, frame }) => sum + bytes.length + (frame?.length ?? 0), 0),
+    onLateEnd: (nodeId) =>
+      markAfterLateWrite(
+        deps,
+        nodeId,
+        blobs.map(({ digest }) => digest.hash),
+      ),
+  });
   throwIfCutOff(map);
   const results = perBlob.map(({ done, failed }, at): WriteResult | CairnError => {
     const refusal = refused[at];
@@ -180,7 +207,7 @@ async function writeManyToAll(
   const written = withQuorum.map((at) => ({ hash: blobs[at]!.digest.hash, done: perBlob[at]!.done }));
   const stillHaveQuorum = await markStale(deps, written);
   const failed = results.flatMap((result, at) => (result instanceof CairnError && !refused[at] ? [at] : []));
-  const mayGoNow = (at: number) => retrySkipped(deps, partitions[at]!, perBlob[at]!) || hasMoved(perBlob[at]!);
+  const mayGoNow = (at: number) => hasSkipped(deps, partitions[at]!, perBlob[at]!) || hasMoved(perBlob[at]!);
   const left = withQuorum.filter((_, i) => !stillHaveQuorum[i]);
   const again = [...new Set([...left, ...(isLast ? [] : failed.filter(mayGoNow))])];
   if (again.length === 0) return results;
