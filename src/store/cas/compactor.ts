@@ -45,6 +45,8 @@ const compactionAppendsMax = 256;
 const compactionAppendBytesMax = 2 * mib;
 /** A store compacts a settled segment if that frees this many times `gainBytesMin`: usually 4 MiB. */
 const settledGainFactor = 64;
+/** The smallest segment that is sealed for its cold records, which bounds the number of segments. */
+const coldSegmentBytesMin = 16 * mib;
 
 export interface CompactorDeps {
   readonly log: Log;
@@ -135,6 +137,13 @@ export class Compactor {
     const compact = async () =>
       log.segments().some(({ id, sealed }) => id === segment.id && sealed) && this.compact(segment.id);
     return (await (needsReserve ? reserve.lendFor(compact) : compact())) ? segment.id : undefined;
+  }
+
+  /** Ends a thorough round. Its copies are cold, and beside them the next dead records would not be worth compacting. */
+  async sealCopies(): Promise<void> {
+    const { log, reserve } = this.deps;
+    const isLarge = log.segments().some(({ sealed, bytes }) => !sealed && bytes >= coldSegmentBytesMin);
+    if (isLarge && !this.#stopped && !reserve.isFull) await log.seal();
   }
 
   #choose(isDiskScarce: boolean, isThorough: boolean, liveBytesMax: number): SegmentInfo | undefined {

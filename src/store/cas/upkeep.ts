@@ -60,14 +60,17 @@ export class Upkeep {
         await catalog.saveMemory(save, isStopped).catch(failed);
       }
       let segment: number | undefined;
+      let hasCopied = false;
       do {
         segment = await compactor.compactOne(isThorough);
+        hasCopied ||= segment !== undefined;
         this.#task.progress();
         if (segment !== undefined) report('info', 'compacted a log segment', { segment });
         // The disk may have enough space by now, and then only the usual segments are worth their copies.
         if (reserve.isFull) await reserve.refill(compactor.copiedBytes);
         // Keep compacting while space is scarce, since writes may be refused until there is more.
       } while (segment !== undefined && (isThorough || compactor.hasEmptySegment || (await compactor.isSpaceScarce())));
+      if (isThorough && hasCopied) await compactor.sealCopies();
     } catch (error) {
       failed(error);
     }
