@@ -72,6 +72,13 @@ export const plantedBugs: readonly PlantedBug[] = [
     'if (state.log.termAt(state.log.commit) !== state.term)\n        return;',
     '',
   ),
+  bug('any reader confirms the leader', 'read-index.js', 'if (isConfirmed && ', 'if ('),
+  bug(
+    'a follower reads before the first commit of the term',
+    'read-index.js',
+    ' && state.log.termAt(state.log.commit) === state.term',
+    '',
+  ),
   bug(
     'reads do not wait to be applied',
     'reads.js',

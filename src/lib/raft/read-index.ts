@@ -4,12 +4,18 @@
 // entry of its own term, so reads wait for that.
 
 import type { NodeId } from './node-id.js';
-import { quorumIndex } from './quorum.js';
+import { quorumIndex, quorumVote } from './quorum.js';
 import type { LeaderRole, RaftState } from './raft-state.js';
 
-/** Queues a read from this node or a follower. */
+/** Takes a read from this node or a follower. It needs no round if the two are a quorum. */
 export function requestRead(state: RaftState, leader: LeaderRole, from: NodeId, context: number): void {
   const read = { from, context };
+  // A follower's request shows that it was still in this term after the read began, as a response to a heartbeat would.
+  const isConfirmed = quorumVote(state.configuration, (id) => id === state.id || id === from) === 'won';
+  if (isConfirmed && state.log.termAt(state.log.commit) === state.term) {
+    state.respondToRead(read, state.log.commit);
+    return;
+  }
   const waiting = leader.waitingReads.length + (leader.round?.reads.length ?? 0);
   if (waiting >= state.options.limits.waitingReadsMax) {
     state.respondToRead(read, undefined);
