@@ -5,8 +5,9 @@
 //   - The keys of each delete are counted beforehand, in both branches. Keys added in between are deleted too.
 // History compaction is left to the cluster's operators, since other applications may share it.
 
-import type { Clock } from '../../base/clock.js';
-import { CairnError, errorCode } from '../../base/errors.js';
+import { Batcher, type Queued } from '../../base/async/batcher.js';
+import { type Clock, nextTurn } from '../../base/clock.js';
+import { assert, CairnError, errorCode } from '../../base/errors.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
 import { checkKey, checkRange, checkRangeRead, checkRead, checkRevision, checkTxn, checkWatch } from '../check-txn.js';
 import { textKey } from '../keys.js';
@@ -43,9 +44,23 @@ export interface EtcdKvOptions {
   readonly access?: EtcdAccess;
 }
 
+interface KeyRead {
+  readonly key: Uint8Array;
+  readonly stale: boolean;
+}
+
 export class EtcdKv implements KvStore {
   readonly #client: EtcdClient;
   readonly #prefix: Uint8Array;
+  /** The reads of single keys in one turn of the event loop share a request. Batches do not wait for each other. */
+  readonly #gets = new Batcher<KeyRead, KeyValue | undefined>({
+    select: (queue) =>
+      queue
+        .filter(({ request }) => request.stale === queue[0]!.request.stale)
+        .slice(0, metadataLimits.kvValuesReadCountMax),
+    run: async (batch) => void this.#getAll(batch),
+    schedule: nextTurn,
+  });
 
   /** Connects with the first call. Throws `invalid_argument` for an endpoint or a prefix that is not valid. */
   constructor({ endpoints, prefix, clock, access }: EtcdKvOptions) {
@@ -59,9 +74,29 @@ export class EtcdKv implements KvStore {
   async get(key: Uint8Array, options: ReadOptions = {}): Promise<KeyValue | undefined> {
     checkKey(key);
     checkRead(options);
-    const request = etcdRead(this.#prefix, { start: key }, { limit: 1 }, options);
-    const { kvs } = await this.#client.read((etcd, call) => etcd.kv.range(request, call));
-    return kvs[0] && keyValue(this.#prefix, kvs[0]);
+    if (options.revision !== undefined) return (await this.range({ start: key }, options)).items[0];
+    return this.#gets.add({ key, stale: options.stale === true });
+  }
+
+  /** etcd serves a transaction that only reads without its log. Never rejects. */
+  async #getAll(batch: readonly Queued<KeyRead, KeyValue | undefined>[]): Promise<void> {
+    const success = batch.map(({ request: { key, stale } }) => ({
+      request: {
+        case: 'requestRange',
+        value: etcdRead(this.#prefix, { start: key }, { limit: 1 }, { stale }),
+      } as const,
+    }));
+    try {
+      const { responses } = await this.#client.read((etcd, call) => etcd.kv.txn({ success }, call));
+      for (const [at, { resolve }] of batch.entries()) {
+        const { response } = responses[at]!;
+        assert(response.case === 'responseRange', 'etcd responds to each read with a range');
+        const [found] = response.value.kvs;
+        resolve(found && keyValue(this.#prefix, found));
+      }
+    } catch (error) {
+      for (const { reject } of batch) reject(error);
+    }
   }
 
   async range(range: KeyRange, options: RangeOptions = {}): Promise<RangePage> {
