@@ -21,6 +21,7 @@ import {
   formatValue,
   headBounds,
   isHeadKey,
+  keyOfHead,
   type StateRow,
   stateKey,
 } from './rows.js';
@@ -31,13 +32,23 @@ const firstState: StateRow = { revision: 1, compacted: 0, appliedIndex: 0 };
 /** Raft entries that change nothing and are applied before the applied index is persisted. */
 const kvUnwrittenEntriesMax = 1024;
 
+/** The changed keys that stay in memory, beyond those of the last write. */
+const recentKeysCountMax = 2048;
+
+export interface ChangedKeys {
+  readonly revision: number;
+  /** As text, at least the keys that changed after the given revision and up to this one. Undefined if they are not known. */
+  readonly keys: readonly string[] | undefined;
+}
+
 export class KvState {
   readonly #db: RowDb;
   readonly #sweeper: Sweeper;
   readonly #listeners = new Listeners();
   #state: StateRow;
-  /** The first revision of the last write that changed anything, and the head rows that it changed. */
-  #lastWrite: { readonly from: number; readonly headKeys: readonly Uint8Array[] } | undefined;
+  /** The last writes that changed anything, oldest first, each with its first revision and the head rows that it changed. */
+  readonly #recentWrites: { readonly from: number; readonly headKeys: readonly Uint8Array[] }[] = [];
+  #recentKeysCount = 0;
   #durableIndex: number;
   #isApplying = false;
   #isClosed = false;
@@ -141,9 +152,28 @@ export class KvState {
 
   /** Fast path: whether the span is known to be unchanged since `from` without a read. Most watches cover few keys. */
   #isUnchanged(from: number, span: KeySpan): boolean {
-    if (this.#lastWrite === undefined || from < this.#lastWrite.from) return false;
     const { gte, lt } = headBounds(span);
-    return !this.#lastWrite.headKeys.some((key) => compareKeys(key, gte) >= 0 && compareKeys(key, lt) < 0);
+    return this.#headKeysSince(from)?.some((key) => compareKeys(key, gte) >= 0 && compareKeys(key, lt) < 0) === false;
+  }
+
+  changedKeys(after: number): ChangedKeys {
+    const { revision } = this;
+    const headKeys = after >= revision ? [] : this.#headKeysSince(after + 1);
+    return { revision, keys: headKeys?.map((key) => Buffer.from(keyOfHead(key)).toString()) };
+  }
+
+  #headKeysSince(revision: number): readonly Uint8Array[] | undefined {
+    const first = this.#recentWrites.findLastIndex(({ from }) => from <= revision);
+    if (first < 0) return undefined;
+    const writes = this.#recentWrites.slice(first);
+    return writes.length === 1 ? writes[0]!.headKeys : writes.flatMap(({ headKeys }) => headKeys);
+  }
+
+  #remember(from: number, headKeys: readonly Uint8Array[]): void {
+    while (this.#recentKeysCount > recentKeysCountMax)
+      this.#recentKeysCount -= this.#recentWrites.shift()!.headKeys.length;
+    this.#recentWrites.push({ from, headKeys });
+    this.#recentKeysCount += headKeys.length;
   }
 
   refuseCompacted(revision: number): void {
@@ -177,7 +207,7 @@ export class KvState {
       this.#durableIndex = state.appliedIndex;
     }
     if (state.revision !== revision) {
-      this.#lastWrite = { from: revision + 1, headKeys: rows.map(({ key }) => key).filter(isHeadKey) };
+      this.#remember(revision + 1, rows.map(({ key }) => key).filter(isHeadKey));
     }
     this.#state = state;
     this.#notify();

@@ -238,7 +238,7 @@ export class ClientCall {
     if (this.#isWaiting.down) this.#link.down.moved(piece.length);
     if (this.#isOver || (this.#headers !== undefined && isForeign(this.#headers))) return;
     try {
-      this.#reader.push(piece, (message, isTrailers) => {
+      this.#reader.read(piece, (message, isTrailers) => {
         if (isTrailers) this.#trailers = parseTrailers(message);
         else this.#messages.push(message);
       });

@@ -1,24 +1,13 @@
 // The Protocol Buffers encoding of metadata commands and their outcomes, for the Raft log and for forwarding.
 
-import { create, fromBinary, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
-import { CairnError, type ErrorCode, errorCodes } from '../../base/errors.js';
+import { CairnError, errorCodes } from '../../base/errors.js';
 import {
-  type CommandResult,
-  CommandResultSchema,
-  CommandSchema,
-  type CompareSchema,
   Compare_Comparison as ComparisonNumber,
-  type OperationResultSchema,
-  type OperationSchema,
   Compare_Target as TargetNumber,
-  type Compare as WireCompare,
-  type KeyRange as WireKeyRange,
-  type Operation as WireOperation,
-  type OperationResult as WireResult,
 } from '../../gen/cairn/raft/v1/raft_pb.js';
 import type { KvCommand, KvOutcome } from '../apply-entries.js';
-import type { Compare, Comparison, KeyRange, Operation, OperationResult } from '../kv.js';
-import { safeNumber } from './raft-messages.js';
+import type { Compare, Comparison, KeyRange, KeyValue, Operation, OperationResult } from '../kv.js';
+import { encodeFields, type Fields, WireMessage } from './wire.js';
 
 const comparisonNumbers: Readonly<Record<Comparison, ComparisonNumber>> = {
   '=': ComparisonNumber.EQUAL,
@@ -40,165 +29,116 @@ function namesOf<Name extends string>(numbers: Readonly<Record<Name, number>>): 
 }
 
 export function encodeCommand(command: KvCommand): Uint8Array {
-  if (command.kind === 'compact') {
-    return toBinary(
-      CommandSchema,
-      create(CommandSchema, { command: { case: 'compact', value: BigInt(command.revision) } }),
-    );
-  }
+  if (command.kind === 'compact') return encodeFields([undefined, command.revision]);
   const { compares = [], success, failure = [] } = command.txn;
-  const value = {
-    compares: compares.map(compareMessage),
-    success: success.map(operationMessage),
-    failure: failure.map(operationMessage),
-  };
-  return toBinary(CommandSchema, create(CommandSchema, { command: { case: 'transaction', value } }));
+  return encodeFields([
+    [
+      { each: compares.map(compareFields) },
+      { each: success.map(operationFields) },
+      { each: failure.map(operationFields) },
+    ],
+  ]);
 }
 
 /** Throws `corrupt` if the bytes are not a command. */
 export function decodeCommand(bytes: Uint8Array): KvCommand {
   try {
-    const { command } = fromBinary(CommandSchema, bytes);
-    if (command.case === 'compact') return { kind: 'compact', revision: safeNumber(command.value) };
-    if (command.case !== 'transaction') throw new Error('empty command');
-    const { compares, success, failure } = command.value;
+    const command = new WireMessage(bytes);
+    const txn = command.message(1);
+    if (txn === undefined) return { kind: 'compact', revision: known(command.optionalNumber(2)) };
+    const compares = txn.repeated(1, compareOf);
     return {
       kind: 'txn',
-      txn: {
-        compares: compares.map(compareOf),
-        success: success.map(operationOf),
-        failure: failure.map(operationOf),
-      },
+      txn: { compares, success: txn.repeated(2, operationOf), failure: txn.repeated(3, operationOf) },
     };
   } catch (cause) {
     throw new CairnError('corrupt', 'invalid metadata command', { cause });
   }
 }
 
-function compareMessage(compare: Compare): MessageInitShape<typeof CompareSchema> {
-  const common = {
-    key: compare.key,
-    target: targetNumbers[compare.target],
-    is: comparisonNumbers[compare.is],
-  };
-  return compare.target === 'value'
-    ? { ...common, value: compare.value }
-    : { ...common, number: BigInt(compare.value) };
+function compareFields({ key, target, is, value }: Compare): Fields {
+  const [bytes, number] = target === 'value' ? [value, undefined] : [undefined, value];
+  return [key, targetNumbers[target], comparisonNumbers[is], bytes, number];
 }
 
-function compareOf({ key, target, is, value, number }: WireCompare): Compare {
-  const comparison = known(comparisonNames.get(is));
-  const name = known(targetNames.get(target));
-  return name === 'value'
-    ? { key, target: name, is: comparison, value }
-    : { key, target: name, is: comparison, value: safeNumber(number) };
+function compareOf(compare: WireMessage): Compare {
+  const key = compare.bytes(1);
+  const target = known(targetNames.get(compare.number(2)));
+  const is = known(comparisonNames.get(compare.number(3)));
+  return target === 'value'
+    ? { key, target, is, value: compare.bytes(4) }
+    : { key, target, is, value: compare.number(5) };
 }
 
-function rangeMessage({ start, end }: KeyRange) {
-  return { start, ...(end && { end }) };
-}
-
-function rangeOf(range: WireKeyRange | undefined): KeyRange {
-  const { start, end } = known(range);
+function rangeOf(range: WireMessage): KeyRange {
+  const [start, end] = [range.bytes(1), range.optionalBytes(2)];
   return end === undefined ? { start } : { start, end };
 }
 
-function operationMessage(operation: Operation): MessageInitShape<typeof OperationSchema> {
-  switch (operation.kind) {
-    case 'put':
-      return { operation: { case: 'put', value: { key: operation.key, value: operation.value } } };
-    case 'delete':
-      return { operation: { case: 'delete', value: rangeMessage(operation.range) } };
-    case 'range': {
-      const { range, limit = 0, after, keysOnly = false } = operation;
-      const value = { range: rangeMessage(range), limit, keysOnly, ...(after && { after }) };
-      return { operation: { case: 'range', value } };
-    }
-  }
+function operationFields(operation: Operation): Fields {
+  if (operation.kind === 'put') return [[operation.key, operation.value]];
+  const range = [operation.range.start, operation.range.end];
+  if (operation.kind === 'delete') return [undefined, range];
+  return [undefined, undefined, [range, operation.limit, operation.after, operation.keysOnly]];
 }
 
-function operationOf({ operation }: WireOperation): Operation {
-  switch (operation.case) {
-    case 'put':
-      return { kind: 'put', key: operation.value.key, value: operation.value.value };
-    case 'delete':
-      return { kind: 'delete', range: rangeOf(operation.value) };
-    case 'range': {
-      const { range, limit, after, keysOnly } = operation.value;
-      return { kind: 'range', range: rangeOf(range), limit: limit === 0 ? undefined : limit, after, keysOnly };
-    }
-    default:
-      throw new Error('empty operation');
-  }
+function operationOf(operation: WireMessage): Operation {
+  const put = operation.message(1);
+  if (put !== undefined) return { kind: 'put', key: put.bytes(1), value: put.bytes(2) };
+  const deleted = operation.message(2);
+  if (deleted !== undefined) return { kind: 'delete', range: rangeOf(deleted) };
+  const read = known(operation.message(3));
+  const range = rangeOf(known(read.message(1)));
+  return {
+    kind: 'range',
+    range,
+    limit: read.number(2) || undefined,
+    after: read.optionalBytes(3),
+    keysOnly: read.flag(4),
+  };
 }
 
-export function outcomeMessage(outcome: KvOutcome): CommandResult {
-  if (outcome === undefined) return create(CommandResultSchema, { result: { case: 'empty', value: true } });
-  if (outcome instanceof CairnError) {
-    const { code, message } = outcome;
-    return create(CommandResultSchema, { result: { case: 'failure', value: { code, message } } });
-  }
-  const { succeeded, revision, results } = outcome;
-  const value = { succeeded, revision: BigInt(revision), results: results.map(resultMessage) };
-  return create(CommandResultSchema, { result: { case: 'done', value } });
+/** Returns a `CommandResult`. */
+export function encodeOutcome(outcome: KvOutcome): Uint8Array {
+  if (outcome === undefined) return encodeFields([undefined, undefined, true]);
+  if (outcome instanceof CairnError) return encodeFields([[Buffer.from(outcome.code), Buffer.from(outcome.message)]]);
+  return encodeFields([undefined, [outcome.succeeded, outcome.revision, { each: outcome.results.map(resultFields) }]]);
 }
 
-export function outcomeOf(message: CommandResult | undefined): KvOutcome {
-  const { result } = known(message);
-  switch (result.case) {
-    case 'empty':
-      return undefined;
-    case 'failure': {
-      const code = errorCodes.find((one): one is ErrorCode => one === result.value.code);
-      return new CairnError(code ?? 'internal', result.value.message);
-    }
-    case 'done': {
-      const { succeeded, revision, results } = result.value;
-      return { succeeded, revision: safeNumber(revision), results: results.map(resultOf) };
-    }
-    default:
-      throw new CairnError('internal', "the peer's response has no outcome");
-  }
+export function decodeOutcome(bytes: Uint8Array): KvOutcome {
+  const outcome = new WireMessage(bytes);
+  const done = outcome.message(2);
+  if (done !== undefined)
+    return { succeeded: done.flag(1), revision: done.number(2), results: done.repeated(3, resultOf) };
+  if (outcome.flag(3)) return undefined;
+  const failure = outcome.message(1);
+  if (failure === undefined) throw new CairnError('internal', "the peer's response has no outcome");
+  const textOf = (field: number) => Buffer.from(failure.bytes(field)).toString();
+  return new CairnError(errorCodes.find((code) => code === textOf(1)) ?? 'internal', textOf(2));
 }
 
-function resultMessage(result: OperationResult): MessageInitShape<typeof OperationResultSchema> {
-  switch (result.kind) {
-    case 'put':
-      return { result: { case: 'put', value: true } };
-    case 'delete':
-      return { result: { case: 'deleted', value: result.deleted } };
-    case 'range': {
-      const items = result.items.map(({ key, value, createRevision, revision, version }) => ({
-        key,
-        value,
-        createRevision: BigInt(createRevision),
-        revision: BigInt(revision),
-        version: BigInt(version),
-      }));
-      return { result: { case: 'page', value: { items, more: result.more } } };
-    }
-  }
+function resultFields(result: OperationResult): Fields {
+  if (result.kind === 'put') return [true];
+  if (result.kind === 'delete') return [undefined, result.deleted];
+  const each = result.items.map((item) => [item.key, item.value, item.createRevision, item.revision, item.version]);
+  return [undefined, undefined, [{ each }, result.more]];
 }
 
-function resultOf({ result }: WireResult): OperationResult {
-  switch (result.case) {
-    case 'put':
-      return { kind: 'put' };
-    case 'deleted':
-      return { kind: 'delete', deleted: result.value };
-    case 'page': {
-      const items = result.value.items.map(({ key, value, createRevision, revision, version }) => ({
-        key,
-        value,
-        createRevision: safeNumber(createRevision),
-        revision: safeNumber(revision),
-        version: safeNumber(version),
-      }));
-      return { kind: 'range', items, more: result.value.more };
-    }
-    default:
-      throw new CairnError('internal', "the peer's response has no result");
-  }
+function resultOf(result: WireMessage): OperationResult {
+  if (result.flag(1)) return { kind: 'put' };
+  const page = result.message(3);
+  if (page !== undefined) return { kind: 'range', items: page.repeated(1, keyValueOf), more: page.flag(2) };
+  return { kind: 'delete', deleted: known(result.optionalNumber(2)) };
+}
+
+function keyValueOf(item: WireMessage): KeyValue {
+  return {
+    key: item.bytes(1),
+    value: item.bytes(2),
+    createRevision: item.number(3),
+    revision: item.number(4),
+    version: item.number(5),
+  };
 }
 
 function known<T>(value: T | undefined): T {

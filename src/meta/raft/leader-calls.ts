@@ -1,6 +1,5 @@
 // Routes leader-only operations: runs them locally if this node leads, and forwards them to the leader otherwise.
 
-import type { CallOptions } from '@connectrpc/connect';
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
@@ -29,7 +28,7 @@ export class LeaderCalls {
   /** Calls `here` on the leader, otherwise `there`. Retries until a deadline if the call cannot have had effect. */
   async call<T>(
     here: () => Promise<T>,
-    there: (client: PeerClient, options: CallOptions) => Promise<T>,
+    there: (client: PeerClient, options: { timeoutMs: number; signal: AbortSignal }, leader: NodeId) => Promise<T>,
     isRefused: (response: T) => boolean = () => false,
   ): Promise<T> {
     const { clock, status, clientOf } = this.deps;
@@ -47,7 +46,7 @@ export class LeaderCalls {
         }
       } else if (client !== undefined) {
         const timeoutMs = Math.max(1, Math.ceil(deadline - clock.monotonic()));
-        const called = await this.#forward(leader, (signal) => there(client, { timeoutMs, signal }));
+        const called = await this.#forward(leader, (signal) => there(client, { timeoutMs, signal }, leader));
         if (called !== undefined && !isRefused(called.response)) return called.response;
       }
       if (this.#isClosed || clock.monotonic() >= deadline) throw refusal ?? noLeader();

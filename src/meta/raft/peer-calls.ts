@@ -1,5 +1,6 @@
 // Outgoing calls to peers: bootstrapping or joining a group, changing its members, and forwarding to the leader.
 
+import { toBinary } from '@bufbuild/protobuf';
 import { type Client, Code, ConnectError } from '@connectrpc/connect';
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError, type ErrorCode } from '../../base/errors.js';
@@ -10,6 +11,7 @@ import {
   type ChangeMembersResponse,
   type PeerService,
 } from '../../gen/cairn/raft/v1/peer_service_pb.js';
+import { CommandResultSchema } from '../../gen/cairn/raft/v1/raft_pb.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import type { Bootstrap, Greeting } from './bootstrap.js';
 import type { Group, Member } from './group.js';
@@ -162,6 +164,15 @@ export async function requestChange(
     }
   }
   throw peerError(failure);
+}
+
+/** Forwards a command in a call of its own. Resolves with the encoded outcome. */
+export async function proposeAt(
+  client: PeerClient,
+  ...request: Parameters<PeerClient['propose']>
+): Promise<Uint8Array> {
+  const { result } = await client.propose(...request);
+  return result ? toBinary(CommandResultSchema, result) : new Uint8Array(0);
 }
 
 const changeNumbers = {

@@ -2,8 +2,10 @@
 // is full or the stream breaks, which Raft tolerates. Other calls are plain RPCs. A silently dead peer would hold its
 // connection forever, so after a period of silence the next message uses a new connection.
 
+import { type ClientHttp2Stream, constants } from 'node:http2';
 import { type Client, type Code, ConnectError, createClient } from '@connectrpc/connect';
 import { createGrpcTransport } from '@connectrpc/connect-node';
+import { unlessCanceled } from '../../base/async/interruptible.js';
 import { type Clock, sleep } from '../../base/clock.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
 import { mib } from '../../base/units.js';
@@ -11,7 +13,8 @@ import { PeerService } from '../../gen/cairn/raft/v1/peer_service_pb.js';
 import { type Message, messageBytes } from '../../lib/raft/message.js';
 import type { NodeId } from '../../lib/raft/node-id.js';
 import { SessionManager } from '../session-manager.js';
-import { raftMessage } from './raft-messages.js';
+import { encodeExchanged, encodeHail, type Forwarded } from './exchange-codec.js';
+import { failureOf, openExchange } from './exchange-stream.js';
 
 /** Bytes of messages queued for one peer. Further messages are dropped. */
 const raftPeerQueueBytesMax = 32 * mib;
@@ -40,12 +43,18 @@ export interface PeerLinksDeps {
   readonly onBroken: (to: NodeId, error: unknown) => void;
   /** Called when a new stream to the peer has stayed up, and the peer has been heard from. */
   readonly onRestored: (to: NodeId) => void;
+  /** Called whenever a stream to the peer has ended. */
+  readonly onEnded: (to: NodeId) => void;
 }
 
 interface Connection {
   readonly client: Client<typeof PeerService>;
-  close(): void;
+  readonly sessions: SessionManager;
 }
+
+type Item = Message | Forwarded;
+
+const bytesOf = (item: Item) => ('bytes' in item ? item.bytes.length : messageBytes(item));
 
 export class PeerLinks {
   readonly #connections = new Map<string, Connection>();
@@ -54,24 +63,22 @@ export class PeerLinks {
 
   constructor(private readonly deps: PeerLinksDeps) {}
 
-  /** Sends the message, or drops it if it cannot be sent. */
-  send(message: Message): void {
-    if (this.#closing.signal.aborted) return;
-    const { to } = message;
+  /** Queues the item. Returns false if it drops it instead. */
+  send(to: NodeId, item: Item): boolean {
     const address = this.deps.addressOf(to);
-    if (address === undefined) return;
+    if (address === undefined || this.#closing.signal.aborted) return false;
     let link = this.#links.get(to);
     if (link?.address !== address) {
       link?.close();
-      link = new PeerLink(this.deps, to, address, () => this.clientAt(address));
+      link = new PeerLink(this.deps, to, address, () => this.#connectionTo(address).sessions);
       this.#links.set(to, link);
     }
     if (link.isSilent) {
-      this.#connections.get(address)?.close();
+      this.#connections.get(address)?.sessions.abort();
       this.#connections.delete(address);
       link.restart();
     }
-    link.send(message);
+    return link.send(item);
   }
 
   /** Records a message from this node, which shows that it is alive. */
@@ -80,12 +87,16 @@ export class PeerLinks {
   }
 
   clientAt(address: string): Client<typeof PeerService> {
+    return this.#connectionTo(address).client;
+  }
+
+  #connectionTo(address: string): Connection {
     let connection = this.#connections.get(address);
     if (connection === undefined) {
       connection = connect(address, this.deps.tls);
       this.#connections.set(address, connection);
     }
-    return connection.client;
+    return connection;
   }
 
   /** Closes the links to all nodes but these. */
@@ -100,7 +111,7 @@ export class PeerLinks {
   close(): void {
     this.#closing.abort();
     for (const link of this.#links.values()) link.close();
-    for (const connection of this.#connections.values()) connection.close();
+    for (const connection of this.#connections.values()) connection.sessions.abort();
   }
 }
 
@@ -108,35 +119,36 @@ function connect(address: string, tls: PeerTls | undefined): Connection {
   const baseUrl = `${tls === undefined ? 'http' : 'https'}://${address}`;
   const sessions = new SessionManager(baseUrl, {}, tls);
   const transport = createGrpcTransport({ baseUrl, sessionManager: sessions });
-  return { client: createClient(PeerService, transport), close: () => sessions.abort() };
+  return { client: createClient(PeerService, transport), sessions };
 }
 
 /** The link to one peer, with one stream of messages at a time. */
 class PeerLink {
   readonly address: string;
   readonly #to: NodeId;
-  readonly #client: () => Client<typeof PeerService>;
+  readonly #sessions: () => SessionManager;
   readonly #closing = new AbortController();
   /** Aborts the current stream. */
   #ending = new AbortController();
   #aliveAt: number;
-  #queue: Message[] = [];
+  #queue: Item[] = [];
   #queuedBytes = 0;
   #isRunning = false;
   #openedAt = 0;
   /** The last reported error code, while the link is broken. */
   #failure: Code | undefined;
-  #wake: () => void = () => {};
+  /** Set while the stream is open. */
+  #stream: ClientHttp2Stream | undefined;
 
   constructor(
     private readonly deps: PeerLinksDeps,
     to: NodeId,
     address: string,
-    client: () => Client<typeof PeerService>,
+    sessions: () => SessionManager,
   ) {
     this.#to = to;
     this.address = address;
-    this.#client = client;
+    this.#sessions = sessions;
     this.#aliveAt = deps.clock.monotonic();
   }
 
@@ -157,22 +169,23 @@ class PeerLink {
   restart(): void {
     this.#aliveAt = this.deps.clock.monotonic();
     this.#ending.abort();
-    this.#wake();
   }
 
-  send(message: Message): void {
-    const bytes = messageBytes(message);
-    if (this.#closing.signal.aborted || this.#queuedBytes + bytes > raftPeerQueueBytesMax) return;
-    this.#queue.push(message);
+  send(item: Item): boolean {
+    const bytes = bytesOf(item);
+    if (this.#closing.signal.aborted || this.#queuedBytes + bytes > raftPeerQueueBytesMax) return false;
+    // A call of its own shows whether the leader refuses the connection, after which a retry is safe.
+    const isUp = this.#stream !== undefined && this.#failure === undefined && !this.#ending.signal.aborted;
+    if (item.type === 'proposal' && !isUp) return false;
     this.#queuedBytes += bytes;
-    this.#wake();
+    if (this.#queue.push(item) === 1) process.nextTick(this.#flush);
     if (!this.#isRunning) void this.#run();
+    return true;
   }
 
   close(): void {
     this.#closing.abort();
     this.#ending.abort();
-    this.#wake();
   }
 
   /** Keeps a stream open for as long as there is something to send. Never rejects. */
@@ -184,7 +197,7 @@ class PeerLink {
       this.#openedAt = this.deps.clock.monotonic();
       this.#aliveAt = this.#openedAt;
       try {
-        await this.#client().exchange(this.#requests(signal), { signal });
+        await this.#exchange(signal);
       } catch (error) {
         if (!signal.aborted) {
           const { code } = ConnectError.from(error);
@@ -196,32 +209,44 @@ class PeerLink {
         }
       }
       this.#ending.abort();
+      this.deps.onEnded(this.#to);
       await sleep(this.deps.clock, raftReconnectMilliseconds);
     }
     this.#isRunning = false;
   }
 
-  async *#requests(signal: AbortSignal) {
+  /** Sends the queue over a new stream, and rejects when that has ended. */
+  async #exchange(signal: AbortSignal): Promise<never> {
     const { id, incarnation, groupId, ownAddress, nameOf } = this.deps;
-    const [from, to, toName] = [BigInt(id), BigInt(this.#to), nameOf(this.#to) ?? ''];
-    yield { hail: { from, to, toName, groupId: groupId(), incarnation, address: ownAddress() } };
-    while (!signal.aborted) {
-      if (this.#queue.length === 0) {
-        await new Promise<void>((resolve) => {
-          this.#wake = resolve;
-        });
-        continue;
-      }
-      yield { messages: this.#take().map(raftMessage) };
+    const opening = openExchange(this.#sessions());
+    const failing = opening.then(failureOf, () => {});
+    try {
+      const stream = await unlessCanceled(opening, signal);
+      const [from, to, toName] = [BigInt(id), BigInt(this.#to), nameOf(this.#to) ?? ''];
+      stream.write(
+        encodeHail({ from, to, toName, groupId: groupId(), incarnation, address: ownAddress(), takesProposals: true }),
+      );
+      this.#stream = stream.on('drain', this.#flush);
+      this.#flush();
+      throw await unlessCanceled(failing, signal);
+    } finally {
+      this.#stream = undefined;
+      opening.then((stream) => stream.close(constants.NGHTTP2_CANCEL)).catch(() => {});
     }
   }
 
-  /** Dequeues as many messages as fit in one request. */
-  #take(): Message[] {
+  readonly #flush = () => {
+    const stream = this.#stream;
+    while (this.#queue.length > 0 && stream?.writable && !stream.writableNeedDrain)
+      stream.write(encodeExchanged(this.#take()));
+  };
+
+  /** Dequeues as many items as fit in one request. */
+  #take(): Item[] {
     let count = 0;
     let bytes = 0;
     while (count < this.#queue.length && (count === 0 || bytes < metadataLimits.raftMessageBytesMax)) {
-      bytes += messageBytes(this.#queue[count++]!);
+      bytes += bytesOf(this.#queue[count++]!);
     }
     this.#queuedBytes -= bytes;
     return this.#queue.splice(0, count);

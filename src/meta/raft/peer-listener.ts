@@ -7,13 +7,10 @@ import type { TLSSocket } from 'node:tls';
 import { connectNodeAdapter } from '@connectrpc/connect-node';
 import { connectionLimits } from '../../base/limits/connection.js';
 import { listenFailure } from '../../base/node/listen-failure.js';
-import { mib } from '../../base/units.js';
 import { PeerService } from '../../gen/cairn/raft/v1/peer_service_pb.js';
+import { exchangePath, raftPeerMessageBytesMax, serveExchange } from './exchange-stream.js';
 import type { PeerTls } from './peer-links.js';
 import { type PeerHost, peerService } from './peer-service.js';
-
-/** Largest message between nodes: the largest entry plus framing. */
-const raftPeerMessageBytesMax = 8 * mib;
 
 export interface PeerListener {
   readonly port: number;
@@ -54,8 +51,9 @@ export async function listenToPeers(host: PeerHost, { listen, tls }: ListenOptio
     port: (server.address() as AddressInfo).port,
     setTls: (changed) => secure?.setSecureContext(changed),
     serve() {
+      const { calls, receiveExchange } = peerService(host);
       const routes = connectNodeAdapter({
-        routes: (router) => router.service(PeerService, peerService(host)),
+        routes: (router) => router.service(PeerService, calls),
         // Nodes do not compress, and accepting compression would allow decompression bombs.
         acceptCompression: [],
         binaryOptions: { readUnknownFields: false },
@@ -63,7 +61,8 @@ export async function listenToPeers(host: PeerHost, { listen, tls }: ListenOptio
       });
       server.on('request', (request, response) => {
         try {
-          routes(request, response);
+          if (request.url === exchangePath) serveExchange(request, response, receiveExchange());
+          else routes(request, response);
         } catch {
           // The adapter throws if the host is not valid in a URL.
           response.writeHead(400).end();

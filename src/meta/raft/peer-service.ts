@@ -2,26 +2,23 @@
 // carry; group-secret.ts says when it refuses. `changeMembers` accepts any caller with the id, so that new nodes can
 // join; the rest accept only members. `exchange` also rejects a second process that claims a live node's id.
 
+import { fromBinary } from '@bufbuild/protobuf';
 import { Code, ConnectError, type ServiceImpl } from '@connectrpc/connect';
 import type { Clock } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
 import { kib } from '../../base/units.js';
-import type {
-  ChangeMembersRequest,
-  ExchangeRequest,
-  Hail,
-  PeerService,
-} from '../../gen/cairn/raft/v1/peer_service_pb.js';
+import type { ChangeMembersRequest, Hail, PeerService } from '../../gen/cairn/raft/v1/peer_service_pb.js';
 import { ChangeMembersRequest_Change_Kind as ChangeKind } from '../../gen/cairn/raft/v1/peer_service_pb.js';
+import { CommandResultSchema } from '../../gen/cairn/raft/v1/raft_pb.js';
 import type { Message } from '../../lib/raft/message.js';
 import type { NodeId } from '../../lib/raft/node-id.js';
-import type { KvOutcome } from '../apply-entries.js';
 import type { Bootstrap } from './bootstrap.js';
-import { outcomeMessage } from './command-codec.js';
+import type { ExchangeReceiver } from './exchange-stream.js';
+import type { ForwardedProposals } from './forwarded-proposals.js';
 import { firstVersion, type Group, type Member } from './group.js';
 import { isSecret, secretHeader, secretRequired } from './group-secret.js';
-import { groupMessage, memberMessage, memberOf, messageOf, safeNumber } from './raft-messages.js';
+import { groupMessage, memberMessage, memberOf, safeNumber } from './raft-messages.js';
 import type { SnapshotStore } from './snapshot-store.js';
 
 /** Size of the chunks in which a snapshot is sent. */
@@ -55,8 +52,9 @@ export interface PeerHost {
   /** Called when a member of another group expects another node of this name at this address. */
   onMistaken(callerAddress: string): void;
   receive(message: Message): void;
-  /** Leader only. `unavailable` means that it was not proposed; after `timeout` the outcome is unknown. */
-  proposeHere(command: Uint8Array): Promise<KvOutcome>;
+  readonly forwarded: Pick<ForwardedProposals, 'opened' | 'receive'>;
+  /** Resolves with the encoded outcome. `unavailable` means that it was not proposed; after `timeout` the outcome is unknown. */
+  proposeForPeer(command: Uint8Array): Promise<Uint8Array>;
   changeMembers(changes: readonly MemberRequest[]): Promise<Group>;
   raiseVersion(version: number): Promise<void>;
   /** The replication progress of all members. Throws `unavailable` unless this node is the leader. */
@@ -76,7 +74,13 @@ interface PeerProcess {
   heardAt: number;
 }
 
-export function peerService(host: PeerHost): ServiceImpl<typeof PeerService> {
+interface PeerHandlers {
+  readonly calls: Omit<ServiceImpl<typeof PeerService>, 'exchange'>;
+  /** Call this for each `Exchange` stream. */
+  receiveExchange(): ExchangeReceiver;
+}
+
+export function peerService(host: PeerHost): PeerHandlers {
   /** The process that currently holds each node id. */
   const processes = new Map<NodeId, PeerProcess>();
 
@@ -137,7 +141,33 @@ export function peerService(host: PeerHost): ServiceImpl<typeof PeerService> {
     if (--peer.streams === 0 && processes.get(peer.id) === peer) processes.delete(peer.id);
   };
 
-  return {
+  const receiveExchange = (): ExchangeReceiver => {
+    let open: { readonly peer: PeerProcess; readonly hail: Hail; close(): void } | undefined;
+    let checkedMembers: Group['members'] | undefined;
+    return {
+      take({ hail, messages, forwarded }) {
+        if (open === undefined) {
+          const peer = greet(hail);
+          open = { peer, hail: hail!, close: host.forwarded.opened(peer.id, hail!.takesProposals) };
+        }
+        const { peer } = open;
+        // The sender may have been removed since its last request.
+        if (host.group?.members !== checkedMembers) checkMember(open.hail);
+        checkedMembers = host.group?.members;
+        if (processes.get(peer.id) !== peer) throw secondProcess(peer.id);
+        peer.heardAt = host.clock.monotonic();
+        for (const message of messages)
+          if (message.from === peer.id && message.to === host.self.id) host.receive(message);
+        for (const item of forwarded) host.forwarded.receive(peer.id, item);
+      },
+      end() {
+        open?.close();
+        if (open !== undefined) leave(open.peer);
+      },
+    };
+  };
+
+  const calls: PeerHandlers['calls'] = {
     async hello({ from, groupId, founders, members, hasMetadata }, { requestHeader }) {
       const { group, self } = host;
       if (group === undefined && host.hasBegun) throw refused('unavailable', 'this node is starting');
@@ -162,31 +192,6 @@ export function peerService(host: PeerHost): ServiceImpl<typeof PeerService> {
       };
     },
 
-    async exchange(requests: AsyncIterable<ExchangeRequest>) {
-      let from: PeerProcess | undefined;
-      let greeted: Hail | undefined;
-      try {
-        for await (const { hail, messages } of requests) {
-          if (from === undefined || greeted === undefined) {
-            from = greet(hail);
-            greeted = hail!;
-          }
-          // The sender may have been removed since its last request.
-          checkMember(greeted);
-          if (processes.get(from.id) !== from) throw secondProcess(from.id);
-          from.heardAt = host.clock.monotonic();
-          for (const wire of messages) {
-            const message = messageOf(wire);
-            // Drop message kinds that this release does not know. Raft tolerates lost messages.
-            if (message !== undefined && message.from === from.id && message.to === host.self.id) host.receive(message);
-          }
-        }
-      } finally {
-        if (from !== undefined) leave(from);
-      }
-      return {};
-    },
-
     async *fetchSnapshot({ groupId, from, index, offset }) {
       checkMember({ groupId, from });
       const { snapshot, file } = await host.snapshots.openSnapshot(safeNumber(index)).catch(throwConnect);
@@ -205,10 +210,7 @@ export function peerService(host: PeerHost): ServiceImpl<typeof PeerService> {
 
     async propose({ groupId, from, command }) {
       checkMember({ groupId, from });
-      // Send a failure as a result, so that the caller can distinguish it from a broken connection.
-      const failed = (error: unknown) =>
-        error instanceof CairnError ? error : new CairnError('internal', 'the leader failed', { cause: error });
-      return { result: outcomeMessage(await host.proposeHere(command).catch(failed)) };
+      return { result: fromBinary(CommandResultSchema, await host.proposeForPeer(command)) };
     },
 
     async progress({ groupId, from }) {
@@ -236,6 +238,7 @@ export function peerService(host: PeerHost): ServiceImpl<typeof PeerService> {
       return { group: groupMessage(await host.changeMembers(changesOf(request)).catch(throwConnect)) };
     },
   };
+  return { calls, receiveExchange };
 }
 
 function changesOf({ changes }: ChangeMembersRequest): MemberRequest[] {

@@ -19,8 +19,8 @@ import type {
   WatchBatch,
   WatchOptions,
 } from '../kv.js';
+import type { ChangedKeys } from '../kv-state.js';
 import { watchState } from '../watch-state.js';
-import { encodeCommand } from './command-codec.js';
 import { noLeader } from './proposal-outcome.js';
 import type { RaftNode } from './raft-node.js';
 
@@ -108,6 +108,12 @@ export class RaftKv implements KvStore {
     await this.#node.readable();
   }
 
+  /** A read barrier for callers that cache rows. See `ChangedKeys`. */
+  async changedKeys(after: number): Promise<ChangedKeys> {
+    await this.#settle({});
+    return this.#node.state.changedKeys(after);
+  }
+
   async status(): Promise<KvStatus> {
     this.#refuseWhenClosed();
     const { self, group, state } = this.#node;
@@ -146,7 +152,7 @@ export class RaftKv implements KvStore {
 
   async #propose(command: KvCommand): Promise<TxnResult | undefined> {
     this.#refuseWhenClosed();
-    const outcome = await this.#node.propose(encodeCommand(command));
+    const outcome = await this.#node.propose(command);
     if (outcome instanceof CairnError) throw outcome;
     return outcome;
   }

@@ -2,12 +2,10 @@
 // and benefits from group commit. Every record includes the hard state, so old segments can be deleted as soon as a
 // later record marks their entries as compacted. docs/reference/formats.md has the format.
 
-import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { sleep } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { storeLimits } from '../../base/limits/store.js';
 import { mib } from '../../base/units.js';
-import { type LogRecord, LogRecordSchema } from '../../gen/cairn/raft/v1/raft_pb.js';
 import type { AppendObserver } from '../../lib/log/append-batch.js';
 import { Log, type LogDeps } from '../../lib/log/log.js';
 import type { ScannedRecord } from '../../lib/log/record.js';
@@ -15,7 +13,8 @@ import type { RaftStorage } from '../../lib/raft/driver-deps.js';
 import type { Entry, HardState } from '../../lib/raft/entry.js';
 import type { LogBase, WriteBatch } from '../../lib/raft/raft-core.js';
 import type { StoredLog } from '../../lib/raft/recovery.js';
-import { entryMessage, entryOf, hardStateMessage, hardStateOf, safeNumber } from './raft-messages.js';
+import { entryFields, entryOf } from './raft-messages.js';
+import { encodeFields, WireMessage } from './wire.js';
 
 const recordType = 1;
 const recordVersion = 1;
@@ -28,7 +27,7 @@ export interface RaftLogStoreDeps
   readonly makeSpace?: (() => Promise<void>) | undefined;
 }
 
-interface NewLogRecord {
+interface LogRecord {
   readonly hardState: HardState;
   readonly entries: readonly Entry[];
   readonly snapshot?: LogBase | undefined;
@@ -136,24 +135,17 @@ export class RaftLogStore implements RaftStorage {
     await this.log.close();
   }
 
-  #append(record: NewLogRecord): Promise<void> {
+  #append(record: LogRecord): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#enqueue(record, (error) => (error === undefined ? resolve() : reject(error)));
     });
   }
 
   /** Calls `settled` once, synchronously when the log settles the record; without an error if it is durable. */
-  #enqueue({ hardState, entries, snapshot, forgotten }: NewLogRecord, settled: (error?: unknown) => void): void {
+  #enqueue(record: LogRecord, settled: (error?: unknown) => void): void {
+    const { hardState, entries } = record;
     this.hardState = hardState;
-    const payload = toBinary(
-      LogRecordSchema,
-      create(LogRecordSchema, {
-        hardState: hardStateMessage(hardState),
-        entries: entries.map(entryMessage),
-        ...(snapshot && { snapshot: baseMessage(snapshot) }),
-        ...(forgotten && { forgotten: baseMessage(forgotten) }),
-      }),
-    );
+    const payload = encodeRecord(record);
     const last = entries.at(-1)?.index ?? 0;
     const observer: AppendObserver = {
       durable: (_index, { segment }) => {
@@ -180,12 +172,22 @@ export class RaftLogStore implements RaftStorage {
 
 const noBytes = new Uint8Array(0);
 
-function baseMessage({ index, term }: LogBase) {
-  return { index: BigInt(index), term: BigInt(term) };
+/** Returns a `LogRecord` of raft.proto. */
+function encodeRecord({ hardState: { term, vote, commit }, entries, snapshot, forgotten }: LogRecord): Uint8Array {
+  const bases = [snapshot, forgotten].map((base) => base && [base.index, base.term]);
+  return encodeFields([[term, vote, commit], { each: entries.map(entryFields) }, ...bases]);
 }
 
-function baseOf({ index, term }: { index: bigint; term: bigint }): LogBase {
-  return { index: safeNumber(index), term: safeNumber(term) };
+function decodeRecord(record: WireMessage): LogRecord {
+  const state = record.message(1);
+  if (state === undefined) throw new CairnError('corrupt', 'a record of the Raft log has no hard state');
+  const baseOf = (base: WireMessage | undefined) => base && { index: base.number(1), term: base.number(2) };
+  return {
+    hardState: { term: state.number(1), vote: state.number(2), commit: state.number(3) },
+    entries: record.repeated(2, entryOf),
+    snapshot: baseOf(record.message(3)),
+    forgotten: baseOf(record.message(4)),
+  };
 }
 
 async function readRecord(log: Log, { place, type, version, payloadBytes }: ScannedRecord): Promise<LogRecord> {
@@ -198,7 +200,7 @@ async function readRecord(log: Log, { place, type, version, payloadBytes }: Scan
     for (let start = 0; start < payloadBytes; start += storeLimits.readBytesMax) {
       pieces.push(await reader.read({ start, end: Math.min(start + storeLimits.readBytesMax, payloadBytes) }));
     }
-    return fromBinary(LogRecordSchema, Buffer.concat(pieces));
+    return decodeRecord(new WireMessage(Buffer.concat(pieces)));
   } finally {
     await reader.close();
   }
@@ -212,15 +214,14 @@ class RecoveredLog {
 
   /** Returns the index of the record's last entry, or 0. */
   add({ hardState, entries, snapshot, forgotten }: LogRecord): number {
-    if (hardState === undefined) throw new CairnError('corrupt', 'a record of the Raft log has no hard state');
-    this.#hardState = hardStateOf(hardState);
+    this.#hardState = hardState;
     if (snapshot !== undefined) {
-      this.#base = baseOf(snapshot);
+      this.#base = snapshot;
       this.#entries = [];
     }
-    if (forgotten !== undefined && safeNumber(forgotten.index) > this.#base.index) this.#base = baseOf(forgotten);
-    for (const entry of entries.map(entryOf)) this.#put(entry);
-    return entries.length === 0 ? 0 : safeNumber(entries.at(-1)!.index);
+    if (forgotten !== undefined && forgotten.index > this.#base.index) this.#base = forgotten;
+    for (const entry of entries) this.#put(entry);
+    return entries.at(-1)?.index ?? 0;
   }
 
   #put(entry: Entry): void {

@@ -1,21 +1,12 @@
-// Converts the Raft core's types to and from Protocol Buffers, for the wire and the log. A number that is not a safe
-// integer, or a message without its content, throws `invalid_argument`.
+// Converts entries, members and groups to and from Protocol Buffers, for the wire and the log. A number that is not a
+// safe integer throws `invalid_argument`.
 
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { CairnError } from '../../base/errors.js';
-import {
-  EntryKind as EntryKindNumber,
-  EntrySchema,
-  GroupSchema,
-  MessageSchema,
-  type Entry as WireEntry,
-  type Group as WireGroup,
-  type HardState as WireHardState,
-  type Message as WireMessage,
-} from '../../gen/cairn/raft/v1/raft_pb.js';
-import type { Entry, EntryKind, HardState } from '../../lib/raft/entry.js';
-import type { Message } from '../../lib/raft/message.js';
+import { EntryKind as EntryKindNumber, GroupSchema, type Group as WireGroup } from '../../gen/cairn/raft/v1/raft_pb.js';
+import type { Entry, EntryKind } from '../../lib/raft/entry.js';
 import type { Group, Member } from './group.js';
+import type { Fields, WireMessage } from './wire.js';
 
 const kindNumbers: Readonly<Record<EntryKind, EntryKindNumber>> = {
   noop: EntryKindNumber.NOOP,
@@ -31,22 +22,14 @@ export function safeNumber(value: bigint): number {
   return number;
 }
 
-export function entryMessage({ index, term, kind, version, data }: Entry): WireEntry {
-  return create(EntrySchema, { index: BigInt(index), term: BigInt(term), kind: kindNumbers[kind], version, data });
+export function entryFields({ index, term, kind, version, data }: Entry): Fields {
+  return [index, term, kindNumbers[kind], version, data];
 }
 
-export function entryOf({ index, term, kind, version, data }: WireEntry): Entry {
-  const name = kindNames.get(kind);
-  if (name === undefined) throw new CairnError('invalid_argument', `unknown entry kind ${kind}`);
-  return { index: safeNumber(index), term: safeNumber(term), kind: name, version, data };
-}
-
-export function hardStateMessage({ term, vote, commit }: HardState) {
-  return { term: BigInt(term), vote: BigInt(vote), commit: BigInt(commit) };
-}
-
-export function hardStateOf({ term, vote, commit }: WireHardState): HardState {
-  return { term: safeNumber(term), vote: safeNumber(vote), commit: safeNumber(commit) };
+export function entryOf(entry: WireMessage): Entry {
+  const kind = kindNames.get(entry.number(3));
+  if (kind === undefined) throw new CairnError('invalid_argument', `unknown entry kind ${entry.number(3)}`);
+  return { index: entry.number(1), term: entry.number(2), kind, version: entry.number(4), data: entry.bytes(5) };
 }
 
 export function memberMessage({ id, name, address }: Member) {
@@ -101,159 +84,5 @@ export function decodeGroup(bytes: Uint8Array): Group {
     return groupOf(fromBinary(GroupSchema, bytes));
   } catch (cause) {
     throw new CairnError('corrupt', 'the stored Raft group state is invalid', { cause });
-  }
-}
-
-export function raftMessage(message: Message): WireMessage {
-  const { from, to, term } = message;
-  return create(MessageSchema, { from: BigInt(from), to: BigInt(to), term: BigInt(term), body: bodyOf(message) });
-}
-
-type Body = Parameters<typeof create<typeof MessageSchema>>[1] extends infer Init
-  ? Init extends { body?: infer B }
-    ? NonNullable<B>
-    : never
-  : never;
-
-function knownCommit({ commit, commitTerm }: { commit: number; commitTerm: number }) {
-  return { commit: BigInt(commit), commitTerm: BigInt(commitTerm) };
-}
-
-function commitOf({ commit, commitTerm }: { commit: bigint; commitTerm: bigint }) {
-  return { commit: safeNumber(commit), commitTerm: safeNumber(commitTerm) };
-}
-
-function bodyOf(message: Message): Body {
-  switch (message.type) {
-    case 'vote': {
-      const { pre, transfer, lastIndex, lastTerm } = message;
-      const value = {
-        pre,
-        transfer,
-        lastIndex: BigInt(lastIndex),
-        lastTerm: BigInt(lastTerm),
-        ...knownCommit(message),
-      };
-      return { case: 'vote', value };
-    }
-    case 'vote-response':
-      return { case: 'voteResponse', value: { pre: message.pre, granted: message.granted, ...knownCommit(message) } };
-    case 'append': {
-      const { prevIndex, prevTerm, entries, commit } = message;
-      return {
-        case: 'append',
-        value: {
-          prevIndex: BigInt(prevIndex),
-          prevTerm: BigInt(prevTerm),
-          entries: entries.map(entryMessage),
-          commit: BigInt(commit),
-        },
-      };
-    }
-    case 'append-response': {
-      const { rejected, index, hintIndex, hintTerm } = message;
-      return {
-        case: 'appendResponse',
-        value: { rejected, index: BigInt(index), hintIndex: BigInt(hintIndex), hintTerm: BigInt(hintTerm) },
-      };
-    }
-    case 'heartbeat':
-      return { case: 'heartbeat', value: { commit: BigInt(message.commit), round: BigInt(message.round) } };
-    case 'heartbeat-response':
-      return {
-        case: 'heartbeatResponse',
-        value: { round: BigInt(message.round), versionMax: message.versionMax },
-      };
-    case 'snapshot':
-      // The members are part of the snapshot itself.
-      return { case: 'snapshot', value: { group: groupMessage({ ...message.snapshot, members: [], groupId: '' }) } };
-    case 'timeout-now':
-      return { case: 'timeoutNow', value: {} };
-    case 'read-index':
-      return { case: 'readIndex', value: { context: BigInt(message.context) } };
-    case 'read-index-response':
-      return {
-        case: 'readIndexResponse',
-        value: { context: BigInt(message.context), index: BigInt(message.index) },
-      };
-  }
-}
-
-/** Throws `invalid_argument` for a malformed message. Returns undefined for an unknown kind, from a newer release. */
-export function messageOf(wire: WireMessage): Message | undefined {
-  const envelope = { from: safeNumber(wire.from), to: safeNumber(wire.to), term: safeNumber(wire.term) };
-  const { body } = wire;
-  switch (body.case) {
-    case 'vote': {
-      const { pre, transfer, lastIndex, lastTerm } = body.value;
-      return {
-        type: 'vote',
-        pre,
-        transfer,
-        lastIndex: safeNumber(lastIndex),
-        lastTerm: safeNumber(lastTerm),
-        ...commitOf(body.value),
-        ...envelope,
-      };
-    }
-    case 'voteResponse': {
-      const { pre, granted } = body.value;
-      return { type: 'vote-response', pre, granted, ...commitOf(body.value), ...envelope };
-    }
-    case 'append': {
-      const { prevIndex, prevTerm, entries, commit } = body.value;
-      return {
-        type: 'append',
-        prevIndex: safeNumber(prevIndex),
-        prevTerm: safeNumber(prevTerm),
-        entries: entries.map(entryOf),
-        commit: safeNumber(commit),
-        ...envelope,
-      };
-    }
-    case 'appendResponse': {
-      const { rejected, index, hintIndex, hintTerm } = body.value;
-      return {
-        type: 'append-response',
-        rejected,
-        index: safeNumber(index),
-        hintIndex: safeNumber(hintIndex),
-        hintTerm: safeNumber(hintTerm),
-        ...envelope,
-      };
-    }
-    case 'heartbeat':
-      return {
-        type: 'heartbeat',
-        commit: safeNumber(body.value.commit),
-        round: safeNumber(body.value.round),
-        ...envelope,
-      };
-    case 'heartbeatResponse':
-      return {
-        type: 'heartbeat-response',
-        round: safeNumber(body.value.round),
-        versionMax: body.value.versionMax,
-        ...envelope,
-      };
-    case 'snapshot': {
-      if (body.value.group === undefined)
-        throw new CairnError('invalid_argument', 'a snapshot offer must include the group state');
-      const { index, term, configuration, clusterVersion } = groupOf(body.value.group);
-      return { type: 'snapshot', snapshot: { index, term, configuration, clusterVersion }, ...envelope };
-    }
-    case 'timeoutNow':
-      return { type: 'timeout-now', ...envelope };
-    case 'readIndex':
-      return { type: 'read-index', context: safeNumber(body.value.context), ...envelope };
-    case 'readIndexResponse':
-      return {
-        type: 'read-index-response',
-        context: safeNumber(body.value.context),
-        index: safeNumber(body.value.index),
-        ...envelope,
-      };
-    case undefined:
-      return undefined;
   }
 }

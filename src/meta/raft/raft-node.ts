@@ -19,12 +19,13 @@ import type { RaftStatus } from '../../lib/raft/raft-core.js';
 import { RaftDriver } from '../../lib/raft/raft-driver.js';
 import { raftLimits } from '../../lib/raft/raft-options.js';
 import { emptyLog, recoverRaft } from '../../lib/raft/recovery.js';
-import type { KvOutcome } from '../apply-entries.js';
+import type { KvCommand, KvOutcome } from '../apply-entries.js';
 import { prefixRange, textKey } from '../keys.js';
 import type { KvState } from '../kv-state.js';
 import { Bootstrap } from './bootstrap.js';
-import { outcomeOf } from './command-codec.js';
+import { decodeOutcome, encodeCommand, encodeOutcome } from './command-codec.js';
 import { fetchSnapshot } from './fetch-snapshot.js';
+import { ForwardedProposals } from './forwarded-proposals.js';
 import { firstVersion, type Group, type Member, newestVersion, refuseNewer } from './group.js';
 import { readSecretFile, secretPath, writeSecretFile } from './group-secret.js';
 import { type JoinContext, type JoinOptions, requestJoin, requestRole, resolveGroup } from './join-group.js';
@@ -33,7 +34,7 @@ import { changeMembersAsLeader, raiseVersionAsLeader } from './lead-changes.js';
 import { LeaderCalls } from './leader-calls.js';
 import { chooseOwnAddress, followAddresses, MemberAddresses } from './member-addresses.js';
 import { type NodeIdentity, openNodeFile, writeNodeFile } from './node-file.js';
-import { changeRequest, groupOfResponse, isOtherGroupAt } from './peer-calls.js';
+import { changeRequest, groupOfResponse, isOtherGroupAt, proposeAt } from './peer-calls.js';
 import { PeerLinks, type PeerTls } from './peer-links.js';
 import { listenToPeers, type PeerListener } from './peer-listener.js';
 import type { MemberRequest, PeerHost, PeerProgress } from './peer-service.js';
@@ -94,6 +95,12 @@ export interface RaftNodeDeps {
 
 const accountRows = prefixRange(textKey('auth/account/'));
 
+function readsRows(command: KvCommand): boolean {
+  return (
+    command.kind === 'txn' && command.txn.success.concat(command.txn.failure ?? []).some(({ kind }) => kind === 'range')
+  );
+}
+
 export class RaftNode implements PeerHost {
   readonly #closing = new AbortController();
   readonly #replacedListeners = new Listeners();
@@ -119,6 +126,7 @@ export class RaftNode implements PeerHost {
   readonly incarnation: string;
   readonly clock: Clock;
   readonly addresses = new MemberAddresses(() => this.group);
+  readonly forwarded: ForwardedProposals;
   hasBegun = false;
   self!: Member;
   snapshots!: SnapshotStore;
@@ -134,6 +142,11 @@ export class RaftNode implements PeerHost {
     this.incarnation = Buffer.from(deps.random.bytes(16)).toString('hex');
     // Every peer call during bootstrap or join adds a listener to this signal.
     setMaxListeners(0, this.#closing.signal);
+    this.forwarded = new ForwardedProposals({
+      ...deps,
+      send: (to, item) => this.#links.send(to, item),
+      serve: (command) => this.proposeForPeer(command),
+    });
     this.#leader = new LeaderCalls({
       clock: deps.clock,
       status: () => this.status(),
@@ -184,6 +197,7 @@ export class RaftNode implements PeerHost {
       tls: this.#tls,
       clock,
       onBroken: (to, err) => logger.warn({ err }, `${this.#describe(to)} is unreachable, or refuses this node`),
+      onEnded: (to) => this.forwarded.fail(to),
       onRestored: (to) => logger.info({}, `${this.#describe(to)} is reachable again`),
     });
     this.#listener = await listenToPeers(this, { listen: options.listen, tls: this.#tls });
@@ -374,7 +388,7 @@ export class RaftNode implements PeerHost {
         },
         storage: store,
         transport: {
-          send: (message) => this.#links.send(message),
+          send: (message) => this.#links.send(message.to, message),
           fetchSnapshot: (offer, done) => {
             this.#fetchSnapshot(offer.from, offer.snapshot.index).then(
               (fetched) => done(undefined, fetched),
@@ -473,19 +487,30 @@ export class RaftNode implements PeerHost {
     this.#driver?.receive(message);
   }
 
-  proposeHere(command: Uint8Array): Promise<KvOutcome> {
+  /** A failure is an outcome too, so that the peer can distinguish it from a broken connection. */
+  async proposeForPeer(command: Uint8Array): Promise<Uint8Array> {
+    const failed = (cause: unknown) =>
+      cause instanceof CairnError ? cause : new CairnError('internal', 'the leader failed');
+    return encodeOutcome(await this.#proposeHere(command).catch(failed));
+  }
+
+  #proposeHere(command: Uint8Array): Promise<KvOutcome> {
     return new Promise((resolve, reject) => {
       this.#driver!.propose(command, firstVersion, settled(resolve, reject));
     });
   }
 
   /** Proposes a command through the leader. After `timeout` or `unavailable` it may have been or still be applied. */
-  async propose(command: Uint8Array): Promise<KvOutcome> {
+  async propose(proposal: KvCommand): Promise<KvOutcome> {
     if (this.#refusal !== undefined) throw this.#refusal;
+    const command = encodeCommand(proposal);
     return this.#leader.call(
-      () => this.proposeHere(command),
-      (client, options) =>
-        client.propose({ ...this.#caller(), command }, options).then(({ result }) => outcomeOf(result)),
+      () => this.#proposeHere(command),
+      async (client, options, leader) => {
+        // The rows that a transaction reads could delay the heartbeats on a stream, or exceed its limit.
+        const streamed = readsRows(proposal) ? undefined : this.forwarded.propose(leader, command, options);
+        return decodeOutcome(await (streamed ?? proposeAt(client, { ...this.#caller(), command }, options)));
+      },
       (outcome) => outcome instanceof CairnError && outcome.code === 'unavailable',
     );
   }

@@ -29,6 +29,7 @@ it.each(Object.entries(endings))('opens a new stream after the peer %s', async (
     addressOf: () => `127.0.0.1:${(server.address() as AddressInfo).port}`,
     onBroken() {},
     onRestored() {},
+    onEnded() {},
   });
   onTestFinished(() => {
     links.close();
@@ -36,7 +37,7 @@ it.each(Object.entries(endings))('opens a new stream after the peer %s', async (
   });
   const respondToHeartbeat = () => {
     links.heard(2);
-    links.send({ type: 'heartbeat-response', from: 1, to: 2, term: 1, round: 0, versionMax: 1 });
+    links.send(2, { type: 'heartbeat-response', from: 1, to: 2, term: 1, round: 0, versionMax: 1 });
     return streams.length;
   };
   respondToHeartbeat();

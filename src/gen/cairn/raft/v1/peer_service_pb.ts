@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/raft/v1/peer_service.proto.
  */
 export const file_cairn_raft_v1_peer_service: GenFile = /*@__PURE__*/
-  fileDesc("CiBjYWlybi9yYWZ0L3YxL3BlZXJfc2VydmljZS5wcm90bxINY2Fpcm4ucmFmdC52MSKVAQoMSGVsbG9SZXF1ZXN0EiMKBGZyb20YASABKAsyFS5jYWlybi5yYWZ0LnYxLk1lbWJlchIQCghncm91cF9pZBgCIAEoCRIQCghmb3VuZGVycxgDIAMoCRImCgdtZW1iZXJzGAQgAygLMhUuY2Fpcm4ucmFmdC52MS5NZW1iZXISFAoMaGFzX21ldGFkYXRhGAUgASgIIsYBCg1IZWxsb1Jlc3BvbnNlEiUKBm1lbWJlchgBIAEoCzIVLmNhaXJuLnJhZnQudjEuTWVtYmVyEhAKCGdyb3VwX2lkGAIgASgJEhAKCGZvdW5kZXJzGAMgAygJEiYKB21lbWJlcnMYBCADKAsyFS5jYWlybi5yYWZ0LnYxLk1lbWJlchIXCg9jbHVzdGVyX3ZlcnNpb24YBSABKA0SFAoMaGFzX21ldGFkYXRhGAYgASgIEhMKC2luY2FybmF0aW9uGAcgASgJIl4KD0V4Y2hhbmdlUmVxdWVzdBIhCgRoYWlsGAEgASgLMhMuY2Fpcm4ucmFmdC52MS5IYWlsEigKCG1lc3NhZ2VzGAIgAygLMhYuY2Fpcm4ucmFmdC52MS5NZXNzYWdlImkKBEhhaWwSDAoEZnJvbRgBIAEoBBIKCgJ0bxgCIAEoBBIQCghncm91cF9pZBgDIAEoCRITCgtpbmNhcm5hdGlvbhgEIAEoCRIPCgdhZGRyZXNzGAUgASgJEg8KB3RvX25hbWUYBiABKAkiEgoQRXhjaGFuZ2VSZXNwb25zZSJVChRGZXRjaFNuYXBzaG90UmVxdWVzdBIQCghncm91cF9pZBgBIAEoCRIMCgRmcm9tGAQgASgEEg0KBWluZGV4GAIgASgEEg4KBm9mZnNldBgDIAEoBCJCChVGZXRjaFNuYXBzaG90UmVzcG9uc2USDAoEaGFzaBgBIAEoDBINCgVieXRlcxgCIAEoBBIMCgRkYXRhGAMgASgMIkEKDlByb3Bvc2VSZXF1ZXN0EhAKCGdyb3VwX2lkGAEgASgJEg8KB2NvbW1hbmQYAiABKAwSDAoEZnJvbRgDIAEoBCI/Cg9Qcm9wb3NlUmVzcG9uc2USLAoGcmVzdWx0GAEgASgLMhwuY2Fpcm4ucmFmdC52MS5Db21tYW5kUmVzdWx0Is0CChRDaGFuZ2VNZW1iZXJzUmVxdWVzdBIQCghncm91cF9pZBgBIAEoCRI7CgdjaGFuZ2VzGAIgAygLMiouY2Fpcm4ucmFmdC52MS5DaGFuZ2VNZW1iZXJzUmVxdWVzdC5DaGFuZ2Ua5QEKBkNoYW5nZRI9CgRraW5kGAEgASgOMi8uY2Fpcm4ucmFmdC52MS5DaGFuZ2VNZW1iZXJzUmVxdWVzdC5DaGFuZ2UuS2luZBIlCgZtZW1iZXIYAiABKAsyFS5jYWlybi5yYWZ0LnYxLk1lbWJlchITCgt2ZXJzaW9uX21heBgDIAEoDSJgCgRLaW5kEhQKEEtJTkRfVU5TUEVDSUZJRUQQABIOCgpLSU5EX1ZPVEVSEAESEAoMS0lORF9MRUFSTkVSEAISDwoLS0lORF9SRU1PVkUQAxIPCgtLSU5EX1VQREFURRAEIjwKFUNoYW5nZU1lbWJlcnNSZXNwb25zZRIjCgVncm91cBgBIAEoCzIULmNhaXJuLnJhZnQudjEuR3JvdXAiRgoTUmFpc2VWZXJzaW9uUmVxdWVzdBIQCghncm91cF9pZBgBIAEoCRIMCgRmcm9tGAIgASgEEg8KB3ZlcnNpb24YAyABKA0iFgoUUmFpc2VWZXJzaW9uUmVzcG9uc2UiMQoPUHJvZ3Jlc3NSZXF1ZXN0EhAKCGdyb3VwX2lkGAEgASgJEgwKBGZyb20YAiABKAQiigEKEFByb2dyZXNzUmVzcG9uc2USNwoHbWVtYmVycxgBIAMoCzImLmNhaXJuLnJhZnQudjEuUHJvZ3Jlc3NSZXNwb25zZS5NZW1iZXIaPQoGTWVtYmVyEgoKAmlkGAEgASgEEhIKCm5leHRfaW5kZXgYAiABKAQSEwoLbWF0Y2hfaW5kZXgYAyABKAQyygQKC1BlZXJTZXJ2aWNlEkIKBUhlbGxvEhsuY2Fpcm4ucmFmdC52MS5IZWxsb1JlcXVlc3QaHC5jYWlybi5yYWZ0LnYxLkhlbGxvUmVzcG9uc2USTQoIRXhjaGFuZ2USHi5jYWlybi5yYWZ0LnYxLkV4Y2hhbmdlUmVxdWVzdBofLmNhaXJuLnJhZnQudjEuRXhjaGFuZ2VSZXNwb25zZSgBElwKDUZldGNoU25hcHNob3QSIy5jYWlybi5yYWZ0LnYxLkZldGNoU25hcHNob3RSZXF1ZXN0GiQuY2Fpcm4ucmFmdC52MS5GZXRjaFNuYXBzaG90UmVzcG9uc2UwARJICgdQcm9wb3NlEh0uY2Fpcm4ucmFmdC52MS5Qcm9wb3NlUmVxdWVzdBoeLmNhaXJuLnJhZnQudjEuUHJvcG9zZVJlc3BvbnNlEksKCFByb2dyZXNzEh4uY2Fpcm4ucmFmdC52MS5Qcm9ncmVzc1JlcXVlc3QaHy5jYWlybi5yYWZ0LnYxLlByb2dyZXNzUmVzcG9uc2USWgoNQ2hhbmdlTWVtYmVycxIjLmNhaXJuLnJhZnQudjEuQ2hhbmdlTWVtYmVyc1JlcXVlc3QaJC5jYWlybi5yYWZ0LnYxLkNoYW5nZU1lbWJlcnNSZXNwb25zZRJXCgxSYWlzZVZlcnNpb24SIi5jYWlybi5yYWZ0LnYxLlJhaXNlVmVyc2lvblJlcXVlc3QaIy5jYWlybi5yYWZ0LnYxLlJhaXNlVmVyc2lvblJlc3BvbnNlQiJaIGNhaXJuL3Byb3RvL2NhaXJuL3JhZnQvdjE7cmFmdHYxYgZwcm90bzM", [file_cairn_raft_v1_raft]);
+  fileDesc("CiBjYWlybi9yYWZ0L3YxL3BlZXJfc2VydmljZS5wcm90bxINY2Fpcm4ucmFmdC52MSKVAQoMSGVsbG9SZXF1ZXN0EiMKBGZyb20YASABKAsyFS5jYWlybi5yYWZ0LnYxLk1lbWJlchIQCghncm91cF9pZBgCIAEoCRIQCghmb3VuZGVycxgDIAMoCRImCgdtZW1iZXJzGAQgAygLMhUuY2Fpcm4ucmFmdC52MS5NZW1iZXISFAoMaGFzX21ldGFkYXRhGAUgASgIIsYBCg1IZWxsb1Jlc3BvbnNlEiUKBm1lbWJlchgBIAEoCzIVLmNhaXJuLnJhZnQudjEuTWVtYmVyEhAKCGdyb3VwX2lkGAIgASgJEhAKCGZvdW5kZXJzGAMgAygJEiYKB21lbWJlcnMYBCADKAsyFS5jYWlybi5yYWZ0LnYxLk1lbWJlchIXCg9jbHVzdGVyX3ZlcnNpb24YBSABKA0SFAoMaGFzX21ldGFkYXRhGAYgASgIEhMKC2luY2FybmF0aW9uGAcgASgJIroBCg9FeGNoYW5nZVJlcXVlc3QSIQoEaGFpbBgBIAEoCzITLmNhaXJuLnJhZnQudjEuSGFpbBIoCghtZXNzYWdlcxgCIAMoCzIWLmNhaXJuLnJhZnQudjEuTWVzc2FnZRIqCglwcm9wb3NhbHMYAyADKAsyFy5jYWlybi5yYWZ0LnYxLlByb3Bvc2FsEi4KB3Jlc3VsdHMYBCADKAsyHS5jYWlybi5yYWZ0LnYxLlByb3Bvc2FsUmVzdWx0IicKCFByb3Bvc2FsEgoKAmlkGAEgASgEEg8KB2NvbW1hbmQYAiABKAwiSgoOUHJvcG9zYWxSZXN1bHQSCgoCaWQYASABKAQSLAoGcmVzdWx0GAIgASgLMhwuY2Fpcm4ucmFmdC52MS5Db21tYW5kUmVzdWx0IoIBCgRIYWlsEgwKBGZyb20YASABKAQSCgoCdG8YAiABKAQSEAoIZ3JvdXBfaWQYAyABKAkSEwoLaW5jYXJuYXRpb24YBCABKAkSDwoHYWRkcmVzcxgFIAEoCRIPCgd0b19uYW1lGAYgASgJEhcKD3Rha2VzX3Byb3Bvc2FscxgHIAEoCCISChBFeGNoYW5nZVJlc3BvbnNlIlUKFEZldGNoU25hcHNob3RSZXF1ZXN0EhAKCGdyb3VwX2lkGAEgASgJEgwKBGZyb20YBCABKAQSDQoFaW5kZXgYAiABKAQSDgoGb2Zmc2V0GAMgASgEIkIKFUZldGNoU25hcHNob3RSZXNwb25zZRIMCgRoYXNoGAEgASgMEg0KBWJ5dGVzGAIgASgEEgwKBGRhdGEYAyABKAwiQQoOUHJvcG9zZVJlcXVlc3QSEAoIZ3JvdXBfaWQYASABKAkSDwoHY29tbWFuZBgCIAEoDBIMCgRmcm9tGAMgASgEIj8KD1Byb3Bvc2VSZXNwb25zZRIsCgZyZXN1bHQYASABKAsyHC5jYWlybi5yYWZ0LnYxLkNvbW1hbmRSZXN1bHQizQIKFENoYW5nZU1lbWJlcnNSZXF1ZXN0EhAKCGdyb3VwX2lkGAEgASgJEjsKB2NoYW5nZXMYAiADKAsyKi5jYWlybi5yYWZ0LnYxLkNoYW5nZU1lbWJlcnNSZXF1ZXN0LkNoYW5nZRrlAQoGQ2hhbmdlEj0KBGtpbmQYASABKA4yLy5jYWlybi5yYWZ0LnYxLkNoYW5nZU1lbWJlcnNSZXF1ZXN0LkNoYW5nZS5LaW5kEiUKBm1lbWJlchgCIAEoCzIVLmNhaXJuLnJhZnQudjEuTWVtYmVyEhMKC3ZlcnNpb25fbWF4GAMgASgNImAKBEtpbmQSFAoQS0lORF9VTlNQRUNJRklFRBAAEg4KCktJTkRfVk9URVIQARIQCgxLSU5EX0xFQVJORVIQAhIPCgtLSU5EX1JFTU9WRRADEg8KC0tJTkRfVVBEQVRFEAQiPAoVQ2hhbmdlTWVtYmVyc1Jlc3BvbnNlEiMKBWdyb3VwGAEgASgLMhQuY2Fpcm4ucmFmdC52MS5Hcm91cCJGChNSYWlzZVZlcnNpb25SZXF1ZXN0EhAKCGdyb3VwX2lkGAEgASgJEgwKBGZyb20YAiABKAQSDwoHdmVyc2lvbhgDIAEoDSIWChRSYWlzZVZlcnNpb25SZXNwb25zZSIxCg9Qcm9ncmVzc1JlcXVlc3QSEAoIZ3JvdXBfaWQYASABKAkSDAoEZnJvbRgCIAEoBCKKAQoQUHJvZ3Jlc3NSZXNwb25zZRI3CgdtZW1iZXJzGAEgAygLMiYuY2Fpcm4ucmFmdC52MS5Qcm9ncmVzc1Jlc3BvbnNlLk1lbWJlcho9CgZNZW1iZXISCgoCaWQYASABKAQSEgoKbmV4dF9pbmRleBgCIAEoBBITCgttYXRjaF9pbmRleBgDIAEoBDLKBAoLUGVlclNlcnZpY2USQgoFSGVsbG8SGy5jYWlybi5yYWZ0LnYxLkhlbGxvUmVxdWVzdBocLmNhaXJuLnJhZnQudjEuSGVsbG9SZXNwb25zZRJNCghFeGNoYW5nZRIeLmNhaXJuLnJhZnQudjEuRXhjaGFuZ2VSZXF1ZXN0Gh8uY2Fpcm4ucmFmdC52MS5FeGNoYW5nZVJlc3BvbnNlKAESXAoNRmV0Y2hTbmFwc2hvdBIjLmNhaXJuLnJhZnQudjEuRmV0Y2hTbmFwc2hvdFJlcXVlc3QaJC5jYWlybi5yYWZ0LnYxLkZldGNoU25hcHNob3RSZXNwb25zZTABEkgKB1Byb3Bvc2USHS5jYWlybi5yYWZ0LnYxLlByb3Bvc2VSZXF1ZXN0Gh4uY2Fpcm4ucmFmdC52MS5Qcm9wb3NlUmVzcG9uc2USSwoIUHJvZ3Jlc3MSHi5jYWlybi5yYWZ0LnYxLlByb2dyZXNzUmVxdWVzdBofLmNhaXJuLnJhZnQudjEuUHJvZ3Jlc3NSZXNwb25zZRJaCg1DaGFuZ2VNZW1iZXJzEiMuY2Fpcm4ucmFmdC52MS5DaGFuZ2VNZW1iZXJzUmVxdWVzdBokLmNhaXJuLnJhZnQudjEuQ2hhbmdlTWVtYmVyc1Jlc3BvbnNlElcKDFJhaXNlVmVyc2lvbhIiLmNhaXJuLnJhZnQudjEuUmFpc2VWZXJzaW9uUmVxdWVzdBojLmNhaXJuLnJhZnQudjEuUmFpc2VWZXJzaW9uUmVzcG9uc2VCIlogY2Fpcm4vcHJvdG8vY2Fpcm4vcmFmdC92MTtyYWZ0djFiBnByb3RvMw", [file_cairn_raft_v1_raft]);
 
 /**
  * @generated from message cairn.raft.v1.HelloRequest
@@ -127,6 +127,20 @@ export type ExchangeRequest = Message<"cairn.raft.v1.ExchangeRequest"> & {
    * @generated from field: repeated cairn.raft.v1.Message messages = 2;
    */
   messages: Message$1[];
+
+  /**
+   * Commands for the leader, as in Propose. Sent only to a node whose Hail has takes_proposals.
+   *
+   * @generated from field: repeated cairn.raft.v1.Proposal proposals = 3;
+   */
+  proposals: Proposal[];
+
+  /**
+   * The results of the receiver's proposals.
+   *
+   * @generated from field: repeated cairn.raft.v1.ProposalResult results = 4;
+   */
+  results: ProposalResult[];
 };
 
 /**
@@ -135,6 +149,50 @@ export type ExchangeRequest = Message<"cairn.raft.v1.ExchangeRequest"> & {
  */
 export const ExchangeRequestSchema: GenMessage<ExchangeRequest> = /*@__PURE__*/
   messageDesc(file_cairn_raft_v1_peer_service, 2);
+
+/**
+ * @generated from message cairn.raft.v1.Proposal
+ */
+export type Proposal = Message<"cairn.raft.v1.Proposal"> & {
+  /**
+   * @generated from field: uint64 id = 1;
+   */
+  id: bigint;
+
+  /**
+   * @generated from field: bytes command = 2;
+   */
+  command: Uint8Array;
+};
+
+/**
+ * Describes the message cairn.raft.v1.Proposal.
+ * Use `create(ProposalSchema)` to create a new message.
+ */
+export const ProposalSchema: GenMessage<Proposal> = /*@__PURE__*/
+  messageDesc(file_cairn_raft_v1_peer_service, 3);
+
+/**
+ * @generated from message cairn.raft.v1.ProposalResult
+ */
+export type ProposalResult = Message<"cairn.raft.v1.ProposalResult"> & {
+  /**
+   * @generated from field: uint64 id = 1;
+   */
+  id: bigint;
+
+  /**
+   * @generated from field: cairn.raft.v1.CommandResult result = 2;
+   */
+  result?: CommandResult | undefined;
+};
+
+/**
+ * Describes the message cairn.raft.v1.ProposalResult.
+ * Use `create(ProposalResultSchema)` to create a new message.
+ */
+export const ProposalResultSchema: GenMessage<ProposalResult> = /*@__PURE__*/
+  messageDesc(file_cairn_raft_v1_peer_service, 4);
 
 /**
  * @generated from message cairn.raft.v1.Hail
@@ -175,6 +233,13 @@ export type Hail = Message<"cairn.raft.v1.Hail"> & {
    * @generated from field: string to_name = 6;
    */
   toName: string;
+
+  /**
+   * Whether the sender serves the proposals of an ExchangeRequest. False before 0.6.0.
+   *
+   * @generated from field: bool takes_proposals = 7;
+   */
+  takesProposals: boolean;
 };
 
 /**
@@ -182,7 +247,7 @@ export type Hail = Message<"cairn.raft.v1.Hail"> & {
  * Use `create(HailSchema)` to create a new message.
  */
 export const HailSchema: GenMessage<Hail> = /*@__PURE__*/
-  messageDesc(file_cairn_raft_v1_peer_service, 3);
+  messageDesc(file_cairn_raft_v1_peer_service, 5);
 
 /**
  * @generated from message cairn.raft.v1.ExchangeResponse
@@ -195,7 +260,7 @@ export type ExchangeResponse = Message<"cairn.raft.v1.ExchangeResponse"> & {
  * Use `create(ExchangeResponseSchema)` to create a new message.
  */
 export const ExchangeResponseSchema: GenMessage<ExchangeResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_raft_v1_peer_service, 4);
+  messageDesc(file_cairn_raft_v1_peer_service, 6);
 
 /**
  * @generated from message cairn.raft.v1.FetchSnapshotRequest
@@ -233,7 +298,7 @@ export type FetchSnapshotRequest = Message<"cairn.raft.v1.FetchSnapshotRequest">
  * Use `create(FetchSnapshotRequestSchema)` to create a new message.
  */
 export const FetchSnapshotRequestSchema: GenMessage<FetchSnapshotRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_raft_v1_peer_service, 5);
+  messageDesc(file_cairn_raft_v1_peer_service, 7);
 
 /**
  * @generated from message cairn.raft.v1.FetchSnapshotResponse
@@ -262,7 +327,7 @@ export type FetchSnapshotResponse = Message<"cairn.raft.v1.FetchSnapshotResponse
  * Use `create(FetchSnapshotResponseSchema)` to create a new message.
  */
 export const FetchSnapshotResponseSchema: GenMessage<FetchSnapshotResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_raft_v1_peer_service, 6);
+  messageDesc(file_cairn_raft_v1_peer_service, 8);
 
 /**
  * @generated from message cairn.raft.v1.ProposeRequest
@@ -291,7 +356,7 @@ export type ProposeRequest = Message<"cairn.raft.v1.ProposeRequest"> & {
  * Use `create(ProposeRequestSchema)` to create a new message.
  */
 export const ProposeRequestSchema: GenMessage<ProposeRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_raft_v1_peer_service, 7);
+  messageDesc(file_cairn_raft_v1_peer_service, 9);
 
 /**
  * @generated from message cairn.raft.v1.ProposeResponse
@@ -308,7 +373,7 @@ export type ProposeResponse = Message<"cairn.raft.v1.ProposeResponse"> & {
  * Use `create(ProposeResponseSchema)` to create a new message.
  */
 export const ProposeResponseSchema: GenMessage<ProposeResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_raft_v1_peer_service, 8);
+  messageDesc(file_cairn_raft_v1_peer_service, 10);
 
 /**
  * @generated from message cairn.raft.v1.ChangeMembersRequest
@@ -330,7 +395,7 @@ export type ChangeMembersRequest = Message<"cairn.raft.v1.ChangeMembersRequest">
  * Use `create(ChangeMembersRequestSchema)` to create a new message.
  */
 export const ChangeMembersRequestSchema: GenMessage<ChangeMembersRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_raft_v1_peer_service, 9);
+  messageDesc(file_cairn_raft_v1_peer_service, 11);
 
 /**
  * @generated from message cairn.raft.v1.ChangeMembersRequest.Change
@@ -359,7 +424,7 @@ export type ChangeMembersRequest_Change = Message<"cairn.raft.v1.ChangeMembersRe
  * Use `create(ChangeMembersRequest_ChangeSchema)` to create a new message.
  */
 export const ChangeMembersRequest_ChangeSchema: GenMessage<ChangeMembersRequest_Change> = /*@__PURE__*/
-  messageDesc(file_cairn_raft_v1_peer_service, 9, 0);
+  messageDesc(file_cairn_raft_v1_peer_service, 11, 0);
 
 /**
  * @generated from enum cairn.raft.v1.ChangeMembersRequest.Change.Kind
@@ -397,7 +462,7 @@ export enum ChangeMembersRequest_Change_Kind {
  * Describes the enum cairn.raft.v1.ChangeMembersRequest.Change.Kind.
  */
 export const ChangeMembersRequest_Change_KindSchema: GenEnum<ChangeMembersRequest_Change_Kind> = /*@__PURE__*/
-  enumDesc(file_cairn_raft_v1_peer_service, 9, 0, 0);
+  enumDesc(file_cairn_raft_v1_peer_service, 11, 0, 0);
 
 /**
  * @generated from message cairn.raft.v1.ChangeMembersResponse
@@ -414,7 +479,7 @@ export type ChangeMembersResponse = Message<"cairn.raft.v1.ChangeMembersResponse
  * Use `create(ChangeMembersResponseSchema)` to create a new message.
  */
 export const ChangeMembersResponseSchema: GenMessage<ChangeMembersResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_raft_v1_peer_service, 10);
+  messageDesc(file_cairn_raft_v1_peer_service, 12);
 
 /**
  * @generated from message cairn.raft.v1.RaiseVersionRequest
@@ -443,7 +508,7 @@ export type RaiseVersionRequest = Message<"cairn.raft.v1.RaiseVersionRequest"> &
  * Use `create(RaiseVersionRequestSchema)` to create a new message.
  */
 export const RaiseVersionRequestSchema: GenMessage<RaiseVersionRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_raft_v1_peer_service, 11);
+  messageDesc(file_cairn_raft_v1_peer_service, 13);
 
 /**
  * @generated from message cairn.raft.v1.RaiseVersionResponse
@@ -456,7 +521,7 @@ export type RaiseVersionResponse = Message<"cairn.raft.v1.RaiseVersionResponse">
  * Use `create(RaiseVersionResponseSchema)` to create a new message.
  */
 export const RaiseVersionResponseSchema: GenMessage<RaiseVersionResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_raft_v1_peer_service, 12);
+  messageDesc(file_cairn_raft_v1_peer_service, 14);
 
 /**
  * @generated from message cairn.raft.v1.ProgressRequest
@@ -480,7 +545,7 @@ export type ProgressRequest = Message<"cairn.raft.v1.ProgressRequest"> & {
  * Use `create(ProgressRequestSchema)` to create a new message.
  */
 export const ProgressRequestSchema: GenMessage<ProgressRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_raft_v1_peer_service, 13);
+  messageDesc(file_cairn_raft_v1_peer_service, 15);
 
 /**
  * @generated from message cairn.raft.v1.ProgressResponse
@@ -497,7 +562,7 @@ export type ProgressResponse = Message<"cairn.raft.v1.ProgressResponse"> & {
  * Use `create(ProgressResponseSchema)` to create a new message.
  */
 export const ProgressResponseSchema: GenMessage<ProgressResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_raft_v1_peer_service, 14);
+  messageDesc(file_cairn_raft_v1_peer_service, 16);
 
 /**
  * @generated from message cairn.raft.v1.ProgressResponse.Member
@@ -524,7 +589,7 @@ export type ProgressResponse_Member = Message<"cairn.raft.v1.ProgressResponse.Me
  * Use `create(ProgressResponse_MemberSchema)` to create a new message.
  */
 export const ProgressResponse_MemberSchema: GenMessage<ProgressResponse_Member> = /*@__PURE__*/
-  messageDesc(file_cairn_raft_v1_peer_service, 14, 0);
+  messageDesc(file_cairn_raft_v1_peer_service, 16, 0);
 
 /**
  * The service that members of a Raft group offer each other, on a separate port.

@@ -1,39 +1,44 @@
-// A node accepts messages only from current members of its group, and from one process per member.
+// A node accepts messages only from current members of its group, and from one process per member. The caller is
+// Connect's general client, as in older releases.
 
-import { Code, ConnectError, createClient, createRouterTransport } from '@connectrpc/connect';
+import { Code, ConnectError, createClient } from '@connectrpc/connect';
+import { createGrpcTransport } from '@connectrpc/connect-node';
 import { beforeEach, expect, it } from 'vitest';
 import { metadataLimits } from '../../../src/base/limits/metadata.js';
 import { PeerService } from '../../../src/gen/cairn/raft/v1/peer_service_pb.js';
 import type { Message } from '../../../src/lib/raft/message.js';
 import { initialGroup } from '../../../src/lib/raft/recovery.js';
 import type { Group } from '../../../src/meta/raft/group.js';
-import { type PeerHost, peerService } from '../../../src/meta/raft/peer-service.js';
-import { raftMessage } from '../../../src/meta/raft/raft-messages.js';
+import { listenToPeers } from '../../../src/meta/raft/peer-listener.js';
+import type { PeerHost } from '../../../src/meta/raft/peer-service.js';
 
 const self = { id: 1, name: 'one', address: '127.0.0.1:1' };
 const other = { id: 2, name: 'two', address: '127.0.0.1:2' };
 const group: Group = { ...initialGroup([1, 2], 1), members: [self, other], groupId: 'ours' };
 
-let host: { group: Group; received: Message[] } & Pick<PeerHost, 'self' | 'proposeHere' | 'progressHere'>;
+let host: { group: Group; received: Message[] } & Pick<PeerHost, 'self' | 'proposeForPeer' | 'progressHere'>;
 let now = 0;
 let client: ReturnType<typeof createClient<typeof PeerService>>;
 
-beforeEach(() => {
+beforeEach(async () => {
   const received: Message[] = [];
-  host = { self, group, received, proposeHere: async () => undefined, progressHere: () => [] };
+  host = { self, group, received, proposeForPeer: async () => new Uint8Array(0), progressHere: () => [] };
   const served = {
     ...host,
+    forwarded: { opened: () => () => {} },
     clock: { monotonic: () => now },
     get group() {
       return host.group;
     },
     receive: (message: Message) => received.push(message),
   };
-  const service = peerService(served as unknown as PeerHost);
-  client = createClient(
-    PeerService,
-    createRouterTransport((router) => router.service(PeerService, service)),
-  );
+  const listener = await listenToPeers(served as unknown as PeerHost, {
+    listen: { host: '127.0.0.1', port: 0 },
+    tls: undefined,
+  });
+  listener.serve();
+  client = createClient(PeerService, createGrpcTransport({ baseUrl: `http://127.0.0.1:${listener.port}` }));
+  return listener.close;
 });
 
 const codeOf = (call: Promise<unknown>) =>
@@ -52,7 +57,7 @@ it.each([
 });
 
 const hail = { from: 2n, to: 1n, groupId: 'ours', incarnation: 'a' };
-const heartbeat = raftMessage({ type: 'heartbeat', from: 2, to: 1, term: 1, commit: 1, round: 0 });
+const heartbeat = { from: 2n, to: 1n, term: 1n, body: { case: 'heartbeat', value: { commit: 1n } } } as const;
 
 it("accepts a member's stream until the member is removed", async () => {
   let isHeard = () => {};
