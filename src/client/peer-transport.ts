@@ -4,6 +4,7 @@ import type { Clock } from '../base/clock.js';
 import { CairnError, errorCode } from '../base/errors.js';
 import { clientLimits } from '../base/limits/client.js';
 import type { Span, Tracer } from '../base/monitoring/tracer.js';
+import { kib } from '../base/units.js';
 import { GrpcConnection, type KnownServer, type ResponseStream, type StreamedCall } from './grpc/grpc-connection.js';
 import type { SessionOptions } from './grpc/http2-session.js';
 import { type ClientTransport, transfersOver } from './node-transport.js';
@@ -13,6 +14,8 @@ import { Link, totalTraffic } from './transport/link.js';
 /** Timeouts between nodes: connecting, and inactivity during a call. */
 const peerConnectMilliseconds = 3000;
 const peerSilenceMilliseconds = 10_000;
+/** A longer request, such as a batch of chunks, uses the connection for transfers, so that it delays no lookup. */
+const promptCallBytesMax = 256 * kib;
 
 export interface PeerTransportOptions extends Pick<SessionOptions, 'currentTls'> {
   /** Returns this node's current token. */
@@ -56,7 +59,10 @@ export function openPeerTransport(
     }
   };
   return {
-    call: async (method, envelopes, signal) => (await openOn(calls, { method, envelopes, signal })).only(),
+    async call(method, envelopes, signal) {
+      const connection = envelopes.length > promptCallBytesMax ? transfers : calls;
+      return (await openOn(connection, { method, envelopes, signal })).only();
+    },
     ...transfersOver((call) => openOn(transfers, call)),
     concurrency: async () => clientLimits.clientTransfersCountMax,
     traffic: () => totalTraffic([known.link]),

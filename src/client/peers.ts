@@ -3,6 +3,9 @@
 
 import type { Clock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
+import { clientLimits } from '../base/limits/client.js';
+import { protocolLimits } from '../base/limits/protocol.js';
+import { BufferScope } from '../base/node/buffer-scope.js';
 import type {
   BlobSource,
   Durability,
@@ -12,6 +15,8 @@ import type {
   WriteResult,
 } from '../base/store/blob-store.js';
 import { writeEach } from '../base/store/write-each.js';
+import { batchWrite } from './blobs/batch.js';
+import { asCollectable, packBlobs } from './blobs/blob-pack.js';
 import { CairnClient } from './cairn-client.js';
 import { transportOver } from './grpc/connect-transport.js';
 import type { ClientTransport } from './node-transport.js';
@@ -99,8 +104,26 @@ class PeerStore extends RemoteStore {
   }
 
   override writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
-    return options?.collectable === 'chunk' || options?.isValue
-      ? writeEach(this, blobs, options)
-      : super.writeMany(blobs, options);
+    if (options?.collectable === 'chunk' || options?.isValue) return writeEach(this, blobs, options);
+    const bytes = blobs.reduce((sum, blob) => sum + blob.bytes.length, 0);
+    const fits = blobs.length <= protocolLimits.batchItemsCountMax && bytes <= clientLimits.batchWriteBytesMax;
+    return fits && options?.collectable ? this.#writeChunks(blobs, options) : super.writeMany(blobs, options);
+  }
+
+  /** Sends one `BatchWrite`, also for blobs that `RemoteStore` would stream singly. */
+  async #writeChunks(blobs: readonly NamedBlob[], { signal }: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
+    const buffers = new BufferScope();
+    const pack = asCollectable(packBlobs(blobs, (length) => buffers.take(length)));
+    let outcomes: (boolean | CairnError)[] | undefined;
+    try {
+      outcomes = await batchWrite(this.#transport.call, pack, { signal });
+    } finally {
+      // Only a response for each blob shows that the socket has finished with the request.
+      buffers.end(outcomes !== undefined);
+    }
+    const durability = this.#durability;
+    return outcomes.map((existed, at) =>
+      existed instanceof CairnError ? existed : { digest: blobs[at]!.digest, existed, durability },
+    );
   }
 }

@@ -1,7 +1,9 @@
-// Preloaded into each thread of a server by counted-server.ts. Appends a line to a journal for each sync, and for each
-// input of BLAKE3.
+// Preloaded into each thread of a server by counted-server.ts. Appends a line to a journal for each sync, each
+// input of BLAKE3, each call to another node, and each request to the Raft thread.
 
 const fs = require('node:fs');
+const http2 = require('node:http2');
+const { Worker } = require('node:worker_threads');
 const blake = require('@napi-rs/blake-hash');
 const { Level } = require('level');
 
@@ -15,7 +17,24 @@ function record(object, method, lineOf) {
   };
 }
 
+/** The rows of the cluster itself change and are read all the time. */
+function raftLine({ service, method, args }) {
+  if (method === 'changedKeys') return 'round';
+  if (service !== 'kv' || !['get', 'range', 'count', 'txn'].includes(method) || args[1]?.stale) return '';
+  const first = args[0].success?.[0] ?? args[0];
+  const key = first.key ?? first.start ?? first.range?.start ?? first;
+  if (!(key instanceof Uint8Array) || !/^(file|upload|retain\/epoch|auth|namespace)/.test(Buffer.from(key))) return '';
+  return method === 'txn' ? 'commit' : 'round\nrow';
+}
+
 for (const sync of ['fsync', 'fdatasync']) record(fs, sync, (fd) => `sync ${fs.readlinkSync(`/proc/self/fd/${fd}`)}`);
+const { connect } = http2;
+http2.connect = (...args) => {
+  const session = connect(...args);
+  record(session, 'request', (headers) => `call ${headers[':path']}`);
+  return session;
+};
+record(Worker.prototype, 'postMessage', (messages) => [messages].flat().map(raftLine).join('\n'));
 require('node:module').syncBuiltinESMExports();
 record(blake, 'blake3UrlSafeBase64', (bytes) => `hash ${bytes.length}`);
 record(blake.Blake3Hasher.prototype, 'update', (bytes) => `hash ${bytes.length}`);

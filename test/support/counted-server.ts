@@ -1,4 +1,4 @@
-// A server process whose syncs and hashed bytes are counted, over all its threads. It needs Linux.
+// Server processes whose work is counted, over all their threads. It needs Linux.
 
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -10,6 +10,12 @@ export interface ServerWork {
   readonly syncs: number;
   /** The input of BLAKE3, which includes manifests and the ETags of JSON responses. */
   readonly hashedBytes: number;
+  /** The calls between nodes, other than heartbeats and Raft's. */
+  readonly calls: number;
+  /** What goes through Raft, for files and accounts: read barriers, the reads of rows behind them, and transactions. */
+  readonly rounds: number;
+  readonly rowReads: number;
+  readonly commits: number;
 }
 
 export interface CountedServer extends CairnServerProcess {
@@ -19,28 +25,38 @@ export interface CountedServer extends CairnServerProcess {
 
 /** Keeps its data and its counts in `directory`. The server has one worker, unless the flags say otherwise. */
 export async function startCountedServer(directory: string, flags: readonly string[] = []): Promise<CountedServer> {
-  const journal = join(directory, 'work');
-  const env = {
-    CAIRN_WORK_JOURNAL: journal,
-    NODE_OPTIONS: `--require "${join(projectRoot, 'test/support/count-work.cjs')}"`,
-  };
+  const { env, count } = workCounter(directory);
   const server = await startCairnServer(['--data', join(directory, 'data'), '--workers', '1', ...flags], {
     ownProcess: true,
     env,
   });
   // The first file also creates a log segment, and sets the store's feature bits.
   await fetch(`${server.url}/files/first`, { method: 'PUT', body: 'first' });
+  return { ...server, count };
+}
+
+/** Counts the work of all servers that have `env`, in a file in `directory`. */
+export function workCounter(directory: string): Pick<CountedServer, 'count'> & { env: Record<string, string> } {
+  const journal = join(directory, 'work');
   return {
-    ...server,
+    env: {
+      CAIRN_WORK_JOURNAL: journal,
+      NODE_OPTIONS: `--require "${join(projectRoot, 'test/support/count-work.cjs')}"`,
+    },
     async count(work) {
       await writeFile(journal, '');
       await work();
       const lines = (await readFile(journal, 'utf8')).split('\n');
-      const syncs = lines.filter((line) =>
-        /^sync (metadata|.*\/data\/(log(\/[^.].*)?$|large|temp|staging))/.test(line),
-      );
+      const countOf = (pattern: RegExp) => lines.filter((line) => pattern.test(line)).length;
       const hashed = lines.map((line) => Number(/^hash (\d+)/.exec(line)?.[1] ?? 0));
-      return { syncs: syncs.length, hashedBytes: hashed.reduce((sum, bytes) => sum + bytes) };
+      return {
+        syncs: countOf(/^sync (metadata|.*\/(data|master-\d)\/(log(\/[^.].*)?$|large|temp|staging))/),
+        calls: countOf(/^call (?!.*(Heartbeat|PeerService))/),
+        rounds: countOf(/^round/),
+        rowReads: countOf(/^row/),
+        commits: countOf(/^commit/),
+        hashedBytes: hashed.reduce((sum, bytes) => sum + bytes),
+      };
     },
   };
 }

@@ -1,25 +1,27 @@
-// A `BlobStore` decorator that batches the small collectable blobs written in one event loop turn. Use it only over a
-// store that commits them together anyway: otherwise one blob that waits for a slow server would delay the rest.
+// A `BlobStore` decorator that batches the small collectable blobs written in one event loop turn. A batch ends
+// with its slowest blob, so blobs that wait for different servers must be in different groups.
 
-import { toDigest } from '../digest.js';
+import { type BlobHash, toDigest } from '../digest.js';
 import { storeLimits } from '../limits/store.js';
+import { boundedMap } from '../memory/bounded-map.js';
 import { BatchedWrites } from './batched-writes.js';
 import type { BlobSource, BlobStore, WriteOptions, WriteResult } from './blob-store.js';
 import { ForwardingStore } from './forwarding-store.js';
 
+const groupsCountMax = 256;
+
 export class BatchingStore extends ForwardingStore {
-  readonly #smallWrites: BatchedWrites;
-  readonly #verifiedWrites: BatchedWrites;
+  readonly #batches = boundedMap<string, BatchedWrites>(groupsCountMax);
   readonly #verifiedBytesMax: number;
 
   /** With `packs`, the batches also take the chunks of files, whose writers have verified them. */
-  constructor(store: BlobStore, packs?: 'chunks') {
+  constructor(
+    store: BlobStore,
+    private readonly packs?: 'chunks',
+    private readonly groupOf: (hash: BlobHash) => string = () => '',
+  ) {
     super(store);
     this.#verifiedBytesMax = packs ? storeLimits.packedChunkBytesMax : storeLimits.packedBlobBytesMax;
-    this.#smallWrites = new BatchedWrites((blobs) => store.writeMany(blobs, { collectable: true }));
-    this.#verifiedWrites = new BatchedWrites((blobs) =>
-      store.writeMany(blobs, { collectable: true, areVerified: true, packs }),
-    );
   }
 
   override write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
@@ -28,7 +30,18 @@ export class BatchingStore extends ForwardingStore {
     const isSmall = source instanceof Uint8Array && source.length <= bytesMax;
     const isKnown = isSmall && expect !== undefined && (expect.size ?? source.length) === source.length;
     if (!isKnown || collectable !== true || copiesMin > 1 || signal !== undefined) return super.write(source, options);
-    const writes = options.isVerified ? this.#verifiedWrites : this.#smallWrites;
+    const writes = this.#batchOf(expect.hash, options.isVerified);
     return writes.write({ digest: toDigest(expect.hash, source.length), bytes: source });
+  }
+
+  #batchOf(hash: BlobHash, areVerified: true | undefined): BatchedWrites {
+    const name = (areVerified ? 'verified ' : 'unverified ') + this.groupOf(hash);
+    let batch = this.#batches.get(name);
+    if (batch === undefined) {
+      const options = { collectable: true, ...(areVerified && { areVerified, packs: this.packs }) } as const;
+      batch = new BatchedWrites((blobs) => this.store.writeMany(blobs, options));
+      this.#batches.set(name, batch);
+    }
+    return batch;
   }
 }

@@ -328,7 +328,7 @@ export function addServerFlags(command: Command): void {
   command.optionsGroup('Tuning options:');
   option(
     '--workers <count>',
-    'worker threads for connections and transfers; 0 uses only the main thread (default: CPU count or quota, less one in a cache, at most 4 and one per 512MiB of a memory limit; 0 with one CPU or --upstream)',
+    'worker threads for connections and transfers; 0 uses only the main thread (default: CPU count or quota, less one in a cache or with replicas, at most 4 and one per 512MiB of a memory limit; 0 with one CPU or --upstream)',
     (text) => parseCount(text, 'the count'),
   );
   option(
@@ -427,8 +427,9 @@ function readFlags(flags: ServeFlags): ServerConfig {
       '--cache-size needs --store: without it, all blobs are on the local disk (for a build cache, use --cache)',
     );
   }
+  const hasReplicas = store === undefined && (flags.meta ?? 'level') !== 'level';
   const config = serverConfig({
-    ...defaultsWithin(readContainerLimits(), maxSize !== undefined),
+    ...defaultsWithin(readContainerLimits(), maxSize !== undefined || hasReplicas),
     openTelemetry: openTelemetryIn(process.env),
     // On a terminal, `serve` prints its own startup lines, so the log needs to show only problems.
     ...(isatty(process.stderr.fd) && { logLevel: 'warn' }),

@@ -66,10 +66,10 @@ function contentBytes(size: number, bytes: number): number {
   return fieldLength(digestLength({ size })) + fieldLength(bytes);
 }
 
-export function packBlobs(blobs: readonly NamedBlob[]): BlobPack {
+export function packBlobs(blobs: readonly NamedBlob[], allocate?: (length: number) => Uint8Array): BlobPack {
   let length = 0;
   for (const { digest, bytes } of blobs) length += itemBytes(digest.size, bytes.length);
-  const writer = new EnvelopeWriter(length);
+  const writer = new EnvelopeWriter(length, allocate);
   for (const { digest, bytes } of blobs) {
     writeHead(writer, digest, bytes.length);
     writer.bytes(bytes);

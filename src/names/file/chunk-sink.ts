@@ -54,11 +54,16 @@ export abstract class StoringSink implements ChunkSink {
   }
 
   /** Stores the last chunks together with the manifest, and resolves when both are durable. */
-  async finish(last: ChunkBatch): Promise<Manifest> {
-    const writes = this.#startWrites(await this.#listAndFindMissing(last));
-    const manifest = this.builder.finish();
-    await allDone([...writes, manifest]);
-    return manifest;
+  finish(last: ChunkBatch): Promise<Manifest> {
+    return this.writeWith(last, () => this.builder.finish());
+  }
+
+  /** Like `write`. A blob that `more` writes immediately shares the batch's sync and its calls to the replicas. */
+  protected async writeWith<T>(batch: ChunkBatch, more: () => Promise<T>): Promise<T> {
+    const writes = this.#startWrites(await this.#listAndFindMissing(batch));
+    const result = more();
+    await allDone([...writes, result]);
+    return result;
   }
 
   async close(): Promise<void> {

@@ -68,12 +68,14 @@ export class ChunkWriter {
     }
   }
 
-  /** Makes all complete chunks durable, and returns the rest. */
-  async flush(): Promise<Tail> {
-    await this.#writeNow();
+  /** Passes the complete chunks that the sink has not received to `save`, which stores them together with the tail. */
+  async flush<T>(save: (last: ChunkBatch, tail: Tail) => Promise<T>): Promise<T> {
+    await this.#writing;
     const unsent = Buffer.concat([this.#filling.openChunk, this.#cutter.rest()]);
     const sha256 = (this.#spilled?.sha256.copy() ?? createHash('sha256')).update(unsent).digest();
-    return { size: (this.#spilled?.size ?? 0) + unsent.length, sha256, unsent };
+    const saved = await save(this.#filling.batch, { size: (this.#spilled?.size ?? 0) + unsent.length, sha256, unsent });
+    this.#filling.dropBatch();
+    return saved;
   }
 
   /** Ends the last chunk. Returns the last batch, valid until `close`, which the caller stores with the manifest. */

@@ -13,7 +13,7 @@ import {
 } from '../../base/names/keep-rule.js';
 import { overwriteRefusal, rowCost, type Within, type WriteRules } from '../../base/names/namespace.js';
 import { prefixRange, unchanged } from '../../meta/keys.js';
-import type { KeyValue } from '../../meta/kv.js';
+import type { KeyValue, ReadOptions } from '../../meta/kv.js';
 import { hasNegativeCount, readCounts, sumCounts } from './file-counts.js';
 import {
   type CursorPage,
@@ -77,7 +77,7 @@ export class FileCatalog {
     this.#remover = new FileRemover({
       kv: deps.kv,
       adder: this.#adder,
-      read: (fileId) => this.#readById(fileId),
+      find: (fileId, options) => this.#findById(fileId, options),
       release: (manifests) => this.#release(manifests),
     });
   }
@@ -123,7 +123,7 @@ export class FileCatalog {
       const { manifest, contentType } = await this.#version(found.row, version);
       const row = nextVersion(this.deps.clock, found.row, { manifest, contentType, writer });
       const { kv } = this.deps;
-      const { succeeded } = await this.#rules.charge(row.name, rowCost(manifest.bytes), () =>
+      const succeeded = await this.#rules.charge(row.name, rowCost(manifest.bytes), () =>
         putVersions(kv, kv, [{ before: found, row }]),
       );
       return succeeded ? fileInfo(row, row.latest) : undefined;
@@ -137,8 +137,8 @@ export class FileCatalog {
     return { info: fileInfo(row, found), manifest: found.manifest };
   }
 
-  async findByName(name: string): Promise<FileInfo | undefined> {
-    const found = await this.#read(fileKeys.byName(name));
+  async findByName(name: string, options?: ReadOptions): Promise<FileInfo | undefined> {
+    const found = await this.#read(fileKeys.byName(name), options);
     return found && fileInfo(found.row, found.row.latest);
   }
 
@@ -266,12 +266,16 @@ export class FileCatalog {
     return { revision, counts: items.map(({ value }) => decodeCounts(value)).reduce(sumCounts, noFiles) };
   }
 
-  async #read(key: Uint8Array): Promise<FoundFile | undefined> {
-    return foundFile(await this.deps.kv.get(key));
+  async #read(key: Uint8Array, options?: ReadOptions): Promise<FoundFile | undefined> {
+    return foundFile(await this.deps.kv.get(key, options));
+  }
+
+  async #findById(fileId: string, options?: ReadOptions): Promise<FoundFile | undefined> {
+    return isFileId(fileId) ? this.#read(fileKeys.byId(fileId), options) : undefined;
   }
 
   async #readById(fileId: string): Promise<FoundFile> {
-    const found = isFileId(fileId) ? await this.#read(fileKeys.byId(fileId)) : undefined;
+    const found = await this.#findById(fileId);
     if (found === undefined) throw fileNotFound(fileId);
     return found;
   }

@@ -1,6 +1,6 @@
 // Reads and sums the sharded counters of files, versions, chunks and bytes.
 
-import type { KeyValue, KvStore } from '../../meta/kv.js';
+import type { KeyValue, KvStore, ReadOptions } from '../../meta/kv.js';
 import type { FileCounts } from './file-info.js';
 import { decodeCounts, fileKeys } from './file-rows.js';
 
@@ -13,9 +13,9 @@ export interface CountsRow {
 }
 
 /** Reads the shard that counts this file. */
-export async function readCounts(kv: Pick<KvStore, 'get'>, fileId: string): Promise<CountsRow> {
+export async function readCounts(kv: Pick<KvStore, 'get'>, fileId: string, options?: ReadOptions): Promise<CountsRow> {
   const key = fileKeys.countsOf(fileId);
-  const item = await kv.get(key);
+  const item = await kv.get(key, options);
   return { key, item, counts: decodeCounts(item?.value) };
 }
 

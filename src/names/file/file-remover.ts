@@ -6,9 +6,11 @@
 
 import type { BlobHash } from '../../base/digest.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
+import { localState, readChecked } from '../../meta/commit-retry.js';
 import { nextKey, prefixRange, unchanged } from '../../meta/keys.js';
-import type { KeyValue, KvStore, Operation } from '../../meta/kv.js';
+import type { KeyValue, KvStore, Operation, ReadOptions } from '../../meta/kv.js';
 import { hasNegativeCount, readCounts, sumCounts } from './file-counts.js';
+import { fileNotFound } from './file-info.js';
 import { countsRowOf, decodeVersionRow, encodeCounts, type FileRow, fileInfo, fileKeys } from './file-rows.js';
 import type { FoundFile } from './put-versions.js';
 import type { Condition, VersionAdder } from './version-adder.js';
@@ -19,8 +21,7 @@ const filesDeletedPerTxnCountMax = 32;
 export interface FileRemoverDeps {
   readonly kv: KvStore;
   readonly adder: Pick<VersionAdder, 'change'>;
-  /** Throws `not_found` if there is no such file. */
-  readonly read: (fileId: string) => Promise<FoundFile>;
+  readonly find: (fileId: string, options?: ReadOptions) => Promise<FoundFile | undefined>;
   /** Called with the manifests of the deleted versions. */
   readonly release: (manifests: readonly BlobHash[]) => void;
 }
@@ -71,8 +72,11 @@ export class FileRemover {
       let taken: Removal[] = [];
       try {
         await this.deps.adder.change(async () => {
-          taken = take(waiting, taken.length === 0 ? filesDeletedPerTxnCountMax : 1);
-          return (await this.#remove(await this.#readAllowed(taken))) || undefined;
+          const isFirst = taken.length === 0;
+          taken = take(waiting, isFirst ? filesDeletedPerTxnCountMax : 1);
+          return (
+            (await this.#remove(await this.#readAllowed(taken, isFirst), isFirst ? localState : undefined)) || undefined
+          );
         });
       } catch (error) {
         for (const { reject } of taken) reject(error);
@@ -82,12 +86,16 @@ export class FileRemover {
   }
 
   /** Rejects the removals that fail their checks, and leaves queued those that exceed the transaction's limit. */
-  async #readAllowed(removals: readonly Removal[]): Promise<AllowedRemoval[]> {
+  async #readAllowed(removals: readonly Removal[], isFirst: boolean): Promise<AllowedRemoval[]> {
     const read = async (removal: Removal): Promise<AllowedRemoval[]> => {
+      const find = (options?: ReadOptions) => this.deps.find(removal.fileId, options);
+      const check = (found: FoundFile | undefined) => {
+        if (found === undefined) throw fileNotFound(removal.fileId);
+        removal.when?.(fileInfo(found.row, found.row.latest));
+        return [{ ...found, removal }];
+      };
       try {
-        const { item, row } = await this.deps.read(removal.fileId);
-        removal.when?.(fileInfo(row, row.latest));
-        return [{ item, row, removal }];
+        return await (isFirst ? readChecked(find, check) : find().then(check));
       } catch (error) {
         removal.reject(error);
         return [];
@@ -101,11 +109,11 @@ export class FileRemover {
   }
 
   /** Returns false if a file or the counters changed since they were read. */
-  async #remove(files: readonly AllowedRemoval[]): Promise<boolean> {
+  async #remove(files: readonly AllowedRemoval[], options?: ReadOptions): Promise<boolean> {
     if (files.length === 0) return true;
     const { kv, release } = this.deps;
     const rows = files.map(({ row }) => row);
-    const counts = await readCounts(kv, rows[0]!.fileId);
+    const counts = await readCounts(kv, rows[0]!.fileId, options);
     const left = rows
       .map(({ versions, chunks, bytes }) => ({ files: -1, versions: -versions, chunks: -chunks, bytes: -bytes }))
       .reduce(sumCounts, counts.counts);

@@ -5,14 +5,15 @@
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorCode } from '../../base/errors.js';
 import type { KeepRule, PruneVersionsOptions } from '../../base/names/keep-rule.js';
 import type { Within } from '../../base/names/namespace.js';
 import type { Random } from '../../base/random.js';
 import type { BlobSource } from '../../base/store/blob-store.js';
 import type { Chunking } from '../../format/chunk/chunking.js';
 import type { PlacedChunk } from '../../format/chunk/manifest-reader.js';
-import type { KvStore } from '../../meta/kv.js';
+import { localState } from '../../meta/commit-retry.js';
+import type { KvStore, ReadOptions } from '../../meta/kv.js';
 import { ReaderHold } from '../../store/gc/reader-hold.js';
 import { FileCatalog } from './file-catalog.js';
 import { FileDigests } from './file-digests.js';
@@ -50,6 +51,8 @@ export interface FileServiceDeps extends PendingVersionDeps {
   readonly budget: ByteBudget;
   /** The catalog shared by all writers in the process. Defaults to a private one. */
   readonly catalog?: FileCatalog | undefined;
+  /** A linearizable cache in front of the catalog. */
+  readonly findByName?: FileService['findByName'];
 }
 
 export interface WhichVersion {
@@ -124,7 +127,7 @@ export class FileService {
   }
 
   findByName(name: string): Promise<FileInfo | undefined> {
-    return this.#catalog.findByName(name);
+    return this.deps.findByName?.(name) ?? this.#catalog.findByName(name);
   }
 
   /** Throws `not_found` if there is no such file or version. The result need not be closed. */
@@ -195,12 +198,16 @@ export class FileService {
   async deleteByName(name: string, when?: Condition): Promise<void> {
     const missing = () =>
       new CairnError('not_found', `there is no file ${JSON.stringify(name)}`, { subject: { kind: 'file', id: name } });
-    const found = await this.findByName(name);
-    if (found === undefined) throw missing();
-    await this.#catalog.delete(found.fileId, (current) => {
-      if (current?.name !== name) throw missing();
-      when?.(current);
-    });
+    const remove = async (options?: ReadOptions) => {
+      const found = await this.#catalog.findByName(name, options);
+      if (found === undefined) throw missing();
+      await this.#catalog.delete(found.fileId, (current) => {
+        if (current?.name !== name) throw missing();
+        when?.(current);
+      });
+    };
+    // The local state may lack the name, or have it for an earlier file.
+    await remove(localState).catch((error) => (errorCode(error) === 'not_found' ? remove() : Promise.reject(error)));
   }
 
   /** Lists versions, newest first. Throws `not_found` if there is no such file. */

@@ -1,7 +1,7 @@
 // The transaction that adds versions to files.
 
 import { absent, unchanged } from '../../meta/keys.js';
-import type { Compare, KeyValue, KvStore, Operation } from '../../meta/kv.js';
+import type { Compare, KeyValue, KvStore, Operation, ReadOptions } from '../../meta/kv.js';
 import type { RootWriter } from '../../store/gc/deletion-epoch.js';
 import { readCounts, sumCounts } from './file-counts.js';
 import type { FileCounts, FileInfo } from './file-info.js';
@@ -42,24 +42,18 @@ export interface AddedVersion {
   readonly extra?: ExtraTxn | undefined;
 }
 
-export interface PutVersions {
-  readonly succeeded: boolean;
-  /** On failure, the current file under each name, in input order. */
-  readonly found: readonly (FoundFile | undefined)[];
-}
-
 /**
- * Atomically adds one version to each file. The names must be distinct. Fails without changes if a file or its counters
+ * Atomically adds one version to each file. The names must be distinct. Returns false if a file or its counters
  * changed since they were read, or an extra condition does not hold.
  */
 export async function putVersions(
   kv: Pick<KvStore, 'get'>,
   writer: RootWriter,
   added: readonly AddedVersion[],
-): Promise<PutVersions> {
+  options?: ReadOptions,
+): Promise<boolean> {
   const compares: Compare[] = [];
   const success: Operation[] = [];
-  const failure: Operation[] = [];
   for (const { before, row, extra } of added) {
     const { fileId, latest } = row;
     const [byId, byName] = [fileKeys.byId(fileId), fileKeys.byName(row.name)];
@@ -71,23 +65,17 @@ export async function putVersions(
       { kind: 'put', key: byName, value },
       { kind: 'put', key: fileKeys.version(fileId, latest.version), value: encodeVersionRow(latest) },
     );
-    failure.push({ kind: 'range', range: { start: byName } });
     if (extra === undefined) continue;
     compares.push(...extra.compares);
     success.push(...extra.operations(fileInfo(row, latest)));
   }
   const counts = [...countsToAdd(added)].map(async ([, { fileId, more }]) => {
-    const { key, item, counts } = await readCounts(kv, fileId);
+    const { key, item, counts } = await readCounts(kv, fileId, options);
     compares.push(unchanged(key, item));
     success.push({ kind: 'put', key, value: encodeCounts(sumCounts(counts, more)) });
   });
   await Promise.all(counts);
-  const { succeeded, results } = await writer.txn({ compares, success, failure });
-  if (succeeded) return { succeeded, found: [] };
-  return {
-    succeeded,
-    found: results.map((result) => foundFile(result.kind === 'range' ? result.items[0] : undefined)),
-  };
+  return (await writer.txn({ compares, success })).succeeded;
 }
 
 /** The increment for each counter shard, with the id of one file in that shard. */

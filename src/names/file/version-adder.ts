@@ -1,10 +1,10 @@
 // Commits file versions, using optimistic concurrency and group commit. A version is committed only if all its blobs
 // are durable and still present. If one was deleted after it was written, the upload fails.
 //
-// Versions that arrive during a commit are batched into a few transactions, but succeed or fail individually. Most
-// names are new, so the first attempt assumes that, without reading them. If a name is taken, the failed transaction
-// returns the existing files for a second attempt. If that conflicts too, the versions are committed one by one. Later
-// batches wait for those only when they are about to starve.
+// Versions that arrive during a commit are batched into a few transactions, but succeed or fail individually. A batch
+// reads the local state, and so takes no Raft read round. A version that this state would refuse or skip is committed
+// alone, from linearizable reads, as are those of a batch that keeps conflicting. Later batches wait for those only when
+// they are about to starve.
 
 import { Batcher, type Queued } from '../../base/async/batcher.js';
 import { NameLocks } from '../../base/async/name-locks.js';
@@ -17,8 +17,8 @@ import type { Writer } from '../../base/names/writer.js';
 import type { Random } from '../../base/random.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
-import { untilCommitted } from '../../meta/commit-retry.js';
-import type { KvStore } from '../../meta/kv.js';
+import { localState, readChecked, untilCommitted } from '../../meta/commit-retry.js';
+import type { KvStore, ReadOptions } from '../../meta/kv.js';
 import type { RootWriter } from '../../store/gc/deletion-epoch.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import type { FileInfo } from './file-info.js';
@@ -31,6 +31,7 @@ import { findRetried, type KeyedUpload, retriedVersion, withUpload } from './ret
 const versionsPerTxnCountMax = 32;
 /** Versions in all concurrent transactions. */
 const versionsInFlightCountMax = 512;
+const batchAttemptsCountMax = 3;
 
 export interface VersionAdderDeps {
   readonly store: Pick<BlobStore, 'open' | 'stat' | 'write'>;
@@ -89,9 +90,7 @@ export class VersionAdder {
   async add(added: NewVersion): Promise<FileInfo> {
     // Checking the blobs of a large file can be slow, and must not delay a batch.
     const isLarge = added.manifest.chunkCount > protocolLimits.manifestRowsCountMax;
-    // These options need the existing file, which a batch does not read.
-    const needsFile = added.when !== undefined || added.extra !== undefined || added.skipsIfEqualAfter !== undefined;
-    if (isLarge || needsFile) return this.#addAlone(added);
+    if (isLarge || added.extra !== undefined) return this.#addAlone(added);
     // Rewrite under-replicated blobs now, so that the batch's own check does not have to wait for that.
     const { deletedCount } = this.deps.retention;
     await this.#refuseMissing(added);
@@ -100,7 +99,12 @@ export class VersionAdder {
 
   /** Fails early if `add` would fail now, before the client uploads anything. */
   async checkNew(added: PlannedVersion): Promise<void> {
-    if (added.ifExists === 'fail' || added.when !== undefined) await this.#find(added);
+    if (added.ifExists === 'fail' || added.when !== undefined) {
+      await readChecked(
+        (options) => this.#read(added, options),
+        (found) => this.#check(added, found),
+      );
+    }
   }
 
   async #addBatch(batch: readonly Waiting[]): Promise<void> {
@@ -110,13 +114,13 @@ export class VersionAdder {
     let countsRow = this.deps.random.bytes(1)[0]!;
     for (let at = 0; at < batch.length; at += versionsPerTxnCountMax) {
       const idStart = toHex(Uint8Array.of(countsRow++));
-      transactions.push(this.#addInOneTxn(batch.slice(at, at + versionsPerTxnCountMax), idStart));
+      transactions.push(this.#addInOneTxn(batch.slice(at, at + versionsPerTxnCountMax), idStart, at === 0));
     }
     await Promise.all(transactions);
   }
 
   /** `waiting` must fit into one transaction. `idStart` is the id prefix of new files. Never rejects. */
-  async #addInOneTxn(waiting: readonly Waiting[], idStart: string): Promise<void> {
+  async #addInOneTxn(waiting: readonly Waiting[], idStart: string, isFirst: boolean): Promise<void> {
     /** The versions that are neither committed nor rejected yet. */
     const open = new Set(waiting);
     const refuse = (one: Waiting, error: unknown) => {
@@ -126,35 +130,34 @@ export class VersionAdder {
     const checkBlobs = async () => {
       await Promise.all([...open].map((one) => this.#refuseMissing(one.request).catch((error) => refuse(one, error))));
     };
-    const add = async (writer: RootWriter) => {
-      const files = new Map<Waiting, FoundFile | undefined>();
-      for (let tries = 0; tries < 2; tries++) {
-        // A retry is rare, so its whole batch takes the general path.
-        if ([...files].some(([one, file]) => retriedVersion(file?.row, one.request) !== undefined)) return;
-        for (const one of open) {
-          try {
-            refuseTaken(one.request, files.get(one));
-          } catch (error) {
-            refuse(one, error);
-          }
-        }
-        const batch = [...open];
-        if (batch.length === 0) return;
-        const versions = batch.map((one) => this.#versionOf(one.request, files.get(one), idStart));
-        const put = () => putVersions(this.deps.kv, writer, versions);
-        // Existing files span many counter shards, so serialize second attempts to keep them from conflicting.
-        const { succeeded, found } = await (tries === 0 ? put() : this.#countsRows.hold('', put));
-        if (succeeded) {
-          open.clear();
-          for (const [at, { row }] of versions.entries()) batch[at]!.resolve(fileInfo(row, row.latest));
-          return;
-        }
-        for (const [at, one] of batch.entries()) files.set(one, found[at]);
+    const addAlone = (one: Waiting) => {
+      open.delete(one);
+      this.#addAlone(one.request).then(one.resolve, one.reject);
+    };
+    const attempt = async (writer: RootWriter, options: ReadOptions | undefined) => {
+      const read = [...open];
+      const files = await Promise.all(read.map(({ request }) => this.#read(request, options)));
+      const versions: AddedVersion[] = [];
+      for (const [at, one] of read.entries()) {
+        if (isPlain(one.request, files[at])) versions.push(this.#versionOf(one.request, files[at], idStart));
+        else addAlone(one);
       }
+      if (versions.length === 0) return;
+      // Existing files span many counter shards, so their transactions take turns, and each must see those before it.
+      const takesTurns = versions.some(({ before }) => before);
+      const put = () => putVersions(this.deps.kv, writer, versions, takesTurns && !isFirst ? undefined : options);
+      if (!(await (takesTurns ? this.#countsRows.hold('', put) : put()))) return;
+      for (const [at, { resolve }] of [...open].entries())
+        resolve(fileInfo(versions[at]!.row, versions[at]!.row.latest));
+      open.clear();
+    };
+    const add = async (writer: RootWriter) => {
+      for (let tries = 0; tries < batchAttemptsCountMax && open.size > 0; tries++)
+        await attempt(writer, tries === 0 ? localState : undefined);
     };
     try {
       await this.deps.retention.commitRoot(checkBlobs, add);
-      for (const { request, resolve, reject } of open) this.#addAlone(request).then(resolve, reject);
+      for (const one of open) addAlone(one);
     } catch (error) {
       for (const { reject } of open) reject(error);
     }
@@ -163,19 +166,14 @@ export class VersionAdder {
   #addAlone(added: NewVersion): Promise<FileInfo> {
     const add = (writer: RootWriter) =>
       this.change(async () => {
-        const { found, earlier } = await this.#find(added);
+        const found = await this.#read(added);
+        const earlier = await this.#check(added, found);
         if (earlier !== undefined) return earlier;
-        if (
-          found !== undefined &&
-          found.row.latest.version > (added.skipsIfEqualAfter ?? Number.POSITIVE_INFINITY) &&
-          hashesEqual(found.row.latest.manifest.root, added.manifest.root)
-        ) {
-          return fileInfo(found.row, found.row.latest);
-        }
+        if (found !== undefined && isSkipped(added, found)) return fileInfo(found.row, found.row.latest);
         const version = this.#versionOf(added, found, this.#randomHex(1));
         const { row } = version;
         const put = () => putVersions(this.deps.kv, writer, [version]);
-        const { succeeded } = await this.#countsRows.hold(countsRowOf(row.fileId), put);
+        const succeeded = await this.#countsRows.hold(countsRowOf(row.fileId), put);
         if (succeeded) return fileInfo(row, row.latest);
         await added.extra?.check();
         return undefined;
@@ -202,12 +200,15 @@ export class VersionAdder {
     if (deletedCount !== retention.deletedCount) await refuseMissingChunks(store, manifest);
   }
 
-  /** Reads the existing file, and checks the preconditions against it, unless an `earlier` attempt has succeeded. */
-  async #find(added: PlannedVersion): Promise<{ found: FoundFile | undefined; earlier: FileInfo | undefined }> {
-    const found = foundFile(await this.deps.kv.get(fileKeys.byName(added.name)));
+  async #read({ name }: PlannedVersion, options?: ReadOptions): Promise<FoundFile | undefined> {
+    return foundFile(await this.deps.kv.get(fileKeys.byName(name), options));
+  }
+
+  /** Returns the version that an earlier attempt has added. Otherwise checks the preconditions. */
+  async #check(added: PlannedVersion, found: FoundFile | undefined): Promise<FileInfo | undefined> {
     const earlier = await findRetried(this.deps.kv, found?.row, added);
     if (earlier === undefined) refuseTaken(added, found);
-    return { found, earlier };
+    return earlier;
   }
 
   /** `idStart` is the id prefix if the file is new. */
@@ -244,6 +245,21 @@ function distinctNames(queue: readonly Waiting[]): Waiting[] {
     if (!byName.has(waiting.request.name)) byName.set(waiting.request.name, waiting);
   }
   return [...byName.values()];
+}
+
+/** Whether the upload simply adds a version: it is neither a retry, nor skipped, nor refused. */
+function isPlain(added: NewVersion, found: FoundFile | undefined): boolean {
+  if (found && (retriedVersion(found.row, added) !== undefined || isSkipped(added, found))) return false;
+  try {
+    refuseTaken(added, found);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function isSkipped({ skipsIfEqualAfter = Infinity, manifest }: NewVersion, { row: { latest } }: FoundFile): boolean {
+  return latest.version > skipsIfEqualAfter && hashesEqual(latest.manifest.root, manifest.root);
 }
 
 /** Throws if `ifExists` or `when` rejects the existing file, or its absence. */

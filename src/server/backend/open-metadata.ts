@@ -36,7 +36,7 @@ import { newTaskRunner } from '../config/runtime.js';
 import { peerCertificateCheck } from '../health/certificate-check.js';
 import type { Finding, HealthCheck } from '../health/health-monitor.js';
 import { etcdCheck, postgresCheck, quorumCheck } from '../health/metadata-checks.js';
-import { type RaftThreadDeps, startRaftThread } from '../threads/raft-thread.js';
+import { type RaftThread, type RaftThreadDeps, startRaftThread } from '../threads/raft-thread.js';
 import { type Rollback, rollbackOf, rowKindOf } from './rollback.js';
 
 type Logger = ReturnType<typeof createLogger>;
@@ -79,6 +79,8 @@ export interface OpenedMetadata {
   readonly members: Members | undefined;
   /** Set for a Raft group. Whether a node of another group responds at the peer address of this member. */
   readonly isInOtherGroup?: ((name: string) => Promise<boolean>) | undefined;
+  /** Set for a Raft group. */
+  readonly changedKeys?: RaftThread['changedKeys'] | undefined;
   /** Set for a Raft group with mutual TLS. */
   readonly peerCertificates?: Pick<CertificateFiles, 'validity' | 'reload'> | undefined;
   /** Resolves when the database has lost commits, and `kv` is unusable. Only PostgreSQL detects that. */

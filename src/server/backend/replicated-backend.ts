@@ -2,6 +2,7 @@
 // cluster has a placement, it behaves like the local backend.
 
 import type { BlobHash } from '../../base/digest.js';
+import { BatchingStore } from '../../base/store/batching-store.js';
 import { KeyScan } from '../../names/cache-key/key-scan.js';
 import { dropStaleLocally } from '../../names/cache-key/stale-key-records.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
@@ -34,7 +35,9 @@ export function replicatedBackend(
   });
   return {
     ...base,
-    blobs: replication.store,
+    blobs: new BatchingStore(replication.store, deps.config.cache === undefined ? 'chunks' : undefined, (hash) =>
+      replication.replicaInfo.replicasOf(hash).toSorted().join(),
+    ),
     nodeStore: replication.local,
     soleStore: undefined,
     replication,

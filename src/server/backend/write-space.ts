@@ -2,7 +2,8 @@
 
 import { CairnError } from '../../base/errors.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
-import type { BlobStore } from '../../base/store/blob-store.js';
+import type { BlobStore, NamedBlob, WriteManyOptions } from '../../base/store/blob-store.js';
+import { ForwardingStore } from '../../base/store/forwarding-store.js';
 import type { DiskEviction } from '../../base/store/quota.js';
 import { formatBytes } from '../../base/text/quantities.js';
 import { AdmittingStore, type WriteSpace } from '../../store/cas/admitting-store.js';
@@ -31,7 +32,14 @@ export function admittingReplica(
   eviction: DiskEviction | undefined,
 ): BlobStore {
   const space = writeSpace(config, false, eviction);
-  return new AdmittingStore(replica, () => space);
+  return new AdmittingStore(config.cache === undefined ? new ChunkPackingStore(replica) : replica, () => space);
+}
+
+/** Nodes send the chunks of files as batches of collectable blobs. They go into the log, as on a single server. */
+class ChunkPackingStore extends ForwardingStore {
+  override writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): ReturnType<BlobStore['writeMany']> {
+    return super.writeMany(blobs, options?.collectable === true ? { ...options, packs: 'chunks' } : options);
+  }
 }
 
 /**

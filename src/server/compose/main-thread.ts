@@ -308,6 +308,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       maintenance: cluster.cluster,
       sessions: files.sessions,
       files: files.files,
+      nameBarrier: files.nameBarrier,
       treeNames: files.treeNames,
       readHolds: retentionCalls.readHolds,
       links,

@@ -31,7 +31,8 @@ import { StagingFiles } from '../../store/cas/files/staging-files.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import type { OpenedMetadata } from '../backend/open-metadata.js';
 import { readDocument } from '../documents.js';
-import { voidNames } from '../threads/name-generations.js';
+import { cachedLookup } from '../threads/cached-lookup.js';
+import { generationOf, nameBarrier, voidNames } from '../threads/name-generations.js';
 import type { SharedNumbers } from '../threads/shared-numbers.js';
 import { version } from '../version.js';
 import { readUiDocument, readUiFile } from '../web-files.js';
@@ -50,6 +51,8 @@ export interface NamesDeps extends Foundation, Pick<ConversionDeps, 'savings' | 
 export interface NamesComposition {
   readonly cluster: ClusterComposition;
   readonly files: FileService;
+  /** Set for a Raft group. */
+  readonly nameBarrier: (() => Promise<void>) | undefined;
   readonly sessions: UploadSessions;
   readonly treeNames: TreeNames;
   readonly numberedFiles: NumberedFiles;
@@ -81,7 +84,15 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
     rules,
     refuseWrites,
   };
-  const files = new FileService(fileDeps);
+  const [{ changedKeys }, { nameGenerations }] = [deps.metadata, deps.numbers];
+  const barrier = changedKeys && nameBarrier(nameGenerations, changedKeys);
+  // Workers have their own caches. Without them, this thread caches the rows that would come from the Raft thread.
+  const isCaching = barrier !== undefined && config.workers === 0;
+  const findByName = cachedLookup(
+    { generationOf: isCaching ? (name) => generationOf(nameGenerations, name) : undefined, barrier, clock },
+    (name) => catalog.findByName(name),
+  );
+  const files = new FileService({ ...fileDeps, findByName });
   const treeNames = new TreeNames({ store, retention, kv, clock, random, rules });
   const streams = new LiveStreams({
     store,
@@ -127,6 +138,7 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
   return {
     cluster,
     files,
+    nameBarrier: barrier,
     sessions: uploads,
     treeNames,
     numberedFiles: new NumberedFiles({ store, retention, kv, clock, random }),

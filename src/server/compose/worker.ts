@@ -184,11 +184,13 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   channel.expose('uploads', uploads.own);
   shutdown.signal.addEventListener('abort', () => uploads.own.close());
   // Another server acknowledges its changes of shared metadata before this one learns of them.
-  const cacheBy = (read: (key: string) => number) => ({
-    generationOf: engineOf(config).isShared ? undefined : read,
+  const cacheBy = (read: (key: string) => number, barrier?: () => Promise<void>) => ({
+    generationOf: engineOf(config).isShared && barrier === undefined ? undefined : read,
+    barrier,
     clock,
   });
-  const names = cacheBy((name) => generationOf(numbers.nameGenerations, name));
+  const nameBarrier = config.meta === 'raft' ? channel.coalesce(channel.proxy('names').barrier) : undefined;
+  const names = cacheBy((name) => generationOf(numbers.nameGenerations, name), nameBarrier);
   const treeVersions = keyedBy(names, (reference) => reference.split('@', 1)[0]!);
   const credentials = cacheBy(() => Atomics.load(numbers.credentialGeneration, 0));
   const fileUploads = uploadProxy(channel, { chunking: config.chunking, budget, clock });

@@ -36,14 +36,14 @@ type FittedSettings = Pick<ServerConfig, 'workers' | 'indexMemoryBytes' | 'messa
 /** The defaults of `cairn serve` within these limits. */
 export function defaultsWithin(
   { processors, memoryBytes = Number.POSITIVE_INFINITY }: ContainerLimits,
-  isCache = false,
+  hasBusyMainThread = false,
 ): FittedSettings {
-  // The main thread of a cache needs a processor of its own, for commits, eviction and compaction.
-  const others = isCache ? processors - 1 : processors;
+  // The main thread needs a processor of its own in a cache, for eviction and compaction, and with replicas, for their writes.
+  const others = hasBusyMainThread ? processors - 1 : processors;
   const fitting = Math.floor(memoryBytes / memoryPerDefaultWorkerBytes);
   const workers = Math.min(others, fitting, defaultWorkersCountMax);
-  // A single worker would only move a cache's requests to another thread, for more CPU time and memory.
-  const hasWorkers = processors > 1 && canPassSockets() && (workers > 1 || !isCache);
+  // A single worker would only move such a server's requests to another thread, for more CPU time and memory.
+  const hasWorkers = processors > 1 && canPassSockets() && (workers > 1 || !hasBusyMainThread);
   const messageShare = Math.floor(memoryBytes / messageBudgetMemoryDivisor);
   const streamShare = Math.floor(memoryBytes / streamBudgetMemoryDivisor);
   return {

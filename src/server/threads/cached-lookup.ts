@@ -1,6 +1,6 @@
-// A worker's cache of what the main thread has looked up, such as the version that a name stands for. The main thread
-// increments a counter in shared memory before it acknowledges a change, which voids its entries. So a cached result is
-// never older than the last acknowledged change. Errors and absent results are not cached.
+// A thread's cache of lookups, such as the version that a name stands for. The main thread increments a counter in shared
+// memory before it acknowledges a change, which voids its entries. Other nodes' changes do so during a barrier. So a cached
+// result is never older than the last acknowledged change. Errors and absent results are not cached.
 
 import type { Clock } from '../../base/clock.js';
 import { boundedMap } from '../../base/memory/bounded-map.js';
@@ -12,12 +12,14 @@ export const cachedLookupMilliseconds = 60_000;
 export interface LookupCacheDeps {
   /** Reads a key's counter. Undefined if the main thread does not learn of every change in time; then nothing is cached. */
   readonly generationOf: ((key: string) => number) | undefined;
+  /** If set, the counters are current only after it. */
+  readonly barrier?: (() => Promise<void>) | undefined;
   readonly clock: Pick<Clock, 'now'>;
 }
 
 /** For keys that have more than the name, such as a version. */
-export function keyedBy({ generationOf, clock }: LookupCacheDeps, nameOf: (key: string) => string): LookupCacheDeps {
-  return { generationOf: generationOf && ((key) => generationOf(nameOf(key))), clock };
+export function keyedBy({ generationOf, ...deps }: LookupCacheDeps, nameOf: (key: string) => string): LookupCacheDeps {
+  return { generationOf: generationOf && ((key) => generationOf(nameOf(key))), ...deps };
 }
 
 interface Entry<Result> {
@@ -28,17 +30,15 @@ interface Entry<Result> {
 
 /** `validUntil` returns when a result expires by itself, in Unix milliseconds. Callers share results, and must not change them. */
 export function cachedLookup<Result>(
-  { generationOf, clock }: LookupCacheDeps,
+  { generationOf, barrier, clock }: LookupCacheDeps,
   lookUp: (key: string) => Promise<Result>,
   validUntil: (result: Result) => number = () => Number.POSITIVE_INFINITY,
 ): (key: string) => Promise<Result> {
   if (generationOf === undefined) return lookUp;
   const entries = boundedMap<string, Entry<Result>>(cachedLookupsCountMax);
-  return (key) => {
+  const load = (key: string) => {
     // Read before the call, so that a change during the call voids its result.
     const generation = generationOf(key);
-    const entry = entries.get(key);
-    if (entry?.generation === generation && clock.now() < entry.expiresAt) return entry.result;
     const result: Promise<Result> = lookUp(key).then((found) => {
       if (found === undefined) return found;
       const expiresAt = Math.min(validUntil(found), clock.now() + cachedLookupMilliseconds);
@@ -47,4 +47,11 @@ export function cachedLookup<Result>(
     });
     return result;
   };
+  const cached = (key: string) => {
+    const entry = entries.get(key);
+    return entry?.generation === generationOf(key) && clock.now() < entry.expiresAt ? entry.result : undefined;
+  };
+  if (barrier === undefined) return (key) => cached(key) ?? load(key);
+  // A lookup passes a barrier of its own.
+  return (key) => (cached(key) === undefined ? load(key) : barrier().then(() => cached(key) ?? load(key)));
 }

@@ -1,8 +1,10 @@
 // Counters in shared memory that void the names that workers have cached. File names, file ids and tree names share the
 // counters by their hashes, so a change voids its own name, and rarely another. The first counter voids all.
 
+import { nextTurn } from '../../base/clock.js';
 import { compareKeys, prefixRange, textKey } from '../../meta/keys.js';
 import type { KeyRange } from '../../meta/kv.js';
+import type { ChangedKeys } from '../../meta/kv-state.js';
 
 export const nameCountersCount = 65_537;
 
@@ -17,6 +19,41 @@ export function voidNames(counters: Int32Array, written: KeyRange): void {
   if (written.end === undefined && key.startsWith('file/count/')) return;
   const name = nameOf(key, written.end);
   Atomics.add(counters, name === undefined ? 0 : counterOf(name), 1);
+}
+
+/**
+ * Returns the read barrier of a Raft group: it resolves when the counters reflect every change that any node acknowledged
+ * before the call. One round is in flight at a time. The calls that arrive meanwhile share the next, or its failure.
+ */
+export function nameBarrier(
+  counters: Int32Array,
+  changedKeys: (after: number) => Promise<ChangedKeys>,
+): () => Promise<void> {
+  let seen = 0;
+  let current: Promise<void> | undefined;
+  let next: Promise<void> | undefined;
+  const round = async () => {
+    const { revision, keys } = await changedKeys(seen);
+    if (keys === undefined) Atomics.add(counters, 0, 1);
+    for (const key of keys ?? []) if (/^(file|tree)\//.test(key)) voidNames(counters, { start: textKey(key) });
+    seen = revision;
+  };
+  const afterCurrent = async () => {
+    try {
+      await current;
+      await new Promise<void>(nextTurn);
+    } finally {
+      [current, next] = [undefined, undefined];
+    }
+    current = round().finally(() => {
+      current = undefined;
+    });
+    return current;
+  };
+  return () => {
+    next ??= afterCurrent();
+    return next;
+  };
 }
 
 /** Undefined unless all keys from `start` to `end` belong to one name. */

@@ -15,6 +15,7 @@ export interface RaftThread {
   readonly members: Members;
   /** See `RaftNode`. */
   isInOtherGroup(name: string): Promise<boolean>;
+  readonly changedKeys: RaftServices['node']['changedKeys'];
 }
 
 export interface RaftThreadDeps {
@@ -86,5 +87,6 @@ export async function startRaftThread(deps: RaftThreadDeps): Promise<RaftThread>
     kv: { ...kvProxy(channel.proxy('kv')), close },
     members: channel.proxy('members'),
     isInOtherGroup: node.isInOtherGroup,
+    changedKeys: node.changedKeys,
   };
 }

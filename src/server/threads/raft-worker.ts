@@ -32,6 +32,7 @@ export interface RaftServices {
     open(): Promise<void>;
     renew(tls: PeerTls): void;
     isInOtherGroup(name: string): Promise<boolean>;
+    changedKeys: RaftKv['changedKeys'];
     close(): Promise<void>;
   };
   readonly kv: KvService;
@@ -104,6 +105,7 @@ channel.expose('node', {
   },
   renew: (tls) => renewals.emit(tls),
   isInOtherGroup: (name) => node!.isInOtherGroup(name),
+  changedKeys: (after) => kv!.changedKeys(after),
   async close() {
     stop.abort();
     await kv?.close();

@@ -48,7 +48,7 @@ export interface UploadService extends SessionLookups {
   /** Also closes the sink. */
   commit(id: number, bytes: ArrayBuffer, chunks: readonly SentChunk[]): Promise<readonly [SentInfo, SentChunk[]]>;
   readTail(id: number, position: number): Promise<Uint8Array>;
-  save(id: number, tail: Tail): Promise<UploadInfo>;
+  save(id: number, bytes: ArrayBuffer, chunks: readonly SentChunk[], tail: Tail): Promise<UploadInfo>;
   moved(id: number): void;
   /** Rejects with the reason if the part is interrupted, and resolves when its sink is closed. */
   watch(id: number): Promise<void>;
@@ -106,7 +106,8 @@ export function uploadService({ files, sessions, maintenance }: SharedUploads): 
       return [sentInfo(info), chunks.map(sentChunk)];
     },
     readTail: (id, position) => call(id, (sink: PartSink) => sink.readTail(position)),
-    save: (id, tail) => call(id, (sink: PartSink) => sink.save(tail)),
+    save: (id, bytes, chunks, tail) =>
+      call(id, (sink: PartSink) => withBatch(bytes, chunks, (last) => sink.save(last, tail))),
     moved: (id) => (sinks.get(id)?.sink as PartSink | undefined)?.moved(),
     watch(id) {
       const open = sinks.get(id)!;
@@ -178,7 +179,7 @@ export function uploadProxy(
     return {
       row: await remote.beginPart(id, uploadId, offset, sent(options)),
       readTail: (position) => remote.readTail(id, position),
-      save: (tail) => remote.save(id, tail),
+      save: (last, tail) => remote.save(id, memoryOf(last), last.chunks.map(sentChunk), tail),
       onInterrupt: (interrupt) => void remote.watch(id).catch(interrupt),
       moved() {
         if (deps.clock.monotonic() - reportedAt < progressMilliseconds) return;

@@ -46,6 +46,8 @@ interface MainThreadServices {
   readonly bucket: BucketService;
   readonly fileUploads: UploadService;
   readonly files: FilesService;
+  /** Exists only in a Raft group. */
+  readonly names: { barrier(): Promise<void> };
   readonly treeNames: Sharing['treeNames'];
   readonly readHolds: ReadHoldCalls;
   readonly links: Sharing['links'];
@@ -104,6 +106,7 @@ export interface Sharing {
   readonly maintenance: Pick<Cluster, 'refuseWrites'>;
   readonly sessions: SharedUploads['sessions'];
   readonly files: SharedFiles & SharedUploads['files'];
+  readonly nameBarrier?: (() => Promise<void>) | undefined;
   readonly treeNames: Pick<TreeNames, 'find'>;
   readonly readHolds: ReadHoldCalls;
   readonly links: Pick<Links, 'open'>;
@@ -154,6 +157,7 @@ export function shareWithWorker(sharing: Sharing): SharedWithWorker {
     else channel.expose('disk', share.mainThread);
     channel.expose('fileUploads', uploadService(sharing));
     channel.expose('files', filesService(sharing.files));
+    if (sharing.nameBarrier !== undefined) channel.expose('names', { barrier: sharing.nameBarrier });
     channel.expose('treeNames', sharing.treeNames);
     channel.expose('readHolds', sharing.readHolds);
     channel.expose('links', sharing.links);

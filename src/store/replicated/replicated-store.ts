@@ -13,6 +13,7 @@ import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, hashKey, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { clusterLimits } from '../../base/limits/cluster.js';
+import { abandonBuffer, returnBuffer, takeBuffer } from '../../base/node/buffers.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -93,7 +94,12 @@ export class ReplicatedStore implements BlobStore {
 
   async writeMany(blobs: readonly NamedBlob[], options: WriteManyOptions = {}): Promise<(WriteResult | CairnError)[]> {
     this.#refuseWhenClosed();
-    return this.#tracked(writeManyQuorum(this.#deps, copyBlobs(blobs), options));
+    const memory = takeBuffer(blobs.reduce((sum, { bytes }) => sum + bytes.length, 0));
+    try {
+      return await this.#tracked(writeManyQuorum(this.#deps, copyBlobs(blobs, memory), options));
+    } finally {
+      (this.#deps.writes.isReading(memory) ? abandonBuffer : returnBuffer)(memory);
+    }
   }
 
   /** Replicates a blob that was written only to the local store. */
@@ -174,8 +180,7 @@ export class ReplicatedStore implements BlobStore {
 }
 
 /** Copies into one allocation, since a batch may have thousands of small blobs. */
-function copyBlobs(blobs: readonly NamedBlob[]): NamedBlob[] {
-  const memory = new Uint8Array(blobs.reduce((sum, { bytes }) => sum + bytes.length, 0));
+function copyBlobs(blobs: readonly NamedBlob[], memory: Uint8Array): NamedBlob[] {
   let end = 0;
   const copy = (bytes: Uint8Array) => {
     memory.set(bytes, end);

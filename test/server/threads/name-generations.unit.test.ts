@@ -1,8 +1,15 @@
 import { expect, it } from 'vitest';
+import { type Deferred, deferred } from '../../../src/base/async/deferred.js';
 import { everyKey, prefixRange } from '../../../src/meta/keys.js';
+import type { ChangedKeys } from '../../../src/meta/kv-state.js';
 import { fileKeys } from '../../../src/names/file/file-rows.js';
 import { treeNameKeys } from '../../../src/names/tree/tree-name-rows.js';
-import { generationOf, nameCountersCount, voidNames } from '../../../src/server/threads/name-generations.js';
+import {
+  generationOf,
+  nameBarrier,
+  nameCountersCount,
+  voidNames,
+} from '../../../src/server/threads/name-generations.js';
 
 const all = ['a/é\n', 'a/b', 'f_01', 'f_02'];
 
@@ -25,4 +32,22 @@ it.each([
   const counters = new Int32Array(nameCountersCount);
   voidNames(counters, written);
   expect(all.filter((name) => generationOf(counters, name) > 0)).toEqual(want);
+});
+
+it('lets the callers that arrive during a barrier share the next one', async () => {
+  const counters = new Int32Array(nameCountersCount);
+  const rounds: (Deferred<ChangedKeys> & { after: number })[] = [];
+  const barrier = nameBarrier(counters, (after) => {
+    rounds.push({ ...deferred(), after });
+    return rounds.at(-1)!.promise;
+  });
+  const voided = () => barrier().then(() => all.filter((name) => generationOf(counters, name) > 0));
+  const first = voided();
+  await expect.poll(() => rounds.length).toBe(1);
+  const later = Promise.all([voided(), voided()]);
+  rounds[0]!.resolve({ revision: 7, keys: ['cluster/node/a', 'file/name/a/b'] });
+  expect(await first).toEqual(['a/b']);
+  await expect.poll(() => rounds.map(({ after }) => after)).toEqual([0, 7]);
+  rounds[1]!.resolve({ revision: 9000, keys: undefined });
+  expect(await later).toEqual([all, all]);
 });

@@ -5,7 +5,7 @@ import { Interruptible } from '../../../base/async/interruptible.js';
 import type { Clock } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { mib } from '../../../base/units.js';
-import type { ChunkSink } from '../chunk-sink.js';
+import type { ChunkBatch, ChunkSink } from '../chunk-sink.js';
 import { ChunkWriter, type Tail } from '../chunk-writer.js';
 import type { UploadInfo, UploadRow } from '../upload-rows.js';
 import type { UploadLease } from './upload-leases.js';
@@ -22,8 +22,8 @@ type SessionSink = ChunkSink & Pick<UploadWriter, 'row' | 'readTail'>;
 
 /** A session that one request has to itself until it closes this. `row` is its state before the request. */
 export interface PartSink extends SessionSink, Omit<UploadLease, 'release'> {
-  /** Makes the bytes after the last chunk durable, and advances the session's offset. */
-  save(tail: Tail): Promise<UploadInfo>;
+  /** Makes the last chunks and the bytes after them durable, and advances the session's offset. */
+  save(last: ChunkBatch, tail: Tail): Promise<UploadInfo>;
 }
 
 export interface ReceivePartDeps {
@@ -74,7 +74,7 @@ export async function withResumedWriter<T>(
 }
 
 async function takeAll(clock: Clock, sink: PartSink, writer: ChunkWriter, pieces: Interruptible): Promise<UploadInfo> {
-  const save = async () => sink.save(await writer.flush());
+  const save = () => writer.flush((last, tail) => sink.save(last, tail));
   let [partBytes, savedBytes, savedAt] = [0, 0, clock.monotonic()];
   for (;;) {
     const piece = await pieces.next().catch(async (error: unknown) => {

@@ -60,10 +60,15 @@ export class StagedTail {
     this.checksum = crc32(bytes, this.checksum);
   }
 
-  /** Makes the bytes durable, and returns their description for the session's row. */
+  /** The description of the bytes, for the session's row. */
+  get row(): TailRow {
+    return { name: this.name, size: this.size, checksum: this.checksum };
+  }
+
+  /** Makes the bytes durable, and returns their description. */
   async sync(): Promise<TailRow> {
     await this.staging.sync();
-    return { name: this.name, size: this.size, checksum: this.checksum };
+    return this.row;
   }
 
   /** Whether the staged bytes match the checksum. */

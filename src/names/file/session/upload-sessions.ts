@@ -242,7 +242,7 @@ export class UploadSessions {
         write: (batch) => writer.write(batch),
         spill: (bytes) => writer.spill(bytes),
         endSpill: (sha256) => writer.endSpill(sha256),
-        save: async (tail) => this.#info(await writer.save(tail)),
+        save: async (last, tail) => this.#info(await writer.save(last, tail)),
         close: () => writer.close().finally(release),
         ...lease,
       };
@@ -372,7 +372,7 @@ export class UploadSessions {
     const writer = await UploadWriter.open({ ...this.deps, store: this.#storeFor(held.row) }, held);
     if (!writer.hasLostTail) return writer;
     try {
-      throw otherOffset(await writer.save(undefined));
+      throw otherOffset(await writer.save({ chunks: [], bytes: new Uint8Array(0) }, undefined));
     } finally {
       await writer.close();
     }

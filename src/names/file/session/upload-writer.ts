@@ -3,13 +3,15 @@
 // at the last chunk boundary, so the chunks do not depend on how the upload was split into parts, and completion needs
 // no second pass.
 
+import { allDone } from '../../../base/async/all-done.js';
 import { type BlobHash, formatHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { fileLimits } from '../../../base/limits/file.js';
 import type { StagingArea } from '../../../base/store/staging.js';
+import { digestChunk } from '../../../format/chunk/chunk.js';
 import { ManifestBuilder } from '../../../format/chunk/manifest-builder.js';
 import type { Compare, KvStore, Operation } from '../../../meta/kv.js';
-import { StoringSink } from '../chunk-sink.js';
+import { type ChunkBatch, StoringSink } from '../chunk-sink.js';
 import type { ChunkSpill } from '../chunk-spill.js';
 import type { Tail } from '../chunk-writer.js';
 import { builderReferrer } from '../file-roots.js';
@@ -109,10 +111,10 @@ export class UploadWriter extends StoringSink {
     return this.#tail!.staged.readAt(position);
   }
 
-  /** Makes the tail durable and updates the row. Throws `conflict` if another process has changed the row. */
-  async save(rest: Tail | undefined): Promise<UploadRow> {
+  /** Makes the bytes durable and updates the row. Throws `conflict` if another process has changed the row. */
+  async save(last: ChunkBatch, rest: Tail | undefined): Promise<UploadRow> {
     const { kv, clock, staging } = this.deps;
-    const tail = await this.#saveTail(rest);
+    const tail = await this.writeWith(last, () => this.#saveTail(rest));
     const { builder } = this;
     const { uploadId } = this.#held.row;
     const expiresAt = clock.now() + fileLimits.uploadLifetimeMilliseconds;
@@ -178,14 +180,26 @@ export class UploadWriter extends StoringSink {
       await this.#dropTail();
       return undefined;
     }
-    const staged = await this.#openTail();
-    await staged.append(rest.unsent.subarray(staged.size - (rest.size - rest.unsent.length)));
     const sha256 = Buffer.from(rest.sha256).toString('hex');
-    const row = { ...(await staged.sync()), sha256 };
-    if (!this.deps.isShared()) return row;
-    const { digest } = await this.deps.store.write(staged.pieces(), { collectable: true });
+    const staging = this.#stage(rest);
+    if (!this.deps.isShared()) return { ...(await (await staging).sync()), sha256 };
+    // The blob is durable, so the staged bytes need no sync.
+    const [staged, blob] = await allDone<[StagedTail, BlobHash]>([staging, this.#storeTail(rest, staging)]);
+    return { ...staged.row, sha256, blob: formatHash(blob) };
+  }
+
+  async #stage({ size, unsent }: Tail): Promise<StagedTail> {
+    const staged = await this.#openTail();
+    await staged.append(unsent.subarray(staged.size - (size - unsent.length)));
+    return staged;
+  }
+
+  async #storeTail({ size, unsent }: Tail, staging: Promise<StagedTail>): Promise<BlobHash> {
+    const { digest } = await (unsent.length === size
+      ? this.store.write(unsent, { expect: digestChunk(unsent), isVerified: true, collectable: true })
+      : this.store.write((await staging).pieces(), { collectable: true }));
     this.#tailBlob = digest.hash;
-    return { ...row, blob: formatHash(digest.hash) };
+    return digest.hash;
   }
 }
 

@@ -11,7 +11,7 @@ export function nextSlice(
 ): { readonly end: number; readonly cost: number } {
   const { writeSliceCountMax, writeSliceBytesMax } = storeLimits;
   const endMax = Math.min(blobs.length, start + writeSliceCountMax);
-  // Chunks need no hashing here, and each further slice would cost a sync.
+  // Each further slice of chunks would cost a sync, and only a replica hashes them here.
   if (packs === 'chunks') return { end: endMax, cost: endMax - start };
   let end = start;
   let bytes = 0;

@@ -56,7 +56,7 @@ async function writeBytes(deps: QuorumWriteDeps, bytes: Uint8Array, options: Wri
   // Every store has the empty blob.
   if (digest.size === 0) return nodes.call(map.self, (store) => store.write(bytes));
   if (digest.size <= storeLimits.packedBlobBytesMax) {
-    const [result] = await writeManyQuorum(deps, [{ digest, bytes }], options);
+    const [result] = await writeManyQuorum(deps, [{ digest, bytes }], { ...options, areVerified: true });
     if (result instanceof CairnError) throw result;
     return result!;
   }

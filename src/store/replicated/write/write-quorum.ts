@@ -139,7 +139,7 @@ async function writeManyToAll(
   options: WriteManyOptions,
   isLast: boolean,
 ): Promise<(WriteResult | CairnError)[]> {
-  const { collectable, isValue, signal } = options;
+  const { collectable, isValue, areVerified, signal } = options;
   if (signal?.aborted) return blobs.map(() => failureOf(new Map(), signal));
   const { map, writes, clock } = deps;
   const { placementRevision } = map;
@@ -166,7 +166,7 @@ async function writeManyToAll(
     const some = batch.map((index) => blobs[index]!);
     const run = async (stopped: AbortSignal) => {
       try {
-        const results = await writes.writeMany(nodeId, some, { collectable, isValue, signal: stopped });
+        const results = await writes.writeMany(nodeId, some, { collectable, isValue, areVerified, signal: stopped });
         for (const [at, result] of results.entries()) {
           const { done, failed } = perBlob[batch[at]!]!;
           if (result instanceof CairnError) failed.set(nodeId, result);

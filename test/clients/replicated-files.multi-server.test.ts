@@ -1,0 +1,112 @@
+// What a file costs on three replicas, through the command and each library, and that cached names stay linearizable.
+
+import { randomBytes, randomUUID } from 'node:crypto';
+import { rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { kib, mib } from '../../src/base/units.js';
+import { type HistoryOperation, isLinearizable, type RegisterOperation } from '../sim/linearizability.js';
+import { type ServerWork, workCounter } from '../support/counted-server.js';
+import { seededRandom } from '../support/random.js';
+import { describeWith } from '../support/shared.js';
+import { useCluster } from '../support/shared-cluster.js';
+import { suiteDirectory } from '../support/suite-directory.js';
+import { installed } from './toolchains.js';
+import { type Transfer, transferClients } from './transfer-clients.js';
+
+const directory = suiteDirectory('replicated-files');
+const { env, count } = workCounter(directory);
+
+/** Background work, or a conflict on a counter, can only add to a count. So one of three attempts must pass. */
+async function expectWork(work: () => Promise<unknown>, check: (work: ServerWork) => void): Promise<void> {
+  for (let left = 2; ; left--) {
+    const counted = await count(work);
+    try {
+      return check(counted);
+    } catch (error) {
+      if (left === 0) throw error;
+    }
+  }
+}
+
+async function request(url: string, method: string, body: string | null = null): Promise<string | undefined> {
+  const response = await fetch(url, { method, body });
+  const text = await response.text();
+  if (response.status === 404) return undefined;
+  expect(response.ok, text).toBe(true);
+  return text;
+}
+
+describe.each(['0', '1'])('with %s workers', (workers) => {
+  const cluster = useCluster(() => ({ env, flags: ['--workers', workers] }));
+
+  for (const { client, needs, prepare } of transferClients.slice(0, workers === '0' ? undefined : 1)) {
+    describeWith(client, needs, installed(needs), () => {
+      let transfer: Transfer;
+      const upload = async (url: string, name: string, size: number) => {
+        const path = join(directory, randomUUID());
+        await writeFile(path, randomBytes(size));
+        await transfer(url, ['put', name, path]).finally(() => rm(path));
+      };
+
+      beforeAll(async () => {
+        transfer = await prepare();
+      });
+
+      it('commits a new or overwritten file once, without a read round, on the leader and on followers', async () => {
+        for (const url of cluster().group.urls) {
+          const check = (work: ServerWork) => expect(work).toMatchObject({ rounds: 0, commits: 1, calls: 2 });
+          let name = '';
+          await expectWork(() => {
+            name = randomUUID();
+            return upload(url, name, 4 * kib);
+          }, check);
+          await expectWork(() => upload(url, name, 4 * kib), check);
+        }
+      });
+
+      it('replicates 64 MiB with at most 60 calls and 180 syncs, and one hash pass on each node', () =>
+        expectWork(
+          () => upload(cluster().group.urls[0]!, randomUUID(), 64 * mib),
+          (work) => {
+            expect(work.calls).toBeLessThanOrEqual(60);
+            // Each commit also syncs the three Raft logs.
+            expect(work.syncs + 3 * work.commits).toBeLessThanOrEqual(180);
+            expect(work.hashedBytes / (3 * 64 * mib)).toBeCloseTo(1, 1);
+          },
+        ));
+    });
+  }
+
+  it('reads a cached name with one barrier, although other names have changed', async () => {
+    const [reader, writer] = cluster().group.urls;
+    await request(`${writer}/files/cached`, 'PUT', 'cached');
+    const read = async () => expect(await request(`${reader}/files/cached`, 'GET')).toBe('cached');
+    await read().then(read);
+    await expectWork(
+      () => request(`${writer}/files/other`, 'PUT', 'other').then(read),
+      (work) => expect(work).toMatchObject({ rounds: 1, rowReads: 0 }),
+    );
+  });
+
+  it('keeps the reads, writes and deletes of a name linearizable across the nodes', async () => {
+    const history: HistoryOperation[] = [];
+    const urls = cluster().group.urls.map((url) => `${url}/files/register`);
+    const perform = async (url: string, choice: number, value: number): Promise<RegisterOperation> => {
+      if (choice < 2) return request(url, 'PUT', `${value}`).then(() => ({ kind: 'write', value }));
+      const text = await request(url, choice === 2 ? 'DELETE' : 'GET');
+      if (text === undefined) return { kind: 'read', value: undefined };
+      return choice === 2 ? { kind: 'write', value: undefined } : { kind: 'read', value: Number(text) };
+    };
+    const run = async (lane: number) => {
+      const random = seededRandom(lane);
+      for (let step = 0; step < 120; step++) {
+        const called = performance.now();
+        const operation = await perform(random.pick(urls), random.below(12), 1000 * lane + step);
+        history.push({ operation, called, returned: performance.now() });
+      }
+    };
+    await Promise.all([1, 2, 3].map(run));
+    expect(isLinearizable(history)).toBe(true);
+  });
+});
