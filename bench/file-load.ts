@@ -52,7 +52,7 @@ export class FileLoad {
       await Promise.all(Array.from({ length: lanes }, (_, lane) => repeat(lane)));
       return calls;
     };
-    return { name: this.store.name, server: this.store.server, run };
+    return { name: this.store.name, server: this.store.servers, run };
   }
 
   #anyName(): string {

@@ -24,7 +24,7 @@ import { distance } from './scenarios/distance.js';
 import { elections } from './scenarios/elections.js';
 import { fileClients } from './scenarios/file-clients.js';
 import { fileGrowth } from './scenarios/file-growth.js';
-import { fileStores } from './scenarios/file-stores.js';
+import { fileStores, oneServer, threeReplicas } from './scenarios/file-stores.js';
 import { firstDeletion } from './scenarios/first-deletion.js';
 import { fullCache } from './scenarios/full-cache.js';
 import { downloads, uploads } from './scenarios/grpc-streams.js';
@@ -158,7 +158,8 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
     withCorpus(directory, ({ executable }) =>
       coldReads(directory, executable, quick ? { seconds: 0.1, downloads: 1 } : { seconds: 1, downloads: 3 }, effort),
     ),
-  'file-stores': (directory) => fileStores(directory, quick ? 0.05 : 1.5, effort),
+  'file-stores': (directory) => fileStores(oneServer, directory, quick ? 0.05 : 1.5, effort),
+  'file-stores-replicated': (directory) => fileStores(threeReplicas, directory, quick ? 0.05 : 1.5, effort),
   'file-growth': (directory) => fileGrowth(directory, quick ? 50 : 20_000, effort),
   'file-clients': (directory) => fileClients(directory, quick ? 4 : 1024, effort),
   command: (directory) => command(directory, quick ? 4 : 768, quick ? 1 : 10, effort),

@@ -65,11 +65,12 @@ export async function spawnPeer(
   name: Program,
   args: readonly string[],
   readyUrl: string,
+  env: SpawnOptions['env'] = {},
 ): Promise<ServerProcess | undefined> {
   const program = findProgram(name);
   if (program === undefined) return undefined;
   // SIGKILL would orphan nginx's worker process.
-  const { child, ending } = launch(program, args, {}, 'SIGTERM');
+  const { child, ending } = launch(program, args, env, 'SIGTERM');
   for (;;) {
     if (await responds(new URL(readyUrl))) break;
     if (hasEnded(child)) throw new Error(`${name} ended before it was ready, ${await ending}`);

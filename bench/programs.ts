@@ -10,6 +10,7 @@ export type Program =
   | 'casync'
   | 'curl'
   | 'etcd'
+  | 'garage'
   | 'go'
   | 'h2load'
   | 'minio'

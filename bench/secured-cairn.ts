@@ -1,9 +1,12 @@
 // Cairn as a team deploys it: with its default workers, with accounts, and with a token for the client.
 
 import { execFile } from 'node:child_process';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { connect } from '../src/client/client.js';
+import { groupFlags, untilReplicated } from './metadata-servers.js';
 import { cairn, type ServerProcess, type SpawnOptions, spawnCairn } from './processes.js';
-import { byDefault, cacheDefaults, defaultThreads } from './servers.js';
+import { byDefault, cacheDefaults, defaultThreads, replicaDefaults } from './servers.js';
 
 export interface SecuredCairn extends ServerProcess {
   /** A writer's token. */
@@ -33,4 +36,17 @@ export async function spawnSecuredCairn(
   const token = await offline('token', 'create', '--account', 'admin', '--allow', allow);
   const server = await spawnCairn(directory, [defaultThreads, ...flags], options);
   return { ...server, token, headers: { authorization: `Bearer ${token}` } };
+}
+
+/** Three nodes with a replica each. Their Raft group takes over the account of the first. */
+export async function spawnSecuredCluster(directory: string): Promise<SecuredCairn[]> {
+  const [first, ...others] = await groupFlags(3);
+  const [secured, ...joined] = await Promise.all([
+    spawnSecuredCairn(join(directory, first!.name), [...first!.flags, replicaDefaults.flag], 'read,write,delete,admin'),
+    ...others.map(({ name, flags }) => spawnCairn(join(directory, name), [...flags, replicaDefaults.flag])),
+  ]);
+  const { url, token, headers } = secured;
+  const client = connect(url, { token });
+  await untilReplicated(await client.metadata(), 3).finally(() => client.close());
+  return [secured, ...joined.map((server) => ({ ...server, token, headers }))];
 }

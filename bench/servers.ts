@@ -17,8 +17,8 @@ export async function closeSharedServers(): Promise<void> {
   for (const server of shared.values()) await (await server).close();
 }
 
-function defaultsOf(isCache: boolean) {
-  const { workers } = defaultsWithin(readContainerLimits(), isCache);
+function defaultsOf(hasBusyMainThread: boolean) {
+  const { workers } = defaultsWithin(readContainerLimits(), hasBusyMainThread);
   const threads = ['one thread', '1 worker'][workers] ?? `${workers} workers`;
   return { flag: `--workers=${workers}`, label: `by default (${threads})` } as const;
 }
@@ -26,6 +26,7 @@ function defaultsOf(isCache: boolean) {
 /** The flag for the server's default number of workers, and the row label for a server started with it. */
 export const { flag: defaultThreads, label: byDefault } = defaultsOf(false);
 export const cacheDefaults = defaultsOf(true);
+export const replicaDefaults = defaultsOf(true);
 
 /**
  * Single-threaded unless `flags` includes `defaultThreads`. `--no-lane` stands for `--no-fast-path`, because a

@@ -67,7 +67,7 @@ async function measureReclaim(directory: string, count: number): Promise<string>
   const { store, names, size } = await filled(directory, 300 * kib, count);
   try {
     const logBytes = () => allocatedBytes(join(directory, 'log'));
-    const writtenBytes = () => counterOf(store.server, 'io', 'write_bytes');
+    const writtenBytes = () => counterOf(store.servers[0]!, 'io', 'write_bytes');
     const [before, writtenBefore] = [await logBytes(), await writtenBytes()];
     await concurrently(16, count / 2, async (index) => void (await store.remove!(names[2 * index]!)));
     const [deletedBytes, start] = [(size * count) / 2, performance.now()];

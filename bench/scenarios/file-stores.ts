@@ -1,4 +1,4 @@
-// Named files on one server, beside MinIO and SeaweedFS: the server's CPU time for each call.
+// Named files on one server, beside MinIO and SeaweedFS, and on three, beside Garage: the servers' CPU time for each call.
 
 import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
@@ -8,11 +8,18 @@ import { FileClient } from '../../src/client/client.js';
 import { firstFullGcMilliseconds } from '../../src/store/gc/collector.js';
 import { type FileCall, FileLoad } from '../file-load.js';
 import { type Effort, type Measurement, measure } from '../harness.js';
-import { cairnFiles, type FileStore, startMinioFiles, startSeaweedFiles } from '../peers/file-stores.js';
+import {
+  cairnFiles,
+  type FileStore,
+  startGarageFiles,
+  startMinioFiles,
+  startSeaweedFiles,
+} from '../peers/file-stores.js';
 import { counterOf } from '../processes.js';
-import { describeMissing, missingPrograms } from '../programs.js';
+import { describeMissing, missingPrograms, type Program } from '../programs.js';
 import { formatLimit, formatNumber } from '../report.js';
-import { type SecuredCairn, spawnSecuredCairn, withToken } from '../secured-cairn.js';
+import { type SecuredCairn, spawnSecuredCairn, spawnSecuredCluster, withToken } from '../secured-cairn.js';
+import { replicaDefaults } from '../servers.js';
 
 /** `callOf` returns undefined for a store without that call. */
 type Row = readonly [title: string, size: number, lanes: number, callOf: (load: FileLoad) => FileCall | undefined];
@@ -43,12 +50,48 @@ interface MeasuredRow {
   readonly measurements: readonly Measurement[];
 }
 
+interface Deployment {
+  readonly title: string;
+  readonly method: string;
+  startCairn(directory: string): Promise<SecuredCairn[]>;
+  readonly peers: readonly (readonly [Program, start: (directory: string) => Promise<FileStore | undefined>])[];
+  /** What each row is compared with. */
+  readonly baseline: string;
+  readonly budgets: { readonly puts: number; readonly all: number; readonly mebibytes: number };
+}
+
+export const oneServer: Deployment = {
+  title: 'named files on one server',
+  method: `Cairn runs ${withToken}, and the TypeScript library calls the same server. MinIO checks a signature. SeaweedFS has no authentication, and syncs content but not names, so its deletes are left out.`,
+  startCairn: async (directory) => [await spawnSecuredCairn(directory, [], 'read,write,delete')],
+  peers: [
+    ['minio', startMinioFiles],
+    ['weed', startSeaweedFiles],
+  ],
+  baseline: 'the cheaper peer',
+  budgets: { puts: 0.9, all: 0.85, mebibytes: 400 },
+};
+
+export const threeReplicas: Deployment = {
+  title: 'named files on three replicas',
+  method: `Each call goes to a random node, except that the TypeScript library chooses by itself. CPU time is the sum over the nodes, and memory that of the largest. Cairn runs with Raft, ${replicaDefaults.label}, with a token. Garage checks a signature, and syncs its data and metadata, which is not its default. It runs no consensus for names.`,
+  startCairn: spawnSecuredCluster,
+  peers: [['garage', startGarageFiles]],
+  baseline: 'Garage',
+  budgets: { puts: 0.6, all: 0.6, mebibytes: 300 },
+};
+
 /** `seconds` is the length of one run. */
-export async function fileStores(directory: string, seconds: number, effort: Effort): Promise<string> {
-  const cairn = await spawnSecuredCairn(join(directory, 'cairn'), [], 'read,write,delete');
-  const stores = [cairnFiles(cairn), libraryFiles(cairn)];
+export async function fileStores(
+  deployment: Deployment,
+  directory: string,
+  seconds: number,
+  effort: Effort,
+): Promise<string> {
+  const cairn = await deployment.startCairn(join(directory, 'cairn'));
+  const stores = [cairnFiles(...cairn), libraryFiles(cairn)];
   try {
-    for (const start of [startMinioFiles, startSeaweedFiles]) {
+    for (const [, start] of deployment.peers) {
       const peer = await start(join(directory, 'peer'));
       if (peer !== undefined) stores.push(peer);
     }
@@ -69,17 +112,17 @@ export async function fileStores(directory: string, seconds: number, effort: Eff
       });
       measured.push({ title, measurements: await measure({ subjects }, { ...effort, warmUps }) });
     }
-    return await report(stores, measured, seconds);
+    return await report(deployment, stores, measured, seconds);
   } finally {
     await Promise.all(stores.map((store) => store.close()));
   }
 }
 
-function libraryFiles(server: SecuredCairn): FileStore {
-  const client = new FileClient({ addresses: [server.url], token: server.token });
+function libraryFiles(servers: readonly SecuredCairn[]): FileStore {
+  const client = new FileClient({ addresses: servers.map(({ url }) => url), token: servers[0]!.token });
   return {
     name: library,
-    server,
+    servers,
     put: (name, bytes) => client.upload(name, bytes),
     get: async (name) => (await client.download(name)).length,
     close: async () => client.close(),
@@ -87,6 +130,7 @@ function libraryFiles(server: SecuredCairn): FileStore {
 }
 
 async function report(
+  { title, method, peers, baseline, budgets }: Deployment,
   stores: readonly FileStore[],
   measured: readonly MeasuredRow[],
   seconds: number,
@@ -95,7 +139,8 @@ async function report(
   const find = ({ measurements }: MeasuredRow, name: string) =>
     measurements.find(({ subject }) => subject.name === name);
   const cost = (row: MeasuredRow, name: string) => find(row, name)?.microseconds ?? Infinity;
-  const besidePeers = (row: MeasuredRow) => cost(row, 'Cairn') / Math.min(cost(row, 'MinIO'), cost(row, 'SeaweedFS'));
+  const besidePeers = (row: MeasuredRow) =>
+    cost(row, 'Cairn') / Math.min(...names.slice(2).map((peer) => cost(row, peer)));
   const meanOf = (titles: RegExp, ratioOf: (row: MeasuredRow) => number) => {
     const ratios = measured
       .filter(({ title }) => titles.test(title))
@@ -108,13 +153,15 @@ async function report(
   const line = (...cells: string[]) => `| ${cells.join(' | ')} |`;
   const budget = (title: string, value: number, most: number) =>
     line(title, formatNumber(value), formatLimit(value, most));
-  const peaks = await Promise.all(stores.map(async ({ server }) => (await counterOf(server, 'status', 'VmHWM')) / kib));
+  const peakOf = async ({ servers }: FileStore) =>
+    Math.max(...(await Promise.all(servers.map((server) => counterOf(server, 'status', 'VmHWM'))))) / kib;
+  const peaks = await Promise.all(stores.map(peakOf));
   return [
-    '## File stores: named files on one server',
+    `## File stores: ${title}`,
     '',
-    `The client is this process, over HTTP/1.1, and each run takes ${seconds} s. The servers first idle for a minute, which Cairn ends with its GC scan after a start. Cairn runs ${withToken}, and the TypeScript library calls the same server. MinIO checks a signature. SeaweedFS has no authentication, and syncs content but not names, so its deletes are left out. The files are random, and share no chunk. Up to 16 calls are in flight: 8 for 4 MiB, 4 for lists, and one for all of 64 MiB.`,
+    `The client is this process, over HTTP/1.1, and each run takes ${seconds} s. The servers first idle for a minute, which Cairn ends with its GC scan after a start. ${method} The files are random, and share no chunk. Up to 16 calls are in flight: 8 for 4 MiB, 4 for lists, and one for all of 64 MiB.`,
     '',
-    line('µs of CPU time (calls per second)', ...names, 'Cairn ÷ the cheaper peer'),
+    line('µs of CPU time (calls per second)', ...names, `Cairn ÷ ${baseline}`),
     `|---|${'---:|'.repeat(names.length + 1)}`,
     ...measured.map((row) =>
       line(
@@ -127,15 +174,15 @@ async function report(
     '',
     '| geometric means of CPU time, and memory | measured | budget |',
     '|---|---:|---|',
-    budget('the five puts, beside the cheaper peer', meanOf(/^put/, besidePeers), 0.9),
-    budget('all rows, beside the cheaper peer', meanOf(/./, besidePeers), 0.85),
+    budget(`the five puts, beside ${baseline}`, meanOf(/^put/, besidePeers), budgets.puts),
+    budget(`all rows, beside ${baseline}`, meanOf(/./, besidePeers), budgets.all),
     budget(
       'puts and gets of 4 and 300 KiB through the library, beside plain HTTP',
       meanOf(/^(put|get) \d+ KiB$/, (row) => cost(row, library) / cost(row, 'Cairn')),
       1.1,
     ),
-    budget("Cairn's peak memory, MiB", peaks[0]!, 400),
+    budget("Cairn's peak memory, MiB", peaks[0]!, budgets.mebibytes),
     '',
-    ...missingPrograms(['minio', 'weed']).map((name) => `${describeMissing(name)}\n`),
+    ...missingPrograms(peers.map(([program]) => program)).map((name) => `${describeMissing(name)}\n`),
   ].join('\n');
 }

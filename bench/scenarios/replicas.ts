@@ -3,13 +3,10 @@
 
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Digest } from '../../src/base/digest.js';
 import { type CairnClient, connect } from '../../src/client/client.js';
-import { textKey } from '../../src/meta/keys.js';
-import { decodePlacement, placementKey } from '../../src/store/replicated/placement/placement.js';
 import { concurrently, type Effort, median } from '../harness.js';
-import { type MetadataServer, startGroup, startServer } from '../metadata-servers.js';
+import { startGroup, startServer, untilReplicated } from '../metadata-servers.js';
 import { processorSeconds, type ServerProcess } from '../processes.js';
 import { formatBudget, formatNumber } from '../report.js';
 
@@ -41,7 +38,7 @@ export async function replicas(directory: string, scale: number, effort: Effort)
   const alone = await startServer(join(directory, 'alone'));
   const group = await startGroup(join(directory, 'group'), 3);
   try {
-    await untilReplicated(group);
+    await untilReplicated(group[0]!.kv, group.length);
     const several = group.map((node) => node.process);
     const loads = [
       { name: '4 KiB, 64 in flight', blobBytes: 4 * kib, count: Math.ceil(8192 * scale), width: 64 },
@@ -57,18 +54,6 @@ export async function replicas(directory: string, scale: number, effort: Effort)
   } finally {
     await Promise.all([alone, ...group].map((node) => node.close()));
   }
-}
-
-/** The first placement omits a node that starts late. Resolves when each node has a replica of every partition. */
-async function untilReplicated(group: readonly MetadataServer[]): Promise<void> {
-  for (const deadline = performance.now() + 300_000; performance.now() < deadline; await sleep(250)) {
-    const row = await group[0]!.kv.get(textKey(placementKey));
-    if (row && decodePlacement(row.value).partitions.every(({ replicas }) => replicas.length === group.length)) {
-      // Each node follows the placement by itself.
-      return sleep(1000);
-    }
-  }
-  throw new Error('the placement does not cover all nodes');
 }
 
 async function compareOneAndSeveral(
