@@ -108,7 +108,10 @@ const cacheAdvice: Readonly<Record<Obstacle['cause'], string>> = {
 
 /** A cache at its size limit is healthy, as long as it can evict. */
 /** `pauseSeconds` returns how much longer this server vetoes the evictions that the cache needs. */
-export function cacheCheck(evictor: Pick<Evictor, 'trouble'>, pauseSeconds = () => 0): HealthCheck {
+export function cacheCheck(
+  evictor: Pick<Evictor, 'trouble'> & Partial<Pick<Evictor, 'blamedNamesBytes'>>,
+  pauseSeconds = () => 0,
+): HealthCheck {
   return {
     part: 'cache',
     read(): Finding[] {
@@ -118,7 +121,11 @@ export function cacheCheck(evictor: Pick<Evictor, 'trouble'>, pauseSeconds = () 
         const advice = 'wait: eviction resumes automatically; with --when-full evict it never pauses';
         return [{ code: 'eviction_paused', state: 'degraded', message, advice }];
       }
-      const { trouble } = evictor;
+      const { trouble, blamedNamesBytes: bytes } = evictor;
+      if (trouble === undefined && bytes !== undefined) {
+        const message = `an upload was refused: ${describeObstacle({ cause: 'names', bytes })}`;
+        return [{ code: 'cache_full_of_names', state: 'degraded', message, advice: cacheAdvice.names }];
+      }
       if (trouble === undefined) return [];
       const { obstacle } = trouble;
       const state = trouble.state === 'refusing' ? 'failing' : 'degraded';

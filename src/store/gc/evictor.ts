@@ -28,6 +28,8 @@ const refusalReportedSecondsMax = 300;
 export const earlyEvictionReportedSeconds = 900;
 /** In a large store, the pause after a pass that found too little to evict is at least this multiple of the pass. */
 const evictionPauseFactor = 4;
+/** Names above this fraction of a cache are the cause of a refusal, even if uploads in flight fill the rest. */
+const blamedNamesFraction = 0.5;
 
 /** The size of the largest blob that a cache of this size accepts. */
 export function capacityOf(bytesMax: number): number {
@@ -65,6 +67,8 @@ export class Evictor implements Quota {
   #failingSince = 0;
   /** The last refused blob, and the lease time until which it counts for the cache's health. */
   #refused: { readonly bytes: number; readonly until: number } | undefined;
+  /** What names took at the last refusal that they caused. Smaller writes may fit, so it outlasts `#refused`. */
+  #blamedNames: { readonly bytes: number; readonly until: number } | undefined;
   /** The lease times until which the cache reports that it has evicted a recently used blob, and a leased one. */
   readonly #reportedUntil = { recent: 0, leased: 0 };
   readonly #rounds: Task;
@@ -156,7 +160,7 @@ export class Evictor implements Quota {
   /** Undefined while eviction keeps up, however full the cache is. */
   get trouble(): CacheTrouble | undefined {
     const refused = this.#refused !== undefined && this.deps.leases.now < this.#refused.until ? this.#refused.bytes : 0;
-    const obstacle = this.#obstacleTo(refused);
+    const obstacle = this.#reportedObstacleTo(refused);
     if (this.#fits(refused)) {
       return this.#excessOver(marks.high) > 0 && obstacle.cause === 'failure'
         ? { state: 'crowded', obstacle }
@@ -165,6 +169,14 @@ export class Evictor implements Quota {
     // Without a refusal or a round that fell short, the next round will free the space.
     if (refused === 0 && this.#shortage === undefined) return undefined;
     return { state: this.#started?.store.hasSoftLimit ? 'overfull' : 'refusing', obstacle };
+  }
+
+  /** The stored size of the named blobs, for a while after they have caused a refusal, unless the cache has shrunk since. */
+  get blamedNamesBytes(): number | undefined {
+    const { bytes = 0, until = 0 } = this.#blamedNames ?? {};
+    // The size is an estimate.
+    if (this.deps.leases.now >= until || this.#space.storedBytes < marks.low * bytes) this.#blamedNames = undefined;
+    return this.#blamedNames?.bytes;
   }
 
   /** Set for a while after the eviction of a blob that was leased, or else used within the last lease period. */
@@ -243,11 +255,24 @@ export class Evictor implements Quota {
   }
 
   #refuse(bytes: number): CairnError {
-    const obstacle = this.#obstacleTo(bytes);
+    const obstacle = this.#reportedObstacleTo(bytes);
     const seconds = Math.min(refusalReportedSecondsMax, secondsUntilRetry(obstacle));
     this.#refused = { bytes, until: this.deps.leases.now + seconds };
+    if (obstacle.cause === 'names' && this.#isMostlyNamed)
+      this.#blamedNames = { bytes: obstacle.bytes, until: this.#refused.until };
     this.counts.refusedWrites++;
     return refusalFor(obstacle, this.#started?.obstacle?.());
+  }
+
+  get #isMostlyNamed(): boolean {
+    return (this.#survey?.referencedBytes ?? 0) > blamedNamesFraction * this.#space.capacityBytes;
+  }
+
+  #reportedObstacleTo(bytes: number): Obstacle {
+    const obstacle = this.#obstacleTo(bytes);
+    return obstacle.cause === 'use' && this.#isMostlyNamed
+      ? { cause: 'names', bytes: this.#survey!.referencedBytes }
+      : obstacle;
   }
 
   #obstacleTo(bytes: number): Obstacle {
