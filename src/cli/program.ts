@@ -41,13 +41,13 @@ const commandGroups: Readonly<Record<string, Readonly<Record<string, Loader>>>> 
     stream: async () => (await import('./stream.js')).addStreamCommand,
   },
   'Cache builds:': {
+    cache: async () => (await import('./admin/cache.js')).addCacheCommand,
     gocacheprog: async () => (await import('./gocacheprog/gocacheprog.js')).addGocacheprogCommand,
   },
   'Manage space:': {
     du: async () => (await import('./admin/du.js')).addDuCommand,
     why: async () => (await import('./why.js')).addWhyCommand,
     pin: async () => (await import('./pin.js')).addPinCommand,
-    cache: async () => (await import('./admin/cache.js')).addCacheCommand,
     gc: async () => (await import('./admin/gc.js')).addGcCommand,
   },
   'Manage access:': {

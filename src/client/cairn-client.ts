@@ -11,6 +11,8 @@ import { blobArgument, type HashInput, pathArgument } from './arguments.js';
 import type { LocatedStat } from './blob-inventory.js';
 import type { PutOptions, PutResult } from './blob-writer.js';
 import { resumed, verifiedWhole } from './blobs/download.js';
+import type { RestoreCacheOptions, RestoredCache } from './cache/restore-cache.js';
+import type { SaveCacheOptions, SavedCache } from './cache/save-cache.js';
 import type { CheckedOutTree, CheckoutOptions } from './checkout/checkout.js';
 import { type ContentInput, isBytesInput, sourceArgument } from './content-argument.js';
 import type { GetOptions } from './directory-client.js';
@@ -129,6 +131,43 @@ export class CairnClient extends ManagingClient {
     } finally {
       release();
     }
+  }
+
+  /**
+   * Saves files and directories as a cache entry under `NAMESPACE/NAME`, and uploads only what the server lacks. Throws
+   * `no_space` if the entry cannot fit, and `already_exists` if a write-once key has other content.
+   */
+  async saveCache(key: string, paths: readonly string[], options: SaveCacheOptions = {}): Promise<SavedCache> {
+    const { signal, release } = this.pending.link(options.signal);
+    try {
+      const { saveCache } = await import('./cache/save-cache.js');
+      return await saveCache(await this.#entryDeps(signal), key, paths, options);
+    } finally {
+      release();
+    }
+  }
+
+  /**
+   * Restores paths that `saveCache` has saved, over what exists there. Resolves to undefined for a miss. Neither a miss
+   * nor an error changes the paths. Restores of the same path must not overlap.
+   */
+  async restoreCache(
+    key: string,
+    paths: readonly string[],
+    options: RestoreCacheOptions = {},
+  ): Promise<RestoredCache | undefined> {
+    const { signal, release } = this.pending.link(options.signal);
+    try {
+      const { restoreCache } = await import('./cache/restore-cache.js');
+      return await restoreCache(await this.#entryDeps(signal), key, paths, options);
+    } finally {
+      release();
+    }
+  }
+
+  async #entryDeps(signal: AbortSignal) {
+    const { EntryClient } = await import('./services/entry-client.js');
+    return { client: this, entries: new EntryClient(await this.generated()), clock: this.#clock, signal };
   }
 
   /** Returns the client for named files. It has this client's addresses and options, and is closed with it. */

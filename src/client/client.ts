@@ -13,6 +13,8 @@ export type { StoredStat } from './blob-inventory.js';
 export type { PutOptions, PutResult } from './blob-writer.js';
 export type { PutItem, PutSummary } from './blobs/put-many.js';
 export type { StoredTree } from './blobs/stored-tree.js';
+export type { RestoreCacheOptions, RestoredCache } from './cache/restore-cache.js';
+export type { SaveCacheOptions, SavedCache } from './cache/save-cache.js';
 export { CairnClient } from './cairn-client.js';
 export type { CheckedOutTree, CheckoutOptions } from './checkout/checkout.js';
 export { connect } from './connect.js';

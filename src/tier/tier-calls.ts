@@ -17,10 +17,18 @@ import {
   type LiveCacheKey,
   recordKeyOf,
 } from '../names/cache-key/cache-key.js';
-import type { ForwardedCalls, KeyHit, KeyLookup, Output, ValueOptions } from '../names/cache-key/forwarded-calls.js';
+import type {
+  CacheEntries,
+  ForwardedCalls,
+  KeyHit,
+  KeyLookup,
+  Output,
+  ValueOptions,
+} from '../names/cache-key/forwarded-calls.js';
 import { checkedSha256 } from '../names/cache-key/sha256-store.js';
 import { decodeTarget, encodeAlias } from '../names/cache-key/target.js';
 import type { CopyDeps } from './downloads.js';
+import { tierEntries } from './tier-entries.js';
 import { TierSha256, type TierSha256Deps } from './tier-sha256.js';
 
 export interface TierCallsDeps extends TierSha256Deps, CopyDeps {
@@ -29,9 +37,11 @@ export interface TierCallsDeps extends TierSha256Deps, CopyDeps {
 
 export class TierCalls implements ForwardedCalls {
   readonly sha256: TierSha256;
+  readonly entries: CacheEntries;
 
   constructor(private readonly deps: TierCallsDeps) {
     this.sha256 = new TierSha256(deps);
+    this.entries = tierEntries(deps.upstream, this);
   }
 
   async findHit(keys: readonly CacheKeyName[], lookup: KeyLookup): Promise<KeyHit | 'miss' | undefined> {

@@ -7,6 +7,7 @@ import { CairnClient } from '../client/cairn-client.js';
 import { transportOver } from '../client/grpc/connect-transport.js';
 import { type ClientTransport, openNodeTransport, transfersOver } from '../client/node-transport.js';
 import { PendingCalls } from '../client/pending-calls.js';
+import { EntryClient } from '../client/services/entry-client.js';
 import { RemoteStorageClient } from '../client/services/remote-storage-client.js';
 import { TierClient } from '../client/services/tier-client.js';
 import type { Credentials } from '../client/transport/connect-options.js';
@@ -17,6 +18,7 @@ const upstreamProbePeriodsCountMax = 5;
 export class UpstreamLink {
   readonly blobs: CairnClient;
   readonly tier: TierClient;
+  readonly entries: EntryClient;
   readonly storage: RemoteStorageClient;
   /** Its calls grant no leases. */
   readonly backgroundStorage: RemoteStorageClient;
@@ -41,6 +43,7 @@ export class UpstreamLink {
     );
     this.blobs = new CairnClient(transport);
     this.tier = new TierClient(transportOver(transport));
+    this.entries = new EntryClient(transportOver(transport));
     this.storage = new RemoteStorageClient(transportOver(transport));
     this.#background = openNodeTransport(url, { ...credentials, retryCount: 0, background: true }, clock);
     this.backgroundStorage = new RemoteStorageClient(transportOver(this.#background));

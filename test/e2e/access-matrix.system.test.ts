@@ -198,6 +198,8 @@ describe.each([0, 1])('with %i workers', (workers) => {
       'cairn.v1.TierService/WriteKeys',
       'cairn.v1.TierService/WriteValues',
       'cairn.v1.TierService/UploadValue',
+      'cairn.v1.CacheService/CheckEntry',
+      'cairn.v1.CacheService/SaveEntry',
     ]);
     expect(await caller.status('POST /blobs', 'an output')).toBe(201);
     const wider = (await caller.client.accounts()).createToken({

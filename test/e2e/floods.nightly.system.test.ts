@@ -25,6 +25,7 @@ const needRole = [
 const storeNoBlob = [
   'BlobService/GetUploadOffset',
   'ByteStream/QueryWriteStatus',
+  'CacheService/CheckEntry',
   'DELETE /api/v1/tus/{upload_id}',
   'MKCOL /cache/{namespace}/{key...}',
   'POST /lfs/{repository...}/locks',

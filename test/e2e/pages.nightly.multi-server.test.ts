@@ -273,6 +273,10 @@ describeWith('the examples of the manual', 'curl', curl, () => {
     expect(await bash('cairn slice', 'docs/guides/blobs.md')).toMatch(/ hello\.txt\nellell$/);
   });
 
+  it('saves and restores a directory', async () => {
+    expect(await bash('cairn cache save', 'docs/guides/ci-cache.md')).toBe('ci/deps-1\nci/deps-1\nexit code 3\n');
+  });
+
   it('sync, name, prune and pin trees', async () => {
     const page = 'docs/guides/directories.md';
     const output = await bash('cairn checkout', page);

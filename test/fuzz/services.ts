@@ -11,6 +11,7 @@ import { AccountService } from '../../src/gen/cairn/v1/account_service_pb.js';
 import { AgentService } from '../../src/gen/cairn/v1/agent_service_pb.js';
 import { BlobService } from '../../src/gen/cairn/v1/blob_service_pb.js';
 import { BlockService } from '../../src/gen/cairn/v1/block_service_pb.js';
+import { CacheService } from '../../src/gen/cairn/v1/cache_service_pb.js';
 import { ClusterService } from '../../src/gen/cairn/v1/cluster_service_pb.js';
 import { CopyService } from '../../src/gen/cairn/v1/copy_service_pb.js';
 import { DeltaService } from '../../src/gen/cairn/v1/delta_service_pb.js';
@@ -43,6 +44,7 @@ export const services: readonly DescService[] = [
   ScrubService,
   CopyService,
   TierService,
+  CacheService,
   AgentService,
   ClusterService,
   EventService,

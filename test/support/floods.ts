@@ -11,6 +11,7 @@ import {
   ContentAddressableStorage,
 } from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { BlobService } from '../../src/gen/cairn/v1/blob_service_pb.js';
+import { CacheService } from '../../src/gen/cairn/v1/cache_service_pb.js';
 import { DeltaService } from '../../src/gen/cairn/v1/delta_service_pb.js';
 import { RetentionService } from '../../src/gen/cairn/v1/retention_service_pb.js';
 import { StreamRecord_Type, StreamService } from '../../src/gen/cairn/v1/stream_service_pb.js';
@@ -224,6 +225,10 @@ export const floods: readonly Flood[] = [
   flood('TreeService/SetNamedTree', async (caller, name, bytes) =>
     caller.rpc(TreeService).setNamedTree({ name, tree: await storeTree(caller, bytes) }),
   ),
+  flood('CacheService/SaveEntry', async (caller, name, bytes) => {
+    const { hash: tree, size } = await caller.client.digestOf(await storeTree(caller, bytes));
+    await caller.rpc(CacheService).saveEntry({ key: `${name}/key`, tree, treeSizeBytes: size });
+  }),
   flood('RetentionService/AddPin', async (caller, name, bytes) =>
     caller.rpc(RetentionService).addPin({ name, hash: (await store(caller, bytes)).hash }),
   ),

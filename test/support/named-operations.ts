@@ -11,6 +11,7 @@ import { hashHex } from '../../src/base/digest.js';
 import { encodeNode } from '../../src/format/tree/tree-node.js';
 import { ActionCache } from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { AccessService } from '../../src/gen/cairn/v1/access_service_pb.js';
+import { CacheService } from '../../src/gen/cairn/v1/cache_service_pb.js';
 import { DeltaService } from '../../src/gen/cairn/v1/delta_service_pb.js';
 import { EventKind, EventService } from '../../src/gen/cairn/v1/event_service_pb.js';
 import { RetentionService } from '../../src/gen/cairn/v1/retention_service_pb.js';
@@ -109,6 +110,11 @@ const aTree: Create = (root, name) =>
   root
     .rpc(TreeService)
     .setNamedTree({ name, tree })
+    .then(() => '');
+const anEntry: Create = (root, name) =>
+  root
+    .rpc(CacheService)
+    .saveEntry({ key: `${name}/key`, tree, treeSizeBytes: treeNode.length })
     .then(() => '');
 const aPin: Create = (root, name) =>
   root
@@ -575,6 +581,19 @@ const rows: readonly Row[] = [
         caller.rpc(TierService).uploadValue(Readable.from([{ name: { key: turboKey(name) } }, { isLast: true }])),
       ),
   ],
+  [
+    'cairn.v1.CacheService/FindEntry',
+    'read',
+    anEntry,
+    (caller, name) => mentions(caller.rpc(CacheService).findEntry({ prefixes: [`${name}/`] }), '/key'),
+  ],
+  [
+    'cairn.v1.CacheService/CheckEntry',
+    'write',
+    nothing,
+    (caller, name) => allowed(caller.rpc(CacheService).checkEntry({ key: `${name}/key` })),
+  ],
+  ['cairn.v1.CacheService/SaveEntry', 'write', nothing, (caller, name) => allowed(anEntry(caller, name))],
   // git-lfs.
   route('GET /lfs/{repository...}/objects/{oid}', 'read', aValue(lfsPath)),
   route('PUT /lfs/{repository...}/objects/{oid}', 'write', nothing, content),

@@ -8,7 +8,7 @@ import { generated, ownImports, sources } from './source-files.js';
 const moduleTable = readModuleTable();
 
 const fileSystemModules = ['lib/log', 'lib/leveldb', 'lib/zstd', 'store/cas', 'store/trust', 'meta', 'server', 'cli'];
-const fileSystemFolders = /^src\/(base\/node|client\/(local|sync|checkout))\//;
+const fileSystemFolders = /^src\/(base\/node|client\/(local|sync|checkout|cache))\//;
 /** The metadata engines that talk to other machines. */
 const isRemoteEngine = (path: string) => /^src\/meta\/(etcd|raft\/|session-manager)/.test(path);
 const transportErrorModules = ['api', 'client'];

@@ -13,6 +13,7 @@ import { AccountService } from '../../gen/cairn/v1/account_service_pb.js';
 import { AgentService } from '../../gen/cairn/v1/agent_service_pb.js';
 import { BlobService } from '../../gen/cairn/v1/blob_service_pb.js';
 import { BlockService } from '../../gen/cairn/v1/block_service_pb.js';
+import { CacheService } from '../../gen/cairn/v1/cache_service_pb.js';
 import { ClusterService } from '../../gen/cairn/v1/cluster_service_pb.js';
 import { CopyService } from '../../gen/cairn/v1/copy_service_pb.js';
 import { DeltaService } from '../../gen/cairn/v1/delta_service_pb.js';
@@ -67,6 +68,7 @@ const methodPermissions: ReadonlyMap<string, Permission> = new Map([
     deleteNamedTree: 'delete:name',
     pruneNamedTree: 'delete:name',
   }),
+  ...service(CacheService, { findEntry: 'read:name', checkEntry: 'write:name', saveEntry: 'write:name' }),
   ...service(RetentionService, {
     holdParts: 'write:blob',
     holdContent: 'read:blob',

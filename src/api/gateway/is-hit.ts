@@ -1,6 +1,8 @@
 // Whether a lookup of a cache key would hit, whichever gateway it belongs to.
 
+import { isEntry } from '../../base/names/cache-entry.js';
 import { httpResultName, type LiveCacheKey } from '../../names/cache-key/cache-key.js';
+import { isWholeEntry } from './entry-outputs.js';
 import type { GatewayReading } from './gateway-deps.js';
 import { hasNamedBlobs } from './http-cache/named-blobs.js';
 import { isCompleteResult } from './remote-execution/action-cache.js';
@@ -16,6 +18,7 @@ export async function isHit(deps: GatewayReading, cacheKey: LiveCacheKey): Promi
 /** Whether the blobs that the key's value names exist. Leases them. */
 export async function isComplete(deps: GatewayReading, cacheKey: LiveCacheKey, call: Cancelable): Promise<boolean> {
   const { namespace, key, blob } = cacheKey;
+  if (isEntry(cacheKey)) return isWholeEntry(deps.blobs, blob, call);
   const isBazel = namespace.startsWith('bazel/');
   if (isBazel && !key.startsWith('ac/')) return isCompleteResult(deps, cacheKey, call);
   return !(isBazel || namespace.startsWith('http/')) || hasNamedBlobs(deps, cacheKey, blob, call);

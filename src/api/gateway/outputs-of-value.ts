@@ -1,11 +1,13 @@
-// Finds the blobs that the value of a cache key names. Only Bazel's action results name any, over gRPC or HTTP.
+// Finds the blobs that the value of a cache key names. Only cache entries and Bazel's action results name any.
 
 import type { BlobHash } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
+import { isEntry } from '../../base/names/cache-entry.js';
 import type { NamedBlobs } from '../../base/store/blob-store.js';
 import type { KeyRecordStore } from '../../base/store/key-record-store.js';
 import type { LiveCacheKey } from '../../names/cache-key/cache-key.js';
 import { findAliased } from '../../names/cache-key/sha256-store.js';
+import { entryOutputs } from './entry-outputs.js';
 import { isResultKey, resultDigests } from './http-cache/http-result.js';
 import { readEncoded } from './remote-execution/read-message.js';
 import { withDirectories } from './remote-execution/result-outputs.js';
@@ -21,8 +23,10 @@ export async function outputsOfValue(
   { blobs, sha256, keyRecords }: OutputsDeps,
   { namespace, key, blob }: LiveCacheKey,
 ): Promise<BlobHash[]> {
-  if (!namespace.startsWith('bazel/') && !(namespace.startsWith('http/') && isResultKey({ namespace, key }))) return [];
   try {
+    if (isEntry({ namespace, key })) return await entryOutputs(blobs, blob);
+    if (!namespace.startsWith('bazel/') && !(namespace.startsWith('http/') && isResultKey({ namespace, key })))
+      return [];
     const result = await readEncoded(blobs, 'ActionResult', blob);
     if (result === undefined) return [];
     const named = resultDigests(result);

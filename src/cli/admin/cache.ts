@@ -1,4 +1,4 @@
-// cairn cache: shows and deletes the cache keys of build tools.
+// cairn cache: saves and restores directories, and shows and deletes the cache keys of build tools.
 
 import type { Command } from 'commander';
 import { formatTime } from '../../base/clock.js';
@@ -10,8 +10,9 @@ import { addClientCommand, type CommandContext, withContext } from '../command/c
 import { addCommand } from '../command/help.js';
 import { type WriterFlags, writerColumn, writerOption } from '../command/writer-option.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
+import { addEntryCommands } from './cache-entry.js';
 
-const namespaceHelp = 'gateway and namespace, such as bazel/main, http/gradle or http/web/pr/7';
+const namespaceHelp = 'gateway and namespace, such as bazel/main, http/web/pr/7, or dir/ci for saved directories';
 
 /** Also takes the name that grants and settings have for Bazel's default instance. */
 function parseNamespace(text: string): string {
@@ -33,9 +34,10 @@ function withRetention<Args extends unknown[]>(
 
 export function addCacheCommand(program: Command): void {
   const cache = addCommand(program, 'cache', {
-    summary: 'show and delete the cache keys of build tools',
-    examples: ['cairn cache', 'cairn cache clear bazel/main --yes'],
+    summary: 'save and restore directories; show and delete cache keys',
+    examples: ['cairn cache save ci/npm-3f2a node_modules', 'cairn cache', 'cairn cache clear bazel/main --yes'],
   });
+  addEntryCommands(cache);
   addClientCommand(
     cache,
     'ls',

@@ -10,12 +10,12 @@ export interface ExcludeFlags {
 }
 
 /** `effect` is what the command does with a matching entry, for the help text. */
-export function addExcludeOptions(command: Command, effect: string): Command {
+export function addExcludeOptions(command: Command, effect: string, top = '<directory>'): Command {
   const append = (value: string, before: readonly string[] = []) => [...before, value];
   return command
     .option(
       '--exclude <pattern>',
-      `${effect} entries that match this .gitignore pattern, which is relative to <directory>; ./name means /name; repeatable`,
+      `${effect} entries that match this .gitignore pattern, which is relative to ${top}; ./name means /name; repeatable`,
       append,
     )
     .option('--exclude-from <file>', 'read exclude patterns from this file; repeatable', append);

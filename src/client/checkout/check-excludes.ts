@@ -1,12 +1,13 @@
 // Finds exclude patterns that protect nothing. The usual mistake is a path that the shell has completed: in
 // `checkout data work --exclude work/results/`, the pattern means `work/work/results/`. This file only reads.
 
-import { existsSync, realpathSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
-import { basename, dirname, join, relative, resolve } from 'node:path';
+import { join, relative, resolve } from 'node:path';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import type { TreeReader } from '../../format/tree/tree-reader.js';
 import { wrongArgument } from '../arguments.js';
+import { withRealParents } from '../local/real-parents.js';
 import { describeUnmatched, Excludes } from '../sync/sync-excludes.js';
 
 export interface ExcludesCheck {
@@ -77,9 +78,4 @@ async function* unprotectedEntries({ excludes, directory, signal }: ExcludesChec
       yield { path, isDirectory };
     }
   }
-}
-
-function withRealParents(path: string): string {
-  const parent = dirname(path);
-  return join(existsSync(parent) ? realpathSync(parent) : withRealParents(parent), basename(path));
 }

@@ -3,10 +3,11 @@
 // link with a different target, since the tree does not contain those.
 
 import type { TreeItem } from '../../format/tree/tree-item.js';
+import { isTemporaryName } from '../local/temporary-name.js';
 import { type CheckoutRecord, contentOf } from './checkout-record.js';
 import type { Named, Present } from './entry-worker.js';
 import type { EntryWorkers } from './entry-workers.js';
-import { deepStampOf, isTemporaryName } from './place-entry.js';
+import { deepStampOf } from './place-entry.js';
 import type { EntryKind, SafeDirectory } from './safe-directory.js';
 import { childrenOf, type Extra } from './tree-walk.js';
 

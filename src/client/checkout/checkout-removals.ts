@@ -5,8 +5,9 @@
 import { CairnError } from '../../base/errors.js';
 import { formatPath } from '../../base/text/escape-controls.js';
 import type { TreeItem } from '../../format/tree/tree-item.js';
+import { temporaryName } from '../local/temporary-name.js';
 import type { CheckoutGuard, ConflictingEntry } from './checkout-guard.js';
-import { moveInto, temporaryName } from './place-entry.js';
+import { moveInto } from './place-entry.js';
 import type { PreservedEntries } from './preserved-entries.js';
 import type { SafeDirectory } from './safe-directory.js';
 import { childrenOf, type Extra } from './tree-walk.js';

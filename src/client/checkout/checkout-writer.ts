@@ -13,6 +13,7 @@ import { formatPath } from '../../base/text/escape-controls.js';
 import { mib } from '../../base/units.js';
 import type { FileItem } from '../../format/tree/tree-item.js';
 import type { DirectoryClient } from '../directory-client.js';
+import { temporaryName } from '../local/temporary-name.js';
 import { unwritable } from '../local/unwritable.js';
 import { writeDownload } from '../local/write-download.js';
 import { TransferGroup } from '../transport/transfer-group.js';
@@ -20,7 +21,7 @@ import type { CheckoutBases, NewEntry } from './checkout-bases.js';
 import type { NewFile } from './entry-worker.js';
 import type { EntryWorkers } from './entry-workers.js';
 import { creationMode, inheritPermissions, replacedFile } from './file-permissions.js';
-import { moveInto, newFileFlags, removeTemporary, setTime, temporaryName } from './place-entry.js';
+import { moveInto, newFileFlags, removeTemporary, setTime } from './place-entry.js';
 import { entryPath } from './safe-directory.js';
 
 /** Blobs and bytes per BatchRead of a checkout. A batch is full when it reaches either. */

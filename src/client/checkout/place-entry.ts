@@ -17,8 +17,8 @@ import {
   writeSync,
 } from 'node:fs';
 import { CairnError } from '../../base/errors.js';
-import { systemRandom, uniqueName } from '../../base/random.js';
 import { setTreeTime, treeTimeOf } from '../local/file-time.js';
+import { temporaryName } from '../local/temporary-name.js';
 import {
   creationMode,
   type FilePermissions,
@@ -31,21 +31,6 @@ import { type EntryName, entryPath, errorName, SafeDirectory } from './safe-dire
 
 const { O_CREAT, O_EXCL, O_NOFOLLOW, O_NONBLOCK, O_RDONLY, O_WRONLY } = constants;
 export const newFileFlags = O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW;
-
-const temporaryPattern = /^\.cairn-[0-9a-f]{32}\.part$/;
-
-/** Prefix of this thread's temporary names; a counter makes them unique. */
-const ownPrefix = `.cairn-${uniqueName(systemRandom).slice(8)}`;
-let temporaryCount = 0;
-
-export function temporaryName(): string {
-  return `${ownPrefix}${(temporaryCount++ % 2 ** 32).toString(16).padStart(8, '0')}.part`;
-}
-
-/** Whether a name has the form of `temporaryName`, as left behind by an interrupted command. */
-export function isTemporaryName(name: string): boolean {
-  return temporaryPattern.test(name);
-}
 
 export interface FileAttributes extends FilePermissions {
   /** Unix time in milliseconds; undefined if the tree records no times. */

@@ -3,10 +3,10 @@
 /** Methods that change nothing, or at most extend a lease. */
 const reads =
   /\/(Get|List|Find|Extend|Stat|Check|Diff|Count|Range|Negotiate|Download|BatchRead|Read|StreamRead|Watch)\w*$/;
-const idempotentWrites = /\/(Upload|BatchWrite|WriteCopies|Promote|StopStream|HoldContent)$/;
+const idempotentWrites = /\/(Upload|BatchWrite|WriteCopies|Promote|StopStream|HoldContent|SaveEntry)$/;
 /** Methods that transfer blobs or run full scans. */
 const long =
-  /\/(Download|Read|ReadSlice|ReadRanges|Assemble|Promote|StreamRead|Upload|Write|WriteCopy|WriteCopies|WriteKeys|ReadValue|WriteValues|UploadValue|SplitBlob|SpliceBlob|StreamWrite|Delete|CheckDelete|CheckTree|SetNamedTree|AddPin|CompactHistory|ListDamagedBlobs|Verify|StopStream)$/;
+  /\/(Download|Read|ReadSlice|ReadRanges|Assemble|Promote|StreamRead|Upload|Write|WriteCopy|WriteCopies|WriteKeys|ReadValue|WriteValues|UploadValue|SplitBlob|SpliceBlob|StreamWrite|Delete|CheckDelete|CheckTree|FindEntry|SaveEntry|SetNamedTree|AddPin|CompactHistory|ListDamagedBlobs|Verify|StopStream)$/;
 const watches = /\/Watch\w*$/;
 const streams =
   /\/(Download|ReadValue|ReadSlice|ReadRanges|Assemble|Promote|StreamRead|Watch\w*|HoldParts|CollectParts|GetFingerprints|MeasureNames|MeasureNamespaces|ListCacheKeys|ClearNamespace|CheckBlobs|ListDamagedBlobs|Fill|AwaitWrites|ShareHold|TakeBlob|RunSavingStep|ShareBlob|WriteChunked)$/;

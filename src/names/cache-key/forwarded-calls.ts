@@ -3,6 +3,7 @@
 
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import type { EntryLimit } from '../../base/names/cache-entry.js';
 import type { BlobSource, NamedBlobs, OpenOptions, Protection, WriteOptions } from '../../base/store/blob-store.js';
 import type { CacheKey, CacheKeyName, KeyWrite, LiveCacheKey } from './cache-key.js';
 
@@ -40,7 +41,17 @@ export function keyExists(): CairnError {
   return new CairnError('already_exists', 'this result is already stored');
 }
 
+/** What cache entries need beyond the lookup of a key. The caller must be authorized. */
+export interface CacheEntries {
+  /** Keys of the prefix's namespace that start with it, newest first. They may miss. */
+  newest(prefix: CacheKeyName, signal: AbortSignal): Promise<CacheKeyName[]>;
+  limitOf(name: CacheKeyName, signal: AbortSignal): Promise<EntryLimit>;
+  /** Throws `not_found` if a blob of the tree is missing. */
+  save(name: KeyWrite, tree: Digest, signal: AbortSignal): Promise<void>;
+}
+
 export interface ForwardedCalls {
+  readonly entries: CacheEntries;
   /** Blobs by SHA-256. */
   readonly sha256: NamedBlobs;
   /** Finds the first key that hits. Undefined if the gateway must check the keys step by step, as in an outage. */

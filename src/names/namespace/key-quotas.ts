@@ -10,6 +10,7 @@ import type { BlobHash } from '../../base/digest.js';
 import { accessLimits } from '../../base/limits/access.js';
 import { gatewayLimits } from '../../base/limits/gateway.js';
 import { taskLimits } from '../../base/limits/task.js';
+import type { EntryLimit } from '../../base/names/cache-entry.js';
 import {
   covers,
   type NamespaceQuota,
@@ -145,6 +146,20 @@ export class KeyQuotas {
     return new Map(
       [...this.#shares].map(([namespace, { bytes }]) => [namespace, { bytes, evicted: this.#evicted.get(namespace) }]),
     );
+  }
+
+  /** The largest key with this name that a pass keeps. Undefined without a quota. */
+  async limitOf(name: string): Promise<Pick<EntryLimit, 'bytesMax' | 'quotaNamespace'> | undefined> {
+    const limits = quotasOf(this.deps.catalog.all, name).map(async ({ namespace, quotaBytes }) => ({
+      quotaNamespace: namespace,
+      bytesMax: Math.floor(quotaTrimFraction * Math.max(0, quotaBytes - (await this.deps.names.bytesOf(namespace)))),
+    }));
+    return (await Promise.all(limits)).sort((a, b) => a.bytesMax - b.bytesMax)[0];
+  }
+
+  /** What the key counts if it shares no blob with another. */
+  async bytesOf(cacheKey: LiveCacheKey): Promise<number> {
+    return (await this.#blobsOf(cacheKey)).reduce((sum, { size }) => sum + size, 0);
   }
 
   #quotas() {

@@ -23,6 +23,7 @@ const livenessPrefixes = [
   coordinatorKey,
   nodesPrefix,
   'cluster/tasks/',
+  'retain/entries/',
   'retain/epoch',
   'retain/marks/',
   'retain/seen',

@@ -1,6 +1,7 @@
 // The space against which a server admits writes, in any of its threads.
 
 import { CairnError } from '../../base/errors.js';
+import type { EntryLimit } from '../../base/names/cache-entry.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import type { BlobStore, NamedBlob, WriteManyOptions } from '../../base/store/blob-store.js';
 import { ForwardingStore } from '../../base/store/forwarding-store.js';
@@ -55,5 +56,17 @@ export function contentSizeCheck(config: ServerConfig): ((bytes: number) => void
       'too_large',
       `${formatBytes(bytes)} exceed the size of this cache, ${formatBytes(cache.bytesMax)}`,
     );
+  };
+}
+
+/** Likewise for a cache entry, which counts with its stored size. */
+export function entryLimit(config: ServerConfig): EntryLimit {
+  const { cache, bucket, compressionAtRest } = config;
+  const isDiskCache = cache !== undefined && bucket === undefined;
+  return {
+    bytesMax: isDiskCache && !engineOf(config).isShared ? capacityOf(cache.bytesMax) : Number.POSITIVE_INFINITY,
+    quotaNamespace: '',
+    compresses: isDiskCache && compressionAtRest,
+    isCache: cache !== undefined,
   };
 }

@@ -2,6 +2,8 @@
 // server use the same keys.
 
 import type { Authorizer } from '../../api/auth/authorizer.js';
+import { cacheService } from '../../api/cache-entry/cache-service.js';
+import { storedEntries } from '../../api/cache-entry/stored-entries.js';
 import type { GatewayChunks, GatewayDeps, GatewayReading, GatewayRpcDeps } from '../../api/gateway/gateway-deps.js';
 import { enabledGateways } from '../../api/gateway/gateways.js';
 import { isHit } from '../../api/gateway/is-hit.js';
@@ -32,6 +34,7 @@ import { storedLfsAccess } from '../../names/cache-key/stored-lfs-access.js';
 import type { KeyQuotas } from '../../names/namespace/key-quotas.js';
 import type { Savings } from '../../savings/savings.js';
 import { capacityOf } from '../../store/gc/evictor.js';
+import { entryLimit } from '../backend/write-space.js';
 import type { ServerConfig } from '../config/config.js';
 import type { SharedGateways } from '../threads/worker-services.js';
 import type { Foundation } from './foundation.js';
@@ -144,13 +147,17 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     random,
     isEncrypted: config.tls !== undefined,
   };
+  const { keyQuotas, refuseWrites } = deps;
+  const entries =
+    forwarded?.entries ??
+    storedEntries({ kv, keyQuotas, refuseWrites, storeLimit: entryLimit(config), ...gatewayDeps });
   const gateways = enabledGateways(config.gateways);
   return {
     keys: gatewayDeps,
     uploads,
     shared: { putValue: gatewayDeps.putValue, uploads: uploads.all, lfsAccess },
     routes: gateways.routes(gatewayDeps),
-    services: (rpc) => gateways.services(gatewayDeps, rpc),
+    services: (rpc) => [cacheService(gatewayDeps, entries), ...gateways.services(gatewayDeps, rpc)],
     fastPathMethods: (rpc) => gateways.fastPathMethods(gatewayDeps, rpc),
   };
 }

@@ -19,7 +19,7 @@ import { UnknownCaller } from './upstream-callers.js';
 const servedMethods = new RegExp(
   `^(${[
     /(zako\.v1|grpc|build\.bazel|google\.bytestream)\..*/,
-    /cairn\.v1\.(Blob|Scrub|Tier)Service\/.*/,
+    /cairn\.v1\.(Blob|Cache|Scrub|Tier)Service\/.*/,
     /cairn\.v1\.AccountService\/GetUser/,
     /cairn\.v1\.DeltaService\/Promote/,
     /cairn\.v1\.RetentionService\/ExtendLease/,

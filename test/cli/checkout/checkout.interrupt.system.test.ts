@@ -4,7 +4,7 @@ import { chmod, mkdir, mkdtemp, readdir, symlink, writeFile } from 'node:fs/prom
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
-import { isTemporaryName } from '../../../src/client/checkout/place-entry.js';
+import { isTemporaryName } from '../../../src/client/local/temporary-name.js';
 import {
   type CairnServerProcess,
   finished,

@@ -20,6 +20,7 @@ const changes: Readonly<Record<string, Readonly<Record<string, ChangeKind>>>> = 
   },
   BlobService: { Delete: 'deleteBlobs' },
   BlockService: { DeleteNumberedFile: 'deleteVersions', PruneVersions: 'deleteVersions', Truncate: 'any' },
+  CacheService: { SaveEntry: 'overwrite' },
   RetentionService: {
     ClearNamespace: 'deleteKeys',
     DeleteCacheKey: 'any',

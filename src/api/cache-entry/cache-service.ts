@@ -1,0 +1,84 @@
+// cairn.v1.CacheService. It authorizes the caller and applies the fallbacks of namespaces, on a tier too.
+
+import { toDigest, toHash } from '../../base/digest.js';
+import { formatEntryKey, parseEntryKey } from '../../base/names/cache-entry.js';
+import { CacheService, type FindEntryRequest } from '../../gen/cairn/v1/cache_service_pb.js';
+import type { CacheKeyName, LiveCacheKey } from '../../names/cache-key/cache-key.js';
+import type { CacheEntries } from '../../names/cache-key/forwarded-calls.js';
+import { refusalMark } from '../audit/audit-entry.js';
+import { authorizeKey, keysToRead } from '../auth/key-access.js';
+import type { Principal } from '../auth/principal.js';
+import { writtenBy } from '../auth/writers.js';
+import { isWholeEntry } from '../gateway/entry-outputs.js';
+import { firstHit } from '../gateway/first-hit.js';
+import type { GatewayReading } from '../gateway/gateway-deps.js';
+import { lookupOf } from '../gateway/keyed-values.js';
+import type { Cancelable } from '../gateway/remote-execution/result-outputs.js';
+import { refuseTooMany } from '../rpc/blobs/missing-digests.js';
+import { callStateKey, principalOf, protectionOf } from '../rpc/call/call-state.js';
+import { type RpcService, rpcService } from '../rpc/call/rpc-service.js';
+
+const prefixesCountMax = 16;
+
+interface Call extends Cancelable {
+  readonly principal: Principal;
+}
+
+export function cacheService(deps: GatewayReading, entries: CacheEntries): RpcService {
+  return rpcService(CacheService, {
+    findEntry(request, context) {
+      const call = { principal: principalOf(context), protection: protectionOf(context), signal: context.signal };
+      return findEntry(deps, entries, request, call);
+    },
+    async checkEntry({ key }, context) {
+      const name = parseEntryKey(key);
+      authorizeKey(principalOf(context), 'write', name);
+      const { bytesMax, ...limit } = await entries.limitOf(name, context.signal);
+      return Number.isFinite(bytesMax) ? { bytesMax: BigInt(bytesMax), ...limit } : limit;
+    },
+    async saveEntry({ key, tree, treeSizeBytes, writer }, context) {
+      const [name, principal] = [parseEntryKey(key), principalOf(context)];
+      authorizeKey(principal, 'write', name);
+      try {
+        await entries.save(writtenBy(principal, name, writer), toDigest(toHash(tree), treeSizeBytes), context.signal);
+      } catch (error) {
+        const call = context.values.get(callStateKey);
+        if (call) call.audit ??= refusalMark(error, { keys: [name] });
+        throw error;
+      }
+      return {};
+    },
+  });
+}
+
+async function findEntry(deps: GatewayReading, entries: CacheEntries, request: FindEntryRequest, call: Call) {
+  refuseTooMany(request.prefixes.length, prefixesCountMax, 'prefixes');
+  const readable = (name: CacheKeyName) =>
+    keysToRead(call.principal, name).slice(0, request.skipsNamespaceFallback ? 1 : undefined);
+  const prefixes = request.prefixes.flatMap((text) => readable(parseEntryKey(text, 'prefix')));
+  if (request.key !== '' || prefixes.length === 0) {
+    const name = parseEntryKey(request.key);
+    const hit = await lookUp(deps, readable(name), call);
+    deps.countLookup(name.namespace, hit !== undefined);
+    if (hit !== undefined) return responseOf(hit, true);
+  }
+  for (const prefix of prefixes) {
+    for (const name of await entries.newest(prefix, call.signal)) {
+      const hit = await lookUp(deps, [name], call);
+      if (hit !== undefined) return responseOf(hit, false);
+    }
+  }
+  return {};
+}
+
+async function lookUp(deps: GatewayReading, keys: readonly CacheKeyName[], call: Call) {
+  const forwarded = await deps.forwarded?.findHit(keys, lookupOf(call));
+  if (forwarded !== undefined) return forwarded === 'miss' ? undefined : forwarded.cacheKey;
+  return firstHit(deps, call.principal, keys, async (cacheKey) =>
+    (await isWholeEntry(deps.blobs, cacheKey.blob, call)) ? cacheKey : undefined,
+  );
+}
+
+function responseOf(hit: LiveCacheKey, isExact: boolean) {
+  return { key: formatEntryKey(hit), tree: hit.blob.hash, treeSizeBytes: hit.blob.size, isExact };
+}

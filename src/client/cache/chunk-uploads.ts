@@ -1,0 +1,82 @@
+// Uploads the small blobs that the server lacks, each once, while the caller reads the next ones.
+
+import { yieldTurn } from '../../base/async/interruptible.js';
+import { TaskGroup } from '../../base/async/task-group.js';
+import { type Digest, hashKey } from '../../base/digest.js';
+import { CairnError, errorCode } from '../../base/errors.js';
+import type { NamedBlob } from '../../base/store/blob-store.js';
+import { mib } from '../../base/units.js';
+import { digestBlob } from '../../lib/blake3/hasher.js';
+import type { BlobClient } from '../blob-client.js';
+
+/** A batch is one query and at most one write. Short batches let the upload start early. */
+const batchBytes = mib;
+const batchesInFlightCountMax = 16;
+
+export class ChunkUploads {
+  uploadedBytes = 0;
+  readonly #tasks = new TaskGroup(batchesInFlightCountMax);
+  readonly #seen = new Set<string>();
+  #batch: NamedBlob[] = [];
+  /** Includes duplicates, so that a run of them neither blocks the event loop nor keeps many buffers alive. */
+  #batchBytes = 0;
+  #mayQuery = true;
+
+  constructor(
+    private readonly client: Pick<BlobClient, 'missing' | 'putSmall'>,
+    private readonly signal: AbortSignal,
+    private readonly onDone: (bytes: number) => void,
+  ) {}
+
+  /** Applies backpressure. The bytes must not change afterwards. */
+  async add(bytes: Uint8Array): Promise<Digest> {
+    const digest = digestBlob(bytes);
+    const key = hashKey(digest.hash);
+    if (!this.#seen.has(key)) this.#batch.push({ digest, bytes });
+    this.#seen.add(key);
+    this.#batchBytes += bytes.length;
+    if (this.#batchBytes >= batchBytes) await this.#start();
+    return digest;
+  }
+
+  /** Resolves when the server has acknowledged every blob. */
+  async finish(): Promise<void> {
+    await this.#start();
+    await this.#tasks.drain();
+  }
+
+  /** Waits for the calls in flight, and never rejects. */
+  settled(): Promise<void> {
+    return this.#tasks.drain().catch(() => {});
+  }
+
+  async #start(): Promise<void> {
+    const [batch, bytes] = [this.#batch, this.#batchBytes];
+    [this.#batch, this.#batchBytes] = [[], 0];
+    await this.#tasks.start(async () => {
+      const missing = await this.#missing(batch);
+      for (const [index, outcome] of (await this.client.putSmall(missing, { signal: this.signal })).entries()) {
+        if (outcome instanceof CairnError) throw outcome;
+        this.uploadedBytes += missing[index]!.bytes.length;
+      }
+      this.onDone(bytes);
+    });
+    await yieldTurn(this.signal);
+  }
+
+  /** A caller that may not read sends everything. */
+  async #missing(batch: NamedBlob[]): Promise<NamedBlob[]> {
+    if (!this.#mayQuery) return batch;
+    try {
+      const digests = batch.map(({ digest }) => digest);
+      const missing = new Set(
+        (await this.client.missing(digests, { signal: this.signal })).map(({ hash }) => hashKey(hash)),
+      );
+      return batch.filter(({ digest }) => missing.has(hashKey(digest.hash)));
+    } catch (error) {
+      if (errorCode(error) !== 'permission_denied') throw error;
+      this.#mayQuery = false;
+      return batch;
+    }
+  }
+}

@@ -1,0 +1,23 @@
+// What the save and the restore of a cache entry share.
+
+import type { BlobClient } from '../blob-client.js';
+import type { DirectoryOptions } from '../local/directory-options.js';
+import type { EntryClient } from '../services/entry-client.js';
+
+export interface EntryDeps {
+  readonly client: BlobClient;
+  readonly entries: EntryClient;
+  readonly signal: AbortSignal;
+}
+
+export interface EntryOptions extends Pick<DirectoryOptions, 'signal' | 'onWarning' | 'onProgress'> {
+  /** The directory that the paths are relative to. Default: the working directory. */
+  readonly cwd?: string | undefined;
+}
+
+export interface EntrySum {
+  readonly key: string;
+  /** The regular files, and their total size, in which hard links count once. */
+  readonly files: number;
+  readonly bytes: number;
+}

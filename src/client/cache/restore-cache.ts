@@ -1,0 +1,131 @@
+// Restores a cache entry, whole or not at all: no path changes before all content is downloaded and verified. The entry
+// decides only what is inside the paths. Where they are is up to the caller.
+
+import { throwIfCanceled } from '../../base/async/interruptible.js';
+import type { Clock } from '../../base/clock.js';
+import type { Digest } from '../../base/digest.js';
+import { CairnError, errorCode } from '../../base/errors.js';
+import { parseEntryKey } from '../../base/names/cache-entry.js';
+import {
+  decodeEntryIndex,
+  type EntryRoot,
+  entryIndexBytesMax,
+  memberKinds,
+  sumOfRoots,
+} from '../../format/entry/entry-index.js';
+import { malformedEntry, readEntryChunks } from '../../format/entry/entry-tree.js';
+import { arrayArgument, checkOptionNames, stringArgument } from '../arguments.js';
+import { collect } from '../blobs/collect.js';
+import { progressOf } from '../local/directory-options.js';
+import type { EntryDeps, EntryOptions, EntrySum } from './entry-options.js';
+import { type EntryPath, entryPaths } from './entry-paths.js';
+import { fetchChunks } from './fetch-chunks.js';
+import { RootExtraction } from './root-extraction.js';
+import { StagedPath } from './staged-path.js';
+
+export interface RestoreCacheOptions extends EntryOptions {
+  /** Prefixes of keys. After a miss, the newest entry with the first prefix that matches is restored. */
+  readonly fallbacks?: readonly string[] | undefined;
+}
+
+export interface RestoredCache extends EntrySum {
+  /** False if one of `fallbacks` has found the entry. */
+  readonly isExact: boolean;
+}
+
+interface RestoreDeps extends EntryDeps {
+  readonly clock: Pick<Clock, 'now'>;
+}
+
+interface SavedPath {
+  readonly path: EntryPath;
+  readonly root: EntryRoot;
+  readonly chunks: readonly Digest[];
+}
+
+export async function restoreCache(
+  deps: RestoreDeps,
+  key: string,
+  given: readonly string[],
+  options: RestoreCacheOptions,
+): Promise<RestoredCache | undefined> {
+  checkOptionNames(options, { cwd: true, fallbacks: true, signal: true, onWarning: true, onProgress: true });
+  parseEntryKey(stringArgument(key, 'key'));
+  const prefixes = [...arrayArgument(options.fallbacks ?? [], 'fallbacks', stringArgument)];
+  for (const prefix of prefixes) parseEntryKey(prefix, 'prefix');
+  const paths = entryPaths(given, options.cwd);
+  const found = await deps.entries.find({ key, prefixes }, deps.signal);
+  if (found === undefined) return undefined;
+  const hold = deps.client.readHold({ kind: 'tree', hash: found.tree.hash });
+  void hold.begin();
+  try {
+    const saved = await readEntry(deps, found.tree, paths);
+    await writePaths(deps, saved, options);
+    return { key: found.key, isExact: found.isExact, ...sumOfRoots(saved.map(({ root }) => root)) };
+  } catch (error) {
+    // The job can make the content again, and its save then repairs the entry.
+    if (!['not_found', 'corrupt', 'invalid_argument'].includes(errorCode(error))) throw error;
+    options.onWarning?.(`cannot use ${found.key}: ${(error as Error).message}`);
+    return undefined;
+  } finally {
+    await hold.end();
+  }
+}
+
+async function readEntry(
+  { client, signal }: EntryDeps,
+  tree: Digest,
+  paths: readonly EntryPath[],
+): Promise<SavedPath[]> {
+  const { data, index } = await readEntryChunks((nodes) => client.readBatch(nodes, { signal }), tree);
+  if (index.reduce((sum, { size }) => sum + size, 0) > entryIndexBytesMax)
+    throw malformedEntry('its index is too long');
+  const roots = decodeEntryIndex(await collect(fetchChunks(client, index, signal), entryIndexBytesMax));
+  let end = 0;
+  const saved = roots.map((root) => {
+    const start = end;
+    let left = sumOfRoots([root]).bytes;
+    while (left > 0 && end < data.length) left -= data[end++]!.size;
+    if (left !== 0) throw malformedEntry('its chunks do not match its index');
+    return { root, chunks: data.slice(start, end) };
+  });
+  return paths.map((path) => {
+    const found = saved.find(({ root }) => root.path === path.name);
+    if (found !== undefined) return { path, ...found };
+    const names = roots.map((root) => JSON.stringify(root.path)).join(', ');
+    throw new CairnError('not_found', `it was saved with ${names}, and not with ${JSON.stringify(path.name)}`);
+  });
+}
+
+async function writePaths({ client, signal, clock }: RestoreDeps, saved: readonly SavedPath[], options: EntryOptions) {
+  const { onWarning = () => {} } = options;
+  const progress = progressOf(options);
+  const digests = saved.flatMap(({ chunks }) => chunks);
+  for (const { size } of digests) progress.expect(size);
+  const chunks = fetchChunks(client, digests, signal);
+  const nextChunk = async () => {
+    const chunk: Uint8Array = (await chunks.next()).value;
+    progress.advance(chunk.length);
+    return chunk;
+  };
+  const stages = saved.map(({ path }) => new StagedPath(path));
+  const extractions: RootExtraction[] = [];
+  try {
+    for (const [index, { root }] of saved.entries()) {
+      stages[index]!.begin(root.kinds[0] === memberKinds.directory);
+      extractions.push(new RootExtraction(root, stages[index]!.content, clock.now() / 1000));
+      await extractions[index]!.write(nextChunk);
+    }
+    throwIfCanceled(signal);
+    for (const stage of stages) stage.commit();
+  } catch (error) {
+    for (const stage of stages.toReversed()) stage.rollBack();
+    throw error;
+  } finally {
+    await chunks.return(undefined);
+  }
+  for (const [index, stage] of stages.entries()) {
+    stage.removeStaging();
+    extractions[index]!.finishDirectories(stage.target, onWarning);
+  }
+}

@@ -1,0 +1,124 @@
+// Writes the members of one saved path into a private, empty directory. Every member is created exclusively, in a directory
+// that this code has made, so nothing is written through a link, even where the file system ignores case.
+
+import {
+  chmodSync,
+  closeSync,
+  fchmodSync,
+  fstatSync,
+  futimesSync,
+  linkSync,
+  lstatSync,
+  lutimesSync,
+  mkdirSync,
+  openSync,
+  symlinkSync,
+  writeSync,
+} from 'node:fs';
+import { dirname } from 'node:path';
+import { type EntryRoot, memberKinds } from '../../format/entry/entry-index.js';
+import { newFileFlags } from '../checkout/place-entry.js';
+import { unwritable } from '../local/unwritable.js';
+import { formatBytePath, fsPath, toBytePath } from './entry-paths.js';
+
+/** Owners are not restored, so a set-user-ID or set-group-ID file would run as whoever restores it. */
+const fileModeBits = 0o1777;
+const directoryModeBits = 0o3777;
+
+export class RootExtraction {
+  /** The byte path of each member so far: empty for the first, and otherwise starting with a slash. */
+  readonly #paths: string[] = [];
+  /** For each mode, whether a file that is created with it gets it, which depends on the umask. */
+  readonly #isModeKept = new Map<number, boolean>();
+  readonly #secondsOf: (microseconds: number) => string;
+  #chunk: Uint8Array = new Uint8Array(0);
+  #chunkAt = 0;
+
+  /** `top` is the byte path of the first member. `now` becomes the access time, in Unix seconds. */
+  constructor(
+    private readonly root: EntryRoot,
+    private readonly top: string,
+    private readonly now: number,
+  ) {
+    this.#secondsOf = timeEncoder(dirname(top));
+  }
+
+  /** Takes the root's chunks, which must have exactly the size of its files. Directories stay writable. */
+  async write(nextChunk: () => Promise<Uint8Array>): Promise<void> {
+    const members = this.#members();
+    try {
+      while (!members.next().done) [this.#chunk, this.#chunkAt] = [await nextChunk(), 0];
+    } finally {
+      members.return();
+    }
+  }
+
+  /** Sets the modes and times of the directories, after the members have moved to `top`. */
+  finishDirectories(top: string, onWarning: (message: string) => void): void {
+    const { kinds, modes, times } = this.root;
+    for (let i = kinds.length - 1; i >= 0; i--) {
+      if (kinds[i] !== memberKinds.directory) continue;
+      const path = top + this.#paths[i]!;
+      try {
+        lutimesSync(fsPath(path), this.now, this.#secondsOf(times[i]!));
+        chmodSync(fsPath(path), modes[i]! & directoryModeBits);
+      } catch (error) {
+        // A directory that existed before, such as a mounted volume, may belong to another user.
+        onWarning(unwritable(`the mode and time of ${formatBytePath(path)}`, error).message);
+      }
+    }
+  }
+
+  /** Yields whenever it needs the next chunk. */
+  *#members(): Generator<void, void> {
+    const { names, depths, kinds, values, times } = this.root;
+    const parents: string[] = [];
+    for (let i = 0; i < names.length; i++) {
+      const below = i === 0 ? '' : `${parents[depths[i]! - 1]}/${names[i]}`;
+      parents[depths[i]!] = below;
+      this.#paths.push(below);
+      const path = fsPath(this.top + below);
+      try {
+        if (kinds[i] === memberKinds.file) yield* this.#file(path, i);
+        else if (kinds[i] === memberKinds.directory) mkdirSync(path, 0o700);
+        else if (kinds[i] === memberKinds.hardLink)
+          linkSync(fsPath(this.top + this.#paths[i - Number(values[i])]), path);
+        else {
+          symlinkSync(fsPath(String(values[i])), path);
+          lutimesSync(path, this.now, this.#secondsOf(times[i]!));
+        }
+      } catch (error) {
+        throw unwritable(formatBytePath(toBytePath(this.root.path) + below), error);
+      }
+    }
+  }
+
+  *#file(path: string | Buffer, i: number): Generator<void, void> {
+    const mode = this.root.modes[i]! & fileModeBits;
+    const fd = openSync(path, newFileFlags, mode);
+    try {
+      for (let left = Number(this.root.values[i]); left > 0; ) {
+        if (this.#chunkAt === this.#chunk.length) yield;
+        const count = writeSync(fd, this.#chunk, this.#chunkAt, Math.min(left, this.#chunk.length - this.#chunkAt));
+        this.#chunkAt += count;
+        left -= count;
+      }
+      if (!this.#isModeKept.has(mode)) this.#isModeKept.set(mode, (fstatSync(fd).mode & 0o7777) === mode);
+      if (!this.#isModeKept.get(mode)) fchmodSync(fd, mode);
+      futimesSync(fd, this.now, this.#secondsOf(this.root.times[i]!));
+    } finally {
+      closeSync(fd);
+    }
+  }
+}
+
+/**
+ * Node takes a time as a double, and cuts it to microseconds or, in later versions, to nanoseconds. The result must never be
+ * later than the saved time, or Ninja discards what it has recorded about the file. It is passed as a string, because
+ * Node takes a negative number for the current time.
+ */
+function timeEncoder(probed: string): (microseconds: number) => string {
+  lutimesSync(fsPath(probed), 1, 1.0000005);
+  const offset = lstatSync(fsPath(probed), { bigint: true }).mtimeNs % 1000n === 0n ? 0.5 : -0.25;
+  return (microseconds) => String((microseconds % 1e6 === 0 ? microseconds : microseconds + offset) / 1e6);
+}

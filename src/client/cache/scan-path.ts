@@ -1,0 +1,92 @@
+// Lists what a save stores of one path. It follows no links, and opens no files.
+
+import { type BigIntStats, lstatSync, readdirSync, readlinkSync } from 'node:fs';
+import { yieldTurn } from '../../base/async/interruptible.js';
+import { type EntryRoot, memberKinds } from '../../format/entry/entry-index.js';
+import { unreadable } from '../local/file-chunks.js';
+import { isTemporaryName } from '../local/temporary-name.js';
+import type { Excludes } from '../sync/sync-excludes.js';
+import { type EntryPath, formatBytePath, fromBytePath, fsPath, toBytePath } from './entry-paths.js';
+
+const membersPerTurn = 512;
+
+export interface ScannedFile {
+  /** A byte path. */
+  readonly path: string;
+  readonly size: number;
+  readonly mtimeNs: bigint;
+}
+
+export interface ScannedPath {
+  readonly root: EntryRoot;
+  /** The files that have content, in the order of the members. */
+  readonly files: readonly ScannedFile[];
+}
+
+interface ScanOptions {
+  readonly excludes: Excludes | undefined;
+  readonly signal: AbortSignal;
+  onWarning(message: string): void;
+}
+
+/** Throws `failed_precondition` if the path is missing, or anything in it is unreadable. */
+export async function scanPath(given: EntryPath, { excludes, signal, onWarning }: ScanOptions): Promise<ScannedPath> {
+  const root: EntryRoot = { path: given.name, names: [], depths: [], kinds: [], modes: [], values: [], times: [] };
+  const files: ScannedFile[] = [];
+  const top = toBytePath(given.real);
+  const pending = [{ path: top, name: '', depth: 0 }];
+  /** The first member of each inode that has several names. */
+  const linked = new Map<string, number>();
+
+  function describeFile(path: string, { nlink, dev, ino, size, mtimeNs }: BigIntStats): [number, number] {
+    if (nlink > 1n) {
+      const first = linked.get(`${dev} ${ino}`);
+      if (first !== undefined) return [memberKinds.hardLink, root.names.length - first];
+      linked.set(`${dev} ${ino}`, root.names.length);
+    }
+    if (size > 0n) files.push({ path, size: Number(size), mtimeNs });
+    return [memberKinds.file, Number(size)];
+  }
+
+  function describe(path: string, depth: number, stats: BigIntStats): [number, number | string] | undefined {
+    if (stats.isFile()) return describeFile(path, stats);
+    if (stats.isSymbolicLink()) {
+      if (depth === 0) onWarning(`${given.name} is a symbolic link: the entry has the link, and not what it points to`);
+      return [memberKinds.symlink, readlinkSync(fsPath(path), 'latin1')];
+    }
+    if (!stats.isDirectory()) return undefined;
+    for (const name of readdirSync(fsPath(path), 'latin1').sort().reverse()) {
+      if (!isTemporaryName(name)) pending.push({ path: `${path}/${name}`, name, depth: depth + 1 });
+    }
+    return [memberKinds.directory, 0];
+  }
+
+  function add({ path, name, depth }: (typeof pending)[number]): void {
+    const stats = lstatSync(fsPath(path), { bigint: true, throwIfNoEntry: false });
+    if (stats === undefined) throw new Error('it does not exist');
+    if (depth > 0 && excludes?.isExcluded(fromBytePath(path.slice(top.length + 1)), stats.isDirectory())) return;
+    const member = describe(path, depth, stats);
+    if (member === undefined) {
+      if (depth === 0) throw new Error('it is not a file, directory or link');
+      onWarning(`${formatBytePath(path)} is not a file, directory or link, and is left out`);
+      return;
+    }
+    root.names.push(name);
+    root.depths.push(depth);
+    root.kinds.push(member[0]);
+    root.modes.push(Number(stats.mode) & 0o7777);
+    root.values.push(member[1]);
+    root.times.push(Number(stats.mtimeNs / 1000n));
+  }
+
+  for (let count = 1; pending.length > 0; count++) {
+    const next = pending.pop()!;
+    try {
+      add(next);
+    } catch (error) {
+      throw unreadable(formatBytePath(next.path), error);
+    }
+    if (count % membersPerTurn === 0) await yieldTurn(signal);
+  }
+  return { root, files };
+}

@@ -1,0 +1,122 @@
+// Moves restored content to its path, with an undo log. The content waits in a private directory on the same file system:
+// inside the path if that is a directory, which may be a mount point, and otherwise beside it. A new path thus appears with
+// one rename. An existing directory is merged as by tar, and what the merge replaces is deleted only at the end.
+
+import { chmodSync, lstatSync, mkdirSync, readdirSync, renameSync, rmdirSync, type Stats } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { CairnError } from '../../base/errors.js';
+import { SafeDirectory } from '../checkout/safe-directory.js';
+import { isTemporaryName, temporaryNameFor } from '../local/temporary-name.js';
+import { unwritable } from '../local/unwritable.js';
+import { type EntryPath, formatBytePath, fsPath, toBytePath } from './entry-paths.js';
+
+const ownerAll = 0o700;
+
+const statsOf = (bytePath: string) => lstatSync(fsPath(bytePath), { throwIfNoEntry: false });
+
+export class StagedPath {
+  /** A byte path. */
+  readonly target: string;
+  readonly #undo: (() => void)[] = [];
+  #staging = '';
+
+  constructor(private readonly path: EntryPath) {
+    this.target = toBytePath(path.real);
+  }
+
+  /** The byte path at which the caller creates the content, after `begin`. */
+  get content(): string {
+    return toBytePath(join(this.#staging, 'new'));
+  }
+
+  begin(isDirectory: boolean): void {
+    const { real } = this.path;
+    try {
+      const existing = statsOf(this.target);
+      const isInside = isDirectory && existing?.isDirectory() === true;
+      const parent = isInside ? real : dirname(real);
+      if (isInside) this.#makeWritable(this.target, existing);
+      else this.#makeDirectories(parent);
+      const { name, prefix } = temporaryNameFor(real);
+      this.#staging = join(parent, name);
+      mkdirSync(this.#staging, ownerAll);
+      this.#undo.push(() => this.removeStaging());
+      for (const directory of new Set([parent, dirname(real)])) this.#removeLeftovers(directory, prefix);
+    } catch (error) {
+      throw unwritable(this.path.name, error);
+    }
+  }
+
+  commit(): void {
+    this.#merge(this.content, this.target);
+  }
+
+  /** Stops at the first step that fails, so that it never deletes the only copy of a replaced file. */
+  rollBack(): void {
+    for (const step of this.#undo.splice(0).reverse()) step();
+  }
+
+  removeStaging(): void {
+    remove(this.#staging);
+  }
+
+  /** Those of killed restores. The rename makes one that still runs fail, where it might otherwise miss files. */
+  #removeLeftovers(directory: string, prefix: string): void {
+    try {
+      for (const name of readdirSync(directory)) {
+        if (!name.startsWith(prefix) || !isTemporaryName(name) || name === basename(this.#staging)) continue;
+        renameSync(join(directory, name), join(this.#staging, name));
+        remove(join(this.#staging, name));
+      }
+    } catch {
+      // They only take space, and may belong to another user.
+    }
+  }
+
+  #makeDirectories(path: string): void {
+    if (lstatSync(path, { throwIfNoEntry: false }) !== undefined) return;
+    this.#makeDirectories(dirname(path));
+    // The restore of another path may create and use it too.
+    mkdirSync(path, { recursive: true });
+    this.#undo.push(() => readdirSync(path).length === 0 && rmdirSync(path));
+  }
+
+  /** Go's module cache, for one, has read-only directories. */
+  #makeWritable(path: string, { mode }: Stats): void {
+    if ((mode & ownerAll) === ownerAll) return;
+    chmodSync(fsPath(path), (mode & 0o7777) | ownerAll);
+    this.#undo.push(() => chmodSync(fsPath(path), mode & 0o7777));
+  }
+
+  #merge(from: string, to: string): void {
+    try {
+      const existing = statsOf(to);
+      if (existing?.isDirectory() && statsOf(from)?.isDirectory()) {
+        this.#makeWritable(to, existing);
+        for (const name of readdirSync(fsPath(from), 'latin1')) this.#merge(`${from}/${name}`, `${to}/${name}`);
+        return;
+      }
+      if (existing?.isDirectory() && readdirSync(fsPath(to)).length > 0) {
+        throw new Error('the entry has a file or link in place of this directory: remove it first');
+      }
+      if (existing !== undefined) this.#rename(to, toBytePath(join(this.#staging, `old-${this.#undo.length}`)));
+      this.#rename(from, to);
+    } catch (error) {
+      throw error instanceof CairnError ? error : unwritable(formatBytePath(to), error);
+    }
+  }
+
+  #rename(from: string, to: string): void {
+    renameSync(fsPath(from), fsPath(to));
+    this.#undo.push(() => renameSync(fsPath(to), fsPath(from)));
+  }
+}
+
+function remove(path: string): void {
+  const parent = SafeDirectory.open(dirname(path));
+  try {
+    parent.remove(basename(path));
+  } finally {
+    parent.release();
+  }
+}

@@ -1,0 +1,91 @@
+// The index of a cache entry: what tar keeps in its headers (docs/reference/formats.md, "Cache entries"). It has a column for
+// each attribute, so that new times leave the chunks of the names unchanged. A member has one name, and its parent is an
+// earlier directory. So no valid index can place a member outside its root, or below a link.
+
+import { CairnError } from '../../base/errors.js';
+import { mib } from '../../base/units.js';
+import { malformedEntry } from './entry-tree.js';
+
+/** About four million members. */
+export const entryIndexBytesMax = 256 * mib;
+const version = 1;
+
+export const memberKinds = { file: 0, directory: 1, symlink: 2, hardLink: 3 } as const;
+
+/** One saved path. Its members are in depth-first order, and the first is the path itself, with an empty name. */
+export interface EntryRoot {
+  readonly path: string;
+  /** With one character for each byte, since file names need not be UTF-8. */
+  readonly names: string[];
+  readonly depths: number[];
+  readonly kinds: number[];
+  readonly modes: number[];
+  /** A file's size; a symbolic link's target, encoded like a name; for a hard link, how many members back its file is. */
+  readonly values: (number | string)[];
+  /** Modification times in Unix microseconds. */
+  readonly times: number[];
+}
+
+/** Throws `too_large`. */
+export function encodeEntryIndex(roots: readonly EntryRoot[]): Uint8Array {
+  const bytes = new TextEncoder().encode(JSON.stringify({ version, roots }));
+  if (bytes.length > entryIndexBytesMax) throw new CairnError('too_large', 'too many files for one cache entry');
+  return bytes;
+}
+
+/** Throws `invalid_argument` unless every member is valid. */
+export function decodeEntryIndex(bytes: Uint8Array): EntryRoot[] {
+  let index: { readonly version?: unknown; readonly roots?: EntryRoot[] } | null;
+  try {
+    index = JSON.parse(new TextDecoder().decode(bytes));
+  } catch {
+    throw malformedEntry('its index is not JSON');
+  }
+  if (index?.version !== version) throw malformedEntry('its format is unknown to this release');
+  if (!Array.isArray(index.roots) || !index.roots.every(isRoot)) throw malformedEntry('its index is invalid');
+  return index.roots;
+}
+
+/** Hard links count as files, but add no bytes. */
+export function sumOfRoots(roots: readonly EntryRoot[]): { files: number; bytes: number } {
+  const sum = { files: 0, bytes: 0 };
+  for (const { kinds, values } of roots) {
+    kinds.forEach((kind, i) => {
+      if (kind === memberKinds.file) sum.bytes += values[i] as number;
+      if (kind === memberKinds.file || kind === memberKinds.hardLink) sum.files++;
+    });
+  }
+  return sum;
+}
+
+function isRoot(root: EntryRoot | null): boolean {
+  if (typeof root?.path !== 'string') return false;
+  const { names, depths, kinds, modes, values, times } = root;
+  const isColumn = (column: unknown) => Array.isArray(column) && column.length === names.length && column.length > 0;
+  if (![names, depths, kinds, modes, values, times].every(isColumn) || depths[0] !== 0) return false;
+  return names.every(
+    (_, i) => (i === 0 || hasPlace(root, i)) && hasValue(root, i) && isCount(modes[i]) && Number.isInteger(times[i]),
+  );
+}
+
+function hasPlace({ names, depths, kinds }: EntryRoot, i: number): boolean {
+  const [name, depth] = [names[i], depths[i]];
+  const depthMax = depths[i - 1]! + (kinds[i - 1] === memberKinds.directory ? 1 : 0);
+  return isCount(depth) && depth > 0 && depth <= depthMax && isBytes(name) && !/^\.\.?$|\//.test(name);
+}
+
+function hasValue({ kinds, values }: EntryRoot, i: number): boolean {
+  const [kind, value] = [kinds[i], values[i]];
+  if (kind === memberKinds.symlink) return isBytes(value);
+  if (kind === memberKinds.hardLink) return isCount(value) && kinds[i - value] === memberKinds.file;
+  return (kind === memberKinds.file || kind === memberKinds.directory) && isCount(value);
+}
+
+function isCount(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0;
+}
+
+/** A wider character would be cut to its low byte, which may be a slash. */
+function isBytes(value: unknown): value is string {
+  return typeof value === 'string' && /^[^\0\u0100-\uffff]+$/.test(value);
+}
