@@ -5,6 +5,7 @@ import { formatTime } from '../base/clock.js';
 import { type BlobHash, formatHash } from '../base/digest.js';
 import type { Pin } from '../client/services/retention-client.js';
 import { addClientCommand, type CommandContext } from './command/command-context.js';
+import { defaultListing } from './command/default-listing.js';
 import { addCommand } from './command/help.js';
 import { treeOf } from './command/tree-argument.js';
 import { withService } from './command/with-service.js';
@@ -46,7 +47,7 @@ export function addPinCommand(program: Command): void {
     .argument('[name]', 'only pins with this name')
     .action(
       withRetention(async (retention, context, name: string | undefined) => {
-        for await (const each of retention.pins(name, { signal: context.signal })) {
+        for await (const each of defaultListing(pin, name, (only) => retention.pins(only, context))) {
           show(context, each);
           await context.output.ready();
         }

@@ -7,6 +7,7 @@ import { CairnError, withMessage } from '../base/errors.js';
 import type { KeepRule } from '../base/names/keep-rule.js';
 import type { NamedTree, NamedTreeClient } from '../client/services/named-tree-client.js';
 import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
+import { defaultListing } from './command/default-listing.js';
 import { addCommand } from './command/help.js';
 import { addKeepOptions, type KeepFlags, keepRuleOf, pruneHelp } from './command/keep-options.js';
 import { readTree } from './command/read-tree.js';
@@ -41,7 +42,9 @@ export function addTreesCommand(program: Command): void {
     .action(
       withNames(async (names, context, name: string | undefined, flags: WriterFlags) => {
         const { signal, output } = context;
-        for await (const tree of name === undefined ? names.list({ signal }) : names.versions(name, { signal })) {
+        const list = (only?: string) =>
+          only === undefined ? names.list({ signal }) : names.versions(only, { signal });
+        for await (const tree of defaultListing(trees, name, list)) {
           show(context, tree, flags);
           await output.ready();
         }

@@ -78,3 +78,18 @@ it.each([
   const formerWord = former.split(' ').find((word) => !current.split(' ').includes(word))!;
   expect(helpOf(parsed) + helpOf(parsed.parent!)).not.toContain(formerWord);
 });
+
+it.each([
+  ...commands.filter(({ path }) => / (ls|list)$/.test(path)).map(({ path }) => path),
+  'cairn meta range',
+  'cairn cluster nodes',
+])('accepts "ls" and "list" for "%s"', async (path) => {
+  for (const word of ['ls', 'list']) {
+    const command = await parse(path.replace(/\w+$/, word));
+    expect([commandPath(command), command.args, command.parent!.args]).toEqual([path, [], [word]]);
+  }
+});
+
+it.each(['cairn user remove', 'cairn token revoke', 'cairn meta del'])('accepts "rm" for "%s"', async (path) => {
+  expect(commandPath(await parse(path.replace(/\w+$/, 'rm x')))).toBe(path);
+});

@@ -48,6 +48,13 @@ it('lists names and versions', async () => {
   expect((await run('trees', 'other')).code).toBe(exitCodes.notFound);
 });
 
+it('takes "list" for "ls", unless a tree has that name', async () => {
+  expect(await printed('trees', 'list')).toBe(await printed('trees'));
+  const version = await printed('trees', 'set', 'list', 'docs');
+  expect(await printed('trees', 'list')).toBe(version);
+  await printed('trees', 'rm', 'list');
+});
+
 it('accepts a name wherever a tree is expected', async () => {
   const today = new Date().toISOString().slice(0, 10);
   const copy = join(directory, 'copy');

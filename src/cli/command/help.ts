@@ -17,8 +17,24 @@ export const globalOptionsHeading = 'Global options:';
 
 const examples = new WeakMap<Command, readonly string[]>();
 
+const listing = ['ls', 'list'];
+/** The commands that list or remove under another name, and that also run as `ls` and `list`, or as `rm`. */
+const synonyms: Readonly<Record<string, readonly string[]>> = {
+  'cairn cluster nodes': listing,
+  'cairn meta range': listing,
+  'cairn meta del': ['rm'],
+  'cairn token revoke': ['rm'],
+  'cairn user remove': ['rm'],
+};
+
+export function synonymsOf(command: Command): readonly string[] {
+  const name = command.name();
+  return listing.includes(name) ? listing.filter((each) => each !== name) : (synonyms[commandPath(command)] ?? []);
+}
+
 export function addCommand(parent: Command, name: string, help: CommandHelp, options?: CommandOptions): Command {
-  return setHelp(parent.command(name, options), help);
+  const command = parent.command(name, options);
+  return setHelp(command.aliases(synonymsOf(command)), help);
 }
 
 export function setHelp(command: Command, help: CommandHelp): Command {
@@ -56,7 +72,7 @@ export function commandPath(command: Command): string {
   return command.parent === null ? command.name() : `${commandPath(command.parent)} ${command.name()}`;
 }
 
-/** Prints the global options after the command's own. Aliases are former names, so they are not shown. */
+/** Prints the global options after the command's own. Aliases are synonyms or former names, and are not shown. */
 export function formatHelp(command: Command, help: Help): string {
   const sections = new Map<string, [term: string, text: string][]>();
   const add = (heading: string, term: string, text: string) =>
