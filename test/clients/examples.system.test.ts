@@ -74,8 +74,20 @@ describe('with the npm package', () => {
     await writeFile(join(work, 'package.json'), JSON.stringify(manifest));
     await copyToWork('bin', 'dist/bundle', 'dist/library');
     const flags = ['--install-links', '--omit=dev', '--prefer-offline', '--no-audit', '--no-fund'];
-    await run('npm', ['install', ...flags], [0], { cwd: join(work, 'examples/connect-web') });
+    for (const example of ['connect-node', 'connect-web']) {
+      await run('npm', ['install', ...flags], [0], { cwd: join(work, 'examples', example) });
+    }
     addToPath(join(work, 'examples/connect-web/node_modules/.bin'));
+  });
+
+  it('connect-node uploads only the missing blobs, and reads a range', async () => {
+    await inputOf('connect-node');
+    const sync = (files: string) => shell('connect-node', `node sync.js ${files}`);
+    const range = 'bytes 7 to 11: Cairn\n';
+    expect(await sync('input sync.js ./input')).toBe(`2 of 2 blobs missing\n${range}`);
+    proxy.sentBytes = 0;
+    expect(await sync('input sync.js package.json')).toBe(`1 of 3 blobs missing\n${range}`);
+    expect(proxy.sentBytes).toBeLessThan(100_000);
   });
 
   describeWith('connect-web', 'chromium', browserPath, (path) => {

@@ -185,10 +185,6 @@ describeWith(
       await expectWorkingCommand('cairn', bin);
     });
 
-    it('is unpacked as README says', async () => {
-      expect((await follow('README.md', (code) => `${code.trim()} --help`)).stdout).toContain('Usage: cairn serve');
-    });
-
     it('is an npm package too', async () => {
       const cwd = await projectWith(join(work, (await npm(work, 'pack', '--silent', home)).stdout.trim()));
       await expectWorkingLibrary(cwd);

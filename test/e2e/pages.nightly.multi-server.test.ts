@@ -273,6 +273,11 @@ describeWith('the examples of the manual', 'curl', curl, () => {
     expect(await bash('cairn slice', 'docs/guides/blobs.md')).toMatch(/ hello\.txt\nellell$/);
   });
 
+  it("save README's directory after a miss, and then restore it", async () => {
+    const job = exampleWith('cairn cache restore', 'README.md');
+    expect(await run('bash', strict, `${job}rm -r /tmp/built\n${job}diff -r docs /tmp/built`)).toBe('ci/v1\n');
+  });
+
   it('saves and restores a directory', async () => {
     expect(await bash('cairn cache save', 'docs/guides/ci-cache.md')).toBe('ci/deps-1\nci/deps-1\nexit code 3\n');
   });
@@ -503,7 +508,6 @@ describeWith('the examples of the manual', 'curl', curl, () => {
     // newcomer.system.test.ts, install.system.test.ts and .ci/run run these.
     exampleWith('npm ci && npm start', 'README.md');
     exampleWith('npm ci && npm test', 'README.md');
-    exampleWith('tar -xzf', 'README.md');
     exampleWith('tar -xzf', 'docs/operating/deploy.md');
     const commands = examples.filter(({ language }) => language === '');
     expect(commands.filter((each) => !tried.has(each)).map(({ page, code }) => `${page}: ${code}`)).toEqual([]);

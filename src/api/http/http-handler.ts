@@ -1,5 +1,6 @@
 // The general HTTP handler: routes, authorizes and serves a request. Every request produces exactly one call record,
 // even if the client disconnects or the route fails.
+// Simple GETs of small blobs and short ranges normally take the fast path in plain-get.ts instead.
 
 import { type CairnError, errorCode } from '../../base/errors.js';
 import type { Logger } from '../../base/monitoring/logger.js';

@@ -1,5 +1,6 @@
 // The general RPC handler, for HTTP/1.1 and HTTP/2. Connect's own Node adapter is not used: it crashes the process on
 // an invalid Host header, destroys requests that get an early response, and writes to the console.
+// It gets the calls that fast-path/fast-path.ts declines.
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Interceptor, StreamRequest, UnaryRequest } from '@connectrpc/connect';

@@ -1,4 +1,5 @@
 // The `bazel` gateway: the cache services of the Remote Execution API, version 2.
+// This file registers the general handlers. The most frequent calls normally run fast-path-methods.ts.
 
 import { fromBinary } from '@bufbuild/protobuf';
 import { Code } from '@connectrpc/connect';

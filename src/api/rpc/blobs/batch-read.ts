@@ -1,5 +1,6 @@
 // BlobService.BatchRead: returns many small blobs in one response of bounded size. It first looks up the sizes and
 // selects the blobs that fit, in request order, and then reads them with bounded concurrency.
+// This is the general handler. Most calls run ../fast-path/batch-read.ts.
 
 import { concurrently } from '../../../base/async/concurrently.js';
 import type { Digest } from '../../../base/digest.js';

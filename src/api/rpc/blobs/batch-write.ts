@@ -1,5 +1,6 @@
 // BlobService.BatchWrite: stores many small blobs from one message, each with its own status. They go to the store in
 // one call, so that they share group commits.
+// This is the general handler. Most calls run ../fast-path/batch-write.ts.
 
 import { type Digest, digestKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';

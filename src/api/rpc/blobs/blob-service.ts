@@ -1,4 +1,5 @@
 // cairn.v1.BlobService: blob operations with a single request message.
+// FindMissing, BatchRead, BatchWrite and ReadSlice also have fast paths: see ../fast-path/own-methods.ts.
 
 import { resolve } from 'node:path';
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';

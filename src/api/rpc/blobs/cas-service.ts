@@ -1,5 +1,7 @@
 // zako's blob services. ContentAddressableStorage finds missing blobs and issues transport tokens; Transport transfers
 // blobs.
+// These are the general handlers of the core protocol. Binary calls of all methods but GetTransportDetails normally run
+// negotiate.ts, upload.ts and download.ts in ../fast-path instead.
 
 import type { ServiceImpl } from '@connectrpc/connect';
 import { CairnError } from '../../../base/errors.js';

@@ -1,4 +1,5 @@
 // Transport.Download: streams a blob or a range in messages of bounded size. Every byte is verified before it is sent.
+// This is the general handler. Most calls run ../fast-path/download.ts.
 
 import type { HandlerContext } from '@connectrpc/connect';
 import { type Digest, hashHex } from '../../../base/digest.js';

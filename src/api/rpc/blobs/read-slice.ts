@@ -1,4 +1,5 @@
 // BlobService.ReadSlice: streams a range of a blob with its proof, in messages of bounded size.
+// This is the general handler. Most calls run ../fast-path/download.ts.
 
 import type { HandlerContext } from '@connectrpc/connect';
 import { formatHash, toHash } from '../../../base/digest.js';

@@ -1,5 +1,6 @@
 // Transport.Upload: a metadata message, then the blob's bytes. The blob becomes visible only when it is complete and
 // matches its digest.
+// This is the general handler. Binary calls normally run ../fast-path/upload.ts.
 
 import type { HandlerContext } from '@connectrpc/connect';
 import { type Digest, formatHash } from '../../../base/digest.js';

@@ -1,4 +1,5 @@
 // Cairn's own fast-path methods. The server combines them with those of the gateways.
+// Their general handlers are in ../blobs and ../services.
 
 import { BlobService } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { CopyService } from '../../../gen/cairn/v1/copy_service_pb.js';

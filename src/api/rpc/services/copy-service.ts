@@ -1,4 +1,5 @@
 // cairn.v1.CopyService: reads and writes blobs in their stored form.
+// Binary calls of ReadFrames normally run ../fast-path/read-frames.ts.
 
 import type { ServiceImpl } from '@connectrpc/connect';
 import type { Clock } from '../../../base/clock.js';
