@@ -16,7 +16,7 @@ export interface ValueLookup extends Pick<OpenOptions, 'range' | 'asSlice'> {
   /** Equal for lookups of the same name. */
   readonly name: string;
   readonly request: ValueRequest;
-  /** Returns the blobs that the name may have, and that need no transfer. */
+  /** Returns the local copies to which the name may resolve. The upstream sends no content for one of these. */
   copies(): Promise<BlobHash[]>;
   /** Records the result. From then on, `copies` must include its blob. */
   learn(result: ValueResult): Promise<void>;

@@ -12,7 +12,7 @@ import type { Foundation } from './foundation.js';
 
 export interface CacheKeysDeps extends Foundation, Pick<CacheKeys, 'keyWriter'> {
   readonly metrics: Pick<Metrics, 'lookups'>;
-  /** Whether this server does the work that one does for all. */
+  /** Whether this server runs the scans for the whole deployment: it is the only server, or the coordinator. */
   scansAll(): boolean;
 }
 
