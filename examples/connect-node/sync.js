@@ -61,8 +61,9 @@ async function uploadMissing() {
 }
 await Promise.all(Array.from({ length: details.recommendedConcurrency }, uploadMissing));
 
-// 4. Download streams a blob, or a range that lies within it.
-const metadata = { digest: digests[0], range: { start: 7n, length: 5n } };
+// 4. Download streams a blob, or a range that lies within it. A range without a length extends to the end.
+const [first] = digests;
+const metadata = { digest: first, range: { start: 0n, length: first.sizeBytes > 12n ? 12n : undefined } };
 const pieces = [];
 for await (const { data } of transport.download({ metadata }, asTransfer)) pieces.push(data);
-console.log(`bytes 7 to 11: ${Buffer.concat(pieces)}`);
+console.log(`${paths[0]} starts with: ${Buffer.concat(pieces)}`);

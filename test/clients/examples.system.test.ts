@@ -83,7 +83,7 @@ describe('with the npm package', () => {
   it('connect-node uploads only the missing blobs, and reads a range', async () => {
     await inputOf('connect-node');
     const sync = (files: string) => shell('connect-node', `node sync.js ${files}`);
-    const range = 'bytes 7 to 11: Cairn\n';
+    const range = 'input starts with: Hello, Cairn\n';
     expect(await sync('input sync.js ./input')).toBe(`2 of 2 blobs missing\n${range}`);
     proxy.sentBytes = 0;
     expect(await sync('input sync.js package.json')).toBe(`1 of 3 blobs missing\n${range}`);
