@@ -139,6 +139,7 @@ export class LocalStore implements BlobStore {
       commits: this.commits,
       locator: {
         ...this.#locator,
+        prefetch: (keys) => deps.catalog.prefetch(keys),
         find: (key) => {
           this.#refuseWhenClosed();
           return catalog.find(key);

@@ -110,6 +110,7 @@ export class Leases {
    */
   renew(hashes: readonly BlobHash[]): { readonly skipped: number[]; readonly recorded: number[] } {
     const { table, breaksLeases, latestExpiry } = this;
+    if (hashes.length > 1) table.prefetch(hashes.map(lowKey));
     return table.consistently(() => {
       const [skipped, recorded]: [number[], number[]] = [[], []];
       for (let index = 0; index < hashes.length; index++) {

@@ -58,6 +58,9 @@ export function shareUseTable(chainsCount: number): SharedUseTable {
 }
 
 export class UseTable {
+  /** Stored, so that the compiler does not drop the reads of `prefetch`. */
+  #touched = 0;
+
   constructor(private readonly shared: SharedUseTable) {}
 
   get count(): number {
@@ -97,6 +100,13 @@ export class UseTable {
       entry = entries[at + field.next]!;
     }
     return 0;
+  }
+
+  /** Reads the start of these keys' chains, so that the cache misses of the next calls of `find` overlap. */
+  prefetch(lows: readonly number[]): void {
+    const { chains, entries } = this.shared;
+    const firsts = lows.map((low) => chains[low & (chains.length - 1)]!);
+    for (const entry of firsts) this.#touched ^= entries[entryWords * entry]!;
   }
 
   /** A new entry starts with `lease`. Returns 0 if the table or the chain is full, or the mutex is stalled. */

@@ -93,6 +93,20 @@ describe('Compactor', () => {
       await store.close();
     }));
 
+  it('reclaims a few dead records that follow many cold ones', () =>
+    withDirectory(async (directory) => {
+      const store = await openStoreIn(directory, { clock: new StoppedClock(), segmentBytesTarget: 2 ** 28 });
+      const writeAndReclaim = async (count: number, deadCount: number) => {
+        const written = await Promise.all(Array.from({ length: count }, () => store.write(random.bytes(65_536))));
+        await store.delete(written.slice(0, deadCount).map(({ digest }) => digest.hash));
+        await store.encodings.reclaim();
+        return logBytes(directory);
+      };
+      const cold = await writeAndReclaim(400, 130);
+      expect((await writeAndReclaim(10, 9)) - cold).toBeLessThan(3 * 65_536);
+      await store.close();
+    }));
+
   it('keeps a tombstone while an older segment holds its blob', () =>
     withDirectory(async (directory) => {
       const clock = new StoppedClock();

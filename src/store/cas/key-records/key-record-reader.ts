@@ -9,6 +9,8 @@ import { type BlobLocator, isSameRow, openBlob, readBlobNow } from '../files/ope
 import type { BlobRow } from '../rows/blob-table.js';
 import type { RecentKeyRecords } from './recent-key-records.js';
 
+const notCached = new Uint8Array(0);
+
 export class KeyRecordReader {
   /** `locator` must find the rows of key records. `recent` is an optional cache. */
   constructor(
@@ -19,17 +21,31 @@ export class KeyRecordReader {
   /** As `KeyRecordStore.read`. */
   async read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
     const keyRecords: (Uint8Array | undefined)[] = [];
-    for (let index = 0; index < keys.length; index++) {
-      if (index % storeLimits.keyRecordsPerTurnCountMax === 0 && keys.length > 1) {
-        // Reads from the page cache are synchronous, so yield now and then.
-        if (index > 0) await nextTurn();
-        this.locator.prefetch?.(keys.slice(index, index + storeLimits.keyRecordsPerTurnCountMax));
+    for (let start = 0; start < keys.length; start += storeLimits.keyRecordsPerTurnCountMax) {
+      // Reads from the page cache are synchronous, so yield now and then.
+      if (start > 0) await nextTurn();
+      const step = keys.slice(start, start + storeLimits.keyRecordsPerTurnCountMax);
+      const cached = step.length > 1 ? await this.#readCached(step) : [notCached];
+      for (const [at, known] of cached.entries()) {
+        // Most reads are synchronous, and an `await` would cost more than the read.
+        const keyRecord = known === notCached ? this.#readOne(step[at]!) : known;
+        keyRecords.push(keyRecord instanceof Promise ? await keyRecord : keyRecord);
       }
-      // Most reads are synchronous, and an `await` would cost more than the read.
-      const keyRecord = this.#readOne(keys[index]!);
-      keyRecords.push(keyRecord instanceof Promise ? await keyRecord : keyRecord);
     }
     return keyRecords;
+  }
+
+  /** Does each stage for all keys, so that the misses of the processor's cache overlap. */
+  async #readCached(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
+    this.locator.prefetch?.(keys);
+    const found = keys.map((key) => this.locator.find(key));
+    const rows = found.some((row) => row instanceof Promise)
+      ? await Promise.all(found)
+      : (found as (BlobRow | undefined)[]);
+    this.recent?.prefetch(rows);
+    return rows.map((row) =>
+      row?.keyRecord !== true || row.damaged ? undefined : (this.recent?.get(row) ?? notCached),
+    );
   }
 
   /** As `KeyRecordStore.readNow`. */

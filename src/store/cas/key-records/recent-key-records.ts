@@ -40,10 +40,21 @@ function setsCountFor(count: number): number {
 export class RecentKeyRecords {
   readonly #words: Int32Array;
   readonly #bytes: Uint8Array;
+  /** Stored, so that the compiler does not drop the reads of `prefetch`. */
+  #touched = 0;
 
   constructor(readonly memory: SharedArrayBuffer = shareRecentKeyRecords()) {
     this.#words = new Int32Array(memory);
     this.#bytes = new Uint8Array(memory);
+  }
+
+  /** Makes the next calls of `get` faster: reads the first half of each set, where most records are. */
+  prefetch(places: readonly (Place | undefined)[]): void {
+    const words = this.#words;
+    const sets = places
+      .filter((place) => place !== undefined)
+      .map(({ segment, offset }) => this.#setOf(mix(segment, offset)));
+    for (const at of sets) this.#touched ^= words[at]! | words[at + 16]! | words[at + 32]! | words[at + 48]!;
   }
 
   /** Undefined unless the record at this location is cached. */

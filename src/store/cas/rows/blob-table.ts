@@ -34,6 +34,7 @@ import {
   shardOfMix,
   sizeEnd,
   slotBytes,
+  touchSlots,
   uint32End,
   wordsPerSlot,
   writeRow,
@@ -86,6 +87,9 @@ export interface ShardBuffer {
 }
 
 const noWords: ShardWords = new Uint32Array(new SharedArrayBuffer(0));
+
+/** Searches that are prepared together. More would push the first ones out of the processor's nearest caches. */
+const prefetchedCount = 64;
 
 export class BlobTable {
   readonly secret: TableSecret;
@@ -168,24 +172,30 @@ export class BlobTable {
     return at < 0 ? -1 : readSize(words, at);
   }
 
-  /**
-   * The sizes of many blobs, in order; −1 for each that is absent or has a `hidden` flag. Touches all home slots first,
-   * as a prefetch, so that the cache misses overlap.
-   */
+  /** Prepares the lookups of these hashes: see `touchSlots`. */
+  prefetch(hashes: readonly BlobHash[]): void {
+    this.#touch(this.#mixAll(hashes), 0, hashes.length);
+  }
+
+  #mixAll(hashes: readonly BlobHash[]): Uint32Array {
+    const mixed = new Uint32Array(hashes.length);
+    for (let i = 0; i < hashes.length; i++) mixed[i] = this.#mix(hashes[i]!);
+    return mixed;
+  }
+
+  #touch(mixed: Uint32Array, start: number, end: number): void {
+    let touched = 0;
+    for (let i = start; i < end; i++) touched |= touchSlots(this.#shards[shardOfMix(mixed[i]!)]!, mixed[i]!);
+    this.#touched ^= touched;
+  }
+
+  /** The sizes of many blobs, in order; −1 for each that is absent or has a `hidden` flag. */
   sizesOf(hashes: readonly BlobHash[], hidden: number): number[] {
     const count = hashes.length;
-    const mixed = new Uint32Array(count);
-    for (let i = 0; i < count; i++) mixed[i] = this.#mix(hashes[i]!);
-    let touched = 0;
-    for (let i = 0; i < count; i++) {
-      const words = this.#shards[shardOfMix(mixed[i]!)]!;
-      const at = homeOf(words, mixed[i]!);
-      touched |= words[at]! | words[at + wordsPerSlot]!;
-    }
-    // Stored, so that the compiler does not drop the loop above.
-    this.#touched ^= touched;
+    const mixed = this.#mixAll(hashes);
     const sizes = new Array<number>(count);
     for (let i = 0; i < count; i++) {
+      if (i % prefetchedCount === 0) this.#touch(mixed, i, Math.min(count, i + prefetchedCount));
       const words = this.#shards[shardOfMix(mixed[i]!)]!;
       const at = findSlot(words, mixed[i]!, hashes[i]!);
       sizes[i] = at < 0 || hasFlags(words, at, hidden) ? -1 : readSize(words, at);

@@ -142,6 +142,11 @@ export class Catalog {
     return stored;
   }
 
+  /** Makes the next calls of `find` for these hashes faster. */
+  prefetch(hashes: readonly BlobHash[]): void {
+    this.#memory.table.prefetch(hashes);
+  }
+
   /** Like `find`. */
   has(hash: BlobHash): boolean {
     return this.#memory.table.sizeOf(hash) >= 0 || (this.#isElsewhere(hash) && this.find(hash) !== undefined);

@@ -107,6 +107,15 @@ export function homeOf(words: Uint32Array, mixed: number): number {
   return Math.floor((mixed & slotFractionMask) * capacity * slotFractionUnit) * wordsPerSlot;
 }
 
+/**
+ * Reads the first two cache lines of a search. A loop of these calls lets the processor overlap its cache misses. The
+ * caller must store the result, or the compiler drops the reads.
+ */
+export function touchSlots(words: Uint32Array, mixed: number): number {
+  const at = homeOf(words, mixed);
+  return at + flagsWord + 16 < words.length ? words[at + flagsWord]! | words[at + flagsWord + 16]! : 0;
+}
+
 export function nextSlot(words: Uint32Array, at: number): number {
   const next = at + wordsPerSlot;
   return next === words.length ? 0 : next;

@@ -25,13 +25,11 @@ import {
   type BlobRow,
   findSlot,
   hasFlags,
-  hashWords,
-  homeOf,
   mixHash,
-  nextSlot,
   readRow,
   readSize,
   shardOfMix,
+  touchSlots,
   wordsPerSlot,
 } from './table-slot.js';
 
@@ -85,17 +83,13 @@ export class TableView {
     return hashes.map((hash) => this.#read(this.#mix(hash), hash, findSize));
   }
 
-  /** Touches the first two slots of each search, like `BlobTable.sizesOf`, so that their cache misses overlap. */
+  /** Prepares the lookups of these hashes: see `touchSlots`. */
   prefetch(hashes: readonly BlobHash[]): void {
     let touched = 0;
     for (const hash of hashes) {
       const mixed = this.#mix(hash);
-      const words = this.#words[shardOfMix(mixed)]!;
-      if (words.length === 0) continue;
-      const home = homeOf(words, mixed);
-      touched |= words[home + hashWords]! | words[nextSlot(words, home) + hashWords]!;
+      touched |= touchSlots(this.#words[shardOfMix(mixed)]!, mixed);
     }
-    // Stored, so that the compiler does not drop the loop above.
     this.#touched ^= touched;
   }
 
