@@ -45,7 +45,6 @@ import { rangesByName } from './scenarios/ranges-by-name.js';
 import { remoteCache } from './scenarios/remote-cache.js';
 import { replicas } from './scenarios/replicas.js';
 import { rpcProtocols } from './scenarios/rpc-protocols.js';
-import { smallFiles } from './scenarios/small-files.js';
 import { smallDownloads } from './scenarios/small-reads.js';
 import { smallWrites } from './scenarios/small-writes.js';
 import { syncs } from './scenarios/sync.js';
@@ -116,7 +115,6 @@ const thousand = { clients: 1000, blobMebibytes: 64, seconds: 10, isTogether: fa
 /** Each scenario runs in its own directory and returns its section of the report. */
 const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>> = {
   'small-writes': (directory) => compare(smallWrites(directory, quick ? 256 : 8192), effort),
-  'small-files': (directory) => compare(smallFiles(directory, quick ? 256 : 16_000), effort),
   'http-writes': (directory) => compare(httpWrites(directory, quick ? 5000 : 40_000, quick ? 0.2 : 2), effort),
   downloads: (directory) => compare(downloads(directory, quick ? 4 : 1024), effort),
   uploads: (directory) => compare(uploads(directory, quick ? 4 : 256), effort),
