@@ -8,7 +8,7 @@ import { clusterLimits } from '../base/limits/cluster.js';
 import type { CoordinatorCalls } from './coordinator-calls.js';
 import { CoordinatorElection, type CoordinatorElectionDeps } from './coordinator-election.js';
 import { type Heartbeat, Heartbeats, type NodeReport, type NodeStats } from './heartbeats.js';
-import type { ClusterNode, NodeDescription } from './node-rows.js';
+import { type ClusterNode, lacksSpace, type NodeDescription } from './node-rows.js';
 import { type Nodes, noNode } from './nodes.js';
 
 /** Time that a stopping node spends announcing its shutdown. */
@@ -24,6 +24,8 @@ export interface ClusterMemberDeps extends CoordinatorElectionDeps {
   /** Returns a client for the node at this URL. Its calls must time out within seconds. */
   readonly callOf: (url: string) => CoordinatorCalls;
   readonly stats: () => Promise<NodeStats>;
+  /** Set if the node stores replicas. Whether it has no space for more. */
+  readonly isFull?: (() => boolean) | undefined;
   /** Set if the nodes are stateless. False only if the node is known to have no session. */
   readonly mayHaveSession?: ((nodeId: string) => boolean) | undefined;
   /** Called with the error when heartbeats start to fail, and with undefined when they recover. */
@@ -215,7 +217,7 @@ export class ClusterMember implements CoordinatorCalls {
 
   /** Sends one heartbeat, and returns the delay until the next. */
   async #sendHeartbeat(self: LocalNodeDescription): Promise<number> {
-    const { nodes, nodeId, stats: measure } = this.deps;
+    const { nodes, nodeId, stats: measure, isFull } = this.deps;
     const stats = await measure();
     const registered = nodes.find(nodeId);
     if (registered === undefined && this.#hasJoined && this.deps.mayHaveSession === undefined) {
@@ -229,6 +231,7 @@ export class ClusterMember implements CoordinatorCalls {
     if (!this.#isYielding()) await this.#election.tick();
     const pause = await this.notifyCoordinator(nodeId, stats);
     if (this.term !== undefined) await this.#detectFailures(this.term);
+    if (isFull !== undefined) await nodes.setCapability(nodeId, lacksSpace, isFull());
     return pause;
   }
 

@@ -44,8 +44,7 @@ export class CoordinatorElection {
 
   /** The coordinator according to the metadata; undefined before the first election. */
   get coordinator(): Coordinator | undefined {
-    const row = this.deps.rows.get(coordinatorKey);
-    return row && decodeCoordinator(row.value);
+    return coordinatorIn(this.deps.rows);
   }
 
   /** Undefined unless this node is the coordinator. */
@@ -100,6 +99,11 @@ export class CoordinatorElection {
     this.#held = undefined;
     await this.deps.kv.txn({ compares, success: [{ kind: 'put', key, value }] });
   }
+}
+
+export function coordinatorIn(rows: Pick<FollowedRows, 'get'>): Coordinator | undefined {
+  const row = rows.get(coordinatorKey);
+  return row && decodeCoordinator(row.value);
 }
 
 function encodeCoordinator({ nodeId, term }: Coordinator): Uint8Array {

@@ -30,6 +30,9 @@ export interface ClusterNode extends NodeDescription, Pick<NodeRow, 'isOnline' |
   readonly state: NodeState;
 }
 
+/** The capability that a node lists while it has no space for more replicas. */
+export const lacksSpace = 'lacks-space';
+
 export const nodesPrefix = 'cluster/nodes/';
 export const maintenancePrefix = 'cluster/maintenance/';
 /** Distinguishes a forgotten node from one that has yet to register. */

@@ -129,10 +129,11 @@ export class Nodes {
   }
 
   /** Best effort, like `setOnline`. */
-  async dropCapability(nodeId: string, name: string): Promise<void> {
+  async setCapability(nodeId: string, name: string, isListed: boolean): Promise<void> {
     await this.#put(nodeId, (row) => {
-      if (!row?.capabilities.includes(name)) return row;
-      return { ...row, capabilities: row.capabilities.filter((each) => each !== name) };
+      if (row === undefined || row.capabilities.includes(name) === isListed) return row;
+      const others = row.capabilities.filter((each) => each !== name);
+      return { ...row, capabilities: isListed ? [...others, name] : others };
     });
   }
 

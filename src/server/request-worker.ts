@@ -97,6 +97,10 @@ async function run(start: WorkerStart): Promise<void> {
     changed: (change) => disk?.changed(change),
     snapshot: () => composition.metrics.snapshot(),
     reloadCertificates: async () => tls?.files.reload(),
+    async setDisk(state) {
+      composition.serving.disk = state;
+      if (state === 'stalled') for (const listener of listeners) listener.destroy();
+    },
     writesSettled: async (...args) => replication?.settled(...args),
     async drain(milliseconds) {
       composition.serving.drain();
@@ -148,6 +152,7 @@ async function run(start: WorkerStart): Promise<void> {
         diskEviction,
         kv: kvProxy(channel.proxy('kv')),
         token: channel.proxy('cluster').nodeToken,
+        onBehind: channel.notifier('cluster').onBehind,
         config,
         logger,
         clock,

@@ -6,6 +6,7 @@
 
 import type { Socket } from 'node:net';
 import { Worker } from 'node:worker_threads';
+import type { DiskState } from '../api/common/serving-state.js';
 import { type Snapshot, sumOfCounters } from '../api/metrics/metrics.js';
 import { backoff } from '../base/async/backoff.js';
 import { deferred } from '../base/async/deferred.js';
@@ -227,6 +228,10 @@ export class RequestWorkers {
   /** A worker that starts later reads the files itself. */
   async reloadCertificates(): Promise<void> {
     await Promise.allSettled(this.#running().map(({ remote }) => remote.reloadCertificates()));
+  }
+
+  async setDisk(state: DiskState): Promise<void> {
+    await Promise.allSettled(this.#running().map(({ remote }) => remote.setDisk(state)));
   }
 
   /** Resolves when no worker has a connection left. Do not call `dispatch` afterwards. The threads end with the process. */

@@ -91,6 +91,12 @@ export async function startServer(
     onWaiting(peers) {
       starting.awaited = peers;
     },
+    onDiskChange(state) {
+      if (listeners.length === 0) return;
+      // A call cannot be abandoned while the disk may still read its buffers, so its connection ends instead.
+      if (state === 'stalled') for (const listener of listeners) listener.destroy();
+      void started.workers?.setDisk(state);
+    },
   }).catch(async (error: unknown) => {
     await starting.close();
     clock.close();

@@ -31,6 +31,8 @@ export interface Ledger {
   readonly trees: Map<string, ReadonlyMap<string, string>>;
   /** Calls that failed although a server could have served them. */
   readonly troubles: string[];
+  /** Writes that were rejected for a full disk. */
+  readonly refusals: string[];
   /** Calls that took longer than five seconds. */
   readonly slow: string[];
 }
@@ -42,6 +44,7 @@ export const newLedger = (): Ledger => ({
   deletedFiles: new Set(),
   trees: new Map(),
   troubles: [],
+  refusals: [],
   slow: [],
 });
 
@@ -52,6 +55,8 @@ export interface LoadDeps {
   readonly directory: string;
   /** Loads with different seeds use different names. */
   readonly seed: number;
+  /** Each client's pause after a call. Default: 100. */
+  readonly pauseMilliseconds?: number;
   /** Whether the server is up. The CLI takes a single address, so it cannot fail over. */
   isUp(url: string): boolean;
 }
@@ -97,19 +102,19 @@ export class ClusterLoad {
   }
 
   async #try(kind: string, what: string, call: () => Promise<void>): Promise<void> {
-    const { slow, troubles } = this.ledger;
+    const { slow, troubles, refusals } = this.ledger;
     const began = Date.now();
     try {
       await call();
       if (Date.now() - began > 5000)
         slow.push(`${new Date(began).toISOString()} ${kind} ${what}: ${Date.now() - began} ms`);
       // Throttle, or the clients would starve the servers of CPU.
-      await pause(100);
+      await pause(this.#deps.pauseMilliseconds ?? 100);
     } catch (error) {
-      // A write rejected for a full disk is expected, and has no effect.
-      if (errorCode(error) === 'no_space') return await pause(500);
       const at = `${began - this.#began}-${Date.now() - this.#began} ms`;
-      troubles.push(`${at}: ${kind} ${what}: ${errorCode(error)}: ${(error as Error).message}`);
+      (errorCode(error) === 'no_space' ? refusals : troubles).push(
+        `${at}: ${kind} ${what}: ${errorCode(error)}: ${(error as Error).message}`,
+      );
       await pause(500);
     }
   }
@@ -155,6 +160,8 @@ export class ClusterLoad {
       await this.#try('upload', `a file of ${bytes.length} bytes`, async () => {
         const { file_id } = await client.upload(`${prefix}/${count}`, bytes);
         files.set(file_id, this.#stored(bytes));
+        if (random.chance(0.3) && sha256Of(await client.download(`${prefix}/${count}`)) !== sha256Of(bytes))
+          throw new Error('other bytes');
         if (!random.chance(0.1)) return;
         files.delete(file_id);
         // The client does not retry a delete, and a failed one may have taken effect.

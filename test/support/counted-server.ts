@@ -10,7 +10,7 @@ export interface ServerWork {
   readonly syncs: number;
   /** The input of BLAKE3, which includes manifests and the ETags of JSON responses. */
   readonly hashedBytes: number;
-  /** The calls between nodes, other than heartbeats and Raft's. */
+  /** The calls between nodes, other than heartbeats, pings and Raft's. */
   readonly calls: number;
   /** What goes through Raft, for files and accounts: read barriers, the reads of rows behind them, and transactions. */
   readonly rounds: number;
@@ -51,7 +51,7 @@ export function workCounter(directory: string): Pick<CountedServer, 'count'> & {
       const hashed = lines.map((line) => Number(/^hash (\d+)/.exec(line)?.[1] ?? 0));
       return {
         syncs: countOf(/^sync (metadata|.*\/(data|master-\d)\/(log(\/[^.].*)?$|large|temp|staging))/),
-        calls: countOf(/^call (?!.*(Heartbeat|PeerService))/),
+        calls: countOf(/^call (?!.*(Heartbeat|AgentService\/Describe|PeerService))/),
         rounds: countOf(/^round/),
         rowReads: countOf(/^row/),
         commits: countOf(/^commit/),

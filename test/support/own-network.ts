@@ -47,6 +47,8 @@ export function runInOwnNetwork(file: string, { seed, seconds, signal }: Chaos):
 
 export interface Host {
   readonly address: string;
+  /** The router's end of the host's link. */
+  readonly device: string;
   /** The command line prefix that runs a command on this host. */
   readonly entry: readonly string[];
 }
@@ -54,10 +56,12 @@ export interface Host {
 /** Each link gets a /30 of the address range reserved for documentation. */
 const linkAddress = (index: number, end: 1 | 2) => `192.0.2.${4 * index + end}`;
 
-function ip(args: string): void {
-  const { status, stderr } = spawnSync('ip', args.split(' '), { encoding: 'utf8' });
-  if (status !== 0) throw new Error(`ip ${args}: ${stderr}`);
+function run(program: string, args: string): void {
+  const { status, stderr } = spawnSync(program, args.split(' '), { encoding: 'utf8' });
+  if (status !== 0) throw new Error(`${program} ${args}: ${stderr}`);
 }
+
+const ip = (args: string) => run('ip', args);
 
 /** Call once, inside the test's own namespaces. The hosts end with them. */
 export async function makeHosts(count: number): Promise<Host[]> {
@@ -75,14 +79,20 @@ export async function makeHosts(count: number): Promise<Host[]> {
     const inside = `ip link set lo up && ip address add ${far}/30 dev wire && ip link set wire up && ip route add default via ${near}`;
     const { status } = spawnSync(entry[0]!, [...entry.slice(1), 'sh', '-c', inside], { stdio: 'inherit' });
     if (status !== 0) throw new Error(`the host ${far} could not be made`);
-    hosts.push({ address: far, entry });
+    hosts.push({ address: far, device: `host-${index}`, entry });
   }
   return hosts;
 }
 
-/** Silently drops packets in one direction. Returns a function that restores the link. */
-export function losePackets(from: Host, to: Host): () => void {
-  const rule = `from ${from.address} to ${to.address} blackhole`;
+/** Limits the packets to the host to a rate such as `5mbit`. Returns a function that lifts the limit. */
+export function throttle({ device }: Host, rate: string): () => void {
+  run('tc', `qdisc add dev ${device} root tbf rate ${rate} burst 32k latency 100ms`);
+  return () => run('tc', `qdisc delete dev ${device} root`);
+}
+
+/** Silently drops packets in one direction, or only those to one port. Returns a function that restores the link. */
+export function losePackets(from: Host, to: Host, port?: number): () => void {
+  const rule = `from ${from.address} to ${to.address}${port === undefined ? '' : ` dport ${port}`} blackhole`;
   ip(`rule add ${rule}`);
   return () => ip(`rule delete ${rule}`);
 }

@@ -82,9 +82,13 @@ export class RaftProcesses {
   }
 
   /** Bootstraps a group with one server on each host. */
-  static async startOn(hosts: readonly Host[], directory: string): Promise<RaftProcesses> {
+  static async startOn(
+    hosts: readonly Host[],
+    directory: string,
+    options?: RaftProcessesOptions,
+  ): Promise<RaftProcesses> {
     const at = (port: number) => hosts.map(({ address }) => `${address}:${port}`);
-    return RaftProcesses.#found(new RaftProcesses(directory, at(9100), at(9000), hosts));
+    return RaftProcesses.#found(new RaftProcesses(directory, at(9100), at(9000), hosts, options));
   }
 
   static async #found(group: RaftProcesses, settle = true): Promise<RaftProcesses> {

@@ -1,6 +1,7 @@
 // Simulates a cluster whose nodes come and go while clients write, read and delete. Invariants: an acknowledged write
 // stays readable, and at the end every blob is on its replicas.
 
+import { resultWithin } from '../../src/base/async/result-within.js';
 import { Semaphore } from '../../src/base/async/semaphore.js';
 import { sleep } from '../../src/base/clock.js';
 import { type BlobHash, type Digest, hashHex } from '../../src/base/digest.js';
@@ -36,6 +37,7 @@ import { Rebalancer } from '../../src/store/replicated/repair/rebalancer.js';
 import type { DeleteParticipant } from '../../src/store/replicated/replica/delete-participant.js';
 import { LocalReplica } from '../../src/store/replicated/replica/local-replica.js';
 import { ReplicatedStore } from '../../src/store/replicated/replicated-store.js';
+import { DelayedStore } from './delayed-store.js';
 import { readEach } from './memory-cluster.js';
 import { MemoryRowDb } from './memory-row-db.js';
 import { MemoryStore } from './memory-store.js';
@@ -58,7 +60,16 @@ export const lossCodes: readonly string[] = [
   'canceled',
 ];
 
+/** Faults under which a node keeps running. */
+export const sicknesses = ['stalled disk', 'slow link', 'no calls out', 'no calls in', 'full disk'] as const;
+type Sickness = (typeof sicknesses)[number];
+
+const slowLinkMilliseconds = 2000;
+/** While one node is sick: the longest write and read through another node, and the longest on average. */
+const progressMillisecondsMax = { each: 12_000, mean: 500 } as const;
+
 interface Machine {
+  sickness?: Sickness | undefined;
   readonly name: string;
   store: BlobStore;
   /** How often the store was replaced. */
@@ -163,10 +174,11 @@ export class SimulatedCluster {
     if (process.env.LOG) console.error(this.clock.now() % 1e8, 'placed');
   }
 
-  async #add(): Promise<void> {
+  async #add(sickness?: Sickness): Promise<Machine> {
     const name = `n${this.#addedCount++}`;
     const machine: Machine = {
       name,
+      sickness,
       store: await this.disks.open(),
       storeTurn: 0,
       isSilent: false,
@@ -181,6 +193,7 @@ export class SimulatedCluster {
     this.machines.set(name, machine);
     await this.#start(machine);
     this.#nodesChanged();
+    return machine;
   }
 
   #nodesChanged(): void {
@@ -238,7 +251,7 @@ export class SimulatedCluster {
       },
     });
     const local = new LocalReplica({
-      store: machine.store,
+      store: new DelayedStore(machine.store, { write: () => this.#awaitDisk(machine) }),
       map,
       clock,
       onDeleteLost: (blobs) => staleMarks.mark(() => holdersOf(map.placement, blobs)),
@@ -303,7 +316,13 @@ export class SimulatedCluster {
         const isTurn = [...this.machines.values()].find((each) => each.node !== undefined)?.name === self;
         if (!isTurn && !this.#random.chance(0.05)) return undefined;
         const target = {
-          nodes: [...this.machines.values()].map(({ name, use }) => ({ nodeId: name, zone: '', weight: 1, use })),
+          nodes: [...this.machines.values()].map(({ name, use, node }) => ({
+            nodeId: name,
+            zone: '',
+            weight: 1,
+            use,
+            isFull: node?.mover.isOutOfSpace === true,
+          })),
           replicationFactor,
           bits: 3,
           isStale: (nodeId: string, partition: number) => map.isStale(nodeId, partition),
@@ -372,6 +391,11 @@ export class SimulatedCluster {
     controller.reconcile();
   }
 
+  async #awaitDisk(machine: Machine): Promise<void> {
+    if (machine.sickness === 'full disk') throw new CairnError('no_space', 'the disk is full');
+    while (machine.sickness === 'stalled disk') await sleep(this.clock, 100);
+  }
+
   /** Fails if either node is unreachable, even after the call has taken effect. */
   async #call(from: Machine, to: Machine | undefined, work: () => Promise<unknown>): Promise<unknown> {
     await from.thawed;
@@ -379,6 +403,8 @@ export class SimulatedCluster {
       if (to?.node !== undefined && !from.isSilent && !to.isSilent) return;
       throw new CairnError('unavailable', 'the node does not respond');
     };
+    if (from.sickness === 'no calls out' || to?.sickness === 'no calls in') await this.#timeout();
+    if (from.sickness === 'slow link' || to?.sickness === 'slow link') await sleep(this.clock, slowLinkMilliseconds);
     refuseSilence();
     const working = to!.thawed.then(work);
     working.catch(() => {});
@@ -434,9 +460,8 @@ export class SimulatedCluster {
     }
   }
 
-  async #use(blob: Blob, store: BlobStore): Promise<void> {
+  async #use(blob: Blob, store: BlobStore, what = this.#random.below(10)): Promise<void> {
     const { bytes, digest } = blob;
-    const what = this.#random.below(10);
     if (what < 4) {
       blob.state = 'unknown';
       if (what === 0) {
@@ -532,6 +557,56 @@ export class SimulatedCluster {
     }
     this.#isTroubled = false;
     this.isOver = true;
+  }
+
+  /** Makes one machine sick for a while. Throws unless a client of another one makes progress without any error. */
+  async sicken(sickness: Sickness): Promise<void> {
+    const [clock, random] = [this.clock, this.#random];
+    await this.settled();
+    const machines = [...this.machines.values()].filter(({ use }) => use === 'open');
+    const sick = random.pick(machines);
+    const store = random.pick(machines.filter((other) => other !== sick)).node!.replicated;
+    sick.sickness = sickness;
+    const roundsCount = 60;
+    let total = 0;
+    for (let round = 0; round < roundsCount; round++) {
+      const bytes = random.bytes(random.chance(0.1) ? 70_000 : 100);
+      const blob: Blob = { bytes, digest: digestBlob(bytes), state: 'absent', isBusy: false };
+      const began = clock.monotonic();
+      const using = this.#use(blob, store, random.below(4)).then(() => this.#read(blob, store));
+      if (
+        !(await resultWithin(
+          clock,
+          progressMillisecondsMax.each,
+          using.then(() => true),
+        ))
+      )
+        throw new Error(`a call hangs while ${sick.name} has ${sickness}`);
+      total += clock.monotonic() - began;
+      this.#blobs.push(blob);
+      await sleep(clock, random.between(0, 200));
+    }
+    sick.sickness = undefined;
+    if (total / roundsCount > progressMillisecondsMax.mean)
+      throw new Error(`a call takes ${total / roundsCount} ms while ${sick.name} has ${sickness}`);
+  }
+
+  /** Replaces a lost machine with one whose disk is full, and adds another. Throws unless the repair ends without the full one. */
+  async repairBesideFullDisk(): Promise<void> {
+    // The clients fill the partitions first.
+    await sleep(this.clock, 3000);
+    await this.settled();
+    const lost = this.#random.pick([...this.machines.values()]);
+    await this.#stop(lost);
+    Object.assign(lost, { isOnline: false, use: 'lost' });
+    const full = await this.#add('full disk');
+    await sleep(this.clock, 5000);
+    const added = await this.#add();
+    await this.until('a repair beside a full disk', () => {
+      const replicas = this.anyNode().map.placement.partitions.flatMap((partition) => partition.replicas);
+      return replicas.includes(added.name) && !replicas.includes(lost.name);
+    });
+    full.sickness = undefined;
   }
 
   /** Rolls a machine's store back to a snapshot. Another machine may be partitioned in the meantime. */

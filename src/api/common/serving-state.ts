@@ -1,10 +1,19 @@
 // The server's readiness: serving, read-only while a health condition refuses writes, or draining. Draining is final.
 
 import { setMaxListeners } from 'node:events';
+import { CairnError } from '../../base/errors.js';
 
 export type ServingStatus = 'serving' | 'read_only' | 'draining';
 
+/** `slow`: no sync has ended for a second or more. `stalled`: for so long that the server refuses requests. */
+export type DiskState = 'ok' | 'slow' | 'stalled';
+
+export function diskIsStalled(): CairnError {
+  return new CairnError('unavailable', "this server's disk does not respond: see `cairn status`");
+}
+
 export class ServingState {
+  disk: DiskState = 'ok';
   /** The Raft peers that do not respond, while this server knows no leader. */
   awaited: readonly string[] = [];
   #isDraining = false;

@@ -8,7 +8,7 @@ import { nodeTokenHeader } from '../auth/node-tokens.js';
 import { hasTwoHosts, normalizeAuthority, normalizeTarget } from '../common/authority.js';
 import type { GetListener } from '../common/plain-gets.js';
 import type { RequestListener, RequestListeners, StreamListener } from '../common/request-listener.js';
-import type { ServingStatus } from '../common/serving-state.js';
+import { diskIsStalled, type ServingState } from '../common/serving-state.js';
 import type { HttpHandler } from '../http/http-handler.js';
 import type { FastPath } from '../rpc/fast-path/fast-path.js';
 import type { Cors } from './cors.js';
@@ -26,7 +26,7 @@ export interface DispatcherDeps {
   readonly http: HttpHandler;
   /** If false, everything but RPC is `not_found`. */
   readonly servesHttp: boolean;
-  readonly serving: { readonly status: ServingStatus };
+  readonly serving: Pick<ServingState, 'status' | 'disk'>;
 }
 
 /** The handlers for calls from other nodes, which use only the local replica. */
@@ -45,6 +45,13 @@ export function isForNodes(headers: IncomingHttpHeaders, path: string | undefine
   return headers[nodeTokenHeader] !== undefined || path?.startsWith(agentPath) === true;
 }
 
+/** The requests that report the server's state. They need no disk, so a server whose disk has stalled still serves them. */
+const statusPaths = [
+  /^\/(livez|readyz|healthz|metrics)($|\?)/,
+  /^\/api\/v1\/(health|nodes|tasks|raft\/status|openapi\.json)($|\?)/,
+  /^\/(grpc\.health\.v1\.Health|cairn\.v1\.ClusterService)\//,
+];
+
 /** The checks that precede routing. Returns false if it has responded, with a refusal or to a preflight. */
 export type Precheck = (...[request, response]: Parameters<RequestListener>) => boolean;
 
@@ -58,8 +65,11 @@ export function createPrecheck(deps: Pick<DispatcherDeps, 'originCheck' | 'cors'
     const refusal = hasTwoHosts(request)
       ? new CairnError('invalid_argument', 'the request has more than one Host header')
       : originCheck(request);
-    if (refusal === undefined) return !cors(request, response);
-    http.refuse(request, response, refusal);
+    if (refusal === undefined) {
+      if (cors(request, response)) return false;
+      if (serving.disk !== 'stalled' || statusPaths.some((path) => path.test(request.url ?? ''))) return true;
+    }
+    http.refuse(request, response, refusal ?? diskIsStalled());
     return false;
   };
 }
@@ -68,9 +78,13 @@ export function createPrecheck(deps: Pick<DispatcherDeps, 'originCheck' | 'cors'
 export function fastPathStreams({
   originCheck,
   cors,
+  serving,
   fastPathFor,
-}: Pick<DispatcherDeps, 'originCheck' | 'cors'> & { readonly fastPathFor: FastPathChoice }): StreamListener {
+}: Pick<DispatcherDeps, 'originCheck' | 'cors' | 'serving'> & {
+  readonly fastPathFor: FastPathChoice;
+}): StreamListener {
   return (stream) => {
+    if (serving.disk === 'stalled') return false;
     const { headers } = stream;
     const serve = fastPathFor(headers, headers[':path'])?.matchStream(stream);
     if (serve === undefined) return false;
@@ -97,7 +111,8 @@ export function plainGets({
       return Object.keys(corsHeaders(cors, headers)).length === 0 && httpNow()?.gets.admits(headers) === true;
     },
     // While draining, the general handler responds and closes the connection.
-    serve: (get, socket) => serving.status !== 'draining' && (httpNow()?.gets.serve(get, socket) ?? false),
+    serve: (get, socket) =>
+      serving.status !== 'draining' && serving.disk !== 'stalled' && (httpNow()?.gets.serve(get, socket) ?? false),
   };
 }
 

@@ -21,6 +21,11 @@ export class AgentClient {
     this.#service = createClient(AgentService, transport);
   }
 
+  /** Resolves if the node accepts this node's calls. */
+  async ping(): Promise<void> {
+    await this.#service.describe({});
+  }
+
   /** Resolves once the node uses this placement or a later one, and has finished its earlier writes of these blobs. */
   async awaitWrites(blobs: readonly BlobHash[], placementRevision: number): Promise<void> {
     const request = { hashes: [...blobs], placementRevision: BigInt(placementRevision) };

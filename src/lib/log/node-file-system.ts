@@ -3,6 +3,7 @@
 
 import fs from 'node:fs';
 import { dirname, resolve } from 'node:path';
+import { Listeners } from '../../base/async/listeners.js';
 import { systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
@@ -41,6 +42,9 @@ function failedWith(error: unknown, ...codes: string[]): boolean {
 
 /** Shared by all files, as if they were on one disk. */
 export const promptReads = new PromptReads(systemClock, processorWaitMilliseconds);
+
+/** Called with the path of each file that this thread has synced. */
+export const fileSyncs = new Listeners<[string]>();
 
 class NodeFile implements OpenFile {
   #cutSinceSync = false;
@@ -105,6 +109,7 @@ class NodeFile implements OpenFile {
     const sync = this.#cutSinceSync ? fs.fsync : fs.fdatasync;
     this.#cutSinceSync = false;
     await call<void>('syncing', this.path, (done) => sync(this.fd, done));
+    fileSyncs.emit(this.path);
   }
 
   /** Closes the descriptor only once: after that, the system may have given its number to another file. */

@@ -53,6 +53,8 @@ export const raftElectionTicks = 20;
 const raftHeartbeatTicks = 2;
 /** Ticks without a leader after which a node reports that it may be missing changes. Longer than an election. */
 const raftCutOffTicks = 60;
+/** A node whose log accepts no writes applies no changes. After this many ticks it counts as having no leader. */
+const raftStalledTicks = 240;
 /** Interval at which a read resends its ReadIndex request. */
 const raftReadRetryTicks = 10;
 /** Bytes of applied entries retained after log compaction, and the maximum while followers are fetching snapshots. */
@@ -106,6 +108,7 @@ export class RaftNode implements PeerHost {
   readonly #replacedListeners = new Listeners();
   readonly #cutOffListeners = new Listeners();
   #leaderlessTicks = 0;
+  #stalledTicks = 0;
   readonly #leader: LeaderCalls;
   /** Members learned from a greeting, before the replicated group state lists them. */
   readonly #earlyMembers = new Map<NodeId, Member>();
@@ -477,7 +480,9 @@ export class RaftNode implements PeerHost {
   }
 
   #countLeaderless(): void {
-    this.#leaderlessTicks = this.#driver!.leader === noNode ? this.#leaderlessTicks + 1 : 0;
+    this.#stalledTicks = this.status().isDiskStalled ? this.#stalledTicks + 1 : 0;
+    const isLeaderless = this.#driver!.leader === noNode || this.#stalledTicks >= raftStalledTicks;
+    this.#leaderlessTicks = isLeaderless ? this.#leaderlessTicks + 1 : 0;
     if (this.#leaderlessTicks === raftCutOffTicks) this.#cutOffListeners.emit();
   }
 

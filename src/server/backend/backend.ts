@@ -110,7 +110,7 @@ export interface Scrubbing {
 
 export interface BackendDeps extends MainRuntime {
   readonly config: ServerConfig;
-  readonly serving: Pick<ServingState, 'reason'>;
+  readonly serving: Pick<ServingState, 'reason' | 'disk'>;
 }
 
 interface KeyRecordHolder {

@@ -25,6 +25,7 @@ export interface ClusterKeyRecordsDeps {
   readonly blobs: Pick<BlobStore, 'stat'>;
   readonly clock: Clock;
   readonly lag: ReplicaLag;
+  readonly areMarksLate: () => boolean;
   /** Throws `unavailable` for an unknown node. */
   nodeOf(nodeId: string): NodeKeyRecords;
 }
@@ -39,7 +40,7 @@ export interface ClusterKeyRecords {
 }
 
 export function clusterKeyRecordsOf(deps: ClusterKeyRecordsDeps): ClusterKeyRecords {
-  const { keyRecords, map, staleMarks, blobs, clock, nodeOf } = deps;
+  const { keyRecords, map, staleMarks, blobs, clock, nodeOf, areMarksLate } = deps;
   const referenced = new ReferencedBlobs(keyRecords);
   const local = new ReplicaKeyRecords({
     keyRecords,
@@ -55,7 +56,16 @@ export function clusterKeyRecordsOf(deps: ClusterKeyRecordsDeps): ClusterKeyReco
   });
   const written = keyRecords.written.bind(keyRecords);
   const isMutable = ({ length }: Uint8Array) => isCacheKey(length);
-  const replicated = new ReplicatedKeyRecords({ map, nodes, staleMarks, clock, isLater, isMutable, written });
+  const replicated = new ReplicatedKeyRecords({
+    map,
+    nodes,
+    staleMarks,
+    clock,
+    isLater,
+    isMutable,
+    written,
+    areMarksLate,
+  });
   return {
     local,
     replicated,

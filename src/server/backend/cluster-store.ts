@@ -8,6 +8,7 @@ import type { BlobStore } from '../../base/store/blob-store.js';
 import type { DiskEviction } from '../../base/store/quota.js';
 import type { KvStore } from '../../meta/kv.js';
 import { NodeStores } from '../../store/replicated/peers/node-stores.js';
+import { ReplicaLag } from '../../store/replicated/peers/replica-lag.js';
 import { FollowedMap } from '../../store/replicated/placement/followed-map.js';
 import { StaleMarks } from '../../store/replicated/placement/stale-marks.js';
 import { Tombstones } from '../../store/replicated/quorum/tombstones.js';
@@ -25,6 +26,8 @@ export interface ClusterStoreDeps<Local extends BlobStore> {
   readonly random: Random;
   /** Undefined unless the server is a cache on its own disk. */
   readonly diskEviction?: DiskEviction | undefined;
+  /** See `ReplicaLag`. */
+  onBehind(nodeId: string): void;
   localReplica(map: FollowedMap, staleMarks: StaleMarks): Local;
 }
 
@@ -40,6 +43,7 @@ export function clusterStore<Local extends BlobStore>(deps: ClusterStoreDeps<Loc
   const admitting = admittingReplica(local, config, deps.diskEviction);
   const stores = new NodeStores<BlobStore>({
     of: (nodeId) => (nodeId === self ? admitting : peers.storeOf(nodeId)),
+    lag: new ReplicaLag(clock, deps.onBehind),
     clock,
   });
   const tombstones = new Tombstones({ kv, map, random });

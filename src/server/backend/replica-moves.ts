@@ -38,7 +38,7 @@ export interface ReplicaMovesDeps extends MainRuntime, Pick<PeerAgents, 'onlineA
 }
 
 export interface ReplicaMoves extends Pick<AgentDeps, 'fill' | 'writesSettled'> {
-  readonly rebalancer: Pick<Rebalancer, 'isCompared' | 'close'>;
+  readonly rebalancer: Pick<Rebalancer, 'isCompared' | 'isOutOfSpace' | 'close'>;
   readonly repair: NonNullable<RecoveryDeps['repair']>;
   addWriter(settled: ReplicatedStore['settled'], gone: AbortSignal): void;
   /** The stored forms of another node's replicas. */
@@ -102,7 +102,7 @@ export function replicaMoves(deps: ReplicaMovesDeps): ReplicaMoves {
     ...moveDeps,
     kv,
     needsComparison: generation?.needsComparison ?? false,
-    onInPlace: () => nodes.dropCapability(self, holdsBlobs),
+    onInPlace: () => nodes.setCapability(self, holdsBlobs, false),
     tasks,
   });
   let repairing: Task | undefined;

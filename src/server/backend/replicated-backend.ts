@@ -6,6 +6,7 @@ import { BatchingStore } from '../../base/store/batching-store.js';
 import { KeyScan } from '../../names/cache-key/key-scan.js';
 import { dropStaleLocally } from '../../names/cache-key/stale-key-records.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
+import { slowReplicaCheck, writeQuorumCheck } from '../health/link-checks.js';
 import { comparisonCheck } from '../health/node-checks.js';
 import { type Backend, type BackendDeps, type BackendKeyRecords, forwardKeyRecords, scanOfStore } from './backend.js';
 import type { NodeView } from './follow-nodes.js';
@@ -20,6 +21,7 @@ export function replicatedBackend(
   nodeView: NodeView,
 ): Backend {
   const base = localBackend(deps, disk);
+  const { map, behindAt } = replication;
   const { local, replicated, partitions, dropStale } = replication.clusterKeyRecords;
   const onDisk = { find: (blobs: readonly BlobHash[]) => local.findCacheKeys(blobs) };
   const anywhere = {
@@ -59,7 +61,17 @@ export function replicatedBackend(
       listCandidates: replication.listCandidates,
     },
     savings: replicatedSavings(base.savings, disk, replication, nodeView),
-    healthChecks: [comparisonCheck(replication), ...base.healthChecks],
+    healthChecks: [
+      comparisonCheck(replication),
+      writeQuorumCheck({
+        map,
+        clock: deps.clock,
+        urlOf: (nodeId) => nodeView.nodes.find(nodeId)?.url,
+        ping: async (nodeId) => replication.agentOf(nodeId).ping(),
+      }),
+      slowReplicaCheck({ map, clock: deps.clock, behindAt }),
+      ...base.healthChecks,
+    ],
     label: () => (replication.isReplicated ? 'replicated' : 'local'),
     hasPeers: () => replication.isReplicated,
   };

@@ -2,6 +2,7 @@
 // placement controller. Until the cluster has its first placement, a node that already stores blobs serves them
 // unreplicated, and an empty node refuses writes.
 
+import type { ServingState } from '../../api/common/serving-state.js';
 import type { AgentDeps } from '../../api/rpc/services/agent-service.js';
 import { untilTrue } from '../../base/async/until-true.js';
 import type { BlobHash } from '../../base/digest.js';
@@ -49,6 +50,7 @@ const firstPlacementMillisecondsMax = 15_000;
 export interface ReplicationDeps extends MainRuntime {
   readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'raft' | 'cache' | 'compressionAtRest'>;
   readonly kv: KvStore;
+  readonly serving: Pick<ServingState, 'disk'>;
   /** The store on this node's disk. */
   readonly store: LocalStore;
   /** The leases that this node has granted. Undefined unless it is a cache. */
@@ -85,6 +87,11 @@ export interface Replication
   readonly isReplicated: boolean;
   /** False after a crash, until this node has compared its partitions with the other replicas. */
   readonly isCompared: boolean;
+  /** Whether a backfill has recently failed for lack of space. */
+  readonly isOutOfSpace: boolean;
+  /** Records that a replica has run out of its allowance on some thread. `behindAt` has the monotonic times. */
+  onBehind(nodeId: string): void;
+  readonly behindAt: ReadonlyMap<string, number>;
   readonly map: FollowedMap;
   /** Extends a client's hold on this node to all other online nodes, until the returned function is called. */
   shareHold(): Promise<() => void>;
@@ -103,8 +110,11 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
   const { config, clock, random, onReplicated } = deps;
   const { rows, nodes, generation } = deps.nodeView;
   const self = config.nodeId;
+  const behindAt = new Map<string, number>();
+  const onBehind = (nodeId: string) => void behindAt.set(nodeId, clock.monotonic());
   const cluster = clusterStore({
     ...deps,
+    onBehind,
     localReplica: (map, staleMarks) =>
       new LocalReplica({
         store: replicaBase(deps.store, deps.leases),
@@ -128,6 +138,8 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
     blobs: replicated,
     clock,
     lag: stores.lag,
+    // A Raft member applies only the changes that it has synced.
+    areMarksLate: () => deps.members !== undefined && deps.serving.disk !== 'ok',
     nodeOf: agentOf,
   });
   const participant: DeleteParticipant = {
@@ -204,6 +216,11 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
     get isCompared() {
       return moves.rebalancer.isCompared;
     },
+    get isOutOfSpace() {
+      return moves.rebalancer.isOutOfSpace;
+    },
+    onBehind,
+    behindAt,
     get isReplicated() {
       return isReplicated;
     },

@@ -15,6 +15,7 @@ export interface WorkerReplicationDeps
   readonly kv: Omit<KvStore, 'close'>;
   /** Undefined unless the server is a cache on its own disk. */
   readonly diskEviction?: DiskEviction | undefined;
+  onBehind(nodeId: string): void;
 }
 
 export interface WorkerReplication extends Pick<ReplicatedStore, 'settled'> {

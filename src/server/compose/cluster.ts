@@ -1,5 +1,6 @@
 // Wires up this node's cluster membership, its background tasks, and the dependencies of ClusterService.
 
+import { diskIsStalled } from '../../api/common/serving-state.js';
 import type { ClusterDeps } from '../../api/rpc/services/cluster-service.js';
 import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
@@ -49,7 +50,7 @@ const rolesOf: Readonly<Record<ServerConfig['role'], readonly NodeRole[]>> = {
 };
 
 export async function composeCluster(deps: ClusterComposeDeps): Promise<ClusterComposition> {
-  const { config, nodeView, logger, kv, clock, random, stats, replication } = deps;
+  const { config, nodeView, logger, kv, clock, random, stats, replication, serving } = deps;
   const { nodeId } = config;
   const { rows, nodes, peers } = nodeView;
   const member = new ClusterMember({
@@ -58,7 +59,9 @@ export async function composeCluster(deps: ClusterComposeDeps): Promise<ClusterC
     nodes,
     clock,
     nodeId,
-    stats,
+    // Without heartbeats the node goes offline, so that backfills and GC stop waiting for it.
+    stats: () => (serving.disk === 'stalled' && engineOf(config).isShared ? Promise.reject(diskIsStalled()) : stats()),
+    isFull: replication && (() => serving.reason === 'no_space' || replication.isOutOfSpace),
     mayHaveSession: deps.backend.mayHaveSession,
     isAlone: !engineOf(config).isShared,
     callOf: (url) => coordinatorCalls(new ClusterClient(transportOver(peers.transportTo(url)))),

@@ -198,7 +198,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
           ? { rpc: undefined, fastPath: undefined, nodeCalls: undefined }
           : { rpc, fastPath, nodeCalls }),
       }),
-      lmof: protocol === 'all' ? lmof : undefined,
+      lmof: protocol === 'all' ? (socket) => lmof(serving.disk === 'stalled' ? socket.destroy() : socket) : undefined,
       budget,
       http2: config.http2,
     }),

@@ -1,11 +1,13 @@
 // Registers the health checks for the components that this server has, and records the history of its metrics.
 
-import { relative } from 'node:path';
+import { relative, resolve } from 'node:path';
+import type { DiskState } from '../../api/common/serving-state.js';
 import { durationBounds } from '../../api/metrics/counters.js';
 import { historyFile } from '../../api/metrics/history-file.js';
 import { HistoryRecorder } from '../../api/metrics/history-recorder.js';
 import type { Metrics } from '../../api/metrics/metrics.js';
 import { resultWithin } from '../../base/async/result-within.js';
+import { systemClock } from '../../base/clock.js';
 import type { ErrorCode } from '../../base/errors.js';
 import { healthLimits } from '../../base/limits/health.js';
 import { FileWatch } from '../../base/monitoring/file-watch.js';
@@ -13,13 +15,14 @@ import type { History } from '../../base/monitoring/history.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
 import { transportOver } from '../../client/grpc/connect-transport.js';
 import { ClusterClient } from '../../client/services/cluster-client.js';
-import { nodeFileSystem } from '../../lib/log/node-file-system.js';
+import { fileSyncs, nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { NamedTotal } from '../../names/namespace/named-total.js';
 import { idleSecondsBounds } from '../../store/gc/eviction-counts.js';
 import type { Scrubbing } from '../backend/backend.js';
 import type { Cache } from '../backend/open-cache.js';
 import { engineOf, isStateless } from '../config/config.js';
 import { ClusterHealth } from '../health/cluster-health.js';
+import { DiskWatch } from '../health/disk-watch.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
 import { diverged } from '../health/metadata-checks.js';
 import {
@@ -29,6 +32,7 @@ import {
   earlyEvictionCheck,
   scrubCheck,
   serverCheck,
+  stalledDisk,
 } from '../health/node-checks.js';
 import { taskCheck } from '../health/task-check.js';
 import type { Foundation } from './foundation.js';
@@ -37,6 +41,7 @@ export interface HealthDeps extends Foundation {
   readonly cache: Cache | undefined;
   readonly scrub: Scrubbing;
   lastWorkerDeathAt(): number | undefined;
+  onDiskChange(state: DiskState): void;
 }
 
 export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
@@ -46,6 +51,7 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
   const { rows, nodes, peers } = deps.nodeView;
   const isOnBucket = config.bucket !== undefined;
   const isReplicated = () => replication?.isReplicated === true && nodes.list().length > 1;
+  await watchDisk(deps);
   monitor.add(serverCheck(deps));
   monitor.add(taskCheck(deps.tasks));
   for (const check of backend.healthChecks) monitor.add(check);
@@ -75,6 +81,26 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
     map: () => (replication?.isReplicated ? replication.map : undefined),
     healthAt: (url, signal) => new ClusterClient(transportOver(peers.transportTo(url))).nodeHealth(signal),
   });
+}
+
+async function watchDisk({ config, logger, monitor, serving, closers, onDiskChange }: HealthDeps): Promise<void> {
+  const report = monitor.reporter('disk');
+  const finding = stalledDisk(resolve(config.data));
+  const watch = await DiskWatch.open({
+    fs: nodeFileSystem,
+    directory: config.data,
+    syncs: fileSyncs,
+    // The real disk does not follow a simulated clock.
+    clock: systemClock,
+    onChange(state) {
+      if (state === 'stalled') logger.error({ advice: finding.advice }, finding.message);
+      else if (serving.disk === 'stalled') logger.info('the disk responds again');
+      serving.disk = state;
+      report(state === 'stalled' ? [finding] : []);
+      onDiskChange(state);
+    },
+  });
+  closers.add(() => watch.close());
 }
 
 /** Returns the callback through which the local store and metadata report that they refuse or accept writes again. */

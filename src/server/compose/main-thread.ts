@@ -3,7 +3,7 @@
 // also when a later step fails.
 
 import type { Accounts } from '../../api/auth/accounts.js';
-import { ServingState } from '../../api/common/serving-state.js';
+import { type DiskState, ServingState } from '../../api/common/serving-state.js';
 import { meteredCache } from '../../api/metrics/cache-metrics.js';
 import { EngineTallies } from '../../api/metrics/counters.js';
 import { connectionsIn, createMetrics, type Snapshot } from '../../api/metrics/metrics.js';
@@ -60,6 +60,7 @@ export interface ComposeDeps extends Runtime {
   /** In monotonic time. Undefined if no worker has died. */
   lastWorkerDeathAt(): number | undefined;
   onWaiting(peers: readonly string[]): void;
+  onDiskChange(state: DiskState): void;
 }
 
 export interface Composition extends Pick<Handlers, 'http' | 'shutdown' | 'listenersFor'> {
@@ -180,7 +181,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   monitor.add(credentialsCheck(ownAccounts));
   monitor.add(lockoutCheck(ownAccounts.failures));
   if (config.tls?.clientAccount !== undefined) monitor.add(clientAccountCheck(ownAccounts, config.tls.clientAccount));
-  const health = await composeHealth({ ...base, cache, scrub, lastWorkerDeathAt });
+  const health = await composeHealth({ ...base, cache, scrub, lastWorkerDeathAt, onDiskChange: deps.onDiskChange });
   const tokens = new TransportTokens({ clock, random, nodeId: Buffer.from(random.bytes(2)).readUInt16BE() });
   const metrics = createMetrics({
     connections,

@@ -283,7 +283,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       };
       const originCheck = originCheckFor(host);
       const enters = createPrecheck({ originCheck, cors, http, serving });
-      const takesStream = fastPathStreams({ originCheck, cors, fastPathFor });
+      const takesStream = fastPathStreams({ originCheck, cors, serving, fastPathFor });
       const httpFor = (request: NodeRequest) =>
         protocol !== 'grpc' && isWorkerRoute(request, tracer !== undefined) ? currentHandlers()?.http : undefined;
       return {

@@ -9,6 +9,7 @@ import { healthLimits } from '../../base/limits/health.js';
 import { type Condition, type HealthPart, type HealthReport, healthReport } from '../../base/monitoring/health.js';
 import { shellWord } from '../../base/text/shell-word.js';
 import type { ClusterHealthSource } from '../../cluster/cluster.js';
+import { coordinatorIn } from '../../cluster/coordinator-election.js';
 import type { ClusterNode } from '../../cluster/node-rows.js';
 import { type Nodes, noNode } from '../../cluster/nodes.js';
 import { settingsIn } from '../../cluster/settings.js';
@@ -20,8 +21,8 @@ import { type ClusterView, nodeConditions, replicaConditions, voterConditions } 
 import { stopObstacles } from './stop-obstacles.js';
 
 const healthPeersConcurrencyMax = 32;
-/** The timeout for a node that is offline, and so will probably not respond. */
-const healthOfflinePeerMillisecondsMax = 500;
+/** The timeout for a node that is offline, and so will probably not respond. One that runs may wait for its checks. */
+const healthOfflinePeerMillisecondsMax = healthLimits.healthWaitMillisecondsMax + 500;
 
 export interface ClusterHealthDeps {
   readonly nodeId: string;
@@ -111,16 +112,20 @@ export class ClusterHealth implements ClusterHealthSource {
     return members?.filter(({ isVoter }) => isVoter).map(({ name }) => name);
   }
 
-  async #reportOf(responses: Responses, causes: readonly Condition[] = []): Promise<HealthReport> {
+  async #reportOf(responses: Responses, ofOffline: Responses = new Map()): Promise<HealthReport> {
     const voters = (await this.#voters()) ?? [];
     const { monitor, rows } = this.deps;
-    const view = this.#viewOf(responses);
+    const view = {
+      ...this.#viewOf(responses),
+      runs: (name: string) => hasResponded(ofOffline, name),
+      coordinatorId: coordinatorIn(rows)?.nodeId,
+    };
     const parts: HealthPart[] = view.map === undefined ? ['nodes'] : ['nodes', 'replicas'];
     const silent = nodeConditions(view).filter(({ node }) => !view.responds(node!));
     const ofCluster = rows.isCurrent
       ? [...nodeConditions(view), ...voterConditions(view, voters), ...replicaConditions(view)]
       : [{ ...staleView, part: parts.at(-1)! }, ...silent];
-    const ofNodes = [...responses.values(), causes.filter(({ node }) => !responses.has(node!))].flat();
+    const ofNodes = [...new Map([...ofOffline, ...responses]).values()].flat();
     return healthReport([...monitor.parts, ...parts], [...ofNodes, ...ofCluster]);
   }
 
@@ -170,18 +175,17 @@ export class ClusterHealth implements ClusterHealthSource {
     return responses.set(nodeId, own);
   }
 
-  /** A running server counts as offline if its clock is wrong, or if it is in another cluster. The operator must learn which. */
-  async #diagnoseOffline(): Promise<Condition[]> {
+  /** A running server counts as offline if its disk, link or clock fails, or if it is in another cluster. The operator must learn which. */
+  async #diagnoseOffline(): Promise<Responses> {
     const { nodeId, nodes, clock } = this.deps;
     const offline = nodes.list().filter((node) => node.nodeId !== nodeId && !node.isOnline);
     const timeout = new AbortController();
     const cancel = clock.after(healthOfflinePeerMillisecondsMax, () => timeout.abort());
     const queries = offline.slice(0, healthPeersConcurrencyMax).map(async (node) => {
-      const conditions = (await this.#queryNode(node, timeout.signal)) ?? [];
-      const causes = conditions.filter(({ code }) => code === 'clock_skew' || code === 'other_cluster');
-      return causes.map((cause) => ({ ...cause, node: node.nodeId }));
+      const conditions = await this.#queryNode(node, timeout.signal);
+      return conditions ? [[node.nodeId, conditions.map((each) => ({ ...each, node: node.nodeId }))] as const] : [];
     });
-    return (await Promise.all(queries).finally(cancel)).flat();
+    return new Map((await Promise.all(queries).finally(cancel)).flat());
   }
 
   /** Undefined if the node does not respond. */

@@ -36,6 +36,17 @@ export function diskFailure(code: ErrorCode): Finding {
   return { ...failure, message: 'a write to the disk has failed: writes are refused', advice };
 }
 
+export function stalledDisk(directory: string): Finding {
+  return {
+    code: 'disk_stalled',
+    state: 'failing',
+    refusesWrites: true,
+    refusesReads: true,
+    message: `the disk of ${directory} does not finish its writes: requests are refused`,
+    advice: "check the disk or volume, and the kernel's log; the server resumes when the disk responds",
+  };
+}
+
 /** `file` is relative to the data directory. */
 export function displacedFile(file: string, mayHaveReplicas: boolean): Finding {
   const message = `${file} in the data directory was deleted, moved or replaced: writes are refused`;

@@ -3,7 +3,7 @@
 import type { Condition } from '../../base/monitoring/health.js';
 import { count } from '../../base/text/quantities.js';
 import { shellWord } from '../../base/text/shell-word.js';
-import type { ClusterNode } from '../../cluster/node-rows.js';
+import { type ClusterNode, lacksSpace } from '../../cluster/node-rows.js';
 import type { ClusterMap } from '../../store/replicated/placement/cluster-map.js';
 import { dataNodes } from '../../store/replicated/placement/data-nodes.js';
 import { drainProgress } from '../../store/replicated/placement/drain-progress.js';
@@ -21,7 +21,10 @@ export interface ClusterView {
   readonly replicationFactor: number;
   /** Whether a node that has stopped leaves the list by itself. */
   readonly areStateless?: boolean | undefined;
+  readonly coordinatorId?: string | undefined;
   responds(nodeId: string): boolean;
+  /** Whether a node that is offline has responded nevertheless. */
+  runs?(nodeId: string): boolean;
   /** Whether the node responds, has a writable disk, and is not in maintenance. */
   acceptsWrites(nodeId: string): boolean;
 }
@@ -33,14 +36,23 @@ export function nodeConditions(view: ClusterView): Condition[] {
     const name = shellWord(nodeId);
     const found: Condition[] = [];
     const held = partitionsOf(map, nodeId);
-    if (!responds(nodeId)) {
+    if (!responds(nodeId) && view.runs?.(nodeId)) {
+      const coordinator = nodes.find((node) => node.nodeId === view.coordinatorId);
+      const target = coordinator ? `the coordinator ${coordinator.nodeId} at ${coordinator.url}` : 'the coordinator';
+      found.push({
+        ...about,
+        code: 'node_offline',
+        message: `the node is running, but counts as offline, because ${target} gets no heartbeats from it`,
+        advice: `fix the node's other conditions; if it has none, check the network from ${nodeId} to the coordinator`,
+      });
+    } else if (!responds(nodeId)) {
       found.push({
         ...about,
         code: isOnline ? 'node_unreachable' : 'node_offline',
         message: isOnline ? `the node does not respond at ${url}` : 'the node is offline',
         advice: view.areStateless
           ? 'if it has stopped, wait: it leaves the list within a minute; otherwise check its --advertise and the network'
-          : `start it; if the node or its disk is permanently lost, run \`cairn cluster replace ${name}\``,
+          : `start it, or check the network to it if it is running; if the node or its disk is permanently lost, run \`cairn cluster replace ${name}\``,
       });
     }
     if (state === 'maintenance') {
@@ -112,21 +124,26 @@ export function replicaConditions({ nodes, map, replicationFactor, acceptsWrites
     const message = `${share(withoutQuorum.length)} have no quorum of replicas, and refuse writes`;
     add({ code: 'no_write_quorum', state: 'failing', message, advice: 'bring back the nodes that this report names' });
   }
+  const full = nodes.filter(({ capabilities }) => capabilities.includes(lacksSpace)).map(({ nodeId }) => nodeId);
+  const makeSpace = `free space on ${full.join(', ')}, or add a node; the replicas then recover automatically`;
   const repairing = partitions.filter(
     ({ replicas, joining }, index) =>
       !lost.has(index) && (joining.length > 0 || replicas.some((nodeId) => map.isStale(nodeId, index))),
   );
   if (repairing.length > 0 || map.withPreexistingBlobs.length > 0) {
     const message = `${repairing.length > 0 ? share(repairing.length) : 'some partitions'} have a replica that lacks blobs`;
-    const advice = 'wait: a running, writable node fetches its missing blobs automatically';
+    const advice =
+      full.length > 0 ? makeSpace : 'wait: a running, writable node fetches its missing blobs automatically';
     add({ code: 'stale_replicas', state: 'degraded', message, advice });
   }
   const fewest = Math.min(...new Set(partitions.map(({ replicas }) => replicas.filter(isKnown).length)));
   if (fewest < replicationFactor) {
     const candidates = nodes.filter(({ roles, state }) => roles.includes('datanode') && state !== 'draining').length;
+    const whenEnough =
+      candidates - full.length < replicationFactor ? makeSpace : 'wait: the other nodes create the missing replicas';
     const advice =
       candidates >= replicationFactor
-        ? 'wait: the other nodes create the missing replicas'
+        ? whenEnough
         : `add ${count(replicationFactor - candidates, 'node', 'nodes')}, or accept less redundancy with ` +
           `\`cairn cluster replicas ${Math.max(1, candidates)}\``;
     const message = `some blobs have only ${fewest} of ${replicationFactor} replicas`;

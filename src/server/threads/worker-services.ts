@@ -6,6 +6,7 @@ import type { Authorizer } from '../../api/auth/authorizer.js';
 import type { Caller } from '../../api/auth/credentials.js';
 import type { Links } from '../../api/auth/links.js';
 import type { TokenClaims } from '../../api/auth/signed-tokens.js';
+import type { DiskState } from '../../api/common/serving-state.js';
 import type { GatewayReading } from '../../api/gateway/gateway-deps.js';
 import type { Snapshot } from '../../api/metrics/metrics.js';
 import type { Admission } from '../../api/rpc/call/rpc-deps.js';
@@ -68,6 +69,8 @@ interface MainThreadServices {
   readonly cluster: {
     /** The token that this node presents to its peers. */
     nodeToken(): Promise<string>;
+    /** Reports a replica that has run out of its allowance in this worker. */
+    onBehind(nodeId: string): void;
     spread(written: WriteResult, options: CommitOptions, signal?: AbortSignal): Promise<WriteResult>;
   };
 }
@@ -78,6 +81,7 @@ export interface WorkerServices {
     changed(change: SharedChange): void;
     snapshot(): Promise<Snapshot>;
     reloadCertificates(): Promise<void>;
+    setDisk(state: DiskState): Promise<void>;
     writesSettled: ReplicatedStore['settled'];
     drain(milliseconds: number): Promise<void>;
   };
@@ -128,6 +132,7 @@ interface SharedCluster extends Pick<MainThreadServices['cluster'], 'nodeToken'>
   readonly kv: KvStore;
   readonly replication: Pick<ReplicatedStore, 'spread'> & {
     readonly local: LocalReplica;
+    onBehind(nodeId: string): void;
     addWriter(settled: ReplicatedStore['settled'], exited: AbortSignal): void;
   };
 }
@@ -176,6 +181,7 @@ export function shareWithWorker(sharing: Sharing): SharedWithWorker {
     channel.expose('kv', kvService(kv, exited.signal));
     channel.expose('cluster', {
       nodeToken,
+      onBehind: replication.onBehind,
       spread: (written, { collectable }, signal) => replication.spread(written, { collectable, signal }),
     });
     replication.addWriter(channel.proxy('worker').writesSettled, exited.signal);

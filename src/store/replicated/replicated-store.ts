@@ -150,7 +150,8 @@ export class ReplicatedStore implements BlobStore {
    */
   async settled(blobs: readonly BlobHash[], placementRevision: number): Promise<void> {
     const { map, clock, changes } = this.#deps;
-    const isKnown = () => this.#isClosed || map.placementRevision >= placementRevision;
+    // A node that is cut off refuses changes until it has the current placement.
+    const isKnown = () => this.#isClosed || !map.isCurrent || map.placementRevision >= placementRevision;
     const onChange = (listener: () => void) => map.onChange(listener);
     if (!(await untilTrue(isKnown, onChange, clock, clusterLimits.placementLagMilliseconds))) {
       throw new CairnError('unavailable', `${map.self} has not received the current placement yet`);

@@ -34,7 +34,7 @@ const rangeOf = (range: string) => `${line}host: localhost\r\nrange: ${range}\r\
 /** A refused request that closes the connection. */
 const last = 'GET /blobs/none HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n';
 
-let serving: { status: ServingStatus };
+let serving: { status: ServingStatus; disk: 'ok' };
 let calls: Call[];
 let store: ReadyStore;
 /** The first has the fast path. */
@@ -44,7 +44,7 @@ let fastPathCount: number;
 
 async function open(corsOrigins: readonly string[] = [], authorizer = openAuthorizer): Promise<void> {
   store = await ReadyStore.of(blob);
-  serving = { status: 'serving' };
+  serving = { status: 'serving', disk: 'ok' };
   [calls, fastPathCount] = [[], 0];
   const http = httpHandler({
     store,

@@ -34,6 +34,8 @@ export interface ReplicatedKeyRecordsDeps extends QueryReplicasDeps<NodeKeyRecor
   readonly isLater: (keyRecord: Uint8Array, other: Uint8Array) => boolean;
   /** Whether a later write can give the record's key another meaning. True for a cache key, and false for an alias. */
   readonly isMutable: (keyRecord: Uint8Array) => boolean;
+  /** True while stale marks may reach this node late, as behind a slow disk. Reads then ask a quorum. */
+  readonly areMarksLate?: (() => boolean) | undefined;
   /** That of the local replica, which sees most writes. */
   readonly written: KeyRecordStore['written'];
 }
@@ -56,7 +58,7 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
     const nearestOf = (partition: number) => {
       const [nearest] = this.#readers(partition);
       if (nearest === undefined) return [];
-      if (missesNothing(map, nearest, partition)) believed.add(partition);
+      if (this.#missesNothing(nearest, partition)) believed.add(partition);
       return [nearest];
     };
     const nearest = await queryReplicas(this.deps, keys, nearestOf, call, ({ unresponsive }) =>
@@ -94,11 +96,15 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
       );
       const isConfirmed =
         found[at] !== undefined &&
-        responders.some((nodeId) => missesNothing(map, nodeId, this.#partitionOf(keys[at]!)));
+        responders.some((nodeId) => this.#missesNothing(nodeId, this.#partitionOf(keys[at]!)));
       if (!isFinal(found[at]) && !isConfirmed) this.#throwIfInconclusive(keys[at]!, [...unresponsive]);
     }
     refuseIfCutOff();
     return found;
+  }
+
+  #missesNothing(nodeId: string, partition: number): boolean {
+    return missesNothing(this.deps.map, nodeId, partition) && !this.deps.areMarksLate?.();
   }
 
   #readers(partition: number): string[] {

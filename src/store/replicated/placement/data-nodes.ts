@@ -1,6 +1,6 @@
 // Translates the node registry into the input of the placement algorithm.
 
-import type { ClusterNode } from '../../../cluster/node-rows.js';
+import { type ClusterNode, lacksSpace } from '../../../cluster/node-rows.js';
 import type { DataNode } from './placement-target.js';
 
 /** After a node has been down this long, its replicas are rebuilt on other nodes. */
@@ -21,6 +21,7 @@ export function dataNodes(nodes: readonly ClusterNode[], now: number): DataNode[
     zone: node.zone,
     weight: Math.max(1, node.capacityBytes),
     use: hasDataNodes && !isDataNode(node) ? 'excluded' : useOf(node, now),
+    isFull: node.capabilities.includes(lacksSpace),
   }));
 }
 

@@ -29,7 +29,7 @@ export function nextPlacement(placement: Placement, target: PlacementTarget): Pl
   return canSplit(placement, target) ? splitPartitions(placement) : placement;
 }
 
-/** Assigns backfills to under-replicated partitions, worst first. Returns whether any of them is being backfilled. */
+/** Assigns backfills to under-replicated partitions, worst first. Returns whether any of them makes progress. */
 function addReplicas(draft: PlacementDraft, replicationFactor: number): boolean {
   const lacking = draft.partitions
     .map((_, index) => ({ index, urgencies: draft.replicas(index).map(urgencyToReplace) }))
@@ -43,7 +43,7 @@ function addReplicas(draft: PlacementDraft, replicationFactor: number): boolean 
       const holder = draft.nextFor(index, draft.seats(index).filter(remainsReplica));
       if (holder !== undefined) draft.join(index, holder);
     }
-    areMade ||= draft.isBackfilling(index);
+    areMade ||= draft.isProgressing(index);
   }
   return areMade;
 }

@@ -1,7 +1,7 @@
 // A mutable placement for one step of the algorithm. It tracks the nodes' load and chooses a partition's next node.
 
 import { majority, type Partition } from './placement.js';
-import type { DataNode, PlacementTarget } from './placement-target.js';
+import { type DataNode, type PlacementTarget, takesReplicas } from './placement-target.js';
 import { draw, nameSeed } from './rendezvous.js';
 import { urgencyToReplace } from './settle-partition.js';
 
@@ -62,14 +62,19 @@ export class PlacementDraft {
     return this.#partitions[index]!.joining.length > 0;
   }
 
+  /** Whether the partition is being backfilled on a node that is running and has space. */
+  isProgressing(index: number): boolean {
+    return this.#partitions[index]!.joining.some((nodeId) => takesReplicas(this.#byName.get(nodeId)!));
+  }
+
   /** Whether the node is a replica of the partition, or is joining or leaving it. */
   isNamed({ nodeId }: DraftNode, index: number): boolean {
     const { replicas, joining, leaving } = this.#partitions[index]!;
     return replicas.includes(nodeId) || joining.includes(nodeId) || leaving.includes(nodeId);
   }
 
-  canBackfill({ use, backfills }: DraftNode): boolean {
-    return use === 'open' && backfills < this.#target.backfillsPerNodeMax;
+  canBackfill(node: DraftNode): boolean {
+    return takesReplicas(node) && node.backfills < this.#target.backfillsPerNodeMax;
   }
 
   /** Whether one more partition would exceed `overloadMax`. */

@@ -21,7 +21,7 @@ export function firstPlacement(target: PlacementTarget, holders: readonly string
   const partitions: Partition[] = Array(2 ** bits).fill({ replicas: [], joining: [], leaving: [] });
   const draft = new PlacementDraft(partitions, replicationFactor, {
     ...target,
-    nodes: nodes.map((node) => ({ ...node, use: 'open' })),
+    nodes: nodes.map((node) => ({ ...node, use: 'open', isFull: false })),
     backfillsPerNodeMax: Number.POSITIVE_INFINITY,
   });
   const ring = [...draft.holders, ...draft.holders];

@@ -16,6 +16,13 @@ export interface DataNode {
    * - `lost`: has been offline for so long that it is replaced. If there is no replacement, it is still expected back.
    */
   readonly use: 'open' | 'kept' | 'draining' | 'excluded' | 'lost';
+  /** A full node gives partitions away as its `use` says, but receives none. */
+  readonly isFull?: boolean;
+}
+
+/** Whether a backfill on the node can make progress. */
+export function takesReplicas({ use, isFull }: Pick<DataNode, 'use' | 'isFull'>): boolean {
+  return use === 'open' && !isFull;
 }
 
 export interface PlacementTarget {

@@ -2,10 +2,10 @@
 // acknowledged blob is on a majority of the partition's replicas.
 
 import type { Partition } from './placement.js';
-import type { DataNode } from './placement-target.js';
+import { type DataNode, takesReplicas } from './placement-target.js';
 
 export interface PartitionTarget {
-  readonly nodes: ReadonlyMap<string, Pick<DataNode, 'use'>>;
+  readonly nodes: ReadonlyMap<string, Pick<DataNode, 'use' | 'isFull'>>;
   /** At least 1. */
   readonly replicationFactor: number;
   isStale(nodeId: string): boolean;
@@ -18,14 +18,26 @@ export function settlePartition(partition: Partition, target: PartitionTarget): 
   const ordered = [...partition.replicas].sort((a, b) => rank(a) - rank(b));
   const known = ordered.filter((nodeId) => nodes.has(nodeId)).length;
   const replicas = ordered.slice(0, countThatStays(ordered, Math.max(1, Math.min(replicationFactor, known)), target));
-  const joining = partition.joining.filter((nodeId) => rank(nodeId) === 0);
+  const joining = partition.joining.filter(
+    (nodeId) => rank(nodeId) === 0 && !(nodes.get(nodeId)!.isFull && canWithdrawJoin(partition, target)),
+  );
   const leaving = [
     ...partition.leaving,
-    ...partition.joining.filter((nodeId) => rank(nodeId) > 0),
+    ...partition.joining.filter((nodeId) => !joining.includes(nodeId)),
     ...ordered.slice(replicas.length),
   ].filter((nodeId) => nodes.has(nodeId));
   const settled = { replicas, joining, leaving };
   return isSame(settled, partition) ? partition : settled;
+}
+
+/** A full node keeps a join that the partition needs and no other node can take, since a partial replica is better than none. */
+function canWithdrawJoin(
+  { replicas, joining, leaving }: Partition,
+  { nodes, replicationFactor }: PartitionTarget,
+): boolean {
+  if (replicas.filter((nodeId) => urgencyToReplace(nodes.get(nodeId)) === 0).length >= replicationFactor) return true;
+  const named = [...replicas, ...joining, ...leaving];
+  return [...nodes].some(([nodeId, node]) => takesReplicas(node) && !named.includes(nodeId));
 }
 
 /** 0 for a node that remains a replica. */

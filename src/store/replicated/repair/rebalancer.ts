@@ -11,6 +11,7 @@ import type { Task } from '../../../base/tasks/task.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
 import { textKey } from '../../../meta/keys.js';
 import type { KvStore } from '../../../meta/kv.js';
+import { isUnreachable } from '../peers/node-stores.js';
 import { encodeOutcome, type MoveOutcome, movedKey } from '../placement/move-reports.js';
 import { lastBefore, partitionOf } from '../placement/placement.js';
 import { backfillPartition, type MoveDeps } from './backfill.js';
@@ -20,6 +21,10 @@ import { handOffPartition } from './hand-off.js';
 const partitionMovesConcurrencyMax = 8;
 const moveRetryMilliseconds = { first: 500, most: 5000 } as const;
 const freeSpaceRetryMilliseconds = { first: 2000, most: 30_000 } as const;
+/** How long a node counts as full after a backfill found no space. Longer than that backoff. */
+const outOfSpaceMilliseconds = 40_000;
+/** A move often waits for a node that restarts or lacks the latest placement. It counts as failed after this many retries. */
+const quietRetriesCount = 4;
 /** Anti-entropy: the period in which a node compares all its partitions, and the longest pause between two. */
 const antiEntropyMilliseconds = 7 * 24 * 3600 * 1000;
 export const antiEntropyPauseMillisecondsMax = 3600 * 1000;
@@ -60,6 +65,7 @@ export class Rebalancer {
   readonly #compared = new Set<string>();
   #stopFollowing = () => {};
   #antiEntropyTurn = 0;
+  #outOfSpaceAt = Number.NEGATIVE_INFINITY;
 
   constructor(private readonly deps: RebalancerDeps) {
     const { tasks, map, hasPreexistingBlobs } = deps;
@@ -98,6 +104,10 @@ export class Rebalancer {
   /** Whether the comparisons that `needsComparison` requires have finished. */
   get isCompared(): boolean {
     return this.deps.map.placement.partitions.every((_, partition) => !this.#awaitsComparison(partition));
+  }
+
+  get isOutOfSpace(): boolean {
+    return this.deps.clock.monotonic() - this.#outOfSpaceAt < outOfSpaceMilliseconds;
   }
 
   #awaitsComparison(partition: number): boolean {
@@ -187,8 +197,12 @@ export class Rebalancer {
       if (kind !== 'leave') this.#failures.delete('no space');
     } catch (error) {
       if (this.#moves.isClosed) return;
-      this.#moves.fail(error);
-      this.#backOff(errorCode(error) === 'no_space' ? 'no space' : partition);
+      const isExpected = isUnreachable(error) && (this.#failures.get(partition) ?? 0) < quietRetriesCount;
+      if (!isExpected) this.#moves.fail(error);
+      // A hand-off lacks space on the other nodes.
+      const isFull = errorCode(error) === 'no_space' && kind !== 'leave';
+      if (isFull) this.#outOfSpaceAt = this.deps.clock.monotonic();
+      this.#backOff(isFull ? 'no space' : partition);
     }
   }
 

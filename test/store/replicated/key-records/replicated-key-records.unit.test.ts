@@ -2,7 +2,7 @@
 // stands for an alias, which never changes.
 
 import { afterEach, expect, it } from 'vitest';
-import { systemClock } from '../../../../src/base/clock.js';
+import { sleep, systemClock } from '../../../../src/base/clock.js';
 import { hashKey } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
@@ -12,6 +12,7 @@ import { ReplicaKeyRecords } from '../../../../src/store/replicated/key-records/
 import { ReplicatedKeyRecords } from '../../../../src/store/replicated/key-records/replicated-key-records.js';
 import { NodeStores } from '../../../../src/store/replicated/peers/node-stores.js';
 import type { Partition } from '../../../../src/store/replicated/placement/placement.js';
+import { replicaTimeoutMilliseconds } from '../../../../src/store/replicated/quorum/await-quorum.js';
 import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.js';
 import { MemoryKeyRecords } from '../../../support/memory-key-records.js';
 
@@ -30,7 +31,11 @@ interface Node {
   readonly partitions: PartitionKeyRecords;
 }
 
-async function open(names: string, partition: Partial<Partition> = {}): Promise<Record<string, Node>> {
+async function open(
+  names: string,
+  partition: Partial<Partition> = {},
+  areMarksLate = () => false,
+): Promise<Record<string, Node>> {
   const replicas = [...names];
   const placement = { bits: 0, partitions: [{ replicas, joining: [], leaving: [], ...partition }] };
   cluster = await MemoryCluster.open({ names: replicas, placement });
@@ -55,6 +60,7 @@ async function open(names: string, partition: Partial<Partition> = {}): Promise<
       isLater,
       isMutable: (record) => !/\d/.test(String(record)),
       written,
+      areMarksLate,
     });
     nodes[self] = {
       keyRecords,
@@ -251,4 +257,20 @@ it('drops a record unless it is written during the staleness check', async () =>
   expect(await heldBy(a!)).toBe('A');
   await a!.local.drop(found, async () => new Set());
   expect(await heldBy(a!)).toBe('undefined');
+});
+
+it('waits for a slow replica that has the only copy', async () => {
+  const { a, b } = await open('ab', { replicas: ['b'] });
+  await a!.replicated.write([keyRecord('M')]);
+  const read = b!.local.readNotes.bind(b!.local);
+  b!.local.readNotes = (keys) => sleep(systemClock, 1.5 * replicaTimeoutMilliseconds.least).then(() => read(keys));
+  expect(await readAt(a!)).toBe('M');
+});
+
+it('reads from a quorum while its own stale mark may be late', async () => {
+  const { a, c } = await open('abc', {}, () => true);
+  cluster.silent.add('c');
+  await a!.replicated.write([keyRecord('M')]);
+  cluster.silent.clear();
+  expect(await readAt(c!)).toBe('M');
 });

@@ -77,7 +77,8 @@ class ModelCluster {
     const there = replicas.filter((other) => this.isUp(other));
     const isWhole =
       there.length >= majority({ replicas }) || there.some((other) => !this.staleMarks.has(`${other}/${partition}`));
-    if (!this.isUp(nodeId) || !isWhole) return false;
+    const isFull = this.nodes.some((node) => node.nodeId === nodeId && node.isFull);
+    if (!this.isUp(nodeId) || !isWhole || isFull) return false;
     for (const blob of this.#acknowledgedIn(partition)) {
       if (there.some((other) => this.blobsOf(other).has(blob))) this.blobsOf(nodeId).add(blob);
     }
@@ -202,6 +203,35 @@ describe('a stable placement', () => {
       ({ replicas }) => new Set(replicas.map((nodeId) => rackOf.get(nodeId))).size < 3,
     );
     expect(together).toEqual([]);
+  });
+});
+
+describe('a full node', () => {
+  function withFullJoiner(count: number): ModelCluster {
+    const cluster = new ModelCluster(nodes(count), 3);
+    cluster.nodes.push(node('full'));
+    cluster.step();
+    cluster.change('full', { isFull: true });
+    cluster.settle(seededRandom(1));
+    return cluster;
+  }
+  const joiners = ({ placement }: ModelCluster) => [...new Set(placement.partitions.flatMap(({ joining }) => joining))];
+
+  it('keeps a repair only until a node with space can take it', () => {
+    const cluster = withFullJoiner(2);
+    expect(joiners(cluster)).toEqual(['full']);
+    cluster.nodes.push(node('new'));
+    cluster.settle(seededRandom(1));
+    expect(cluster.loads().get('new')).toBe(cluster.placement.partitions.length);
+  });
+
+  it('loses the joins that only improve the balance', () => {
+    expect(joiners(withFullJoiner(3))).toEqual([]);
+  });
+
+  it('gives partitions to a new node', () => {
+    const cluster = new ModelCluster(nodes(3, { isFull: true }), 3);
+    expect(copiesMade(cluster, () => cluster.nodes.push(node('new')))).toBe(0.75 * cluster.placement.partitions.length);
   });
 });
 

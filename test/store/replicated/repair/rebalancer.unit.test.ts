@@ -136,3 +136,29 @@ it.each([
   await cluster.close();
   clock.stop();
 });
+
+it.each([
+  { waitsCount: 2, warns: false },
+  { waitsCount: 8, warns: true },
+])('warns ($warns) if a move waits $waitsCount times for another node', async ({ waitsCount, warns }) => {
+  const clock = new TurnClock(500);
+  const placement = { bits: 0, partitions: [{ replicas: ['b'], joining: ['a'], leaving: [] }] };
+  const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement, clock });
+  const warnings: unknown[] = [];
+  let attempts = 0;
+  const writesSettled = async () => {
+    if (attempts++ < waitsCount) throw new CairnError('unavailable', 'b has not received the current placement yet');
+  };
+  const mover = new Rebalancer({
+    ...cluster.moveDepsAt('a', { writesSettled }),
+    kv: cluster.kv,
+    onInPlace: async () => {},
+    tasks: tasksOn(clock, (error) => warnings.push(error)),
+  });
+  mover.start();
+  await expect.poll(() => attempts).toBeGreaterThan(waitsCount);
+  await mover.close();
+  await cluster.close();
+  clock.stop();
+  expect(warnings.length > 0).toBe(warns);
+});

@@ -1,0 +1,26 @@
+import { expect, it } from 'vitest';
+import { deferred } from '../../../src/base/async/deferred.js';
+import { Listeners } from '../../../src/base/async/listeners.js';
+import type { OpenFile } from '../../../src/lib/log/file-system.js';
+import { DiskWatch, diskTickMilliseconds, stalledTicksCount } from '../../../src/server/health/disk-watch.js';
+import { ManualClock } from '../../support/manual-clock.js';
+
+it.each([
+  { name: 'only another disk finishes syncs', synced: '/data-2/log', step: 1, stalls: true },
+  { name: 'the disk is busy with other syncs', synced: '/data/log', step: 1, stalls: false },
+  { name: 'the process has paused', synced: '', step: stalledTicksCount, stalls: false },
+])('reports a stall ($stalls) if the probe waits and $name', async ({ synced, step, stalls }) => {
+  const [clock, syncs, sync] = [new ManualClock(), new Listeners<[string]>(), deferred()];
+  const file = { write: async () => {}, sync: () => sync.promise, close: async () => {} } as unknown as OpenFile;
+  const fs = { create: async () => file, remove: async () => {} };
+  const states: string[] = [];
+  const watch = await DiskWatch.open({ fs, directory: '/data', syncs, clock, onChange: (state) => states.push(state) });
+  for (let ticks = 0; ticks < 4 * stalledTicksCount; ticks += step) {
+    clock.advance(step * diskTickMilliseconds);
+    syncs.emit(synced);
+  }
+  expect(states.includes('stalled')).toBe(stalls);
+  sync.resolve();
+  await watch.close();
+  expect(states.at(-1)).toBe('ok');
+});

@@ -1,0 +1,65 @@
+import { expect, it } from 'vitest';
+import { healthLimits } from '../../../src/base/limits/health.js';
+import {
+  silentPollsCount,
+  slowReplicaCheck,
+  slowReplicaReportedMilliseconds,
+  writeQuorumCheck,
+} from '../../../src/server/health/link-checks.js';
+import { ManualClock } from '../../support/manual-clock.js';
+import { roundPlacement } from '../../support/memory-cluster.js';
+
+function checkOf(names: string, blocked: Set<string>) {
+  const clock = new ManualClock();
+  const check = writeQuorumCheck({
+    map: {
+      self: 'a',
+      placement: roundPlacement([...names], 3),
+      placementRevision: 1,
+      isCurrent: true,
+      isUp: () => true,
+    },
+    clock,
+    urlOf: (nodeId) => `http://${nodeId}`,
+    ping: async (nodeId) => blocked.has(nodeId) && Promise.reject(new Error('blocked')),
+  });
+  /** Returns the findings of all polls. */
+  return async (count: number, milliseconds: number = healthLimits.healthCheckMilliseconds) => {
+    const findings = [];
+    for (let poll = 0; poll < count; poll++) {
+      clock.advance(milliseconds);
+      findings.push(...(await check.read(false)));
+      await new Promise(setImmediate);
+    }
+    return findings;
+  };
+}
+
+it('refuses writes and names the links while the node reaches no quorum', async () => {
+  const blocked = new Set('bc');
+  const poll = checkOf('abc', blocked);
+  const message = expect.stringContaining('b at http://b or c at http://c');
+  expect(await poll(silentPollsCount.fail)).toMatchObject([
+    { code: 'replicas_unreachable', refusesWrites: true, message },
+  ]);
+  blocked.delete('c');
+  await poll(1);
+  expect(await poll(3 * silentPollsCount.fail)).toEqual([]);
+});
+
+it('stays ready while other partitions have a quorum', async () => {
+  expect(await checkOf('abcde', new Set('bc'))(3 * silentPollsCount.fail)).toEqual([]);
+});
+
+it('does not fail sooner because of frequent reports', async () => {
+  expect(await checkOf('abc', new Set('bc'))(3 * silentPollsCount.fail, 1)).toEqual([]);
+});
+
+it('names a slow replica for a while, unless it is offline', () => {
+  const clock = new ManualClock();
+  const behindAt = new Map(['n2', 'n3'].map((nodeId) => [nodeId, clock.monotonic()]));
+  const check = slowReplicaCheck({ map: { self: 'n1', isUp: (nodeId) => nodeId !== 'n3' }, clock, behindAt });
+  expect(check.read(true)).toMatchObject([{ code: 'slow_replica', message: expect.stringContaining('n2') }]);
+  clock.advance(slowReplicaReportedMilliseconds);
+  expect(check.read(true)).toEqual([]);
+});
