@@ -500,6 +500,8 @@ export class RaftNode implements PeerHost {
   }
 
   #proposeHere(command: Uint8Array): Promise<KvOutcome> {
+    // The followers of a leader that restarts quickly call it before it has started.
+    if (this.#driver === undefined) return Promise.reject(noLeader());
     return new Promise((resolve, reject) => {
       this.#driver!.propose(command, firstVersion, settled(resolve, reject));
     });
