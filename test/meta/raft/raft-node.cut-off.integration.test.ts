@@ -21,7 +21,8 @@ const blob = digestBlob(Buffer.from('value'));
 /** The node is the only replica of the key, so only its contact with the group decides. */
 async function cacheOn({ kv, name: self }: StartedNode, clock: ManualClock) {
   const rows = await FollowedRows.open({ kv, clock, prefix: 'cluster/', onFailed() {} });
-  onTestFinished(() => rows.close());
+  // With the clock stopped, only closing the node ends a reload that waits for a leader.
+  onTestFinished(() => void rows.close());
   const map = new FollowedMap({
     self,
     rows,
