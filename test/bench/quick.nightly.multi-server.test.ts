@@ -17,7 +17,6 @@ it('runs every scenario to its end', { timeout: 30 * 60_000 }, async () => {
   expect(titles).toEqual([
     'Small',
     'Small',
-    'Small',
     'Download',
     'Upload',
     'GET',
@@ -51,6 +50,7 @@ it('runs every scenario to its end', { timeout: 30 * 60_000 }, async () => {
     'Restore',
     ...Array(4).fill('Less'),
     ...Array(3).fill('Stored'),
+    'File',
     'File',
     'File',
     'Files',
