@@ -129,8 +129,9 @@ class Server {
 
   constructor(address: Address, clock: Clock, options: SessionOptions) {
     this.link = new Link(options.compression);
-    // A forward proxy speaks HTTP/1.1.
-    const known: KnownServer = { protocol: address.proxy ? 'grpc-web over HTTP/1.1' : 'grpc', link: this.link };
+    // A forward proxy speaks HTTP/1.1. Bun's HTTP/2 client stalls on a response that exceeds its first window.
+    const needsHttp1 = address.proxy !== undefined || 'bun' in process.versions;
+    const known: KnownServer = { protocol: needsHttp1 ? 'grpc-web over HTTP/1.1' : 'grpc', link: this.link };
     this.calls = new GrpcConnection(address, clock, { ...options, retiresWhenFull: false }, known);
     this.transfers = new GrpcConnection(address, clock, options, known);
     this.lease = new TransportLease(this.calls.call, clock);

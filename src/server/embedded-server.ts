@@ -46,9 +46,16 @@ const optionsSchema = Type.Partial(
 
 /**
  * Resolves when the server accepts requests. Throws a `CairnError` for an invalid or unknown option, and if the port or
- * the data directory is in use.
+ * the data directory is in use. Throws `unimplemented` on Deno.
  */
 export async function startServer(options: ServerOptions = {}): Promise<Server> {
+  // The add-on that locks the data directory calls a function of libuv that Deno lacks, which would end the process.
+  if ('deno' in process.versions) {
+    throw new CairnError(
+      'unimplemented',
+      'the server does not run on Deno: start `cairn serve` with Node, and connect to it',
+    );
+  }
   const config = configOf(options);
   const isTemporary = options.data === undefined;
   const data = resolve(options.data ?? (await mkdtemp(join(tmpdir(), 'cairn-'))));

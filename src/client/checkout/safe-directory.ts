@@ -131,9 +131,13 @@ export class SafeDirectory {
     const known = new Map<string, EntryKind>();
     const odd: Buffer[] = [];
     if (this.#isNew) return { known, odd };
-    for (const entry of readdirSync(this.path, { withFileTypes: true, encoding: 'buffer' })) {
-      if (isUtf8(entry.name)) known.set(entry.name.toString(), kindOf(entry));
-      else odd.push(entry.name);
+    // Bun cannot list bytes together with types, so only names that may have been decoded with loss are listed again as bytes.
+    const entries = readdirSync(this.path, { withFileTypes: true });
+    for (const entry of entries) if (!entry.name.includes('\ufffd')) known.set(entry.name, kindOf(entry));
+    if (known.size === entries.length) return { known, odd };
+    for (const name of readdirSync(this.path, 'buffer').map((bytes) => Buffer.from(bytes))) {
+      if (!isUtf8(name)) odd.push(name);
+      else if (name.includes('\ufffd')) known.set(name.toString(), kindOf(lstatSync(entryPath(this.path, name))));
     }
     return { known, odd };
   }

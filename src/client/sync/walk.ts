@@ -125,7 +125,9 @@ class Walk {
 
   #utf8Only(path: string, listed: readonly Dirent[]): Dirent[] {
     const good = new Set<string>();
-    for (const { name } of readdirSync(this.#absolute(path), { withFileTypes: true, encoding: 'buffer' })) {
+    for (const bytes of readdirSync(this.#absolute(path), 'buffer')) {
+      // Bun returns plain arrays.
+      const name = Buffer.from(bytes);
       if (isUtf8(name)) {
         good.add(name.toString());
       } else if (listed.some((entry) => entry.name === name.toString())) {
